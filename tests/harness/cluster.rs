@@ -337,7 +337,7 @@ impl Cluster {
         self.nodes[node].pause().await
     }
 
-    /// SIGCONT.
+    /// Lets a paused node continue, with SIGCONT.
     ///
     /// # Errors
     ///

@@ -25,7 +25,7 @@ pub struct Connect {
     pub will: Option<Will>,
     /// User Name.
     pub user_name: Option<String>,
-    /// Password.
+    /// The password, if CONNECT has one.
     pub password: Option<Vec<u8>>,
 }
 

@@ -138,7 +138,7 @@ pub fn unsubscribe(version: Version, id: u16, filters: &[&str]) -> Vec<u8> {
     packet(0xa2, &body)
 }
 
-/// PINGREQ.
+/// The bytes of a PINGREQ.
 pub fn pingreq() -> Vec<u8> {
     vec![0xc0, 0]
 }

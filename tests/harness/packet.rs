@@ -5,7 +5,7 @@ use std::fmt;
 /// A packet from the broker.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Packet {
-    /// CONNACK.
+    /// The answer to CONNECT.
     ConnAck {
         /// Session Present.
         session_present: bool,
@@ -14,7 +14,7 @@ pub enum Packet {
         /// Empty before 5.0.
         properties: Vec<Property>,
     },
-    /// PUBLISH.
+    /// A message for this client.
     Publish(Publish),
     /// PUBACK, PUBREC, PUBREL or PUBCOMP.
     Ack {
@@ -27,7 +27,7 @@ pub enum Packet {
         /// Reason String and User Properties; empty before 5.0.
         properties: Vec<Property>,
     },
-    /// SUBACK.
+    /// The answer to SUBSCRIBE.
     SubAck {
         /// Packet Identifier.
         id: u16,
@@ -36,7 +36,7 @@ pub enum Packet {
         /// Reason String and User Properties; empty before 5.0.
         properties: Vec<Property>,
     },
-    /// UNSUBACK.
+    /// The answer to UNSUBSCRIBE.
     UnsubAck {
         /// Packet Identifier.
         id: u16,
@@ -45,7 +45,7 @@ pub enum Packet {
         /// Reason String and User Properties; empty before 5.0.
         properties: Vec<Property>,
     },
-    /// PINGRESP.
+    /// The answer to PINGREQ.
     PingResp,
     /// DISCONNECT, 5.0 only.
     Disconnect {

@@ -23,9 +23,9 @@ pub(crate) enum Death {
 pub(crate) enum Cut {
     /// It does not: it stays and goes on.
     Stays,
-    /// FIN.
+    /// The socket is closed in order.
     Fin,
-    /// RST.
+    /// The socket is reset.
     Reset,
     /// Not at all: the old socket stays open while the new connection takes over.
     HalfOpen,

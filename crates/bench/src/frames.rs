@@ -109,7 +109,6 @@ fn put_variable_integer(out: &mut BytesMut, mut value: usize) {
 /// The common part of all PUBLISH packets of one publisher.
 #[derive(Debug)]
 pub(crate) struct PublishTemplate {
-    /// Topic.
     pub(crate) topic: String,
     /// Quality of service.
     pub(crate) qos: u8,

@@ -11,7 +11,7 @@ use crate::histogram::Histogram;
 
 /// The phase of a load.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Phase {
+pub(crate) enum LoadPhase {
     /// Clients connect and subscribe.
     Connecting,
     /// Messages are published and not measured.
@@ -26,7 +26,7 @@ pub(crate) enum Phase {
 pub(crate) struct LoadState {
     began: Instant,
     /// The current phase.
-    pub(crate) phase: Cell<Phase>,
+    pub(crate) phase: Cell<LoadPhase>,
     /// Messages sent between these nanoseconds count for latency, whenever they arrive.
     span: Cell<(u64, u64)>,
     /// Number of connections opened.
@@ -75,7 +75,7 @@ impl LoadState {
     pub(crate) fn new(topics: u32) -> Rc<Self> {
         Rc::new(Self {
             began: Instant::now(),
-            phase: Cell::new(Phase::Connecting),
+            phase: Cell::new(LoadPhase::Connecting),
             span: Cell::new((u64::MAX, u64::MAX)),
             opened: Cell::new(0),
             sent: Cell::new(0),
@@ -99,13 +99,13 @@ impl LoadState {
 
     /// Starts measuring.
     pub(crate) fn begin_measuring(&self) {
-        self.phase.set(Phase::Measuring);
+        self.phase.set(LoadPhase::Measuring);
         self.span.set((self.now(), u64::MAX));
     }
 
     /// Stops measuring and publishing.
     pub(crate) fn begin_ending(&self) {
-        self.phase.set(Phase::Ending);
+        self.phase.set(LoadPhase::Ending);
         let (from, _) = self.span.get();
         self.span.set((from, self.now()));
         self.topics.iter().for_each(|topic| topic.wake.notify_one());
@@ -119,12 +119,12 @@ impl LoadState {
 
     /// Whether publishing has stopped.
     pub(crate) fn is_ending(&self) -> bool {
-        self.phase.get() == Phase::Ending
+        self.phase.get() == LoadPhase::Ending
     }
 
     /// Whether messages are measured now.
     pub(crate) fn is_measuring(&self) -> bool {
-        self.phase.get() == Phase::Measuring
+        self.phase.get() == LoadPhase::Measuring
     }
 
     /// Counts a fault.

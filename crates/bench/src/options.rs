@@ -31,7 +31,7 @@ pub struct Arguments {
     pub(crate) options: Options,
 }
 
-/// Subcommands.
+/// What `quartet bench` does instead of a load.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Show two results side by side, with the ratio of the second to the first

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::time::{Instant, interval_at};
 
 use crate::formatting::{grouped, number};
-use crate::load_state::{LoadState, Phase};
+use crate::load_state::{LoadPhase, LoadState};
 use crate::options::{Options, Scenario};
 
 /// The progress output. It clears its line when it is dropped.
@@ -48,14 +48,14 @@ impl Progress {
     fn line(&self, passed: u64, opened: u64, arrived: u64) -> String {
         let state = &self.state;
         let phase = match state.phase.get() {
-            Phase::Connecting => "connecting",
-            Phase::WarmUp => "warm-up",
-            Phase::Measuring if self.options.scenario == Scenario::Connections => "holding",
-            Phase::Measuring => "measuring",
-            Phase::Ending => "ending",
+            LoadPhase::Connecting => "connecting",
+            LoadPhase::WarmUp => "warm-up",
+            LoadPhase::Measuring if self.options.scenario == Scenario::Connections => "holding",
+            LoadPhase::Measuring => "measuring",
+            LoadPhase::Ending => "ending",
         };
         let mut line = format!("{passed:>4} s  {phase:<10}");
-        if state.phase.get() == Phase::Connecting || self.options.scenario == Scenario::Connections {
+        if state.phase.get() == LoadPhase::Connecting || self.options.scenario == Scenario::Connections {
             line += &format!("  {} open  {:>7} connects/s", grouped(state.opened.get()), grouped(opened));
         } else {
             line += &format!("  {:>9} messages/s", grouped(arrived));

@@ -20,7 +20,7 @@ use crate::cpu::{self, ResourceUse};
 use crate::fault::ClientFault;
 use crate::frames::PublishTemplate;
 use crate::load_connection::LoadConnection;
-use crate::load_state::{LoadState, Phase};
+use crate::load_state::{LoadPhase, LoadState};
 use crate::options::{Options, Scenario};
 use crate::pace::{FineTimer, Pace};
 use crate::publisher::Publisher;
@@ -168,7 +168,7 @@ impl LoadRun {
 
         let mut running = JoinSet::new();
         let pace = self.options.rate.map(|rate| Pace::new(self.state.now(), rate));
-        self.state.phase.set(Phase::WarmUp);
+        self.state.phase.set(LoadPhase::WarmUp);
         for mut publisher in publishers {
             publisher.pace = pace;
             let state = Rc::clone(&self.state);

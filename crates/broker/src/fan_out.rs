@@ -32,7 +32,7 @@ pub(crate) use refusal::QueueAdmission;
 
 /// A message and its receivers. Created and run within one command: nothing may change the state in between.
 pub(crate) struct FanOut {
-    bytes: Bytes,
+    bytes: MessageBytes,
     qos: QoS,
     retain: bool,
     message_expiry: Option<u32>,
@@ -92,7 +92,7 @@ impl Retention {
 }
 
 /// The place of the message's bytes.
-enum Bytes {
+enum MessageBytes {
     /// Not stored yet: the `Store` effect takes it when the first session needs it. A message without receivers is not stored.
     Brought(Message),
     /// In the store, with one reference that the fan-out gives up.
@@ -114,7 +114,7 @@ impl FanOut {
                 &message.topic,
                 publisher,
             ),
-            bytes: Bytes::Brought(message),
+            bytes: MessageBytes::Brought(message),
             system: false,
             takes_reserve: false,
         }
@@ -134,7 +134,7 @@ impl FanOut {
             message_expiry: stored.message_expiry,
             size: stored.size,
             retention: Retention::of(broker, (stored.retain, stored.has_payload), &stored.topic, publisher),
-            bytes: Bytes::Stored(stored.handle),
+            bytes: MessageBytes::Stored(stored.handle),
             system: false,
             takes_reserve: false,
         }
@@ -155,8 +155,8 @@ impl FanOut {
     pub(crate) fn run(self, broker: &mut Broker, effects: &mut Effects) {
         let expires_at = self.message_expiry.map(|seconds| broker.time.plus_seconds(seconds));
         let (handle, unstored, is_new) = match self.bytes {
-            Bytes::Brought(message) => (broker.messages.next(), Some(message), true),
-            Bytes::Stored(handle) => (handle, None, false),
+            MessageBytes::Brought(message) => (broker.messages.next(), Some(message), true),
+            MessageBytes::Stored(handle) => (handle, None, false),
         };
         broker.faults.add(&self.matched.faults);
         let mut run = FanOutRun {

@@ -66,7 +66,7 @@ pub struct Statistics {
     pub inflight: u64,
     /// QoS 2 identifiers that clients have not released.
     pub unreleased: u64,
-    /// Subscriptions.
+    /// Subscriptions of all sessions.
     pub subscriptions: u64,
     /// Subscriptions that are shared.
     pub shared: u64,

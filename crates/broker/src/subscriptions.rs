@@ -41,20 +41,20 @@ pub struct Subscription {
 
 /// The index of a node in the arena.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Place(u32);
+struct NodeIndex(u32);
 
-const ROOT: Place = Place(0);
+const ROOT: NodeIndex = NodeIndex(0);
 
 type Subscribers = BTreeMap<SessionSlot, Subscription>;
 
 #[derive(Clone, Debug)]
-struct Node {
-    parent: Place,
+struct TrieNode {
+    parent: NodeIndex,
     edge: Edge,
     /// Number of children by name, which are found through the table.
     named: u32,
     /// The child for `+`.
-    plus: Option<Place>,
+    plus: Option<NodeIndex>,
     /// Filters that end here.
     exact: Subscribers,
     /// Filters that end with a `#` after here.
@@ -74,9 +74,9 @@ enum Edge {
 #[derive(Clone, Debug)]
 pub(crate) struct Subscriptions {
     seed: u64,
-    nodes: Vec<Node>,
-    free: Vec<Place>,
-    named: HashTable<Place>,
+    nodes: Vec<TrieNode>,
+    free: Vec<NodeIndex>,
+    named: HashTable<NodeIndex>,
     count: usize,
     shares: usize,
 }
@@ -153,7 +153,7 @@ impl Subscriptions {
     }
 
     /// Removes a member from a share, and the share with its last member. False if it was no member.
-    fn leave(&mut self, place: Place, multi: bool, filter: &TopicFilter, session: SessionSlot) -> bool {
+    fn leave(&mut self, place: NodeIndex, multi: bool, filter: &TopicFilter, session: SessionSlot) -> bool {
         let Some(shares) = self.shares_mut(place, multi) else {
             return false;
         };
@@ -193,7 +193,7 @@ impl Subscriptions {
                 visit_share(filter, share);
             }
         };
-        let mut open: smallvec::SmallVec<[(Place, usize); 16]> = smallvec::smallvec![(ROOT, 0)];
+        let mut open: smallvec::SmallVec<[(NodeIndex, usize); 16]> = smallvec::smallvec![(ROOT, 0)];
         while let Some((place, depth)) = open.pop() {
             let node = self.node(place);
             // A filter that begins with a wildcard does not match a topic that begins with `$` [MQTT-4.7.2-1].
@@ -225,7 +225,7 @@ impl Subscriptions {
             let Ok(start) = u32::try_from(start) else {
                 return;
             };
-            let node = self.node(Place(start));
+            let node = self.node(NodeIndex(start));
             if let Some(shares) = &node.shares {
                 for (filter, share) in shares.exact.iter().chain(&shares.multi) {
                     for (session, subscription) in &share.members {
@@ -237,7 +237,7 @@ impl Subscriptions {
                 continue;
             }
             let mut path: Vec<&[u8]> = Vec::new();
-            let mut place = Place(start);
+            let mut place = NodeIndex(start);
             while place != ROOT {
                 let node = self.node(place);
                 path.push(match &node.edge {
@@ -263,35 +263,35 @@ impl Subscriptions {
         self.nodes.len() - self.free.len() - 1
     }
 
-    fn node(&self, place: Place) -> &Node {
+    fn node(&self, place: NodeIndex) -> &TrieNode {
         &self.nodes[index(place)]
     }
 
-    fn node_mut(&mut self, place: Place) -> &mut Node {
+    fn node_mut(&mut self, place: NodeIndex) -> &mut TrieNode {
         &mut self.nodes[index(place)]
     }
 
-    fn subscribers_mut(&mut self, place: Place, multi: bool) -> &mut Subscribers {
+    fn subscribers_mut(&mut self, place: NodeIndex, multi: bool) -> &mut Subscribers {
         let node = self.node_mut(place);
         if multi { &mut node.multi } else { &mut node.exact }
     }
 
-    fn shares_mut(&mut self, place: Place, multi: bool) -> Option<&mut BTreeMap<TopicFilter, Share>> {
+    fn shares_mut(&mut self, place: NodeIndex, multi: bool) -> Option<&mut BTreeMap<TopicFilter, Share>> {
         let shares = self.node_mut(place).shares.as_deref_mut()?;
         Some(if multi { &mut shares.multi } else { &mut shares.exact })
     }
 
-    fn child(&self, parent: Place, level: &[u8]) -> Option<Place> {
+    fn child(&self, parent: NodeIndex, level: &[u8]) -> Option<NodeIndex> {
         if level == b"+" { self.node(parent).plus } else { self.named_child(parent, level) }
     }
 
-    fn named_child(&self, parent: Place, level: &[u8]) -> Option<Place> {
+    fn named_child(&self, parent: NodeIndex, level: &[u8]) -> Option<NodeIndex> {
         let hash = hash(self.seed, parent, level);
         let found = self.named.find(hash, |place| hangs(&self.nodes, *place, parent, level));
         found.copied()
     }
 
-    fn grow(&mut self, parent: Place, level: &[u8]) -> Place {
+    fn grow(&mut self, parent: NodeIndex, level: &[u8]) -> NodeIndex {
         let plus = level == b"+";
         let edge = if plus { Edge::Plus } else { Edge::Named(level.into()) };
         let fresh = node(parent, edge);
@@ -303,7 +303,7 @@ impl Subscriptions {
             None => {
                 let place = u32::try_from(self.nodes.len());
                 self.nodes.push(fresh);
-                Place(place.expect("settings bound subscriptions far below 2^32 levels"))
+                NodeIndex(place.expect("settings bound subscriptions far below 2^32 levels"))
             }
         };
         if plus {
@@ -312,16 +312,16 @@ impl Subscriptions {
         }
         self.node_mut(parent).named += 1;
         let (seed, nodes) = (self.seed, &self.nodes);
-        let rehash = |place: &Place| match &nodes[index(*place)] {
-            Node { edge: Edge::Named(level), parent, .. } => hash(seed, *parent, level),
-            Node { edge: Edge::Plus, .. } => 0,
+        let rehash = |place: &NodeIndex| match &nodes[index(*place)] {
+            TrieNode { edge: Edge::Named(level), parent, .. } => hash(seed, *parent, level),
+            TrieNode { edge: Edge::Plus, .. } => 0,
         };
         self.named.insert_unique(hash(seed, parent, level), place, rehash);
         place
     }
 
     /// Removes the nodes from here upwards that are not needed any more; false if one was not found in the table.
-    fn prune(&mut self, from: Place) -> bool {
+    fn prune(&mut self, from: NodeIndex) -> bool {
         let (mut place, mut found_all) = (from, true);
         while place != ROOT {
             let node = self.node_mut(place);
@@ -353,9 +353,9 @@ impl Subscriptions {
     }
 }
 
-fn node(parent: Place, edge: Edge) -> Node {
+fn node(parent: NodeIndex, edge: Edge) -> TrieNode {
     let (exact, multi) = (Subscribers::new(), Subscribers::new());
-    Node { parent, edge, named: 0, plus: None, exact, multi, shares: None }
+    TrieNode { parent, edge, named: 0, plus: None, exact, multi, shares: None }
 }
 
 /// The pattern's levels before a final `#`, and whether there is one.
@@ -372,7 +372,7 @@ fn levels(filter: &TopicFilter) -> (impl Iterator<Item = &[u8]>, bool) {
     (levels, multi)
 }
 
-fn hangs(nodes: &[Node], place: Place, parent: Place, level: &[u8]) -> bool {
+fn hangs(nodes: &[TrieNode], place: NodeIndex, parent: NodeIndex, level: &[u8]) -> bool {
     let node = &nodes[index(place)];
     match &node.edge {
         Edge::Named(name) => node.parent == parent && **name == *level,
@@ -380,13 +380,13 @@ fn hangs(nodes: &[Node], place: Place, parent: Place, level: &[u8]) -> bool {
     }
 }
 
-fn hash(seed: u64, parent: Place, level: &[u8]) -> u64 {
+fn hash(seed: u64, parent: NodeIndex, level: &[u8]) -> u64 {
     let mut hasher = SipHasher13::new_with_keys(seed, u64::from(parent.0));
     hasher.write(level);
     hasher.finish()
 }
 
-fn index(place: Place) -> usize {
+fn index(place: NodeIndex) -> usize {
     usize::try_from(place.0).expect("a machine that holds the state has 32 bit addresses at least")
 }
 

@@ -15,7 +15,7 @@ use tokio::time::sleep;
 
 use crate::checker::grouped;
 use crate::history::{Fault, Micros};
-use crate::run_state::{Phase, RunState};
+use crate::run_state::{RunPhase, RunState};
 
 const FAULT: Style = AnsiColor::Yellow.on_default();
 const GOOD: Style = AnsiColor::Green.on_default();
@@ -114,10 +114,10 @@ impl Progress {
         let delivered = (arrivals.saturating_sub(before.2)) as f64 / span;
         *before = (now, acknowledged, arrivals);
         let doing = match (phase, &*self.fault.lock()) {
-            (Phase::Opening, _) => "connecting and subscribing".to_owned(),
-            (Phase::Loaded, Some(fault)) => format!("{FAULT}{fault}{FAULT:#}"),
-            (Phase::Loaded, None) => "no fault".to_owned(),
-            (Phase::Draining | Phase::Over, _) => "finishing".to_owned(),
+            (RunPhase::Opening, _) => "connecting and subscribing".to_owned(),
+            (RunPhase::Loaded, Some(fault)) => format!("{FAULT}{fault}{FAULT:#}"),
+            (RunPhase::Loaded, None) => "no fault".to_owned(),
+            (RunPhase::Draining | RunPhase::Over, _) => "finishing".to_owned(),
         };
         format!(
             "{FAINT}{}{FAINT:#} {} acknowledged ({rate:.0}/s), {} delivered ({delivered:.0}/s), {clients}; {doing}",

@@ -17,7 +17,7 @@ use crate::history::{History, Observation, micros};
 use crate::inspection::Inspection;
 use crate::nemesis::{self, FaultContext};
 use crate::progress::Progress;
-use crate::run_state::{ClientStatus, Phase, RunState};
+use crate::run_state::{ClientStatus, RunPhase, RunState};
 use crate::{Error, Plan, TOPICS, samples};
 
 /// How long all clients may take to connect and subscribe. A new cluster may still be forming.
@@ -98,7 +98,7 @@ pub(crate) async fn run_inspected(
         let left = unfinished.map(|(place, said)| Observation { at, place, said });
         state.history.lock().left.extend(left);
     }
-    state.phase.send_replace(Phase::Over);
+    state.phase.send_replace(RunPhase::Over);
     let left = async { while participants.join_next().await.is_some() {} };
     // Dropping the set ends the clients that are left. The verdict does not depend on them.
     let _left = timeout(LEAVING_TIMEOUT, left).await;
@@ -143,7 +143,7 @@ async fn load(
 ) -> Result<(), Error> {
     let began = context.run.now();
     context.run.history.lock().load = Some((began, None));
-    context.run.phase.send_replace(Phase::Loaded);
+    context.run.phase.send_replace(RunPhase::Loaded);
     let until = Instant::now() + plan.duration;
     let result = nemesis::run(context, kinds, until, stop.clone(), progress).await;
     context.run.history.lock().load = Some((began, Some(context.run.now())));
@@ -154,7 +154,7 @@ async fn load(
 async fn drain(state: &RunState, limit: Duration, progress: &Progress) {
     progress.message("finishing: every client connects once more, and nothing new is published");
     let began = state.now();
-    state.phase.send_replace(Phase::Draining);
+    state.phase.send_replace(RunPhase::Draining);
     let until = Instant::now() + limit;
     while Instant::now() < until && !finished(state, began) {
         sleep(CHECK_INTERVAL).await;

@@ -18,7 +18,7 @@ use crate::history::{History, Micros, micros};
 
 /// What the clients do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Phase {
+pub(crate) enum RunPhase {
     /// They connect and subscribe. Nothing is published before every subscription exists.
     Opening,
     /// They publish, receive, and lose connections.
@@ -74,7 +74,7 @@ pub(crate) struct RunState {
     pub(crate) clients: Mutex<Vec<ClientStatus>>,
     /// Why this broker cannot be tested at all.
     pub(crate) refusal: Mutex<Option<String>>,
-    pub(crate) phase: watch::Sender<Phase>,
+    pub(crate) phase: watch::Sender<RunPhase>,
     /// Counts the moments at which every client cuts its connection.
     pub(crate) hops: watch::Sender<u64>,
     began: Instant,
@@ -97,7 +97,7 @@ impl RunState {
             history: Mutex::new(history),
             clients: Mutex::new(vec![ClientStatus::default(); clients]),
             refusal: Mutex::new(None),
-            phase: watch::Sender::new(Phase::Opening),
+            phase: watch::Sender::new(RunPhase::Opening),
             hops: watch::Sender::new(0),
             began: Instant::now(),
         }

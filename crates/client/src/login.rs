@@ -10,7 +10,7 @@ use quartet_packet::Utf8String;
 pub struct Login {
     /// User name.
     pub user_name: Option<Utf8String>,
-    /// Password.
+    /// The password for CONNECT.
     pub password: Option<Password>,
 }
 

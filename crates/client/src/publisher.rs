@@ -29,7 +29,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// How every message is published.
 #[derive(Clone, Debug)]
 pub struct PublishOptions {
-    /// Topic.
+    /// The topic of every message.
     pub topic: Topic,
     /// Quality of service.
     pub qos: QoS,

@@ -36,7 +36,7 @@ pub struct SubscribeOptions {
 pub enum AfterMessage {
     /// Wait for the next message.
     Continue,
-    /// Leave.
+    /// Stop receiving, and disconnect.
     Stop,
 }
 

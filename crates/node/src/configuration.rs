@@ -51,7 +51,7 @@ use key::Key;
 use layers::{Layers, Origin};
 pub(crate) use problem::Error;
 use problem::Problem;
-use reader::Reader;
+use reader::ConfigReader;
 
 /// In bytes. A configuration has a few hundred lines; a larger file is another one by mistake.
 const MAXIMUM_FILE: u64 = 1 << 20;
@@ -115,7 +115,7 @@ impl Config {
         for flag in &overrides.flags {
             layers.flag(flag);
         }
-        let mut reader = Reader::new(layers, path.parent().unwrap_or(Path::new("")));
+        let mut reader = ConfigReader::new(layers, path.parent().unwrap_or(Path::new("")));
         let config = Self::sections(&mut reader);
         if let Some(config) = &config {
             check::all(&mut reader, config);
@@ -173,7 +173,7 @@ impl Config {
     }
 
     /// Reads all sections, in the order of the reference; `None` if a required key is missing.
-    fn sections(reader: &mut Reader) -> Option<Self> {
+    fn sections(reader: &mut ConfigReader) -> Option<Self> {
         let node = node::Config::read(reader);
         let listeners = listener::read(reader);
         let authentication = authentication::read(reader);

@@ -23,7 +23,9 @@ use quartet_packet::{
     PacketId, PublishProperties, QoS, ReasonCode, SubscriptionOptions, Topic, TopicFilter, Utf8String,
     Version,
 };
-use quartet_replica::{CloseAllReason, Config, Delivery, DeliveryContent, QoS0Message, Replica, Seed, Sink};
+use quartet_replica::{
+    CloseAllReason, Config, ConnectionEffect, DeliveryContent, QoS0Message, Replica, Seed, Sink,
+};
 use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
 
@@ -33,14 +35,17 @@ const PAYLOAD: usize = 1024;
 
 /// Keeps CONNACKs and PUBLISHes.
 #[derive(Default)]
-struct Told(Mutex<Vec<Delivery>>);
+struct Told(Mutex<Vec<ConnectionEffect>>);
 
 impl Sink for Told {
-    fn perform(&self, _: LogIndex, deliveries: Vec<Delivery>) {
-        let wanted = |delivery: &Delivery| {
+    fn perform(&self, _: LogIndex, deliveries: Vec<ConnectionEffect>) {
+        let wanted = |delivery: &ConnectionEffect| {
             matches!(
                 delivery,
-                Delivery::Send { packet: ServerPacket::ConnAck { .. } | ServerPacket::Publish { .. }, .. }
+                ConnectionEffect::Send {
+                    packet: ServerPacket::ConnAck { .. } | ServerPacket::Publish { .. },
+                    ..
+                }
             )
         };
         self.0.lock().extend(deliveries.into_iter().filter(wanted));
@@ -130,7 +135,8 @@ impl Node {
         while (sessions.len() as u64) < count {
             tokio::time::sleep(Duration::from_millis(5)).await;
             for delivery in self.told.0.lock().drain(..) {
-                if let Delivery::Send { packet: ServerPacket::ConnAck { session, .. }, .. } = delivery {
+                if let ConnectionEffect::Send { packet: ServerPacket::ConnAck { session, .. }, .. } = delivery
+                {
                     sessions.push(session);
                 }
             }
@@ -232,14 +238,14 @@ impl Node {
         let (mut next, mut session) = (0, SessionSlot(0));
         while next < wanted {
             tokio::time::sleep(Duration::from_millis(1)).await;
-            let taken: Vec<Delivery> = self.told.0.lock().drain(..).collect();
+            let taken: Vec<ConnectionEffect> = self.told.0.lock().drain(..).collect();
             let mut acks = Vec::new();
             for delivery in taken {
                 match delivery {
-                    Delivery::Send { packet: ServerPacket::ConnAck { session: given, .. }, .. } => {
-                        session = given
-                    }
-                    Delivery::Send {
+                    ConnectionEffect::Send {
+                        packet: ServerPacket::ConnAck { session: given, .. }, ..
+                    } => session = given,
+                    ConnectionEffect::Send {
                         packet: ServerPacket::Publish { packet_id: Some(packet_id), .. },
                         content,
                         ..
@@ -255,7 +261,7 @@ impl Node {
                         next += 1;
                         acks.push(Ack { kind: AckKind::PubAck, packet_id, reason: ReasonCode::Success });
                     }
-                    Delivery::Send { .. } | Delivery::Close { .. } => {}
+                    ConnectionEffect::Send { .. } | ConnectionEffect::Close { .. } => {}
                 }
             }
             if !acks.is_empty() {

@@ -24,16 +24,16 @@ use quartet_packet::{
     PacketId, PublishProperties, QoS, ReasonCode, SubscriptionOptions, Topic, TopicFilter, Utf8String,
     Version,
 };
-use quartet_replica::{CloseAllReason, Config, Delivery, QoS0Message, Replica, Seed, Sink};
+use quartet_replica::{CloseAllReason, Config, ConnectionEffect, QoS0Message, Replica, Seed, Sink};
 use tokio::sync::mpsc;
 use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
 
 /// Passes deliveries to the node's driver. The messages in flight bound the channel.
-struct ToDriver(mpsc::UnboundedSender<Delivery>);
+struct ToDriver(mpsc::UnboundedSender<ConnectionEffect>);
 
 impl Sink for ToDriver {
-    fn perform(&self, _: LogIndex, deliveries: Vec<Delivery>) {
+    fn perform(&self, _: LogIndex, deliveries: Vec<ConnectionEffect>) {
         for delivery in deliveries {
             self.0.send(delivery).ok();
         }
@@ -88,7 +88,7 @@ impl Driver {
         })
     }
 
-    async fn connect(&mut self, deliveries: &mut mpsc::UnboundedReceiver<Delivery>, serials: &[u64]) {
+    async fn connect(&mut self, deliveries: &mut mpsc::UnboundedReceiver<ConnectionEffect>, serials: &[u64]) {
         for serial in serials {
             let connect = Connect {
                 connection: self.connection(*serial),
@@ -104,8 +104,9 @@ impl Driver {
             self.propose(&[ConnectionCommand::Connect(connect)]).await;
         }
         while self.sessions.len() < serials.len() {
-            if let Some(Delivery::Send { to, packet: ServerPacket::ConnAck { session, .. }, .. }) =
-                deliveries.recv().await
+            if let Some(ConnectionEffect::Send {
+                to, packet: ServerPacket::ConnAck { session, .. }, ..
+            }) = deliveries.recv().await
             {
                 self.sessions.insert(to, session);
             }
@@ -115,7 +116,7 @@ impl Driver {
     /// Each subscriber receives from the publisher of the same pair on the previous node.
     async fn subscribe(
         &self,
-        deliveries: &mut mpsc::UnboundedReceiver<Delivery>,
+        deliveries: &mut mpsc::UnboundedReceiver<ConnectionEffect>,
         serials: &[u64],
         before: u64,
     ) {
@@ -133,7 +134,9 @@ impl Driver {
         }
         let mut acked = 0;
         while acked < serials.len() {
-            if let Some(Delivery::Send { packet: ServerPacket::SubAck(..), .. }) = deliveries.recv().await {
+            if let Some(ConnectionEffect::Send { packet: ServerPacket::SubAck(..), .. }) =
+                deliveries.recv().await
+            {
                 acked += 1;
             }
         }
@@ -147,13 +150,13 @@ impl Driver {
     }
 
     /// Answers all packets like a client.
-    async fn run(self, mut deliveries: mpsc::UnboundedReceiver<Delivery>) {
+    async fn run(self, mut deliveries: mpsc::UnboundedReceiver<ConnectionEffect>) {
         let mut taken = Vec::new();
         while deliveries.recv_many(&mut taken, 256).await > 0 {
             let mut acks: BTreeMap<u64, Vec<Ack>> = BTreeMap::new();
             let mut commands = Vec::new();
             for delivery in taken.drain(..) {
-                let Delivery::Send { to, packet, .. } = delivery else { continue };
+                let ConnectionEffect::Send { to, packet, .. } = delivery else { continue };
                 let mut ack = |kind, packet_id| {
                     acks.entry(to).or_default().push(Ack { kind, packet_id, reason: ReasonCode::Success });
                 };
@@ -193,7 +196,11 @@ fn cpu_seconds() -> f64 {
     ticks / 100.0
 }
 
-async fn start(seed: &Seed, seeds: &[Seed], dir: &Path) -> (Replica, mpsc::UnboundedReceiver<Delivery>) {
+async fn start(
+    seed: &Seed,
+    seeds: &[Seed],
+    dir: &Path,
+) -> (Replica, mpsc::UnboundedReceiver<ConnectionEffect>) {
     let (to_driver, deliveries) = mpsc::unbounded_channel();
     let config = Config::new(seed.name.clone(), dir, seeds.to_vec());
     let replica = Replica::start(config, Arc::new(ToDriver(to_driver))).unwrap();

@@ -29,7 +29,9 @@ mod proposing;
 mod replica;
 
 pub use applying::connection_event::{ConnectionAction, ConnectionEvent};
-pub use applying::sink::{ChosenMember, CloseAllReason, Delivery, DeliveryContent, QoS0Message, Sink};
+pub use applying::sink::{
+    ChosenMember, CloseAllReason, ConnectionEffect, DeliveryContent, QoS0Message, Sink,
+};
 pub use config::{ANY_ENTRY_SIZE, Config, Limits, Seed, Timing};
 pub use counters::CounterValues;
 pub use disk::backup::{Backup, BackupChunk, BackupContents, BackupExaminer, RestoredCluster, restore};

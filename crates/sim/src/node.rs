@@ -41,7 +41,7 @@ pub(crate) struct SimulatedNode {
     planted: Option<PlantedBug>,
     /// Durable before it is used.
     pub(crate) boot: Boot,
-    /// Durable.
+    /// It survives a crash.
     pub(crate) checkpoint: Arc<Snapshot>,
     /// `None` after a crash.
     pub(crate) process: Option<NodeProcess>,

@@ -52,7 +52,7 @@ pub fn kinds() -> impl Iterator<Item = ClientKind> {
 pub enum RepetitionRule {
     /// The rule of the product.
     Real,
-    /// Always.
+    /// Whenever the message is in doubt.
     InDoubt,
     /// When a lower identifier is free now, whether or not it was free when this one was chosen.
     LowerIsFree,

@@ -37,7 +37,7 @@ pub trait AsyncRuntime: Debug + Sized + 'static {
         + OptionalSend;
     /// The random number generator of a thread.
     type ThreadLocalRng: rand::Rng;
-    /// Queues.
+    /// Channels with many senders and one receiver.
     type Mpsc: Mpsc;
     /// Watched values.
     type Watch: Watch;

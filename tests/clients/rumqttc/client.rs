@@ -153,7 +153,6 @@ impl Client {
         Self { name, requests, port, heard, polling }
     }
 
-    /// Connects.
     pub(super) async fn connect(options: MqttOptions) -> Result<Self> {
         let client = Self::start(options);
         client.until("CONNACK comes", |heard| !heard.connacks.is_empty()).await?;

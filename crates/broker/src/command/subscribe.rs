@@ -19,7 +19,7 @@ use crate::{
 /// One filter of a SUBSCRIBE.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum FilterRequest {
-    /// Subscribe.
+    /// Subscribe to this filter with these options.
     Admit(TopicFilter, SubscriptionOptions),
     /// Answer with this code, by the front end's own rules (malformed, not available, not allowed).
     Refuse(ReasonCode),

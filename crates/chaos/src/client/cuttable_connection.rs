@@ -25,7 +25,6 @@ const LATE: Duration = Duration::from_millis(150);
 pub(crate) enum ConnectionEnd {
     /// The client ended it on purpose.
     Cut {
-        /// How.
         manner: CutManner,
         /// The rest of a half-sent packet.
         rest: BytesMut,

@@ -28,7 +28,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use super::cut::{ClientRole, Cut, CutManner};
 use super::cuttable_connection::{ConnectionEnd, CuttableConnection, connect};
 use crate::history::{Fate, Observation};
-use crate::run_state::{ClientStatus, Phase, RunState};
+use crate::run_state::{ClientStatus, RunPhase, RunState};
 
 /// How long a node may take to answer CONNECT before the client tries another one.
 const CONNACK_TIMEOUT: Duration = Duration::from_secs(3);
@@ -62,7 +62,7 @@ pub(crate) struct Participant {
     filters: Vec<TopicFilter>,
     session: SessionState,
     rng: StdRng,
-    phase: watch::Receiver<Phase>,
+    phase: watch::Receiver<RunPhase>,
     hops: watch::Receiver<u64>,
     node: usize,
     /// A CONNECT may have been sent.
@@ -107,7 +107,7 @@ impl Participant {
 
     /// Connects again and again until the run is over, then ends the session.
     pub(crate) async fn run(mut self) {
-        while *self.phase.borrow() != Phase::Over {
+        while *self.phase.borrow() != RunPhase::Over {
             self.connection().await;
         }
         self.end_session().await;
@@ -146,7 +146,7 @@ impl Participant {
 
     /// Everything from CONNECT to the end of the connection; `Ok` when the run is over.
     async fn converse(&mut self, connection: &mut CuttableConnection) -> Result<(), ConnectionEnd> {
-        let calm = *self.phase.borrow() == Phase::Draining;
+        let calm = *self.phase.borrow() == RunPhase::Draining;
         if !calm && self.rng.random_bool(0.12) {
             connection.cut = Some(Cut::opening(&mut self.rng));
         }
@@ -231,17 +231,17 @@ impl Participant {
         loop {
             let phase = *self.phase.borrow_and_update();
             match phase {
-                Phase::Over => return Ok(()),
-                Phase::Draining if !calm => return close(),
-                Phase::Opening | Phase::Loaded | Phase::Draining => {}
+                RunPhase::Over => return Ok(()),
+                RunPhase::Draining if !calm => return close(),
+                RunPhase::Opening | RunPhase::Loaded | RunPhase::Draining => {}
             }
             let publishes = self.role == ClientRole::Publisher
-                && phase == Phase::Loaded
+                && phase == RunPhase::Loaded
                 && self.session.in_flight() < self.window;
             tokio::select! {
                 packet = connection.receive() => self.receive(connection, packet?).await?,
                 () = sleep_until(self.next_publish), if publishes => self.publish(connection).await?,
-                () = sleep_until(if phase == Phase::Loaded { cut_at } else { far }) => {
+                () = sleep_until(if phase == RunPhase::Loaded { cut_at } else { far }) => {
                     if connection.cut.is_some() {
                         return close();
                     }
@@ -256,7 +256,7 @@ impl Participant {
                     ping_at = Instant::now() + PING_INTERVAL;
                 }
                 Ok(()) = self.hops.changed() => {
-                    if phase == Phase::Loaded {
+                    if phase == RunPhase::Loaded {
                         connection.cut = Some(Cut { passes: 0, ..Cut::handshake(self.role, &mut self.rng) });
                         cut_at = Instant::now() + CUT_TIMEOUT;
                     }

@@ -18,7 +18,7 @@ use crate::edge::limits::keyed_table::KeyedTable;
 
 /// The waits of one kind of record.
 #[derive(Debug)]
-struct Pace {
+struct FailurePace {
     free: f64,
     forgotten: Duration,
     first: Duration,
@@ -26,7 +26,7 @@ struct Pace {
 }
 
 /// Allows for a few typing errors.
-const OF_CLIENT: Pace = Pace {
+const OF_CLIENT: FailurePace = FailurePace {
     free: 5.0,
     forgotten: Duration::from_secs(120),
     first: Duration::from_secs(1),
@@ -34,7 +34,7 @@ const OF_CLIENT: Pace = Pace {
 };
 
 /// Guesses with many client ids or from many addresses. The real user may be among those who wait.
-const OF_USER: Pace = Pace {
+const OF_USER: FailurePace = FailurePace {
     free: 50.0,
     forgotten: Duration::from_secs(5),
     first: Duration::from_millis(100),
@@ -43,7 +43,7 @@ const OF_USER: Pace = Pace {
 
 /// Many clients may share an address, and hundreds may have an old password after a change. The operator configures how many pass without a
 /// wait.
-const OF_ADDRESS: Pace = Pace {
+const OF_ADDRESS: FailurePace = FailurePace {
     free: 0.0,
     forgotten: Duration::from_secs(1),
     first: Duration::from_millis(100),
@@ -71,7 +71,7 @@ struct Record {
     wrong: f64,
     at: Instant,
     until: Instant,
-    pace: &'static Pace,
+    pace: &'static FailurePace,
 }
 
 impl Record {
@@ -126,7 +126,7 @@ impl FailedAttempts {
     }
 
     /// The records of a client, its own first: key, pace, and the number of attempts without a wait.
-    fn keys(&self, who: AttemptKey<'_>) -> impl Iterator<Item = (u64, &'static Pace, f64)> {
+    fn keys(&self, who: AttemptKey<'_>) -> impl Iterator<Item = (u64, &'static FailurePace, f64)> {
         let AttemptKey { address, user, client_id } = who;
         let address = client_network(address);
         let of_address = match self.free_of_address.load(Ordering::Relaxed) {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use quartet_broker::LogIndex;
 use quartet_connection::StopReason;
-use quartet_replica::{CloseAllReason, Delivery, DeliveryContent, QoS0Message, Sink};
+use quartet_replica::{CloseAllReason, ConnectionEffect, DeliveryContent, QoS0Message, Sink};
 
 use crate::clients::mailbox::MailboxItem;
 use crate::clients::mailboxes::Mailboxes;
@@ -27,9 +27,9 @@ impl ReplicaSink {
 }
 
 impl Sink for ReplicaSink {
-    fn perform(&self, entry: LogIndex, deliveries: Vec<Delivery>) {
+    fn perform(&self, entry: LogIndex, deliveries: Vec<ConnectionEffect>) {
         let items = deliveries.into_iter().map(|delivery| match delivery {
-            Delivery::Send { to, packet, content } => {
+            ConnectionEffect::Send { to, packet, content } => {
                 let item = match content {
                     DeliveryContent::None => MailboxItem::Packet { packet, message: None },
                     DeliveryContent::InMemory(message) => {
@@ -39,7 +39,7 @@ impl Sink for ReplicaSink {
                 };
                 (to, item)
             }
-            Delivery::Close { connection, reason } => (connection, MailboxItem::Close(reason)),
+            ConnectionEffect::Close { connection, reason } => (connection, MailboxItem::Close(reason)),
         });
         self.mailboxes.perform(entry, items);
     }

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use super::key::Applies::Restart;
-use super::reader::Reader;
+use super::reader::ConfigReader;
 
 /// Settings of the access list.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -14,7 +14,7 @@ pub(crate) struct Config {
 impl Config {
     /// Reads the section.
     #[rustfmt::skip]
-    pub(super) fn read(reader: &mut Reader) -> Self {
+    pub(super) fn read(reader: &mut ConfigReader) -> Self {
         let file = reader.section("access").key("file", Restart,
             "An access list that this node watches, and loads for the whole cluster whenever it changes. The node serves no client before \
              the list is in force. The last change wins, whether the file or `quartet acl load` made it. Name the file on one node, or \

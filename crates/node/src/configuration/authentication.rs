@@ -6,7 +6,7 @@ use super::choice::Choice;
 use super::field::{Field, text};
 use super::key::Applies::{AtOnce, NextConnection};
 use super::layers::Value;
-use super::reader::Reader;
+use super::reader::ConfigReader;
 use super::units::Span;
 use crate::authentication::http::{self, Url, WhenDown};
 use crate::authentication::jwt::{self, KeyFile, TopicClaims};
@@ -68,7 +68,7 @@ impl Field for Url {
 
 /// Reads the sections.
 #[rustfmt::skip]
-pub(super) fn read(reader: &mut Reader) -> Config {
+pub(super) fn read(reader: &mut ConfigReader) -> Config {
     let mut section = reader.section("authentication");
     let order: Vec<IdentitySource> = section.key("order", NextConnection,
         "Who is asked about a user name and a password. The first that knows the user decides. Empty: all that are configured, in the \
@@ -94,7 +94,7 @@ pub(super) fn read(reader: &mut Reader) -> Config {
     config
 }
 
-fn check_order(reader: &mut Reader, order: &[IdentitySource], configured: &[IdentitySource]) {
+fn check_order(reader: &mut ConfigReader, order: &[IdentitySource], configured: &[IdentitySource]) {
     let path = "authentication.order";
     for (index, asked) in order.iter().enumerate() {
         let name = asked.name();
@@ -114,7 +114,7 @@ fn check_order(reader: &mut Reader, order: &[IdentitySource], configured: &[Iden
 }
 
 #[rustfmt::skip]
-fn read_jwt(reader: &mut Reader) -> Option<jwt::Config> {
+fn read_jwt(reader: &mut ConfigReader) -> Option<jwt::Config> {
     let path = "authentication.jwt";
     let mut section = reader.section(path);
     let key = section.key("key", NextConnection,
@@ -160,7 +160,7 @@ fn read_jwt(reader: &mut Reader) -> Option<jwt::Config> {
 const MAXIMUM_LEEWAY: u64 = 3600;
 
 #[rustfmt::skip]
-fn read_http(reader: &mut Reader) -> Option<http::Config> {
+fn read_http(reader: &mut ConfigReader) -> Option<http::Config> {
     let mut section = reader.section("authentication.http");
     let url = section.key("url", NextConnection,
         "A server that decides who a client is. It is asked by plain HTTP, so it is best on this machine.").optional();

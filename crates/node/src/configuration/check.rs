@@ -2,13 +2,13 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use super::reader::Reader;
+use super::reader::ConfigReader;
 use super::units::ByteSize;
 use super::{Config, cluster, http, limits, listener, node};
 use crate::authentication;
 
 /// Checks all rules, and reports problems to the reader.
-pub(super) fn all(reader: &mut Reader, config: &Config) {
+pub(super) fn all(reader: &mut ConfigReader, config: &Config) {
     let Config { node, listeners, authentication, cluster, http, limits, .. } = config;
     exposure(reader, node, listeners, cluster);
     admission(reader, listeners, authentication);
@@ -20,7 +20,7 @@ pub(super) fn all(reader: &mut Reader, config: &Config) {
 
 /// A port that any machine could use is only allowed on loopback, or with `insecure`.
 fn exposure(
-    reader: &mut Reader,
+    reader: &mut ConfigReader,
     node: &node::Config,
     listeners: &[listener::Config],
     cluster: &cluster::Config,
@@ -60,7 +60,11 @@ fn loopback(address: SocketAddr) -> SocketAddr {
 }
 
 /// A listener that refuses every client would look broken.
-fn admission(reader: &mut Reader, listeners: &[listener::Config], authentication: &authentication::Config) {
+fn admission(
+    reader: &mut ConfigReader,
+    listeners: &[listener::Config],
+    authentication: &authentication::Config,
+) {
     if authentication.knows_anybody() {
         return;
     }
@@ -76,7 +80,7 @@ fn admission(reader: &mut Reader, listeners: &[listener::Config], authentication
 }
 
 /// The API is not open to other machines by default, since its tokens are not encrypted on the way. Probes and metrics may be.
-fn tokens(reader: &mut Reader, node: &node::Config, http: &http::Config) {
+fn tokens(reader: &mut ConfigReader, node: &node::Config, http: &http::Config) {
     let open = http.address.is_some_and(|address| !address.ip().is_loopback());
     if open && http.tokens.is_some() && http.from == http::ApiClients::Anywhere && !node.insecure {
         let text = "http.api.from = \"anywhere\" accepts tokens from other machines, without encryption; remove it, or \
@@ -87,7 +91,7 @@ fn tokens(reader: &mut Reader, node: &node::Config, http: &http::Config) {
 
 /// The second socket on a port could not listen.
 fn ports(
-    reader: &mut Reader,
+    reader: &mut ConfigReader,
     listeners: &[listener::Config],
     cluster: &cluster::Config,
     http: &http::Config,
@@ -111,7 +115,7 @@ fn collide(a: SocketAddr, b: SocketAddr) -> bool {
 }
 
 /// The seeds have to name this node, at the address where it listens.
-fn membership(reader: &mut Reader, node: &node::Config, cluster: &cluster::Config) {
+fn membership(reader: &mut ConfigReader, node: &node::Config, cluster: &cluster::Config) {
     if cluster.seeds.is_empty() {
         return; // A missing list is reported already.
     }
@@ -149,7 +153,7 @@ fn same_machine(seed: IpAddr, own: IpAddr) -> bool {
 }
 
 /// A packet larger than a batch, a message or the window is sent alone, so these sizes need not fit each other.
-fn sizes(reader: &mut Reader, cluster: &cluster::Config, limits: &limits::Config) {
+fn sizes(reader: &mut ConfigReader, cluster: &cluster::Config, limits: &limits::Config) {
     let (rate, packet) = (limits.publish_bytes_per_second, limits.maximum_packet_size);
     if rate.0 > 0 && rate.0.saturating_mul(limits::MAXIMUM_PAUSE) < packet.0 {
         let text = format!(

@@ -8,7 +8,7 @@ use super::field::{Field, text};
 use super::key::Applies::Restart;
 use super::layers::Value;
 use super::node::valid_name;
-use super::reader::Reader;
+use super::reader::ConfigReader;
 use super::units::{ByteSize, Span};
 use crate::edge::tls::ClusterFiles;
 
@@ -47,7 +47,7 @@ const MAXIMUM_SEEDS: usize = 9;
 impl Config {
     /// Reads the section; `None` if a required key is missing.
     #[rustfmt::skip]
-    pub(super) fn read(reader: &mut Reader) -> Option<Self> {
+    pub(super) fn read(reader: &mut ConfigReader) -> Option<Self> {
         let mut section = reader.section("cluster");
         let address = section.key("address", Restart,
             "Where this node listens for its peers, and for commands such as `quartet cluster` and `quartet session` (gRPC).")
@@ -113,7 +113,7 @@ impl Config {
         address.map(|_| Self { certificates, ..config })
     }
 
-    fn check(&self, reader: &mut Reader) {
+    fn check(&self, reader: &mut ConfigReader) {
         if self.seeds.len() > MAXIMUM_SEEDS {
             let text = format!(
                 "cluster.seeds lists {} nodes; more than {MAXIMUM_SEEDS} voters slow every commit: list the first \
@@ -181,7 +181,7 @@ impl Config {
 
 /// The files of `[cluster]`: all three, or none.
 fn certificates(
-    reader: &mut Reader,
+    reader: &mut ConfigReader,
     certificate: Option<PathBuf>,
     key: Option<PathBuf>,
     authority: Option<PathBuf>,

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use super::choice::Choice;
 use super::for_node::{ApiConfig, HttpConfig};
 use super::key::Applies::Restart;
-use super::reader::Reader;
+use super::reader::ConfigReader;
 
 /// Settings of HTTP.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,7 +34,7 @@ impl Choice for ApiClients {
 impl Config {
     /// Reads the sections.
     #[rustfmt::skip]
-    pub(super) fn read(reader: &mut Reader) -> Self {
+    pub(super) fn read(reader: &mut ConfigReader) -> Self {
         let address = reader.section("http").key("address", Restart,
             "Where the node answers probes and requests for metrics (HTTP). Without it there is no such port. Nothing that clients \
              publish can be read there, so it may be open to other machines.").optional();

@@ -5,7 +5,7 @@
 //! ```
 //!
 //! Each layer adds to one flat map from a dotted path (`limits.receive_maximum`, `listener.0.address`) to a value with its origin, so that
-//! errors can say where the value was written. `Reader` knows which paths exist.
+//! errors can say where the value was written. `ConfigReader` knows which paths exist.
 
 use std::collections::BTreeMap;
 use std::fmt;

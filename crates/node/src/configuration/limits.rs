@@ -4,7 +4,7 @@ use quartet_connection::{ExcessAction, MAX_OUTBOUND_ALIASES, ResponseInformation
 
 use super::choice::Choice;
 use super::key::Applies::{AtOnce, NextConnection, Restart};
-use super::reader::Reader;
+use super::reader::ConfigReader;
 use super::units::{ByteSize, Span};
 
 /// Limits of a node's clients.
@@ -57,7 +57,7 @@ pub(super) const MAXIMUM_PAUSE: u64 = 10;
 impl Config {
     /// Reads the section.
     #[rustfmt::skip]
-    pub(super) fn read(reader: &mut Reader) -> Self {
+    pub(super) fn read(reader: &mut ConfigReader) -> Self {
         let mut section = reader.section("limits");
         let above_zero = |span: &Span| match span.0.is_zero() {
             true => Err("zero would end every connection at once; write at least \"1s\"".to_owned()),

@@ -8,7 +8,7 @@ use super::choice::Choice;
 use super::field::{Field, text};
 use super::key::Applies::Restart;
 use super::layers::Value;
-use super::reader::Reader;
+use super::reader::ConfigReader;
 use super::section::Section;
 use crate::edge::listener::{Listener, ListenerTls, Network, Protocol, WebSocketRules};
 use crate::edge::tls::{self, ClientCertificate, ClientNameKind, PemFile};
@@ -132,7 +132,7 @@ const MAXIMUM_LISTENERS: usize = 16;
 const MAXIMUM_PROXIES: usize = 64;
 
 /// Reads all listeners; at least one is required.
-pub(super) fn read(reader: &mut Reader) -> Vec<Config> {
+pub(super) fn read(reader: &mut ConfigReader) -> Vec<Config> {
     let count = reader.count("listener");
     if count == 0 {
         let text = "there is no listener, so no client could connect; write [[listener]] and \
@@ -148,7 +148,7 @@ pub(super) fn read(reader: &mut Reader) -> Vec<Config> {
 }
 
 #[rustfmt::skip]
-fn read_one(reader: &mut Reader, path: &str) -> Option<Config> {
+fn read_one(reader: &mut ConfigReader, path: &str) -> Option<Config> {
     let mut section = reader.section(path);
     let address: Option<SocketAddr> = section.key("address", Restart,
         "Where it listens. An IPv6 address accepts no IPv4 clients: `[::]` and `0.0.0.0` may be two listeners with the same port.")

@@ -2,7 +2,7 @@
 
 use super::choice::Choice;
 use super::key::Applies::{AtOnce, Restart};
-use super::reader::Reader;
+use super::reader::ConfigReader;
 
 /// Settings of the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,7 +32,7 @@ pub(crate) enum Format {
 impl Config {
     /// Reads the section.
     #[rustfmt::skip]
-    pub(super) fn read(reader: &mut Reader) -> Self {
+    pub(super) fn read(reader: &mut ConfigReader) -> Self {
         let mut section = reader.section("log");
         Self {
             level: section.key("level", AtOnce, "The least important level that is written.").or(Level::Info),

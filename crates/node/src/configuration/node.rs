@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use super::key::Applies::{AtOnce, Restart};
-use super::reader::Reader;
+use super::reader::ConfigReader;
 use super::server_reference::ServerReference;
 use super::units::Span;
 
@@ -29,7 +29,7 @@ const MAXIMUM_WAIT: Duration = Duration::from_secs(600);
 impl Config {
     /// Reads the section; `None` if a required key is missing.
     #[rustfmt::skip]
-    pub(super) fn read(reader: &mut Reader) -> Option<Self> {
+    pub(super) fn read(reader: &mut ConfigReader) -> Option<Self> {
         let mut section = reader.section("node");
         let name = section.key("name", Restart,
             "Name of this node, as `cluster.seeds` has it. People address the node by it; the node's identity is on its disk.")

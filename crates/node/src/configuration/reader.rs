@@ -16,7 +16,7 @@ const MAXIMUM_PROBLEMS: usize = 20;
 
 /// Reads settings out of layers.
 #[derive(Debug, Default)]
-pub(crate) struct Reader {
+pub(crate) struct ConfigReader {
     /// Relative paths start here.
     pub(super) base: PathBuf,
     pub(super) settings: BTreeMap<String, Setting>,
@@ -29,7 +29,7 @@ pub(crate) struct Reader {
     problems: Vec<Problem>,
 }
 
-impl Reader {
+impl ConfigReader {
     /// Reads from these layers; relative paths start at `base`.
     pub(crate) fn new(layers: Layers, base: impl Into<PathBuf>) -> Self {
         let Layers { settings, sections, problems } = layers;

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use super::Config;
 use super::layers::Layers;
-use super::reader::Reader;
+use super::reader::ConfigReader;
 
 pub use super::key::{Applies, Key};
 
@@ -14,7 +14,7 @@ pub fn keys() -> Vec<Key> {
     let mut layers = Layers::default();
     // One listener is read for all. A node that joins may leave out `seeds`.
     layers.file(Path::new(""), "[[listener]]\n[cluster]\njoin = true\n");
-    let mut reader = Reader::new(layers, "");
+    let mut reader = ConfigReader::new(layers, "");
     Config::sections(&mut reader);
     reader.finish().0
 }

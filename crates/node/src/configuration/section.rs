@@ -8,11 +8,11 @@ use std::path::PathBuf;
 use super::field::Field;
 use super::key::{Applies, Key};
 use super::layers::{Origin, Value, join};
-use super::reader::Reader;
+use super::reader::ConfigReader;
 
 /// A section.
 pub(crate) struct Section<'a> {
-    pub(super) reader: &'a mut Reader,
+    pub(super) reader: &'a mut ConfigReader,
     pub(super) path: String,
 }
 
@@ -32,7 +32,7 @@ impl Section<'_> {
 
 /// Reads one key.
 pub(crate) struct KeyReader<'a> {
-    reader: &'a mut Reader,
+    reader: &'a mut ConfigReader,
     key: Key,
     /// Why it has no effect, if it has none.
     without_effect: Option<&'static str>,

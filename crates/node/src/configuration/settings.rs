@@ -10,7 +10,7 @@ use super::key::Applies::Formation;
 use super::key::Key;
 use super::layers::{Layers, Origin};
 use super::problem::{Error, Problem};
-use super::reader::Reader;
+use super::reader::ConfigReader;
 use super::section::KeyReader;
 use super::units::{ByteSize, Span};
 
@@ -22,7 +22,7 @@ const DEFAULT: &str = "default";
 
 /// The keys, with the values that these settings have. A value that means "for ever" is not written.
 pub(crate) fn keys(settings: &Settings) -> Vec<Key> {
-    let mut reader = Reader::default();
+    let mut reader = ConfigReader::default();
     read_over(&mut reader, settings);
     reader.finish().0
 }
@@ -51,7 +51,7 @@ pub(crate) fn changed(settings: &Settings, assignments: &[String]) -> Result<Set
     for assignment in wanted {
         layers.flag(&format!("{SECTION}.{assignment}"));
     }
-    let mut reader = Reader::new(layers, "");
+    let mut reader = ConfigReader::new(layers, "");
     let settings = read_over(&mut reader, &Settings::of_new_clusters());
     let (_, problems) = reader.finish();
     if problems.is_empty() {
@@ -64,7 +64,7 @@ pub(crate) fn changed(settings: &Settings, assignments: &[String]) -> Result<Set
 
 /// Reads the section. Keys that are not written have the values of `defaults`.
 #[rustfmt::skip]
-pub(super) fn read_over(reader: &mut Reader, defaults: &Settings) -> Settings {
+pub(super) fn read_over(reader: &mut ConfigReader, defaults: &Settings) -> Settings {
     let mut section = reader.section(SECTION);
     let policies = &defaults.policies;
     Settings {

@@ -1,7 +1,7 @@
 //! `[storage]`: the log, checkpoints and messages of this node.
 
 use super::key::Applies::Restart;
-use super::reader::Reader;
+use super::reader::ConfigReader;
 use super::units::ByteSize;
 
 /// Settings of a node's storage.
@@ -19,7 +19,7 @@ const MINIMUM_CHECKPOINT: ByteSize = ByteSize::kib(64);
 impl Config {
     /// Reads the section.
     #[rustfmt::skip]
-    pub(super) fn read(reader: &mut Reader) -> Self {
+    pub(super) fn read(reader: &mut ConfigReader) -> Self {
         let mut section = reader.section("storage");
         Self {
             checkpoint_after: section.key("checkpoint_after", Restart,

@@ -1,7 +1,7 @@
 //! `[sys]`: the topics under `$SYS`.
 
 use super::key::Applies::Restart;
-use super::reader::Reader;
+use super::reader::ConfigReader;
 use super::units::Span;
 
 /// Settings of `$SYS`.
@@ -13,7 +13,7 @@ pub(crate) struct Config {
 impl Config {
     /// Reads the section.
     #[rustfmt::skip]
-    pub(super) fn read(reader: &mut Reader) -> Self {
+    pub(super) fn read(reader: &mut ConfigReader) -> Self {
         let interval = reader.section("sys").key("interval", Restart,
             "How often this node reports its counts for `$SYS`. The leader also updates the topics at this interval, so it is best the \
              same on every node. Zero turns both off.")

@@ -11,7 +11,7 @@ use bytes::Bytes;
 
 use super::log_id::{log_id, put_log_id};
 use super::membership::{membership, membership_len, put_membership};
-use super::reader::Reader;
+use super::reader::RecordReader;
 use super::{ENVELOPE_LEN, seal, unseal};
 use crate::batch::Batch;
 use crate::error::Error;
@@ -48,7 +48,7 @@ pub fn encode_entry(entry: &Entry, out: &mut Vec<u8>) {
 /// [`Error::Malformed`].
 pub fn decode_entry(value: &Bytes) -> Result<Entry, Error> {
     let body = unseal("log entry", value)?;
-    let mut reader = Reader::new("log entry", body);
+    let mut reader = RecordReader::new("log entry", body);
     let log_id = log_id(&mut reader)?;
     let payload = match reader.u8()? {
         BLANK => {

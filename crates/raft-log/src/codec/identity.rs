@@ -1,6 +1,6 @@
 //! The encoding of a node's identity: cluster id (16 bytes), node id (8 bytes), name (length and UTF-8).
 
-use super::reader::{Reader, put_string};
+use super::reader::{RecordReader, put_string};
 use super::{seal, unseal};
 use crate::error::Error;
 use crate::identity::Identity;
@@ -19,7 +19,7 @@ pub fn encode_identity(identity: &Identity, out: &mut Vec<u8>) {
 /// # Errors
 /// [`Error::Malformed`].
 pub fn decode_identity(value: &[u8]) -> Result<Identity, Error> {
-    let mut reader = Reader::new("node identity", unseal("node identity", value)?);
+    let mut reader = RecordReader::new("node identity", unseal("node identity", value)?);
     let identity = Identity { cluster_id: reader.u128()?, node_id: reader.u64()?, name: reader.string()? };
     reader.end()?;
     Ok(identity)

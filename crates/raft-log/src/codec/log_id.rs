@@ -1,6 +1,6 @@
 //! The encoding of a log id: term (8 bytes), index (8 bytes).
 
-use super::reader::Reader;
+use super::reader::RecordReader;
 use super::{seal, unseal};
 use crate::error::Error;
 use crate::type_config::LogId;
@@ -15,7 +15,7 @@ pub fn encode_log_id(log_id: &LogId, out: &mut Vec<u8>) {
 /// # Errors
 /// [`Error::Malformed`].
 pub fn decode_log_id(value: &[u8]) -> Result<LogId, Error> {
-    let mut reader = Reader::new("log id", unseal("log id", value)?);
+    let mut reader = RecordReader::new("log id", unseal("log id", value)?);
     let log_id = log_id(&mut reader)?;
     reader.end()?;
     Ok(log_id)
@@ -26,7 +26,7 @@ pub(super) fn put_log_id(log_id: &LogId, out: &mut Vec<u8>) {
     out.extend_from_slice(&log_id.index.to_be_bytes());
 }
 
-pub(super) fn log_id(reader: &mut Reader<'_>) -> Result<LogId, Error> {
+pub(super) fn log_id(reader: &mut RecordReader<'_>) -> Result<LogId, Error> {
     let term = reader.u64()?;
     Ok(LogId::new_term_index(term, reader.u64()?))
 }

@@ -12,7 +12,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::log_id::{log_id, put_log_id};
-use super::reader::{Reader, put_count, put_string};
+use super::reader::{RecordReader, put_count, put_string};
 use super::{seal, unseal};
 use crate::error::Error;
 use crate::member::Member;
@@ -28,7 +28,7 @@ pub fn encode_membership(membership: &Membership, out: &mut Vec<u8>) {
 /// # Errors
 /// [`Error::Malformed`], also if a voter is not a member.
 pub fn decode_membership(value: &[u8]) -> Result<Membership, Error> {
-    let mut reader = Reader::new("membership", unseal("membership", value)?);
+    let mut reader = RecordReader::new("membership", unseal("membership", value)?);
     let membership = membership(&mut reader)?;
     reader.end()?;
     Ok(membership)
@@ -50,7 +50,7 @@ pub fn encode_stored_membership(stored: &StoredMembership, out: &mut Vec<u8>) {
 /// # Errors
 /// [`Error::Malformed`], also if a voter is not a member.
 pub fn decode_stored_membership(value: &[u8]) -> Result<StoredMembership, Error> {
-    let mut reader = Reader::new("stored membership", unseal("stored membership", value)?);
+    let mut reader = RecordReader::new("stored membership", unseal("stored membership", value)?);
     let log_id = match reader.u8()? {
         0 => None,
         1 => Some(log_id(&mut reader)?),
@@ -89,7 +89,7 @@ pub(super) fn membership_len(membership: &Membership) -> usize {
             .sum::<usize>()
 }
 
-pub(super) fn membership(reader: &mut Reader<'_>) -> Result<Membership, Error> {
+pub(super) fn membership(reader: &mut RecordReader<'_>) -> Result<Membership, Error> {
     let mut joint = Vec::new();
     for _ in 0..reader.count(4)? {
         let mut voters = BTreeSet::new();

@@ -1,6 +1,6 @@
 //! The encoding of a counter: 8 bytes.
 
-use super::reader::Reader;
+use super::reader::RecordReader;
 use super::{seal, unseal};
 use crate::error::Error;
 
@@ -11,7 +11,7 @@ pub(crate) fn encode_number(number: u64) -> Vec<u8> {
 }
 
 pub(crate) fn decode_number(what: &'static str, value: &[u8]) -> Result<u64, Error> {
-    let mut reader = Reader::new(what, unseal(what, value)?);
+    let mut reader = RecordReader::new(what, unseal(what, value)?);
     let number = reader.u64()?;
     reader.end()?;
     Ok(number)

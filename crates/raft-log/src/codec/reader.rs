@@ -3,12 +3,12 @@
 
 use crate::error::Error;
 
-pub(super) struct Reader<'a> {
+pub(super) struct RecordReader<'a> {
     what: &'static str,
     rest: &'a [u8],
 }
 
-impl<'a> Reader<'a> {
+impl<'a> RecordReader<'a> {
     /// `what` names the value in errors.
     pub(super) fn new(what: &'static str, rest: &'a [u8]) -> Self {
         Self { what, rest }
@@ -63,13 +63,13 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// The inverse of [`Reader::string`].
+/// The inverse of [`RecordReader::string`].
 pub(super) fn put_string(text: &str, out: &mut Vec<u8>) {
     put_count(text.len(), out);
     out.extend_from_slice(text.as_bytes());
 }
 
-/// The inverse of [`Reader::count`].
+/// The inverse of [`RecordReader::count`].
 pub(super) fn put_count(count: usize, out: &mut Vec<u8>) {
     let count = u32::try_from(count).expect("names and member lists are far below 4 GiB");
     out.extend_from_slice(&count.to_be_bytes());

@@ -1,6 +1,6 @@
 //! The encoding of a vote: term (8 bytes), node voted for (8 bytes), whether a quorum granted it (1 byte).
 
-use super::reader::Reader;
+use super::reader::RecordReader;
 use super::{seal, unseal};
 use crate::error::Error;
 use crate::type_config::Vote;
@@ -19,7 +19,7 @@ pub fn encode_vote(vote: &Vote, out: &mut Vec<u8>) {
 /// # Errors
 /// [`Error::Malformed`].
 pub fn decode_vote(value: &[u8]) -> Result<Vote, Error> {
-    let mut reader = Reader::new("vote", unseal("vote", value)?);
+    let mut reader = RecordReader::new("vote", unseal("vote", value)?);
     let term = reader.u64()?;
     let voted_for = reader.u64()?;
     let vote = match reader.u8()? {

@@ -26,7 +26,7 @@ use crate::Error;
 use crate::applying::client_warnings::{ClientWarning, WatchedPublish};
 use crate::applying::connection_event::ConnectionEvent;
 use crate::applying::message_store::{MessageLocation, MessageStore};
-use crate::applying::sink::{Delivery, DeliveryContent};
+use crate::applying::sink::{ConnectionEffect, DeliveryContent};
 use crate::codec::Malformed;
 use crate::codec::batch::{BatchReader, NumberedCommands, Segment};
 use crate::codec::command::{decode_connection_command, is_publish};
@@ -64,7 +64,7 @@ pub(crate) struct TestHooks {
 #[derive(Default)]
 pub(crate) struct EntryOutcome {
     /// Packets and closes for this node's connections, in order.
-    pub(crate) deliveries: Vec<Delivery>,
+    pub(crate) deliveries: Vec<ConnectionEffect>,
     /// Changes of the published routes, in order.
     pub(crate) routes: Vec<RouteChange>,
     /// The entry has a gap in this node's own stream.
@@ -368,12 +368,14 @@ impl Applier {
                     if own == Some(to.origin()) {
                         outcome.own_qos0 |= matches!(packet, ServerPacket::Routed);
                         let content = self.content_of(&packet, outcome);
-                        outcome.deliveries.push(Delivery::Send { to: to.serial, packet, content });
+                        outcome.deliveries.push(ConnectionEffect::Send { to: to.serial, packet, content });
                     }
                 }
                 Effect::Close { connection, reason } => {
                     if own == Some(connection.origin()) {
-                        outcome.deliveries.push(Delivery::Close { connection: connection.serial, reason });
+                        outcome
+                            .deliveries
+                            .push(ConnectionEffect::Close { connection: connection.serial, reason });
                     }
                 }
                 Effect::Store { handle, message } => self.messages.store(handle, &message),

@@ -8,7 +8,7 @@ use quartet_broker::{Boot, CloseReason, LogIndex, Message, MessageHandle, Origin
 
 /// An effect on one of this node's live connections, which are identified by their serial number.
 #[derive(Clone, Debug)]
-pub enum Delivery {
+pub enum ConnectionEffect {
     /// Send a packet.
     Send {
         /// The serial number of the connection.
@@ -73,7 +73,7 @@ pub struct ChosenMember {
 /// Receives effects. Raft's threads call it in log order, so every method must return at once and never wait.
 pub trait Sink: Send + Sync + 'static {
     /// Performs the effects of the entry at `index`. Called only if there are any. Effects on connections that have ended are skipped.
-    fn perform(&self, index: LogIndex, deliveries: Vec<Delivery>);
+    fn perform(&self, index: LogIndex, deliveries: Vec<ConnectionEffect>);
     /// Closes every connection that was opened before this call. Their proposed commands may still be applied.
     fn close_all(&self, why: CloseAllReason);
     /// The client of this connection has connected to another node: reads everything that it has sent here. Resolves when all of it is
@@ -93,7 +93,7 @@ pub(crate) struct NoClients;
 
 #[cfg(test)]
 impl Sink for NoClients {
-    fn perform(&self, _: LogIndex, _: Vec<Delivery>) {}
+    fn perform(&self, _: LogIndex, _: Vec<ConnectionEffect>) {}
     fn close_all(&self, _: CloseAllReason) {}
     fn qos0(&self, _: Vec<QoS0Message>) {}
 }

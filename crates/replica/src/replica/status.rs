@@ -17,7 +17,7 @@ pub enum Role {
     Follower,
     /// Is a candidate in an election.
     Candidate,
-    /// Leads.
+    /// Appends entries and replicates them.
     Leader,
     /// Stopped by request or by a failure.
     Stopped,

@@ -16,7 +16,9 @@ use quartet_packet::{
     PacketId, PublishProperties, QoS, ReasonCode, SubscriptionOptions, Topic, TopicFilter, Utf8String,
     Version,
 };
-use quartet_replica::{CloseAllReason, Config, Delivery, DeliveryContent, QoS0Message, Replica, Seed, Sink};
+use quartet_replica::{
+    CloseAllReason, Config, ConnectionEffect, DeliveryContent, QoS0Message, Replica, Seed, Sink,
+};
 use tempfile::TempDir;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -55,16 +57,16 @@ pub struct Told {
 pub struct Recorder(pub Mutex<Told>);
 
 impl Sink for Recorder {
-    fn perform(&self, index: LogIndex, deliveries: Vec<Delivery>) {
+    fn perform(&self, index: LogIndex, deliveries: Vec<ConnectionEffect>) {
         let mut told = self.0.lock();
         assert!(index > told.last_index, "entries are performed in order, each once");
         told.last_index = index;
         for delivery in deliveries {
             match delivery {
-                Delivery::Send { to, packet, content } => {
+                ConnectionEffect::Send { to, packet, content } => {
                     told.packets.entry(to).or_default().push((packet, content))
                 }
-                Delivery::Close { connection, reason } => {
+                ConnectionEffect::Close { connection, reason } => {
                     told.closed.insert(connection, reason);
                 }
             }

@@ -15,7 +15,7 @@ pub(crate) enum Subscribed {
     Surely,
     /// At no time.
     Never,
-    /// Unknown.
+    /// The client cannot know whether it is subscribed.
     Perhaps,
 }
 

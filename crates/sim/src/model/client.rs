@@ -70,7 +70,6 @@ impl ModelPublisher {
         self.finish(id, false, bounds)
     }
 
-    /// PUBREC.
     pub(crate) fn pub_rec(&mut self, id: u16) -> Vec<ModelPacket> {
         let Some(open) = self.open.iter_mut().find(|open| open.id == id) else { return Vec::new() };
         open.received = true;
@@ -128,7 +127,6 @@ impl ModelSubscriber {
         ModelPacket::PubAck(id)
     }
 
-    /// PUBREL.
     pub(crate) fn pub_rel(&mut self, id: u16) -> ModelPacket {
         self.held.retain(|(held, _)| *held != id);
         ModelPacket::PubComp(id)

@@ -24,7 +24,6 @@ pub(crate) enum ModelPacket {
     PubAck(u16),
     PubRec(u16),
     PubComp(u16),
-    /// DISCONNECT.
     Disconnect,
 }
 

@@ -19,7 +19,7 @@ pub(crate) enum RaftMessageBody {
     RequestVote { last: Position },
     /// Whether the candidate gets the vote.
     Vote { granted: bool },
-    /// AppendEntries.
+    /// Raft's AppendEntries.
     Append { prev: Position, entries: Vec<LogEntry>, commit: u64 },
     /// The follower's log matches the leader's up to here, and is on disk.
     Appended { matched: u64 },

@@ -13,7 +13,7 @@ use crate::repetitions::pair::PublisherAndBroker;
 /// How much may happen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct SearchBounds {
-    /// Messages.
+    /// The number of messages that the client publishes.
     pub messages: u16,
     /// Lost connections.
     pub cuts: u64,

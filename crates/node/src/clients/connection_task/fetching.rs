@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use quartet_broker::{Message, MessageHandle, ServerPacket as Packet};
+use quartet_broker::{Message, MessageHandle, ServerPacket};
 use quartet_connection::StopReason;
 use tokio::task::JoinHandle;
 
@@ -61,14 +61,14 @@ fn fill(items: &mut VecDeque<MailboxItem>, found: Vec<Option<Arc<Message>>>) {
     for item in items.iter_mut() {
         let MailboxItem::Stored { packet, .. } = item else { continue };
         let Some(message) = found.next().or_else(|| none.then_some(None)) else { break };
-        let missed = matches!(packet, Packet::Publish { packet_id: None, .. });
+        let missed = matches!(packet, ServerPacket::Publish { packet_id: None, .. });
         *item = match message {
             None if !missed => MailboxItem::Stop(StopReason::NotServing),
             message => MailboxItem::Packet { packet: packet.clone(), message },
         };
     }
     items.retain(|item| {
-        !matches!(item, MailboxItem::Packet { packet: Packet::Publish { .. }, message: None })
+        !matches!(item, MailboxItem::Packet { packet: ServerPacket::Publish { .. }, message: None })
     });
 }
 
@@ -81,7 +81,7 @@ mod tests {
 
     fn publish(packet_id: Option<u16>, handle: u64) -> MailboxItem {
         let handle = MessageHandle(handle);
-        let packet = Packet::Publish {
+        let packet = ServerPacket::Publish {
             handle,
             packet_id: packet_id.and_then(PacketId::new),
             qos: if packet_id.is_some() { QoS::AtLeastOnce } else { QoS::AtMostOnce },
@@ -119,7 +119,7 @@ mod tests {
 
     #[test]
     fn messages_are_added_in_order() {
-        let answer = Packet::PubAck(PacketId::MIN, ReasonCode::Success);
+        let answer = ServerPacket::PubAck(PacketId::MIN, ReasonCode::Success);
         let mut items = VecDeque::from([
             publish(Some(1), 5),
             MailboxItem::Packet { packet: answer, message: None },

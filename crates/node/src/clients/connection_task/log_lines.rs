@@ -1,6 +1,6 @@
 //! The log lines of one connection. `endings.rs` decides their level and limits their number.
 
-use quartet_broker::ServerPacket as Packet;
+use quartet_broker::ServerPacket;
 use quartet_connection::DropReason;
 
 use super::Task;
@@ -22,7 +22,7 @@ impl Task {
     }
 
     /// Logs an answer that refuses a request of the client.
-    pub(super) fn log_refusal_in(&self, packet: &Packet) {
+    pub(super) fn log_refusal_in(&self, packet: &ServerPacket) {
         if let Some(refused) = RefusedRequest::of(packet) {
             self.log_refused(refused);
         }

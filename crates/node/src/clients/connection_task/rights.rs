@@ -13,7 +13,7 @@
 use quartet_access::{Action, Subject};
 use quartet_broker::{
     AccessState, CloseReason, Connect, Message, MessageHandle, Principal, Publish, PublishVerdict,
-    ServerPacket as Packet,
+    ServerPacket,
 };
 use quartet_packet::{PublishProperties, ReasonCode, Topic, Utf8String};
 use quartet_replica::Replica;
@@ -100,13 +100,14 @@ impl Task {
     }
 
     /// Counts the denials in an answer of the state.
-    pub(super) fn count_denied(&self, packet: &Packet) {
+    pub(super) fn count_denied(&self, packet: &ServerPacket) {
         let is_denied = |reason: &&ReasonCode| **reason == ReasonCode::NotAuthorized;
         match packet {
-            Packet::PubAck(_, ReasonCode::NotAuthorized) | Packet::PubRec(_, ReasonCode::NotAuthorized) => {
+            ServerPacket::PubAck(_, ReasonCode::NotAuthorized)
+            | ServerPacket::PubRec(_, ReasonCode::NotAuthorized) => {
                 self.context.metrics.denied(DeniedAction::Publish, 1);
             }
-            Packet::SubAck(_, reasons) => {
+            ServerPacket::SubAck(_, reasons) => {
                 let denied = reasons.iter().filter(is_denied).count();
                 self.context
                     .metrics

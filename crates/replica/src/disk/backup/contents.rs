@@ -36,7 +36,7 @@ pub struct BackupContents {
     pub members: Vec<(NodeId, String)>,
     /// The behaviour in force at that time.
     pub behaviour: u16,
-    /// Sessions.
+    /// The number of sessions.
     pub sessions: u64,
     /// Subscriptions of all sessions.
     pub subscriptions: u64,
