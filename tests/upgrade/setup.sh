@@ -38,6 +38,8 @@ build() {
   git -C "$(git rev-parse --show-toplevel)" archive "$commit" | tar -xm -C "$source"
   # Dependencies are shared only under the same profile. 0.1.0 optimised those too that only a build runs.
   sed -i '/^\[profile\.release\.package\./,$d' "$source/Cargo.toml"
+  # Likewise the same compiler for RocksDB (.cargo/config.toml).
+  export CXX=${CXX:-$(git rev-parse --show-toplevel)/scripts/cxx.sh}
   # Its own crates are compiled for this test alone: fast.
   own=()
   for crate in "$source"/crates/*/; do own+=(--config "profile.release.package.quartet-$(basename "$crate").opt-level=1"); done
