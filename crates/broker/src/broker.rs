@@ -272,6 +272,12 @@ impl Broker {
         self.seed
     }
 
+    /// The number of subscriptions: the most that one message can reach.
+    #[must_use]
+    pub fn subscription_count(&self) -> u64 {
+        self.sessions.totals().subscriptions
+    }
+
     /// The result of the votes for an index, given the nodes that may vote.
     #[must_use]
     pub fn digest_verdict(&self, index: LogIndex, voters: &[NodeId]) -> DigestVerdict {

@@ -46,8 +46,6 @@ pub struct Config {
     pub limits: Limits,
     /// Intervals and time-outs.
     pub timing: Timing,
-    /// Threads of the runtime for Raft, `apply` and the calls of peers. Two, so that heartbeats go on during a long `apply`.
-    pub threads: usize,
     /// A checkpoint is due after this many bytes of applied log. A restart replays about as much.
     pub checkpoint_bytes: u64,
     /// Bytes of log kept behind the newest checkpoint. A node that missed less than that needs no snapshot.
@@ -125,7 +123,6 @@ impl Config {
             access_list: false,
             limits: Limits::default(),
             timing: Timing::default(),
-            threads: 2,
             checkpoint_bytes: 64 << 20,
             log_kept: 64 << 20,
             verify_checkpoints: std::env::var_os("QUARTET_TEST_VERIFY_CHECKPOINTS").is_some(),
@@ -154,8 +151,8 @@ impl Config {
             let what = format!("a window of {window} bytes has no room for a few commands");
             return refuse(what, "raise it to 256 KiB at least");
         }
-        if batch_commands == 0 || entries_in_flight == 0 || self.threads == 0 {
-            return refuse("a batch, the entries in flight or the threads are zero".into(), "use at least 1");
+        if batch_commands == 0 || entries_in_flight == 0 {
+            return refuse("a batch or the entries in flight are zero".into(), "use at least 1");
         }
         let Timing { heartbeat, election_min, election_max, leaderless, silence, .. } = self.timing;
         if heartbeat.saturating_mul(2) > election_min || election_min >= election_max {

@@ -23,6 +23,7 @@ mod config;
 mod counters;
 mod disk;
 mod error;
+mod long_work;
 mod members;
 mod peers;
 mod proposing;

@@ -70,7 +70,7 @@ impl Replica {
         let shared = Arc::new(Shared::new(config, sink));
         let disk: Option<Disk> = data_directory::open(&shared.config, &shared.counters)?;
         let formation = Arc::new(Formation::new(Arc::clone(&shared), disk.as_ref()));
-        let lifetime = Lifetime::begin(shared.config.threads, shared.stopping.clone(), held)?;
+        let lifetime = Lifetime::begin(shared.stopping.clone(), held)?;
         lifetime.runtime().spawn(run::run(Arc::clone(&shared), Arc::clone(&formation), disk));
         Ok(Self { shared, formation, lifetime: Arc::new(lifetime) })
     }
@@ -106,6 +106,18 @@ impl Replica {
     /// boot is dropped and counted: it could change nothing.
     pub fn propose(&self, permit: &mut ProposalPermit, command: &ConnectionCommand) {
         self.shared.window.propose(permit, command);
+    }
+
+    /// Like [`propose`](Self::propose), for a command that nobody waits for. It is sent with the next other command, or after a few
+    /// milliseconds.
+    pub fn propose_unawaited(&self, permit: &mut ProposalPermit, command: &ConnectionCommand) {
+        self.shared.window.propose_unawaited(permit, command);
+    }
+
+    /// The replicated setting [`maximum_inflight`](quartet_broker::Settings::maximum_inflight). It does not wait for `apply`.
+    #[must_use]
+    pub fn maximum_inflight(&self) -> u16 {
+        self.shared.maximum_inflight.load(std::sync::atomic::Ordering::Relaxed)
     }
 
     /// Proposes a command of the cluster (new settings, an upgrade) once, without a number. It may be lost: the caller looks at the state

@@ -19,6 +19,7 @@ mod handshake_clock;
 mod log_lines;
 mod reading;
 mod rights;
+mod send_window;
 mod transport_setup;
 mod unanswered_connect;
 mod upgrading;
@@ -59,6 +60,7 @@ use fetching::Fetching;
 use handshake_clock::HandshakeClock;
 use reading::{ReadSource, SMALLEST_READ};
 use rights::Rights;
+use send_window::SendWindow;
 use unanswered_connect::UnansweredConnect;
 pub(crate) use unanswered_connect::disconnect;
 use uploading::Uploading;
@@ -171,6 +173,7 @@ struct Task {
     /// The session given by CONNACK, until it is released or taken over.
     session: Option<SessionSlot>,
     handshake_clock: HandshakeClock,
+    send_window: SendWindow,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -243,6 +246,7 @@ impl Task {
             protocol: listener.protocol.label(),
             session: None,
             handshake_clock: HandshakeClock::default(),
+            send_window: SendWindow::default(),
         };
         task.carry_out(None);
         task
@@ -461,6 +465,8 @@ impl Task {
     fn propose(&mut self, mut command: ConnectionCommand, permit: Option<&mut ProposalPermit>) {
         if let ConnectionCommand::Connect(connect) = command {
             self.rights.know(&connect);
+            self.send_window =
+                SendWindow::new(connect.receive_maximum.min(self.context.replica.maximum_inflight()));
             return self.connect(connect, permit);
         }
         if let ConnectionCommand::Publish(publish) = &mut command {
@@ -480,7 +486,10 @@ impl Task {
         self.handshake_clock.sent(&command, &self.context.metrics.handshakes);
         self.trace(|| packet_text::of_command(&command));
         let permit = permit.unwrap_or(&mut self.end_permit);
-        self.context.replica.propose(permit, &command);
+        match self.send_window.is_awaited(&command) {
+            true => self.context.replica.propose(permit, &command),
+            false => self.context.replica.propose_unawaited(permit, &command),
+        }
     }
 }
 

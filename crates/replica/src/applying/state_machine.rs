@@ -6,7 +6,7 @@
 //!                                     └─► window: applied commands are dropped; the boot is live, or over
 //! ```
 //!
-//! It runs on Raft's threads and never waits for the server. The state is behind a lock for the few readers between two entries
+//! It runs on Raft's thread and never waits for the server. The state is behind a lock for the few readers between two entries
 //! (inspection, the leader's tasks). `apply` holds the lock for one entry at a time.
 
 pub(crate) mod digests;
@@ -27,18 +27,17 @@ use quartet_broker::{LogIndex, NodeId, Origin, RouteChange, SessionSlot};
 use quartet_raft_log::{Entry, EntryPayload, LogId, RaftLog, StoredMembership, TypeConfig};
 
 use crate::Error;
-use crate::applying::applier::{Applier, EntryOutcome};
+use crate::applying::applier::{Applier, ApplyFailure, EntryOutcome};
 use crate::applying::client_warnings::WarningLog;
 use crate::applying::sink::CloseAllReason;
+use crate::codec::batch::BatchReader;
 use crate::disk::checkpoint::{CheckpointData, CheckpointSource, Checkpoints, Meta};
+use crate::long_work::{self, Turn};
 use crate::peers::peer_identity::PeerCheck;
 use crate::proposing::replicated_clock::HeardStamp;
 use crate::replica::shared::Shared;
 use digests::DigestVotes;
 use entry_reader::EntryReader;
-
-/// After an entry that took longer than this, other tasks get a turn.
-const LONG: Duration = Duration::from_millis(5);
 
 /// Raft's state machine.
 pub(crate) struct StateMachine {
@@ -63,14 +62,18 @@ impl StateMachine {
 
     async fn apply_one(&mut self, entry: &Entry) -> Result<(), Error> {
         let index = entry.log_id.index;
+        let subscriptions = self.shared.subscriptions.load(Ordering::Relaxed);
+        let is_long = long_work::may_be_long(commands(entry), size(entry), subscriptions);
+        while let Err(failure) = long_work::run(is_long, || self.try_apply(entry)) {
+            self.recover(failure.panicked(index)?).await?;
+        }
+        self.vote_digest(index)
+    }
+
+    fn try_apply(&self, entry: &Entry) -> Result<(), ApplyFailure> {
+        let index = entry.log_id.index;
         let begun = Instant::now();
-        let outcome = loop {
-            let applied = self.applier.lock().apply(entry, Some(self.own()));
-            match applied {
-                Ok(outcome) => break outcome,
-                Err(failure) => self.recover(failure.panicked(index)?).await?,
-            }
-        };
+        let outcome = self.applier.lock().apply(entry, Some(self.own()))?;
         self.shared.follow_roster();
         let took = begun.elapsed();
         self.shared.apply_times.add(took);
@@ -86,12 +89,9 @@ impl StateMachine {
         }
         let (spent, computed) = (outcome.watch.spent(), outcome.computed);
         self.perform(index, outcome);
-        self.shared.batcher.applied(spent, computed.map_or(Duration::ZERO, |computed| computed.elapsed()));
-        if begun.elapsed() > LONG {
-            // Tasks that this entry has woken run before the next entry.
-            tokio::task::yield_now().await;
-        }
-        self.vote_digest(index)
+        let rest = computed.map_or(Duration::ZERO, |computed| computed.elapsed());
+        self.shared.batcher.applied(spent, rest, self.shared.subscriptions.load(Ordering::Relaxed));
+        Ok(())
     }
 
     /// Hands over the effects of an entry.
@@ -195,6 +195,14 @@ impl StateMachine {
     }
 }
 
+/// The number of commands in an entry. One that is malformed is reported when it is applied.
+fn commands(entry: &Entry) -> u64 {
+    match &entry.payload {
+        EntryPayload::Normal(batch) => BatchReader::new(batch.0.clone()).map_or(1, BatchReader::commands),
+        EntryPayload::Blank | EntryPayload::Membership(_) => 1,
+    }
+}
+
 /// The approximate size of an entry in the log.
 fn size(entry: &Entry) -> u64 {
     let payload = match &entry.payload {
@@ -218,9 +226,11 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         S: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + Send,
     {
         let mut entries = pin!(entries);
+        let mut turn = Turn::default();
         while let Some(item) = entries.next().await {
             let (entry, responder) = item?;
             let entry = self.entry_reader.entry(entry).await?;
+            let begun = Instant::now();
             if let Err(error) = self.apply_one(&entry).await {
                 if let Error::Diverged { index } = &error
                     && let Err(unmarked) = self.mark_diverged(*index).await
@@ -232,6 +242,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             if let Some(responder) = responder {
                 responder.send(());
             }
+            turn.worked_since(begun).await;
         }
         self.entry_reader.end();
         Ok(())

@@ -250,6 +250,15 @@ impl BatchReader {
         self.time
     }
 
+    /// The number of commands in the remaining segments.
+    pub(crate) fn commands(self) -> u64 {
+        let count = |segment| match segment {
+            Segment::Numbered(numbered) => u64::from(numbered.count),
+            Segment::Cluster(_) => 1,
+        };
+        self.flatten().map(count).sum()
+    }
+
     fn segment(&mut self) -> Result<Segment, Malformed> {
         let rest = &mut self.rest;
         match rest.u8()? {

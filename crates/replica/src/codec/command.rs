@@ -63,6 +63,11 @@ pub(crate) fn is_publish(command: &[u8]) -> bool {
     command.first() == Some(&kind::PUBLISH)
 }
 
+/// Whether an encoded command holds acknowledgements.
+pub(crate) fn is_acknowledge(command: &[u8]) -> bool {
+    command.first() == Some(&kind::ACKNOWLEDGE)
+}
+
 /// Appends the command of a connection to `out`. Only the serial of the connection's id is written.
 pub fn encode_connection_command(command: &ConnectionCommand, out: &mut BytesMut) {
     let out = &mut Writer::new(out);

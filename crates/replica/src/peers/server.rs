@@ -124,6 +124,13 @@ impl Peer for PeerService {
             }
             Err(fatal) => Err(Status::unavailable(fatal.to_string())),
         });
+        // Most entries are followed by a request that only says that they are committed. Its answer would wake the leader for nothing.
+        let mut last = None;
+        let answers = answers.filter(move |answer| {
+            let is_repeated =
+                answer.as_ref().is_ok_and(|answer| last.replace(answer.clone()).as_ref() == Some(answer));
+            std::future::ready(!is_repeated)
+        });
         Ok(formed.peers.peer_check.answer(answers.boxed()))
     }
 

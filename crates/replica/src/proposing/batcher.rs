@@ -7,8 +7,8 @@
 //!   commands of the cluster ──── first
 //! ```
 //!
-//! There is no timer: an idle leader proposes at once, a busy one fills its entries. An entry is bounded in commands, in bytes and in the
-//! time that it will take to apply (`pace`), and has at least one command. The nodes take turns.
+//! An idle leader proposes at once, a busy one fills its entries (`schedule`). An entry is bounded in commands, in bytes and in the time
+//! that it will take to apply (`pace`), and has at least one command. The nodes take turns.
 //!
 //! An entry that Raft refuses, or that a new leader overwrites, is lost without an error. Its commands are still in the windows of their
 //! nodes, which send them again.
@@ -17,11 +17,13 @@ mod cluster_queue;
 mod entry_budget;
 pub(crate) mod pace;
 mod queues;
+mod schedule;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::StreamExt;
+use futures::future::OptionFuture;
 use futures::stream::FuturesUnordered;
 use openraft::raft::responder::ProgressResponder;
 use parking_lot::Mutex;
@@ -40,6 +42,7 @@ use entry_budget::EntryBudget;
 use pace::{EntryTimes, Pace};
 use queues::Queues;
 pub(crate) use queues::StreamId;
+use schedule::Schedule;
 
 /// Bytes that may wait in the queue of one node; beyond it the sender waits. A few batches are enough to keep the leader busy.
 const QUEUE_BYTES: usize = 8 << 20;
@@ -121,8 +124,10 @@ impl Batcher {
 
     /// Records how long an entry took to apply, and the time `rest` until its packets were handed over. Every node does this, so that a
     /// new leader knows the pace.
-    pub(crate) fn applied(&self, spent: EntryTimes, rest: Duration) {
-        self.pace.lock().applied(spent, rest);
+    pub(crate) fn applied(&self, spent: EntryTimes, rest: Duration, subscriptions: u64) {
+        let mut pace = self.pace.lock();
+        pace.applied(spent, rest);
+        pace.set_subscriptions(subscriptions);
     }
 
     /// Changes whenever an entry is refused.
@@ -182,8 +187,15 @@ impl Batcher {
         mut clock: ReplicatedClock,
     ) {
         let mut in_flight = FuturesUnordered::new();
+        let mut schedule = Schedule::default();
         loop {
+            let mut until = None;
             while in_flight.len() < self.limits.entries_in_flight {
+                let Some(waiting) = self.queues.lock().waiting() else { break };
+                until = schedule.wait_until(Instant::now(), waiting, !in_flight.is_empty());
+                if until.is_some() {
+                    break;
+                }
                 let Some(batch) = self.next_batch(&mut clock) else {
                     break;
                 };
@@ -196,6 +208,7 @@ impl Batcher {
                 self.counters.commands_batched.add(u64::from(commands));
                 in_flight.push(complete);
             }
+            let due = OptionFuture::from(until.map(|until| tokio::time::sleep_until(until.into())));
             let room = in_flight.len() < self.limits.entries_in_flight;
             tokio::select! {
                 biased;
@@ -211,6 +224,7 @@ impl Batcher {
                     }
                 }
                 () = self.filled.notified(), if room => {}
+                Some(()) = due => {}
             }
         }
     }
@@ -221,7 +235,7 @@ impl Batcher {
         if queues.is_empty() {
             return None;
         }
-        let capacity = queues.bytes().min(self.limits.batch_bytes) + 1024;
+        let capacity = queues.bytes().min(self.limits.batch_bytes) + 128;
         let mut batch = BatchWriter::new(clock.stamp(Instant::now()), capacity);
         let mut entry = EntryBudget::new(&self.limits, &self.pace.lock());
         while let Some(command) = queues.pop_cluster(&mut entry) {

@@ -263,7 +263,7 @@ async fn interrupted(shared: &Shared, formed: &Formed, now: &Leadership, stall: 
 impl Shared {
     async fn wait_for_proposals(&self) {
         tokio::select! {
-            () = self.window.unsent.notified() => {}
+            () = self.window.wait_for_unsent() => {}
             () = self.proposals.filled.notified() => {}
         }
     }

@@ -11,12 +11,16 @@
 //! connection has ended. Numbers belong to a boot: when the boot ends, its commands can never be applied, and the window drops them.
 //!
 //! Commands are kept in parcels: the commands between two sends, encoded once, in one buffer.
+//!
+//! A command that nobody waits for does not wake a stream that has just sent something. It leaves with the next command, or after
+//! [`UNAWAITED_DELAY`]. So most final acknowledgements of subscribers need no message and no entry of their own.
 
 mod budget;
 mod permit;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use parking_lot::Mutex;
@@ -44,13 +48,16 @@ pub(crate) const COMMAND_COST: usize = 32;
 /// acknowledgements of all clients.
 const LARGE: usize = 64 << 10;
 
+/// The longest wait of a command that nobody waits for. If its node dies meanwhile, its client gets a QoS 1 message or a PUBREL again.
+const UNAWAITED_DELAY: Duration = Duration::from_millis(5);
+
 /// The window. It is shared by all connections, the stream to the leader, and the state machine.
 pub(crate) struct Window {
     state: Mutex<WindowState>,
     small: Budget,
     large: Budget,
     /// Notified when there is a command to send.
-    pub(crate) unsent: Notify,
+    unsent: Notify,
     /// Notified when commands have to be sent again.
     pub(crate) rewound: Notify,
     /// The time from numbering a command to applying it here.
@@ -70,6 +77,10 @@ struct WindowState {
     timed: Option<(u64, Instant)>,
     /// The last number that was sent.
     sent: u64,
+    /// The stream has sent something since it last waited in vain. It looks again within [`UNAWAITED_DELAY`].
+    is_active: bool,
+    /// The stream was notified, and has not looked since.
+    is_notified: bool,
     closed: VecDeque<Parcel>,
     open: OpenParcel,
     scratch: BytesMut,
@@ -110,6 +121,8 @@ impl Window {
                 moved: Instant::now(),
                 timed: None,
                 sent: 0,
+                is_active: false,
+                is_notified: false,
                 closed: VecDeque::new(),
                 open: OpenParcel::default(),
                 scratch: BytesMut::new(),
@@ -158,6 +171,15 @@ impl Window {
     /// Gives `command` the next number and keeps it until it is applied. A command of a connection whose boot is over could never be
     /// applied: it is dropped and counted.
     pub(crate) fn propose(&self, permit: &mut ProposalPermit, command: &ConnectionCommand) {
+        self.add(permit, command, true);
+    }
+
+    /// Like [`propose`](Self::propose), for a command that nobody waits for.
+    pub(crate) fn propose_unawaited(&self, permit: &mut ProposalPermit, command: &ConnectionCommand) {
+        self.add(permit, command, false);
+    }
+
+    fn add(&self, permit: &mut ProposalPermit, command: &ConnectionCommand, is_awaited: bool) {
         let origin = command.connection().origin();
         let mut state = self.state.lock();
         if state.origin != Some(origin) {
@@ -178,21 +200,35 @@ impl Window {
         *next += 1;
         open.count += 1;
         open.cost.add(cost);
-        let first = open.count == 1;
         if open.commands.len() >= PARCEL_BYTES || open.count >= PARCEL_COMMANDS {
             state.close_open();
         }
+        let notifies = (is_awaited || !state.is_active) && !state.is_notified;
+        state.is_notified |= notifies;
         drop(state);
         self.counters.proposed.one();
-        self.counters.room_overdrawn.add(overdrawn as u64);
-        if first {
+        if overdrawn > 0 {
+            self.counters.room_overdrawn.add(overdrawn as u64);
+        }
+        if notifies {
             self.unsent.notify_one();
+        }
+    }
+
+    /// Waits until there may be commands to send. Call [`take_unsent`](Self::take_unsent) before and after it.
+    pub(crate) async fn wait_for_unsent(&self) {
+        if !self.state.lock().is_active {
+            return self.unsent.notified().await;
+        }
+        if tokio::time::timeout(UNAWAITED_DELAY, self.unsent.notified()).await.is_err() {
+            self.state.lock().is_active = false;
         }
     }
 
     /// The next parcel to send without the commands that are already applied, or `None` if everything was sent.
     pub(crate) fn take_unsent(&self) -> Option<NumberedCommands> {
         let mut state = self.state.lock();
+        state.is_notified = false;
         let origin = state.origin?;
         if state.sent + 1 == state.next {
             return None;
@@ -214,6 +250,7 @@ impl Window {
             segment = segment.starting_at(CommandNumber(from));
         }
         state.sent = last;
+        state.is_active = true;
         Some(segment)
     }
 

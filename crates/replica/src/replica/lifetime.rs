@@ -1,5 +1,8 @@
 //! The threads of a replica.
 //!
+//! All tasks share one worker thread: an entry passes a dozen of them, and waking another thread costs more than most of their work.
+//! Long work gives the tasks to another thread first (`long_work.rs`).
+//!
 //! A tokio runtime must not be dropped inside another runtime, where the server's tasks run. So a separate thread owns it and drops it.
 
 use std::fs::File;
@@ -26,11 +29,10 @@ pub(super) struct Lifetime {
 
 impl Lifetime {
     /// `disk` locks the data directory. It is released after all threads have ended.
-    pub(super) fn begin(threads: usize, stopping: CancellationToken, disk: File) -> Result<Self, Error> {
+    pub(super) fn begin(stopping: CancellationToken, disk: File) -> Result<Self, Error> {
         let failed = |error: std::io::Error| Error::Threads { why: error.to_string() };
         let mut builder = Builder::new_multi_thread();
-        let runtime =
-            builder.worker_threads(threads).thread_name("raft").enable_all().build().map_err(failed)?;
+        let runtime = builder.worker_threads(1).thread_name("raft").enable_all().build().map_err(failed)?;
         let handle = runtime.handle().clone();
         let (end, told) = mpsc::channel();
         let (tell, ended) = watch::channel(false);

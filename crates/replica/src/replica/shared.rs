@@ -7,7 +7,7 @@
 
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, Ordering};
 use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver;
@@ -65,6 +65,9 @@ pub(crate) struct Shared {
     pub(crate) roster: Arc<RwLock<Roster>>,
     /// The replicated time, for the same readers.
     time: AtomicU64,
+    /// The number of subscriptions and the setting `maximum_inflight`, for the same readers.
+    pub(crate) subscriptions: AtomicU64,
+    pub(crate) maximum_inflight: AtomicU16,
     applied: AtomicU64,
     /// The last entry whose effects were delivered to this node's connections.
     performed: AtomicU64,
@@ -152,6 +155,8 @@ impl Shared {
             applier: Arc::new(Mutex::new(Applier::new(0))),
             roster: Arc::default(),
             time: AtomicU64::new(0),
+            subscriptions: AtomicU64::new(0),
+            maximum_inflight: AtomicU16::new(0),
             applied: AtomicU64::new(0),
             performed: AtomicU64::new(0),
             advanced: Notify::new(),
@@ -178,10 +183,12 @@ impl Shared {
         self.formed.borrow().clone()
     }
 
-    /// Copies members, boots and time from the state if the last entry has changed them.
+    /// Copies from the state what is read without waiting for `apply`.
     pub(crate) fn follow_roster(&self) {
         let applier = self.applier.lock();
         self.time.store(applier.broker.time().0, Ordering::Release);
+        self.subscriptions.store(applier.broker.subscription_count(), Ordering::Relaxed);
+        self.maximum_inflight.store(applier.broker.settings().maximum_inflight, Ordering::Relaxed);
         if !self.roster.read().is_of(&applier) {
             *self.roster.write() = Roster::of(&applier);
         }

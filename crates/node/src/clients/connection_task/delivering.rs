@@ -33,6 +33,7 @@ impl Task {
                 if let ServerPacket::ConnAck { session, .. } = &packet {
                     self.session = Some(*session);
                 }
+                self.send_window.sent(&packet);
                 if let (ServerPacket::Publish { handle, .. }, Some(message)) = (&packet, &message)
                     && self.withholds(*handle, &message.topic)
                 {

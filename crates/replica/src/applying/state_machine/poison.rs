@@ -14,12 +14,13 @@ use std::io;
 use std::sync::Arc;
 
 use openraft::storage::{RaftLogReader, RaftLogStorage};
-use quartet_raft_log::{Poisoned, RaftLog};
+use quartet_raft_log::{Entry, Poisoned, RaftLog};
 
 use super::StateMachine;
 use crate::Error;
 use crate::applying::applier::Applier;
 use crate::disk::blocking;
+use crate::long_work;
 
 /// Entries read from the log in one step of a replay.
 const STEP: u64 = 64;
@@ -74,10 +75,11 @@ pub(crate) async fn replay(
             let first = entries.first().map_or(end, |entry| entry.log_id.index);
             return Err(Error::Hole { checkpoint, first });
         }
-        for entry in &entries {
-            if let Err(failure) = applier.apply(entry, None) {
-                return Ok(Err(failure.panicked(entry.log_id.index)?));
-            }
+        let apply = |entry: &Entry| {
+            applier.apply(entry, None).err().map(|failure| failure.panicked(entry.log_id.index))
+        };
+        if let Some(panicked) = long_work::run(true, || entries.iter().find_map(apply)) {
+            return Ok(Err(panicked?));
         }
         next = end;
     }

@@ -4,6 +4,7 @@
 //! Usually this node has applied them already. A node that is behind delays the message until it has caught up.
 
 use std::num::NonZeroU32;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -15,6 +16,7 @@ use super::delayed_messages::DelayedMessages;
 use super::{cost, proto};
 use crate::applying::sink::{ChosenMember, QoS0Message};
 use crate::codec::message::decode_message;
+use crate::long_work::{self, Turn};
 use crate::replica::shared::Shared;
 
 /// Interval between checks for messages that were delayed too long.
@@ -34,11 +36,16 @@ pub(crate) async fn receive(shared: &Shared, mut batches: Streaming<proto::QoS0B
     let mut incoming =
         IncomingMessages { shared, kept: DelayedMessages::new(shared.config.limits.qos0_queue) };
     let mut clock = tokio::time::interval(CHECK_INTERVAL);
+    let mut turn = Turn::default();
     loop {
         let next = incoming.kept.next();
         tokio::select! {
             batch = batches.next() => match batch {
-                Some(batch) => incoming.take(batch?),
+                Some(batch) => {
+                    let begun = Instant::now();
+                    incoming.take(batch?);
+                    turn.worked_since(begun).await;
+                }
                 None => return Ok(()),
             },
             () = shared.wait_until_performed(next.unwrap_or_default()), if next.is_some() => incoming.release(),
@@ -67,13 +74,20 @@ impl IncomingMessages<'_> {
         shared.counters.qos0_received.add(received);
         shared.counters.qos0_dropped.add(dropped);
         if !messages.is_empty() {
-            shared.sink.qos0(messages);
+            self.deliver(messages);
         }
     }
 
     fn release(&mut self) {
         let messages = self.kept.release(self.shared.performed());
-        self.shared.sink.qos0(messages);
+        self.deliver(messages);
+    }
+
+    fn deliver(&self, messages: Vec<QoS0Message>) {
+        let subscriptions = self.shared.subscriptions.load(Ordering::Relaxed);
+        // Payloads are shared, so their size does not count.
+        let is_long = long_work::may_be_long(messages.len() as u64, 0, subscriptions);
+        long_work::run(is_long, || self.shared.sink.qos0(messages));
     }
 
     /// Drops messages that are older than the time after which a silent node is declared down.

@@ -3,7 +3,7 @@
 //! A PUBLISH to ten thousand subscribers takes ten thousand times as long as one to a single subscriber, and an acknowledgement takes
 //! almost no time. So both kinds are measured separately. The expected time of a command is a mean in which recent entries count more,
 //! together with a few imaginary slow commands. So the first entry after a quiet time is small, and each next one can be half as large
-//! again while they are fast.
+//! again while they are fast. Where there are few subscriptions, no PUBLISH can be slow, and entries may be large at once.
 
 use std::time::{Duration, Instant};
 
@@ -13,6 +13,9 @@ pub(crate) const TARGET_APPLY_TIME: Duration = Duration::from_millis(30);
 /// Commands of each kind that fill an entry before there are measurements.
 const PUBLISHES: u32 = 2;
 const OTHERS: u32 = 1024;
+
+/// The time of one delivery on a busy machine.
+const DELIVERY_TIME: Duration = Duration::from_micros(2);
 
 /// The number of commands and the time that they took.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -122,6 +125,13 @@ impl Pace {
         self.others.add(others);
     }
 
+    /// Sets the imaginary slow commands to messages that reach all of these subscriptions.
+    pub(crate) fn set_subscriptions(&mut self, subscriptions: u64) {
+        let fitting =
+            TARGET_APPLY_TIME.as_nanos() / DELIVERY_TIME.as_nanos() / u128::from(subscriptions.max(1));
+        self.publishes.imagined.commands = u32::try_from(fitting).unwrap_or(OTHERS).clamp(PUBLISHES, OTHERS);
+    }
+
     /// The expected time of one PUBLISH and of one other command.
     pub(crate) fn expected(&self) -> (Duration, Duration) {
         (self.publishes.each(), self.others.each())
@@ -143,6 +153,15 @@ mod tests {
             full.push(commands);
         }
         full
+    }
+
+    #[test]
+    fn the_first_entry_is_large_where_subscriptions_are_few() {
+        for (subscriptions, first) in [(0, OTHERS), (100, 150), (10_000, PUBLISHES)] {
+            let mut pace = Pace::default();
+            pace.set_subscriptions(subscriptions);
+            assert_eq!(entries(&mut pace, Duration::from_micros(2), 1), [first]);
+        }
     }
 
     #[test]

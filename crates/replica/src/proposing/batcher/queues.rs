@@ -7,7 +7,9 @@ use quartet_broker::NodeId;
 
 use super::cluster_queue::{ClusterQueue, QueuedCommand};
 use super::entry_budget::EntryBudget;
+use super::schedule::WaitingCommands;
 use crate::codec::batch::NumberedCommands;
+use crate::codec::command::is_acknowledge;
 
 /// Identifies one stream of a node. A later stream of that node ends it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,6 +33,8 @@ pub(super) struct Queues {
     opened: u64,
     /// The node that had the last turn.
     turn: Option<NodeId>,
+    /// Only acknowledgements were added since the queues of the nodes were empty.
+    only_acknowledgements: bool,
     bytes: usize,
 }
 
@@ -50,6 +54,8 @@ impl Queues {
 
     pub(super) fn push(&mut self, stream: StreamId, segment: NumberedCommands) {
         if let Some(queue) = self.by_node.get_mut(&stream.node) {
+            self.only_acknowledgements = (self.only_acknowledgements || self.bytes == 0)
+                && segment.iter().flatten().all(|(_, command)| is_acknowledge(&command));
             queue.bytes += segment.commands.len();
             self.bytes += segment.commands.len();
             queue.segments.push_back(segment);
@@ -94,6 +100,11 @@ impl Queues {
 
     pub(super) fn bytes(&self) -> usize {
         self.bytes + self.cluster.bytes()
+    }
+
+    pub(super) fn waiting(&self) -> Option<WaitingCommands> {
+        let only_acknowledgements = self.only_acknowledgements && self.cluster.is_empty();
+        (!self.is_empty()).then(|| WaitingCommands { bytes: self.bytes(), only_acknowledgements })
     }
 
     pub(super) fn is_empty(&self) -> bool {

@@ -165,3 +165,29 @@ async fn a_full_window_delays_reads_but_not_the_end_of_a_connection() {
         "debts are paid"
     );
 }
+
+#[tokio::test]
+async fn a_command_that_nobody_waits_for_leaves_with_the_next_one_or_a_little_later() {
+    let window = window(1 << 20);
+    let unawaited = || window.propose_unawaited(&mut window.permit_for_end(), &command(0));
+    let is_notified = || futures::FutureExt::now_or_never(window.unsent.notified()).is_some();
+    unawaited();
+    assert!(is_notified(), "a quiet stream has no timer");
+    assert_eq!(unsent(&window), [(1, 1)]);
+
+    unawaited();
+    assert!(!is_notified());
+    propose(&window, 1);
+    assert!(is_notified());
+    assert_eq!(unsent(&window), [(2, 2)]);
+
+    unawaited();
+    for sent in [&[(4, 1)][..], &[]] {
+        tokio::time::timeout(Duration::from_secs(20), window.wait_for_unsent())
+            .await
+            .expect("the delay ends");
+        assert_eq!(unsent(&window), sent);
+    }
+    unawaited();
+    assert!(is_notified(), "the stream is quiet again");
+}

@@ -1,0 +1,84 @@
+//! Finds the acknowledgements that nobody waits for.
+//!
+//! A subscriber's PUBACK or PUBCOMP has no answer. It only frees a place in the window of messages towards that client. While more than
+//! half of the window is free, no message waits for that place. The count is an estimate: an error costs milliseconds, never a message.
+
+use quartet_broker::{AckKind, ConnectionCommand, ServerPacket};
+
+#[derive(Debug, Default)]
+pub(super) struct SendWindow {
+    size: usize,
+    /// Messages that the client has not finished.
+    open: usize,
+    /// Finished messages whose acknowledgements may still be on this node.
+    delayed: usize,
+}
+
+impl SendWindow {
+    pub(super) fn new(size: u16) -> Self {
+        Self { size: size.into(), ..Self::default() }
+    }
+
+    /// A packet of the replicated state has come for the client.
+    pub(super) fn sent(&mut self, packet: &ServerPacket) {
+        match packet {
+            ServerPacket::Publish { packet_id: Some(_), .. } => self.open += 1,
+            ServerPacket::ConnAck { releases, .. } => self.open = *releases as usize,
+            _ => {}
+        }
+    }
+
+    /// Notes a command of this connection, and returns whether somebody may wait for it.
+    pub(super) fn is_awaited(&mut self, command: &ConnectionCommand) -> bool {
+        let ConnectionCommand::Acknowledge(acknowledge) = command else { return true };
+        let finishing = acknowledge.acks.iter().filter(|ack| match ack.kind {
+            AckKind::PubAck | AckKind::PubComp | AckKind::Discard | AckKind::Withheld => true,
+            AckKind::PubRec => ack.reason.is_error(),
+            AckKind::PubRel | AckKind::Replayed => false,
+        });
+        let finished = finishing.count();
+        // A client may acknowledge what it has not got.
+        self.open = self.open.saturating_sub(finished);
+        self.delayed += finished;
+        let is_awaited = finished < acknowledge.acks.len() || self.open + self.delayed >= self.size / 2;
+        if is_awaited {
+            self.delayed = 0;
+        }
+        is_awaited
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quartet_broker::{Ack, Acknowledge, Boot, ConnectionId, NodeId, SessionSlot};
+    use quartet_packet::{PacketId, ReasonCode};
+
+    use super::*;
+
+    fn command(kind: AckKind) -> ConnectionCommand {
+        ConnectionCommand::Acknowledge(Acknowledge {
+            connection: ConnectionId { node: NodeId(1), boot: Boot(1), serial: 1 },
+            session: SessionSlot(0),
+            acks: vec![Ack { kind, packet_id: PacketId::MIN, reason: ReasonCode::Success }],
+        })
+    }
+
+    #[test]
+    fn only_final_acknowledgements_in_a_window_with_room_may_wait() {
+        let is_awaited = |size, open, kind| SendWindow { size, open, delayed: 0 }.is_awaited(&command(kind));
+        for kind in [AckKind::PubAck, AckKind::PubComp] {
+            assert!(!is_awaited(20, 9, kind));
+            assert!(is_awaited(20, 10, kind) && is_awaited(1, 1, kind));
+        }
+        for kind in [AckKind::PubRec, AckKind::PubRel, AckKind::Replayed] {
+            assert!(is_awaited(20, 1, kind));
+        }
+    }
+
+    #[test]
+    fn delayed_acknowledgements_never_fill_the_window() {
+        let mut window = SendWindow::new(20);
+        let awaited: Vec<_> = (1..=30).filter(|_| window.is_awaited(&command(AckKind::PubAck))).collect();
+        assert_eq!(awaited, [10, 20, 30]);
+    }
+}

@@ -1,0 +1,66 @@
+//! Keeps long work from delaying heartbeats, which share its thread.
+//!
+//! Before work that may take long, another thread takes over all other tasks. That costs a wake-up, so short work does without it.
+
+use std::time::{Duration, Instant};
+
+use tokio::runtime::{Handle, RuntimeFlavor};
+
+/// The most deliveries of short work: some tens of milliseconds, far below the interval of heartbeats.
+const DELIVERIES: u64 = 100_000;
+
+/// The most bytes of short work. It takes about as long to read an access list of this size.
+const BYTES: u64 = 256 << 10;
+
+/// A task that has had the thread for this long lets the others run.
+const TURN: Duration = Duration::from_millis(5);
+
+/// Whether so many commands or messages may take long. Each of them may reach every subscription.
+pub(crate) fn may_be_long(messages: u64, bytes: u64, subscriptions: u64) -> bool {
+    bytes > BYTES || messages.saturating_mul(subscriptions) > DELIVERIES
+}
+
+/// Does `work` on this thread. If it `is_long`, the other tasks continue on another one.
+pub(crate) fn run<T>(is_long: bool, work: impl FnOnce() -> T) -> T {
+    // Commands that only read a data directory may have a runtime without workers.
+    if is_long && Handle::current().runtime_flavor() == RuntimeFlavor::MultiThread {
+        return tokio::task::block_in_place(work);
+    }
+    work()
+}
+
+/// The time that a task has worked since it let the others run. Much short work in a row is long too.
+#[derive(Default)]
+pub(crate) struct Turn(Duration);
+
+impl Turn {
+    /// Adds the work since `begun`, and lets the other tasks run if the turn is over.
+    pub(crate) async fn worked_since(&mut self, begun: Instant) {
+        self.0 += begun.elapsed();
+        if self.0 >= TURN {
+            self.0 = Duration::ZERO;
+            tokio::task::yield_now().await;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn other_tasks_run_during_a_wide_fan_out() {
+        let applying = tokio::spawn(async {
+            let (heartbeat, heard) = std::sync::mpsc::channel();
+            tokio::spawn(async move { heartbeat.send(()) });
+            run(may_be_long(1, 100, 1_000_000), || heard.recv_timeout(Duration::from_secs(20)))
+        });
+        assert_eq!(applying.await.unwrap(), Ok(()));
+    }
+
+    #[test]
+    fn ordinary_entries_are_short() {
+        assert!(!may_be_long(4, 400, 10_000));
+        assert!(may_be_long(1, 1 << 20, 0));
+    }
+}
