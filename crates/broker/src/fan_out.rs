@@ -158,7 +158,9 @@ impl FanOut {
             MessageBytes::Brought(message) => (broker.messages.next(), Some(message), true),
             MessageBytes::Stored(handle) => (handle, None, false),
         };
-        broker.faults.add(&self.matched.faults);
+        if !self.matched.faults.is_empty() {
+            broker.faults.add(&self.matched.faults);
+        }
         let mut run = FanOutRun {
             broker: &mut *broker,
             effects: &mut *effects,

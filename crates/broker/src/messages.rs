@@ -3,16 +3,14 @@
 //! A store outside keeps the bytes. It follows the effects: `Store` once, before the first delivery, and `Release` after the last
 //! reference. The counts are derived from the sessions when a state is loaded; only the next handle is stored.
 
-use alloc::collections::BTreeMap;
-
 use crate::faults::{FaultKind, Faults};
-use crate::{Effect, Effects, MessageHandle};
+use crate::{Effect, Effects, MessageHandle, PagedMap};
 
 /// Handles and their reference counts: bounded by the limits of the sessions' queues and windows.
 #[derive(Clone, Debug)]
 pub(crate) struct Messages {
     next: MessageHandle,
-    stored: BTreeMap<MessageHandle, Stored>,
+    stored: PagedMap<MessageHandle, Stored>,
     bytes: u64,
     pub(crate) faults: Faults,
 }
@@ -27,7 +25,7 @@ struct Stored {
 
 impl Messages {
     pub(crate) fn new(next: MessageHandle) -> Self {
-        Self { next, stored: BTreeMap::new(), bytes: 0, faults: Faults::default() }
+        Self { next, stored: PagedMap::default(), bytes: 0, faults: Faults::default() }
     }
 
     /// The handle that the next message will get.
@@ -44,11 +42,12 @@ impl Messages {
 
     /// Adds references to a message of this size.
     pub(crate) fn refer(&mut self, handle: MessageHandle, size: u32, references: u32) {
-        let stored = self.stored.entry(handle).or_insert_with(|| {
+        if let Some(stored) = self.stored.get_mut(&handle) {
+            stored.references += references;
+        } else {
             self.bytes += u64::from(size);
-            Stored { references: 0, size }
-        });
-        stored.references += references;
+            self.stored.insert(handle, Stored { references, size });
+        }
     }
 
     /// Removes one reference; the last one releases the message.

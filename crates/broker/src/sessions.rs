@@ -59,6 +59,7 @@ struct Facets {
 }
 
 impl Facets {
+    #[inline]
     fn of(session: &Session) -> Self {
         let outbound = &session.outbound;
         Self {
@@ -273,9 +274,8 @@ impl Sessions {
             let moved = reschedule(&mut self.expiries, slot, before, first(&held.expiries));
             self.faults.require(followed && moved, FaultKind::Index);
         }
-        let faults = session.outbound.faults.take();
-        if !faults.is_empty() {
-            self.faults.add(&faults);
+        if !session.outbound.faults.is_empty() {
+            self.faults.add(&session.outbound.faults.take());
         }
         if before != after {
             let ended = (after.ending && !before.ending).then(|| session.client_id.clone());

@@ -145,6 +145,11 @@ impl Connection {
             Input::PeerClosed => self.end(Ending::PeerClosed, outputs),
             Input::Timer { drained } => self.wake(now, drained, outputs),
         }
+        self.flush(outputs);
+    }
+
+    /// Outputs what [`deliver`](Self::deliver) has collected.
+    pub fn flush(&mut self, outputs: &mut Vec<Output>) {
         if let Phase::Connected { session } = self.phase {
             self.acknowledgements.flush(self.id, session, outputs);
         }
@@ -309,7 +314,9 @@ impl Connection {
         }
     }
 
-    fn deliver(
+    /// Handles [`Input::Delivered`], but collects small packets and acknowledgements until [`flush`](Self::flush) or the next input. So
+    /// many packets become one write. Outputs are carried out as after [`handle`](Self::handle).
+    pub fn deliver(
         &mut self,
         now: MonotonicTime,
         packet: ServerPacket,

@@ -17,10 +17,9 @@
 //! A QoS 0 message goes through the log if an earlier command is unanswered, because it would overtake that command on the direct way.
 //! After [`BEHIND`] such messages reading pauses briefly, so that a busy client can use the direct way again.
 
-use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
-use quartet_broker::{FaultKind, Faults};
+use quartet_broker::{FaultKind, Faults, PagedMap};
 use quartet_packet::PacketId;
 
 /// Answers owed beyond the Receive Maximum before reading pauses: SUBACK, UNSUBACK, PUBREL, PUBCOMP, repeated PUBREC, and QoS 0 messages
@@ -39,7 +38,7 @@ pub(crate) struct InFlight {
     /// QoS 1 messages without their PUBACK.
     qos1: u32,
     /// Identifiers of QoS 2 messages that are published but not released, on this connection or an earlier one.
-    qos2: BTreeSet<PacketId>,
+    qos2: PagedMap<PacketId, ()>,
     /// QoS 0 messages on their way through the log.
     qos0: u32,
     /// Those QoS 0 messages that go through the log only because of earlier commands, counted until none is left.
@@ -57,13 +56,13 @@ pub(crate) struct InFlight {
 
 impl InFlight {
     pub(crate) fn new(receive_maximum: u16) -> Self {
-        let (qos2, beyond) = (BTreeSet::new(), Vec::new());
+        let (qos2, beyond) = (PagedMap::default(), Vec::new());
         Self { receive_maximum, qos1: 0, qos2, qos0: 0, behind: 0, commands: 0, owed: 0, resumed: 0, beyond }
     }
 
     /// Takes from CONNACK the identifiers held before, and the number of PUBRELs that follow it.
     pub(crate) fn resume(&mut self, held: &[PacketId], releases: u32) {
-        self.qos2 = held.iter().copied().collect();
+        self.qos2 = held.iter().map(|packet_id| (*packet_id, ())).collect();
         self.resumed = releases;
     }
 
@@ -113,7 +112,7 @@ impl InFlight {
     /// A QoS 2 PUBLISH was read. Returns false if its handshake is already open.
     pub(crate) fn publish_qos2(&mut self, packet_id: PacketId) -> bool {
         self.command();
-        self.qos2.insert(packet_id)
+        self.qos2.insert(packet_id, ()).is_none()
     }
 
     /// A PUBREL was read.

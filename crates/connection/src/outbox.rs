@@ -49,7 +49,8 @@ impl Outbox {
     /// Outputs the collected bytes.
     pub(crate) fn flush(&mut self, outputs: &mut Vec<Output>) {
         if !self.bytes.is_empty() {
-            outputs.push(Output::Write(self.bytes.split().freeze()));
+            // The memory leaves with the bytes: an idle connection keeps none.
+            outputs.push(Output::Write(core::mem::take(&mut self.bytes).freeze()));
         }
     }
 }

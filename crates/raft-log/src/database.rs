@@ -157,13 +157,17 @@ impl Database {
     /// Called after a purge, when most entries in the memtable are no longer needed. Starts a flush if the memtable is two thirds full,
     /// and returns at once.
     pub(crate) fn flush_behind_purge(&self) {
+        self.flush_from(self.memtable_bytes / 3 * 2);
+    }
+
+    /// Starts a flush if the memtable holds at least `least` bytes, and returns at once.
+    pub(crate) fn flush_from(&self, least: usize) {
         let log = self.family(LOG);
         let number = |property: &PropName| {
             let said = self.db.property_value_cf(log, property).ok().flatten();
             said.and_then(|number| number.parse::<u64>().ok())
         };
-        let is_due = number(properties::CUR_SIZE_ACTIVE_MEM_TABLE)
-            .is_some_and(|bytes| bytes >= self.memtable_bytes as u64 / 3 * 2);
+        let is_due = number(properties::CUR_SIZE_ACTIVE_MEM_TABLE).is_some_and(|bytes| bytes >= least as u64);
         // Otherwise RocksDB would wait for earlier flushes and compactions, and delay every commit.
         let is_free = number(properties::NUM_IMMUTABLE_MEM_TABLE) == Some(0)
             && number(&properties::num_files_at_level(0)).is_some_and(|files| files < MOST_LEVEL0_FILES);

@@ -43,6 +43,7 @@ mod max_open_files;
 mod member;
 mod poisoned;
 mod queue;
+mod quiet;
 mod read_only;
 mod reader;
 mod shared;

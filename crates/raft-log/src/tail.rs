@@ -162,7 +162,12 @@ impl Tail {
     /// All requests up to `request` are on disk: their entries may be removed from memory, oldest first.
     pub(crate) fn flushed(&mut self, request: u64) {
         self.flushed = self.flushed.max(request);
-        while self.bytes > self.capacity {
+        self.shrink_to(self.capacity);
+    }
+
+    /// Removes the oldest synced entries from memory, until at most `bytes` are left.
+    pub(crate) fn shrink_to(&mut self, bytes: usize) {
+        while self.bytes > bytes {
             let Some(oldest) = self.cached.pop_front_if(|c| c.request <= self.flushed) else {
                 break;
             };

@@ -31,6 +31,7 @@ use crate::keys::{Key, LOG, META};
 use crate::mark::DurableMark;
 use crate::poisoned::Poisoned;
 use crate::queue::{Completion, LogWrite, Request, Requests};
+use crate::quiet::{QUIET_BYTES, QuietPeriods};
 use crate::shared::Shared;
 use crate::slow_syncs::{SlowSyncReport, SlowSyncs};
 use crate::type_config::LogId;
@@ -46,6 +47,7 @@ pub(crate) struct Writer {
     batch_bytes: usize,
     sync_delay: Duration,
     slow: SlowSyncs,
+    quiet: QuietPeriods,
     scratch: Vec<u8>,
 }
 
@@ -83,6 +85,7 @@ impl Writer {
             batch_bytes: config.batch_bytes,
             sync_delay: config.sync_delay,
             slow: SlowSyncs::default(),
+            quiet: QuietPeriods::new(Instant::now()),
             scratch: Vec::new(),
         }
     }
@@ -135,6 +138,11 @@ impl Writer {
         }
         if self.purged > purged {
             self.shared.database.flush_behind_purge();
+        }
+        if self.quiet.wrote(Instant::now(), size) {
+            self.shared.tail.write().shrink_to(QUIET_BYTES / 4);
+            // This also frees a write-ahead log file for reuse, whose syncs are faster.
+            self.shared.database.flush_from(QUIET_BYTES);
         }
     }
 

@@ -14,7 +14,7 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         let outbound = &session.outbound;
         let mut sequences = BTreeSet::new();
         let mut owed = BTreeMap::new();
-        for (packet_id, message) in outbound.inflight() {
+        for (packet_id, message) in outbound.inflight().iter() {
             let fresh = sequences.insert(message.sequence);
             require(fresh && message.sequence < outbound.next_sequence(), INVARIANT.id, || {
                 format!("{slot:?}, identifier {packet_id}: {message:?}")

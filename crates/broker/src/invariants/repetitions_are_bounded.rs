@@ -15,7 +15,7 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         require(broker.behaviour >= POLICIES_SINCE, INVARIANT.id, who)?;
         require(repetitions.messages.len() <= MAXIMUM_REMEMBERED, INVARIANT.id, who)?;
         require(repetitions.is_indexed(), INVARIANT.id, who)?;
-        for (packet_id, message) in &repetitions.messages {
+        for (packet_id, message) in repetitions.messages.iter() {
             let agrees = session.inbound.holds(*packet_id) != message.released;
             let is_past = message.begun.max(message.answered) <= repetitions.clock;
             require(agrees && is_past, INVARIANT.id, who)?;

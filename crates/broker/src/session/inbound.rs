@@ -12,19 +12,18 @@
 //! duplicate. DUP does not matter. Some clients repeat a PUBLISH after its PUBREL; `repetitions.rs` tells such a message from a new one.
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeSet;
 
 use quartet_packet::PacketId;
 
 use crate::digest::{DigestHasher, DigestKind};
 use crate::faults::Faults;
 use crate::session::repetitions::{Content, Repetitions};
-use crate::{Broker, LogIndex, SessionSlot, Weaknesses};
+use crate::{Broker, LogIndex, PagedMap, SessionSlot, Weaknesses};
 
 /// The held identifiers: at most 65,535. The front end enforces our Receive Maximum.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Inbound {
-    unreleased: BTreeSet<PacketId>,
+    unreleased: PagedMap<PacketId, ()>,
     digest: u64,
     /// `None` before the first QoS 2 message, and while repetitions are not recognised.
     repetitions: Option<Box<Repetitions>>,
@@ -32,12 +31,12 @@ pub(crate) struct Inbound {
 
 impl Inbound {
     pub(crate) fn holds(&self, packet_id: PacketId) -> bool {
-        self.unreleased.contains(&packet_id)
+        self.unreleased.contains_key(&packet_id)
     }
 
     /// Holds the identifier; false if it is held already.
     pub(crate) fn hold(&mut self, packet_id: PacketId) -> bool {
-        let fresh = self.unreleased.insert(packet_id);
+        let fresh = self.unreleased.insert(packet_id, ()).is_none();
         if fresh {
             self.digest ^= element(packet_id);
         }
@@ -55,7 +54,7 @@ impl Inbound {
         if let Some(repetitions) = &mut self.repetitions {
             repetitions.release(packet_id, connected, weaknesses, faults);
         }
-        let held = self.unreleased.remove(&packet_id);
+        let held = self.unreleased.remove(&packet_id).is_some();
         if held {
             self.digest ^= element(packet_id);
         }
@@ -122,7 +121,7 @@ impl Inbound {
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = PacketId> {
-        self.unreleased.iter().copied()
+        self.unreleased.iter().map(|(packet_id, ())| *packet_id)
     }
 
     /// The memory for repetitions is hashed on demand, since it changes with each packet.

@@ -45,7 +45,7 @@ use crate::session::pulls::{PullOutcome, Pulls};
 use crate::session::pump_context::{PumpContext, Subscriber};
 use crate::session::queue::{Delivery, ExpiryChange, Queue, QueueItem};
 use crate::session::replays::{Replay, Replays};
-use crate::{ConnectionId, Effects, GroupSource, ServerPacket, Timestamp};
+use crate::{ConnectionId, Effects, GroupSource, PagedMap, ServerPacket, Timestamp};
 pub(crate) use acknowledgements::{AckOutcome, Released};
 use qos0_batch::Qos0Batch;
 use replaying::ReplayPause;
@@ -60,7 +60,7 @@ pub(crate) struct Outbound {
     next_sequence: u64,
     queue: Queue,
     replays: Replays,
-    inflight: BTreeMap<PacketId, InflightMessage>,
+    inflight: PagedMap<PacketId, InflightMessage>,
     /// Messages that wait to be sent again, in the original order; derived from `inflight`.
     owed: BTreeMap<u64, PacketId>,
     digest: u64,
@@ -76,7 +76,7 @@ impl Outbound {
             next_sequence: 0,
             queue: Queue::default(),
             replays: Replays::default(),
-            inflight: BTreeMap::new(),
+            inflight: PagedMap::default(),
             owed: BTreeMap::new(),
             digest: 0,
             faults: Faults::default(),
@@ -162,7 +162,7 @@ impl Outbound {
         self.window = window;
         let mut order: Vec<(u64, PacketId)> = Vec::with_capacity(self.inflight.len());
         let mut released = 0_u64;
-        for (packet_id, message) in &self.inflight {
+        for (packet_id, message) in self.inflight.iter() {
             order.push((message.sequence, *packet_id));
             released += u64::from(message.step == Inflight::AwaitingPubComp);
         }
@@ -350,7 +350,7 @@ impl Outbound {
         &self.replays
     }
 
-    pub(crate) fn inflight(&self) -> &BTreeMap<PacketId, InflightMessage> {
+    pub(crate) fn inflight(&self) -> &PagedMap<PacketId, InflightMessage> {
         &self.inflight
     }
 

@@ -27,16 +27,14 @@
 
 pub(crate) mod packet_id_run;
 
-use alloc::collections::{BTreeMap, BTreeSet};
 use core::hash::Hasher as _;
-use core::ops::Bound;
 
 use quartet_packet::PacketId;
 use siphasher::sip128::{Hasher128, SipHasher13};
 
 use crate::digest::{DigestHasher, DigestKind, length};
 use crate::faults::{FaultKind, Faults};
-use crate::{LogIndex, Message, Weaknesses};
+use crate::{LogIndex, Message, NumberKey, PagedMap, Weaknesses};
 use packet_id_run::PacketIdRun;
 
 /// Most messages remembered for one session, about 64 KiB: as many as a client may have unreleased with the default `receive_maximum`.
@@ -54,11 +52,11 @@ pub struct Repetitions {
     /// Whether no new message has come on that connection.
     pub opening: bool,
     /// Messages that are held or in doubt.
-    pub messages: BTreeMap<PacketId, RememberedMessage>,
+    pub messages: PagedMap<PacketId, RememberedMessage>,
     /// How the client chooses identifiers.
     pub counting: PacketIdRun,
     /// Messages in doubt whose PUBCOMP was sent on this connection, in sending order. Derived from `messages`.
-    unheard: BTreeMap<u64, PacketId>,
+    unheard: PagedMap<u64, PacketId>,
 }
 
 /// The 128-bit hash of a message's content, so that different messages do not get the same one by chance.
@@ -84,7 +82,7 @@ impl Repetitions {
         clock: u64,
         connected: LogIndex,
         opening: bool,
-        messages: BTreeMap<PacketId, RememberedMessage>,
+        messages: PagedMap<PacketId, RememberedMessage>,
         counting: PacketIdRun,
     ) -> Self {
         let unheard = unheard(&messages);
@@ -93,7 +91,7 @@ impl Repetitions {
 
     /// An empty memory, before the first message, which uses `packet_id`.
     pub(crate) fn before(packet_id: PacketId) -> Self {
-        Self::new(0, LogIndex(0), true, BTreeMap::new(), PacketIdRun::new(packet_id, 0, None))
+        Self::new(0, LogIndex(0), true, PagedMap::default(), PacketIdRun::new(packet_id, 0, None))
     }
 
     /// Notes a packet of the client; `connected` is the entry that applied its connection's CONNECT.
@@ -103,7 +101,7 @@ impl Repetitions {
             self.connected = connected;
             self.opening = true;
             self.messages.values_mut().for_each(|message| message.answered = 0);
-            self.unheard.clear();
+            self.unheard = PagedMap::default();
         }
     }
 
@@ -143,7 +141,7 @@ impl Repetitions {
     }
 
     /// A new QoS 2 message comes. If it is accepted, call [`hold`](Self::hold).
-    pub(crate) fn begin(&mut self, packet_id: PacketId, unreleased: &BTreeSet<PacketId>) {
+    pub(crate) fn begin(&mut self, packet_id: PacketId, unreleased: &PagedMap<PacketId, ()>) {
         if core::mem::take(&mut self.opening) {
             // The client repeats its messages before it sends new ones ([MQTT-4.6.0-1]).
             self.messages.retain(|_, message| !message.released || message.answered > 0);
@@ -160,7 +158,12 @@ impl Repetitions {
     }
 
     /// Another packet uses an identifier: a QoS 1 PUBLISH, which may be a repetition, SUBSCRIBE or UNSUBSCRIBE.
-    pub(crate) fn pass(&mut self, packet_id: PacketId, unreleased: &BTreeSet<PacketId>, connected: LogIndex) {
+    pub(crate) fn pass(
+        &mut self,
+        packet_id: PacketId,
+        unreleased: &PagedMap<PacketId, ()>,
+        connected: LogIndex,
+    ) {
         self.hear(connected);
         if self.opening && self.counting.may_repeat(packet_id) {
             self.forget(packet_id);
@@ -195,10 +198,10 @@ impl Repetitions {
 
     /// The client has read all packets that were sent on this connection before `heard`.
     fn know(&mut self, heard: u64, faults: &mut Faults) {
-        while let Some(first) = self.unheard.first_entry()
-            && *first.key() < heard
+        while let Some((&answered, &packet_id)) = self.unheard.first_key_value()
+            && answered < heard
         {
-            let packet_id = first.remove();
+            self.unheard.remove(&answered);
             if let Some(message) = faults.expect(self.messages.remove(&packet_id), FaultKind::Index) {
                 self.counting.know_free(packet_id, message.begun, self.clock);
             }
@@ -206,13 +209,13 @@ impl Repetitions {
     }
 
     /// The client has chosen an identifier for a new packet.
-    fn choose(&mut self, packet_id: PacketId, unreleased: &BTreeSet<PacketId>) {
+    fn choose(&mut self, packet_id: PacketId, unreleased: &PagedMap<PacketId, ()>) {
         self.forget(packet_id);
         if !self.counting.choose(packet_id) {
-            let above = (Bound::Excluded(packet_id), Bound::Unbounded);
-            let held = unreleased.range(above).next();
+            let above = packet_id.number() + 1;
+            let held = unreleased.iter_from(above).next().map(|(above, ())| above);
             let open =
-                held.into_iter().chain(self.messages.range(above).next().map(|(above, _)| above)).min();
+                held.into_iter().chain(self.messages.iter_from(above).next().map(|(above, _)| above)).min();
             self.counting = PacketIdRun::new(packet_id, self.clock, open.copied());
         }
     }
@@ -246,7 +249,7 @@ impl Repetitions {
     }
 }
 
-fn unheard(messages: &BTreeMap<PacketId, RememberedMessage>) -> BTreeMap<u64, PacketId> {
+fn unheard(messages: &PagedMap<PacketId, RememberedMessage>) -> PagedMap<u64, PacketId> {
     let unheard = messages.iter().filter(|(_, message)| message.released && message.answered > 0);
     unheard.map(|(packet_id, message)| (message.answered, *packet_id)).collect()
 }

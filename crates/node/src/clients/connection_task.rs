@@ -441,7 +441,7 @@ impl Task {
 
     /// Reports an event to operators who trace this client.
     fn trace(&self, text: impl FnOnce() -> String) {
-        self.context.traces.tell(self.connection.client_id().map(|id| id.as_str()), text);
+        self.context.traces.tell(self.connection.client_id(), text);
     }
 
     /// Counts a client that has received its CONNACK, or has gone.

@@ -117,6 +117,17 @@ impl Mailbox {
         backlog: &Arc<Qos0Backlog>,
         reservation: &mut MessageReservation,
     ) -> PushOutcome {
+        self.push_without_waking(item, backlog, reservation, || self.wake())
+    }
+
+    /// Like [`push`](Self::push), where more items follow. If it calls `was_empty`, the caller must [`wake`](Self::wake) the task after them.
+    pub(crate) fn push_without_waking(
+        &self,
+        item: MailboxItem,
+        backlog: &Arc<Qos0Backlog>,
+        reservation: &mut MessageReservation,
+        was_empty: impl FnOnce(),
+    ) -> PushOutcome {
         let mut items = self.items.lock();
         if items.overflowed {
             return PushOutcome::Overflowed;
@@ -144,9 +155,13 @@ impl Mailbox {
         let first = items.queue.len() == 1;
         drop(items);
         if first {
-            self.arrived.notify_one();
+            was_empty();
         }
         PushOutcome::Kept
+    }
+
+    pub(crate) fn wake(&self) {
+        self.arrived.notify_one();
     }
 
     /// Moves the first items into `into`: all, or about [`TAKEN`] bytes.

@@ -3,12 +3,11 @@
 //! A CONNACK may come for a connection that is no longer known: it ended after a snapshot skipped its CONNECT. Its session must still be
 //! disconnected, and goes to [`orphaned`](Mailboxes::orphaned).
 
-use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, RwLock};
-use quartet_broker::{LogIndex, ServerPacket, SessionSlot};
+use quartet_broker::{LogIndex, PagedMap, ServerPacket, SessionSlot};
 use quartet_connection::StopReason;
 use tokio::sync::mpsc;
 
@@ -31,7 +30,7 @@ pub(crate) struct OrphanedSession {
 /// Finds the mailbox of a connection.
 #[derive(Debug)]
 pub(crate) struct Mailboxes {
-    by_serial: RwLock<HashMap<u64, Arc<Mailbox>>>,
+    by_serial: RwLock<PagedMap<u64, Arc<Mailbox>>>,
     /// Set together with the memory mark, before clients connect.
     backlog: OnceLock<Arc<Qos0Backlog>>,
     /// Held while the items of an entry are delivered. `performed` is the last entry with all items delivered.
@@ -93,7 +92,7 @@ impl Mailboxes {
     }
 
     pub(crate) fn serials(&self) -> Vec<u64> {
-        self.by_serial.read().keys().copied().collect()
+        self.by_serial.read().iter().map(|(serial, _)| *serial).collect()
     }
 
     pub(crate) fn stop(&self, serials: &[u64], stop: StopReason) {
@@ -119,6 +118,8 @@ impl Mailboxes {
     pub(crate) fn perform(&self, entry: LogIndex, items: impl IntoIterator<Item = (u64, MailboxItem)>) {
         let performing = self.performing.lock();
         let (by_serial, mut reservation) = (self.by_serial.read(), MessageReservation::default());
+        // Tasks are woken at the end, so that each writes its packets of this entry at once.
+        let mut filled = Vec::new();
         for (serial, item) in items {
             match by_serial.get(&serial) {
                 Some(mailbox) => {
@@ -126,17 +127,24 @@ impl Mailboxes {
                     if let MailboxItem::Packet { packet: ServerPacket::ConnAck { .. }, .. } = &item {
                         mailbox.finish.connected(entry);
                     }
-                    self.push(mailbox, item, &mut reservation);
+                    self.count(mailbox.push_without_waking(item, self.backlog(), &mut reservation, || {
+                        filled.push(mailbox)
+                    }));
                 }
                 None => self.orphan(serial, item),
             }
         }
         self.performed.store(entry.0, Ordering::Release);
         drop(performing);
+        filled.into_iter().for_each(|mailbox| mailbox.wake());
     }
 
     fn push(&self, mailbox: &Mailbox, item: MailboxItem, reservation: &mut MessageReservation) {
-        match mailbox.push(item, self.backlog(), reservation) {
+        self.count(mailbox.push(item, self.backlog(), reservation));
+    }
+
+    fn count(&self, outcome: PushOutcome) {
+        match outcome {
             PushOutcome::Kept => {}
             PushOutcome::Full => {
                 self.metrics.dropped(MessageDropped::MailboxFull);

@@ -68,11 +68,11 @@ impl Traces {
     }
 
     /// Reports an event of a client, if it is traced.
-    pub(crate) fn tell(&self, client_id: Option<&str>, text: impl FnOnce() -> String) {
+    pub(crate) fn tell(&self, client_id: Option<&(impl AsRef<str> + ?Sized)>, text: impl FnOnce() -> String) {
         if self.active.load(Ordering::Relaxed) > 0
             && let Some(client_id) = client_id
         {
-            self.tell_traced(client_id, text);
+            self.tell_traced(client_id.as_ref(), text);
         }
     }
 

@@ -13,17 +13,16 @@
 //! Above the memory limit the oldest messages that are on disk leave the memory: those that have waited longest in queues. The task of a
 //! connection reads them back when they are to be sent, never `apply`.
 
-use std::collections::BTreeMap;
 use std::mem;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quartet_broker::{Message, MessageHandle};
+use quartet_broker::{Message, MessageHandle, PagedMap};
 
 /// All stored messages. `apply` changes them, a checkpoint fetches from them.
 #[derive(Default)]
 pub(crate) struct MessageStore {
-    held: BTreeMap<u64, Arc<Message>>,
+    held: PagedMap<u64, Arc<Message>>,
     bytes: u64,
     /// Messages below this handle are on disk, unless they were released.
     written: u64,
@@ -93,7 +92,9 @@ impl MessageStore {
     pub(crate) fn fetch(&mut self, most: usize, into: &mut Vec<(MessageHandle, Arc<Message>)>) -> bool {
         into.append(&mut self.kept);
         let mut fetched = 0;
-        for (handle, message) in self.held.range(self.fetched..self.due).take(most) {
+        for (handle, message) in
+            self.held.iter_from(self.fetched).take_while(|(handle, _)| **handle < self.due).take(most)
+        {
             into.push((MessageHandle(*handle), Arc::clone(message)));
             self.fetched = handle + 1;
             fetched += 1;
@@ -114,14 +115,14 @@ impl MessageStore {
     pub(crate) fn evict(&mut self, limit: u64, most: usize) -> Vec<Arc<Message>> {
         let mut evicted = Vec::new();
         while self.bytes > limit && evicted.len() < most {
-            match self.held.first_entry() {
-                Some(oldest) if *oldest.key() < self.written => {
-                    let message = oldest.remove();
-                    self.bytes -= size(&message);
-                    evicted.push(message);
-                }
-                Some(_) | None => break,
-            }
+            let oldest = self
+                .held
+                .first_key_value()
+                .map(|(handle, _)| *handle)
+                .filter(|handle| *handle < self.written);
+            let Some(message) = oldest.and_then(|handle| self.held.remove(&handle)) else { break };
+            self.bytes -= size(&message);
+            evicted.push(message);
         }
         evicted
     }
@@ -151,7 +152,7 @@ pub(crate) fn detached(message: &Message) -> Message {
         topic: message.topic.detach(),
         properties: message.properties.detach(),
         payload: Bytes::copy_from_slice(&message.payload),
-        ..message.clone()
+        ..*message
     }
 }
 

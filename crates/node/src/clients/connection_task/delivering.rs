@@ -1,7 +1,8 @@
 //! Handles the items of the mailbox: packets for the client, and the end of the connection.
 
 use quartet_broker::{CloseReason, ServerPacket};
-use quartet_connection::{Input, Reading, StopReason};
+use quartet_connection::{Input, MonotonicTime, Reading, StopReason};
+use tokio::time::Instant;
 
 use super::Task;
 use crate::clients::mailbox::MailboxItem;
@@ -13,8 +14,12 @@ impl Task {
         if self.items.is_empty() {
             self.mailbox.take(&mut self.items);
         }
+        if self.items.is_empty() {
+            return;
+        }
+        let now = self.context.instant(Instant::now());
         while self.ending.is_none() && !self.outgoing.is_backed_up() && !self.fetch() {
-            let Some(item) = self.items.pop_front() else { return };
+            let Some(item) = self.items.pop_front() else { break };
             if let MailboxItem::Packet { packet: ServerPacket::ConnAck { .. }, .. } = &item
                 && self.connection.reading() == Reading::Ahead
             {
@@ -23,11 +28,13 @@ impl Task {
                     self.input(Input::PeerClosed);
                 }
             }
-            self.open(item);
+            self.open(now, item);
         }
+        self.connection.flush(&mut self.outputs);
+        self.carry_out(None);
     }
 
-    pub(super) fn open(&mut self, item: MailboxItem) {
+    pub(super) fn open(&mut self, now: MonotonicTime, item: MailboxItem) {
         match item {
             MailboxItem::Packet { packet, message } => {
                 if let ServerPacket::ConnAck { session, .. } = &packet {
@@ -43,7 +50,10 @@ impl Task {
                 self.log_refusal_in(&packet);
                 self.handshake_clock.answered(&packet, &self.context.metrics.handshakes);
                 self.trace(|| packet_text::of_packet(&packet, message.as_deref()));
-                self.input(Input::Delivered { packet, message });
+                self.connection.deliver(now, packet, message, &mut self.outputs);
+                if !self.outputs.is_empty() || !self.accepted {
+                    self.carry_out(None);
+                }
             }
             // `fetch` adds the message before this item is processed.
             MailboxItem::Stored { packet, .. } => self.input(Input::Delivered { packet, message: None }),

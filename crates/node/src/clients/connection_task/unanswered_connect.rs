@@ -18,7 +18,7 @@ impl UnansweredConnect {
                 task.mailbox.take(&mut task.items);
             }
             while let Some(item) = task.items.pop_front() {
-                task.open(item);
+                task.open(task.context.instant(tokio::time::Instant::now()), item);
             }
             if task.connection.is_over() || task.look_up {
                 break;
@@ -38,7 +38,7 @@ impl UnansweredConnect {
         }
         task.mailbox.take(&mut task.items);
         while let Some(item) = task.items.pop_front() {
-            task.open(item);
+            task.open(task.context.instant(tokio::time::Instant::now()), item);
         }
     }
 }

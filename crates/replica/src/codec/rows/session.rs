@@ -156,7 +156,7 @@ fn put_repetitions(out: &mut Writer<'_>, repetitions: &Repetitions) {
     out.u64(connected.0);
     out.bool(*opening);
     out.length(messages.len());
-    for (packet_id, RememberedMessage { content, begun, released, answered }) in messages {
+    for (packet_id, RememberedMessage { content, begun, released, answered }) in messages.iter() {
         out.packet_id(*packet_id);
         content.iter().for_each(|word| out.raw(&word.to_be_bytes()));
         out.u64(*begun);

@@ -1,0 +1,214 @@
+//! [`PagedMap`]: an ordered map for numbers that mostly follow each other, such as packet identifiers and message handles.
+//!
+//! ```text
+//!   key / 64 ──B-tree──► page: one bit for each key that is present, and their values in order
+//! ```
+//!
+//! Every message is added to several maps and removed again soon. A plain B-tree splits and merges its nodes all the time for that. Here
+//! the tree changes once for 64 keys. Scattered keys cost a small page each, and no choice of keys makes an operation slow.
+
+use alloc::collections::{BTreeMap, VecDeque, btree_map::Entry};
+
+use quartet_packet::PacketId;
+
+use crate::MessageHandle;
+
+const PAGE_KEYS: u64 = u64::BITS as u64;
+
+/// A key of a [`PagedMap`].
+pub trait NumberKey: Copy {
+    /// The number that orders it. Different keys have different numbers.
+    fn number(self) -> u64;
+}
+
+impl NumberKey for u64 {
+    fn number(self) -> u64 {
+        self
+    }
+}
+
+impl NumberKey for PacketId {
+    fn number(self) -> u64 {
+        self.get().into()
+    }
+}
+
+impl NumberKey for MessageHandle {
+    fn number(self) -> u64 {
+        self.0
+    }
+}
+
+/// An ordered map for keys that mostly follow each other. Its methods are those of a `BTreeMap`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PagedMap<K, V> {
+    /// No page is empty.
+    pages: BTreeMap<u64, MapPage<K, V>>,
+    len: usize,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct MapPage<K, V> {
+    present: u64,
+    items: VecDeque<(K, V)>,
+}
+
+/// The page of a key, and its bit there.
+fn locate(key: impl NumberKey) -> (u64, u64) {
+    (key.number() / PAGE_KEYS, 1 << (key.number() % PAGE_KEYS))
+}
+
+impl<K, V> MapPage<K, V> {
+    /// The number of keys below this one.
+    fn rank(&self, bit: u64) -> usize {
+        (self.present & (bit - 1)).count_ones() as usize
+    }
+
+    fn find(&self, bit: u64) -> Option<usize> {
+        (self.present & bit != 0).then(|| self.rank(bit))
+    }
+}
+
+impl<K, V> Default for PagedMap<K, V> {
+    fn default() -> Self {
+        Self { pages: BTreeMap::new(), len: 0 }
+    }
+}
+
+#[expect(missing_docs, reason = "as in a BTreeMap")]
+impl<K: NumberKey, V> PagedMap<K, V> {
+    #[must_use]
+    pub fn len(&self) -> usize {
+        self.len
+    }
+
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.len == 0
+    }
+
+    pub fn contains_key(&self, key: &K) -> bool {
+        let (page, bit) = locate(*key);
+        self.pages.get(&page).is_some_and(|page| page.present & bit != 0)
+    }
+
+    pub fn get(&self, key: &K) -> Option<&V> {
+        let (page, bit) = locate(*key);
+        let page = self.pages.get(&page)?;
+        page.items.get(page.find(bit)?).map(|(_, value)| value)
+    }
+
+    pub fn get_mut(&mut self, key: &K) -> Option<&mut V> {
+        let (page, bit) = locate(*key);
+        let page = self.pages.get_mut(&page)?;
+        page.items.get_mut(page.find(bit)?).map(|(_, value)| value)
+    }
+
+    pub fn insert(&mut self, key: K, value: V) -> Option<V> {
+        let (page, bit) = locate(key);
+        let page = self.pages.entry(page).or_insert_with(|| MapPage { present: 0, items: VecDeque::new() });
+        if bit > page.present {
+            page.items.push_back((key, value));
+        } else if let Some(at) = page.find(bit) {
+            return page.items.get_mut(at).map(|(_, old)| core::mem::replace(old, value));
+        } else {
+            page.items.insert(page.rank(bit), (key, value));
+        }
+        page.present |= bit;
+        self.len += 1;
+        None
+    }
+
+    pub fn remove(&mut self, key: &K) -> Option<V> {
+        let (page, bit) = locate(*key);
+        let Entry::Occupied(mut entry) = self.pages.entry(page) else { return None };
+        let page = entry.get_mut();
+        let (_, value) = match page.find(bit)? {
+            0 => page.items.pop_front(),
+            at => page.items.remove(at),
+        }?;
+        page.present &= !bit;
+        self.len -= 1;
+        if page.present == 0 {
+            entry.remove();
+        } else if page.items.len() * 8 < page.items.capacity() {
+            // A few keys that stay must not keep the memory of a full page.
+            page.items.shrink_to_fit();
+        }
+        Some(value)
+    }
+
+    #[must_use]
+    pub fn first_key_value(&self) -> Option<(&K, &V)> {
+        self.pages.first_key_value()?.1.items.front().map(|(key, value)| (key, value))
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
+        self.iter_from(0)
+    }
+
+    /// The items whose keys have this number or a higher one, in order.
+    pub fn iter_from(&self, number: u64) -> impl Iterator<Item = (&K, &V)> {
+        let (first, bit) = locate(number);
+        let items = self
+            .pages
+            .range(first..)
+            .flat_map(move |(at, page)| page.items.range(if *at == first { page.rank(bit) } else { 0 }..));
+        items.map(|(key, value)| (key, value))
+    }
+
+    pub fn values(&self) -> impl Iterator<Item = &V> {
+        self.iter().map(|(_, value)| value)
+    }
+
+    pub fn values_mut(&mut self) -> impl Iterator<Item = &mut V> {
+        self.pages.values_mut().flat_map(|page| &mut page.items).map(|(_, value)| value)
+    }
+
+    pub fn retain(&mut self, keep: impl Fn(&K, &V) -> bool) {
+        let items = core::mem::take(self).pages.into_values().flat_map(|page| page.items);
+        *self = items.filter(|(key, value)| keep(key, value)).collect();
+    }
+}
+
+impl<K: NumberKey, V> FromIterator<(K, V)> for PagedMap<K, V> {
+    fn from_iter<I: IntoIterator<Item = (K, V)>>(items: I) -> Self {
+        let mut map = Self::default();
+        for (key, value) in items {
+            map.insert(key, value);
+        }
+        map
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn it_behaves_like_a_b_tree(steps in prop::collection::vec((0..40_u8, 0..200_u64), 0..600)) {
+            let (mut paged, mut tree) = (PagedMap::default(), BTreeMap::new());
+            for (value, (step, key)) in steps.into_iter().enumerate() {
+                // Some keys are at the end of the range.
+                let key = key.wrapping_sub(10);
+                match step {
+                    0 => {
+                        paged.retain(|other, _| *other > key);
+                        tree.retain(|other, _| *other > key);
+                    }
+                    1..16 => assert_eq!(paged.remove(&key), tree.remove(&key)),
+                    _ => assert_eq!(paged.insert(key, value), tree.insert(key, value)),
+                }
+                let near = key ^ 1;
+                assert_eq!((paged.get(&near), paged.contains_key(&near)), (tree.get(&near), tree.contains_key(&near)));
+                assert_eq!(paged.get_mut(&key), tree.get_mut(&key));
+                assert_eq!((paged.len(), paged.first_key_value()), (tree.len(), tree.first_key_value()));
+                assert!(paged.iter_from(key).eq(tree.range(key..)) && paged.values_mut().eq(tree.values_mut()));
+            }
+            assert_eq!(paged, tree.into_iter().collect(), "equal contents are equal maps");
+        }
+    }
+}
