@@ -146,9 +146,11 @@ impl Authentication {
 
     /// Follows the files until dropped.
     pub(crate) async fn follow(self: Arc<Self>) {
-        let mut looks = tokio::time::interval(LOOK);
         loop {
-            looks.tick().await;
+            quartet_replica::tick(LOOK).await;
+            if self.rules.load().config.files().next().is_none() {
+                continue;
+            }
             let all = Arc::clone(&self);
             // A disk that hangs delays only the next look.
             tokio::task::spawn_blocking(move || all.look()).await.ok();

@@ -28,6 +28,7 @@ mod members;
 mod peers;
 mod proposing;
 mod replica;
+mod tick;
 
 pub use applying::connection_event::{ConnectionAction, ConnectionEvent};
 pub use applying::sink::{
@@ -53,5 +54,6 @@ pub use quartet_raft_log::{DURATION_BOUNDS, DurationCounts, DurationHistogram, I
 pub use replica::Replica;
 pub use replica::serving::Serving;
 pub use replica::status::{MemberStatus, ReplicaSizes, ReplicaTimes, Role, Status};
+pub use tick::{IDLE_TICK, tick};
 
 type Raft = openraft::Raft<quartet_raft_log::TypeConfig, applying::state_machine::StateMachine>;

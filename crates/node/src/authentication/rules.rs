@@ -34,11 +34,15 @@ enum Check {
 impl Config {
     /// The current state of all configured files.
     pub(super) fn stamps(&self) -> FileStamps {
+        FileStamps::of(self.files())
+    }
+
+    pub(super) fn files(&self) -> impl Iterator<Item = &Path> {
         let key = self.jwt.as_ref().map(|jwt| match &jwt.key {
             KeyFile::One(path) | KeyFile::Set(path) => path.as_path(),
         });
         let files: [Option<&Path>; 3] = [self.password_file.as_deref(), self.scram.as_deref(), key];
-        FileStamps::of(files.into_iter().flatten())
+        files.into_iter().flatten()
     }
 }
 

@@ -1,5 +1,6 @@
 //! Limits of one node: connections, CONNECTs, memory, file descriptors, disk space.
 
+mod check_interval;
 pub(crate) mod connects;
 pub(crate) mod disk;
 pub(crate) mod half_open;

@@ -15,8 +15,9 @@ use parking_lot::Mutex;
 use crate::Error;
 use crate::config::Config;
 use crate::replica::shared::{Formed, Shared};
+use crate::tick::{IDLE_TICK, tick};
 
-const CHECK_INTERVAL: Duration = Duration::from_millis(200);
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// A checkpoint is due after this many changed rows: the batch then has some tens of megabytes.
 const CHANGED: usize = 200_000;
@@ -80,6 +81,7 @@ impl LogMarks {
 
 /// Triggers checkpoints and purges until the replica stops.
 pub(crate) async fn run(shared: Arc<Shared>, formed: Arc<Formed>) {
+    let mut seen = 0;
     loop {
         if due(&shared)
             && let Err(error) = checkpoint(&shared, &formed).await
@@ -94,8 +96,11 @@ pub(crate) async fn run(shared: Arc<Shared>, formed: Arc<Formed>) {
                 return;
             }
         }
+        let applied = shared.applied().0;
+        let interval =
+            if std::mem::replace(&mut seen, applied) + 1 < applied { CHECK_INTERVAL } else { IDLE_TICK };
         tokio::select! {
-            () = tokio::time::sleep(CHECK_INTERVAL) => {}
+            () = tick(interval) => {}
             () = shared.stopping.cancelled() => return,
         }
     }

@@ -16,6 +16,7 @@ use quartet_broker::{Boot, ClusterCommand, NodeUp};
 
 use crate::Error;
 use crate::replica::shared::{Formed, Shared};
+use crate::tick::{IDLE_TICK, tick};
 
 /// NodeUp is proposed again after this time until it is applied. Repeating it is harmless.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
@@ -53,7 +54,7 @@ async fn keep_alive(shared: &Shared, formed: &Formed) -> Result<(), Error> {
                 // The boot is live. The channel reports its end; the time-out covers an end that came before this line.
                 tokio::select! {
                     changed = live.changed() => if changed.is_err() { return Ok(()) },
-                    () = tokio::time::sleep(RETRY_INTERVAL) => {}
+                    () = tick(IDLE_TICK) => {}
                 }
             }
             Some(_) | None => {

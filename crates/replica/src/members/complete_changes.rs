@@ -20,6 +20,7 @@ use super::membership_view::MembershipView;
 use crate::members::formation::{ask, send_format};
 use crate::peers::proto::hello_response::State;
 use crate::replica::shared::{Formed, Shared};
+use crate::tick::{IDLE_TICK, tick};
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -45,7 +46,7 @@ pub(crate) async fn run(shared: Arc<Shared>, formed: Arc<Formed>) {
             look(&shared, &formed, &mut view, &mut near).await;
         }
         tokio::select! {
-            () = tokio::time::sleep(CHECK_INTERVAL) => {}
+            () = tick(if near.is_empty() { IDLE_TICK } else { CHECK_INTERVAL }) => {}
             () = shared.stopping.cancelled() => return,
         }
     }

@@ -4,21 +4,23 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::OptionFuture;
 use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver;
 use quartet_broker::{AdvanceTime, ClusterCommand, NodeDown, NodeId, Origin, PublishSystem};
 use tokio::time::Instant;
 
 use crate::replica::shared::{Formed, Shared};
+use crate::tick::{IDLE_TICK, tick};
 
-const CHECK_INTERVAL: Duration = Duration::from_millis(100);
-
-/// Shorter interval while the state has work left over. Each entry does a bounded step of it.
+/// The interval of checks while the state has work left over. Each entry does a bounded step of it.
 const WORK: Duration = Duration::from_millis(5);
 
-/// Replicated time advances at least this often. Sessions expire at most this late, and the clock of a new leader starts close to the
-/// last one.
+/// Replicated time advances at least this often while something has a deadline. Sessions expire at most this late.
 const ADVANCE: Duration = Duration::from_secs(1);
+
+/// The same while nothing has a deadline. Votes on digests need entries, and so does the log to give back its memory.
+const IDLE_ADVANCE: Duration = Duration::from_secs(4);
 
 /// A NodeDown is proposed again after this time if it is not applied.
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
@@ -39,9 +41,15 @@ pub(crate) async fn run(shared: Arc<Shared>, formed: Arc<Formed>) {
             published: None,
         };
         while leadership.borrow().own_term() == Some(term) {
-            let pause = duties.look(&shared, &formed);
+            let work = duties.look(&shared, &formed);
+            let system = shared.config.timing.system;
+            let system_due =
+                duties.published.filter(|_| !system.is_zero()).and_then(|at| at.checked_add(system));
             tokio::select! {
-                () = tokio::time::sleep(pause) => {}
+                () = tick(if work { WORK } else { IDLE_TICK }) => {}
+                () = shared.work_left.notified(), if !work => {}
+                Some(()) = OptionFuture::from(system_due.map(tokio::time::sleep_until)) => {}
+                Ok(()) = leadership.changed() => {}
                 () = shared.stopping.cancelled() => return,
             }
         }
@@ -60,18 +68,24 @@ struct LeaderDuties {
 }
 
 impl LeaderDuties {
-    /// Proposes everything that is due. Returns the time until the next check.
-    fn look(&mut self, shared: &Shared, formed: &Formed) -> Duration {
+    /// Proposes everything that is due. Returns whether the state has work left over.
+    fn look(&mut self, shared: &Shared, formed: &Formed) -> bool {
         let boots: Vec<Origin> = shared.roster.read().live_boots().collect();
         // Do not wait for the entry that is being applied: this thread may also send heartbeats.
-        let (work, has_system) = match shared.applier.try_lock() {
-            Some(applier) => (applier.broker.has_work(), applier.broker.has_system()),
-            None => (false, false),
+        let (work, has_system, has_deadline) = match shared.applier.try_lock() {
+            Some(applier) => (
+                applier.broker.has_work(),
+                applier.broker.has_system(),
+                applier.broker.next_deadline().is_some(),
+            ),
+            None => (false, false, true),
         };
         self.publish_system(shared, formed, has_system);
         self.ended.retain(|origin, _| boots.contains(origin));
+        // Half a tick less, so that a check that is a little early counts.
+        let advance = if has_deadline { ADVANCE } else { IDLE_ADVANCE } - IDLE_TICK / 2;
         // Other entries advance time and do left-over work as well.
-        if shared.batcher.is_empty() && (work || self.moved.elapsed() >= ADVANCE) {
+        if shared.batcher.is_empty() && (work || self.moved.elapsed() >= advance) {
             self.moved = Instant::now();
             shared.batcher.offer_cluster(&ClusterCommand::AdvanceTime(AdvanceTime));
         }
@@ -92,7 +106,7 @@ impl LeaderDuties {
                 shared.counters.nodes_declared_down.one();
             }
         }
-        if work { WORK } else { CHECK_INTERVAL }
+        work
     }
 
     /// Proposes an update of `$SYS` if it is due, and always at the start of a term. If `$SYS` is disabled, proposes to remove the rest

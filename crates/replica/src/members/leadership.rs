@@ -1,7 +1,5 @@
 //! [`Leadership`]: the current leader, as a channel that other tasks wait on.
 
-use std::time::Duration;
-
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
 use quartet_broker::NodeId;
@@ -10,6 +8,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::Raft;
+use crate::tick::{IDLE_TICK, tick};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Leadership {
@@ -51,7 +50,7 @@ pub(crate) async fn follow(raft: Raft, told: watch::Sender<Leadership>, stopping
             changed = metrics.changed() => if changed.is_err() { return },
             () = stopping.cancelled() => return,
             // Metrics are sent when they change. This is only a safeguard.
-            () = tokio::time::sleep(Duration::from_secs(1)) => {}
+            () = tick(IDLE_TICK) => {}
         }
     }
 }

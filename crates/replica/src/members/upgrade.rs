@@ -26,6 +26,7 @@ use crate::members::formation::{ask, release_of};
 use crate::members::membership_view::MembershipView;
 use crate::peers::release::Release;
 use crate::replica::shared::{Formed, Shared};
+use crate::tick::tick;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -87,7 +88,7 @@ pub(crate) async fn run(shared: Arc<Shared>, formed: Arc<Formed>) {
                 };
             }
             tokio::select! {
-                () = tokio::time::sleep(CHECK_INTERVAL) => {}
+                () = tick(CHECK_INTERVAL) => {}
                 () = shared.stopping.cancelled() => return,
             }
         }

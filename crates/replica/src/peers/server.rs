@@ -25,6 +25,7 @@ use crate::members::change::MemberAddresses;
 use crate::members::formation::Formation;
 use crate::members::leader_gone;
 use crate::replica::shared::{Formed, Shared};
+use crate::tick::tick;
 
 /// Interval at which the leader confirms to a streaming node that it is alive.
 const LIVENESS: Duration = Duration::from_secs(1);
@@ -298,7 +299,7 @@ async fn take_proposals(
     let mut leadership = formed.leadership.clone();
     let mut refusals = shared.batcher.refusals();
     let stream = shared.batcher.open(node);
-    let mut alive = tokio::time::interval(LIVENESS);
+    let mut alive = std::pin::pin!(tokio::time::sleep(Duration::ZERO));
     let ended = loop {
         tokio::select! {
             request = requests.next() => {
@@ -329,7 +330,8 @@ async fn take_proposals(
                     Err(error) => break error,
                 }
             }
-            _ = alive.tick() => {
+            () = &mut alive => {
+                alive.set(tick(LIVENESS));
                 // If the channel is full, the node has unread answers, which is enough.
                 if let Err(mpsc::error::TrySendError::Closed(_)) = answers.try_send(Ok(proto::ProposeResponse { term })) {
                     return;

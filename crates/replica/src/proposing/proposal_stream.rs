@@ -31,6 +31,7 @@ use crate::members::leadership::Leadership;
 use crate::peers::{proto, wire};
 use crate::proposing::batcher::{ClusterQueue, QueuedCommand};
 use crate::replica::shared::{Formed, Shared};
+use crate::tick::{IDLE_TICK, tick};
 
 /// The stream is restarted if sent commands are not applied for this long. It is longer than a stalled fsync or a failover, since sending
 /// again only makes the log longer.
@@ -249,7 +250,7 @@ async fn interrupted(shared: &Shared, formed: &Formed, now: &Leadership, stall: 
             if since.is_some_and(|since| since.elapsed() > stall) {
                 return;
             }
-            tokio::time::sleep(STALL / 8).await;
+            tick(IDLE_TICK).await;
         }
     };
     tokio::select! {

@@ -7,7 +7,7 @@
 //!   time stamp             base + monotonic time since then; never less than the last one
 //! ```
 //!
-//! A running cluster does not use wall clocks: time stamps come at least once a second, and a new leader continues from the last one. So
+//! A running cluster does not use wall clocks: time stamps come every few seconds at least, and a new leader continues from the last one. So
 //! a node with a wrong clock, or a clock that is set, changes nothing. Only after all nodes were down, no node has received a time stamp,
 //! and the wall clock of the first leader says how long that was. If that clock is behind, time continues from the state. If it is ahead,
 //! time moves forward by [`MAX_JUMP`] at most, so that a wrong clock makes sessions and messages expire at most that much too early.

@@ -91,6 +91,8 @@ pub(crate) struct Shared {
     pub(crate) stamp_heard: Mutex<Option<HeardStamp>>,
     /// A stream from or to the leader broke; see `leader_gone`.
     pub(crate) leader_suspected: Notify,
+    /// An entry has left work over; see `leader_duties`.
+    pub(crate) work_left: Notify,
     /// The time at which the leader puts a newer behaviour in force, if every member knows one.
     pub(crate) upgrade_due: Mutex<Option<Instant>>,
     pub(crate) apply_times: DurationHistogram,
@@ -169,6 +171,7 @@ impl Shared {
             leader_heard: Mutex::new(None),
             stamp_heard: Mutex::new(None),
             leader_suspected: Notify::new(),
+            work_left: Notify::new(),
             upgrade_due: Mutex::new(None),
             apply_times: DurationHistogram::default(),
             log_since_checkpoint: AtomicU64::new(0),
@@ -189,6 +192,9 @@ impl Shared {
         self.time.store(applier.broker.time().0, Ordering::Release);
         self.subscriptions.store(applier.broker.subscription_count(), Ordering::Relaxed);
         self.maximum_inflight.store(applier.broker.settings().maximum_inflight, Ordering::Relaxed);
+        if applier.broker.has_work() {
+            self.work_left.notify_one();
+        }
         if !self.roster.read().is_of(&applier) {
             *self.roster.write() = Roster::of(&applier);
         }

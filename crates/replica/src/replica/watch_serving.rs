@@ -12,7 +12,9 @@ use crate::Error;
 use crate::applying::sink::CloseAllReason;
 use crate::replica::serving::Serving;
 use crate::replica::shared::{Formed, Shared};
+use crate::tick::{IDLE_TICK, tick};
 
+/// The interval of checks while this node does not serve, or may have to stop soon.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Committed entries that may be unapplied here while clients are served. The routing of QoS 0 messages lags by this much at most. It is
@@ -25,6 +27,7 @@ const CAUGHT_UP: u64 = 16;
 /// Checks until the replica stops. It also detects a failure of Raft or of the log.
 pub(crate) async fn run(shared: Arc<Shared>, formed: Arc<Formed>) {
     let mut log_failed = formed.log.failed();
+    let mut origin = shared.origin.subscribe();
     let mut led = None;
     let mut behind = true;
     loop {
@@ -90,8 +93,11 @@ pub(crate) async fn run(shared: Arc<Shared>, formed: Arc<Formed>) {
                 shared.sink.close_all(CloseAllReason::NoLeader);
             }
         }
+        let is_led = led.is_some_and(|led| led.elapsed() + IDLE_TICK < shared.config.timing.leaderless);
+        let interval = if now == Serving::Yes && lag == 0 && is_led { IDLE_TICK } else { CHECK_INTERVAL };
         tokio::select! {
-            () = tokio::time::sleep(CHECK_INTERVAL) => {}
+            () = tick(interval) => {}
+            _ = origin.changed() => {}
             _ = log_failed.changed() => {}
             () = shared.stopping.cancelled() => {
                 shared.serving.send_replace(Serving::Stopping);

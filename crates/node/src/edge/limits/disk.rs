@@ -16,10 +16,8 @@ use std::time::{Duration, Instant};
 use quartet_broker::{ClusterCommand, ReportDisk};
 use quartet_replica::Replica;
 
+use crate::edge::limits::check_interval::CheckInterval;
 use crate::metrics::Metrics;
-
-/// Pause between two checks of a few microseconds. Far less than a reserve can arrive in that time.
-const EVERY: Duration = Duration::from_millis(200);
 
 /// A report that is not applied after this time is repeated.
 const AGAIN: Duration = Duration::from_secs(2);
@@ -55,11 +53,11 @@ impl DiskReserve {
 
     /// Watches the disk and the state of the cluster until dropped.
     pub(crate) async fn watch(self: Arc<Self>, replica: Replica) {
-        let mut clock = tokio::time::interval(EVERY);
-        let mut short = false;
+        let mut interval = CheckInterval::default();
+        let mut short = self.look(false);
         let mut reported: Option<Instant> = None;
         loop {
-            clock.tick().await;
+            interval.after(self.metrics.disk_room.get()).await;
             short = self.look(short);
             let Some(origin) = *replica.origin().borrow() else { continue };
             let look = move |broker: &quartet_broker::Broker| {

@@ -12,14 +12,11 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
-use std::time::Duration;
 
+use crate::edge::limits::check_interval::CheckInterval;
 use crate::edge::limits::uploads::Uploads;
 use crate::metrics::Metrics;
 use crate::metrics::process_memory::kibibytes;
-
-/// Pause between two measurements, which take some tens of microseconds.
-const EVERY: Duration = Duration::from_millis(200);
 
 /// The second mark is this part (one eighth) above the first. A level ends this part below its mark: otherwise it would change with each
 /// new client.
@@ -97,14 +94,11 @@ impl MemoryMark {
 
     /// Measures until dropped.
     pub(crate) async fn watch(self: Arc<Self>) {
-        let mut clock = tokio::time::interval(EVERY);
-        loop {
-            clock.tick().await;
-            match used() {
-                Some(used) => self.measured(used),
-                // Without a measurement there is no mark.
-                None => return,
-            }
+        let mut interval = CheckInterval::default();
+        // Without a measurement there is no mark.
+        while let Some(used) = used() {
+            self.measured(used);
+            interval.after(used).await;
         }
     }
 

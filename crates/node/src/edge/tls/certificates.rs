@@ -73,9 +73,8 @@ impl Certificates {
 
     /// Follows the files until dropped.
     pub(crate) async fn follow(self: Arc<Self>) {
-        let mut looks = tokio::time::interval(LOOK);
         loop {
-            looks.tick().await;
+            quartet_replica::tick(LOOK).await;
             if self.all.lock().is_empty() {
                 continue;
             }
