@@ -13,13 +13,14 @@ mod refusal;
 use alloc::vec::Vec;
 
 use quartet_packet::{QoS, Topic};
+use smallvec::SmallVec;
 
 use crate::effect::send;
 use crate::faults::{FaultKind, Faults};
 use crate::members::MemberChoice;
 use crate::queue_limit::QueueLoad;
 use crate::retained::{self, RetainedMessage};
-use crate::routes::{MessageCopy, merge};
+use crate::routes::{MatchedSubscriptions, MessageCopy, merge};
 use crate::session::Session;
 use crate::session::queue::Delivery;
 use crate::stored_message::StoredMessage;
@@ -49,7 +50,7 @@ pub(crate) struct FanOut {
 #[derive(Default)]
 struct Matched {
     /// The copies for living sessions, in ascending slots.
-    sessions: Vec<(SessionSlot, MessageCopy)>,
+    sessions: SmallVec<[(SessionSlot, MessageCopy); 1]>,
     /// The shared subscriptions, in ascending ids.
     groups: Vec<GroupId>,
     faults: Faults,
@@ -191,7 +192,7 @@ impl FanOut {
 
 /// The receivers of a message on this topic. Members of shared subscriptions are checked when one is chosen.
 fn matching(broker: &Broker, topic: &Topic, publisher: Option<SessionSlot>) -> Matched {
-    let mut found = Vec::new();
+    let mut found = MatchedSubscriptions::new();
     let mut matched = Matched::default();
     broker.subscriptions.matching(
         topic,
@@ -302,10 +303,7 @@ impl FanOutRun<'_> {
             size: self.size,
             subscription_identifiers: merged.subscription_identifiers,
         };
-        let effects = &mut *self.effects;
-        self.broker.sessions.change(slot, |session| {
-            session.outbound.deliver(delivery, to, now, effects);
-        });
+        self.broker.sessions.deliver(slot, delivery, to, now, self.effects);
     }
 
     /// The queue space that the message needs.

@@ -133,7 +133,7 @@ impl Routes {
         mut visit: impl FnMut(SessionSlot, MessageCopy, ConnectionId),
     ) {
         let owner = |session: SessionSlot| self.owner(session);
-        let mut found = Vec::new();
+        let mut found = MatchedSubscriptions::new();
         let mut visit_session = |session, subscription: &Subscription| {
             if owner(session).is_some() {
                 found.push((session, *subscription));
@@ -184,7 +184,7 @@ impl Routes {
 /// identifier, after one for the subscriptions without an identifier. No Local subscriptions of the publisher's session are left out
 /// ([MQTT-3.8.3-3]).
 pub(crate) fn merge(
-    found: &mut Vec<(SessionSlot, Subscription)>,
+    found: &mut MatchedSubscriptions,
     publisher: Option<SessionSlot>,
     copies: bool,
     mut visit: impl FnMut(SessionSlot, MessageCopy),
@@ -207,6 +207,9 @@ pub(crate) fn merge(
         }
     }
 }
+
+/// The subscriptions that match one message. A few need no allocation.
+pub(crate) type MatchedSubscriptions = smallvec::SmallVec<[(SessionSlot, Subscription); 4]>;
 
 impl MessageCopy {
     /// One copy for these subscriptions, which are sorted by identifier.
@@ -236,9 +239,9 @@ mod tests {
         (SessionSlot(4), Subscription { options, identifier: NonZeroU32::new(identifier) })
     }
 
-    fn copies(mut found: Vec<(SessionSlot, Subscription)>, copies: bool) -> Vec<(QoS, Vec<u32>)> {
+    fn copies(found: Vec<(SessionSlot, Subscription)>, copies: bool) -> Vec<(QoS, Vec<u32>)> {
         let mut given = Vec::new();
-        merge(&mut found, None, copies, |_, merged| {
+        merge(&mut found.into(), None, copies, |_, merged| {
             given.push((merged.qos, merged.subscription_identifiers))
         });
         given

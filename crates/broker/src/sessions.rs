@@ -4,7 +4,8 @@
 //! history. Each session is behind an `Arc`: a frozen copy of the state only copies pointers, and a session is copied at its first change
 //! after that.
 //!
-//! All changes go through [`Sessions::change`], which compares the session before and after and updates indexes, totals and digest.
+//! Changes go through [`Sessions::change`], which compares the session before and after and updates indexes, totals and digest.
+//! The two that every message makes have shorter ways: [`Sessions::change_inbound`] and [`Sessions::deliver`].
 //! Everything but the slots is derived from the sessions, also the [`Members`] of shared subscriptions: filters change only by
 //! [`Sessions::subscribe`] and [`Sessions::unsubscribe`].
 //!
@@ -17,15 +18,17 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use quartet_packet::{TopicFilter, Utf8String};
+use quartet_packet::{QoS, TopicFilter, Utf8String};
 
 use crate::digest::{DigestHasher, DigestKind, length};
 use crate::expiry::{first, follow_expiries, reschedule};
 use crate::faults::{FaultKind, Faults};
 use crate::members::{MemberState, Members};
 use crate::session::Session;
+use crate::session::inbound::Inbound;
+use crate::session::queue::Delivery;
 use crate::users::{UserUsage, Users};
-use crate::{ConnectionId, MessageHandle, Origin, SessionSlot, Subscription, Timestamp};
+use crate::{ConnectionId, Effects, MessageHandle, Origin, SessionSlot, Subscription, Timestamp};
 use marks::{FreedSlots, SessionChange, SessionMark, SessionMarks};
 
 /// Most sessions whose hash may be outdated. Hashing all of them takes about ten microseconds, and rarely more are busy at once.
@@ -257,16 +260,12 @@ impl Sessions {
         slot: SessionSlot,
         change: impl FnOnce(&mut Session) -> R,
     ) -> Option<R> {
-        let held = self.slots.get_mut(slot.index()).and_then(Option::as_mut);
-        let held = self.faults.expect(held, FaultKind::Session)?;
-        self.marks.changes(slot, &held.session, &mut held.mark);
+        self.mark_changed(slot)?;
+        let held = self.slots.get_mut(slot.index())?.as_mut()?;
         let session = Arc::make_mut(&mut held.session);
         let before = Facets::of(session);
         let result = change(session);
         let after = Facets::of(session);
-        if core::mem::take(&mut held.sealed) {
-            self.unsealed.push(slot);
-        }
         let expiries = session.outbound.take_expiries();
         if !expiries.is_empty() {
             let before = first(&held.expiries);
@@ -295,10 +294,62 @@ impl Sessions {
                 self.faults.expect(self.by_client.remove(&client_id), FaultKind::Index);
             }
         }
+        Some(result)
+    }
+
+    /// Like [`change`](Self::change), for the receiving side alone. No index depends on it.
+    #[track_caller]
+    pub(crate) fn change_inbound<R>(
+        &mut self,
+        slot: SessionSlot,
+        change: impl FnOnce(&mut Inbound) -> R,
+    ) -> Option<R> {
+        let inbound = &mut Arc::make_mut(self.mark_changed(slot)?).inbound;
+        let before = inbound.len();
+        let result = change(inbound);
+        let after = inbound.len();
+        self.totals.unreleased = self.totals.unreleased + u64::from(after) - u64::from(before);
+        Some(result)
+    }
+
+    /// Sends a message to a session's client, or queues it.
+    pub(crate) fn deliver(
+        &mut self,
+        slot: SessionSlot,
+        delivery: Delivery,
+        to: Option<ConnectionId>,
+        now: Timestamp,
+        effects: &mut Effects,
+    ) {
+        // A message that is sent at once changes no index, except for the load of a group's member.
+        let changes_no_index =
+            |session: &Session| session.outbound.sends_at_once() && session.filters.shared_len() == 0;
+        if let Some(to) = to
+            && delivery.qos > QoS::AtMostOnce
+            && self.get(slot).is_some_and(changes_no_index)
+            && let Some(session) = self.mark_changed(slot)
+        {
+            // A fault stays in the session until its next change.
+            Arc::make_mut(session).outbound.begin(delivery, None, to, now, effects);
+            self.totals.inflight += 1;
+        } else {
+            self.change(slot, |session| session.outbound.deliver(delivery, to, now, effects));
+        }
+    }
+
+    /// Notes for checkpoints and the digest that a session is about to change.
+    #[track_caller]
+    fn mark_changed(&mut self, slot: SessionSlot) -> Option<&mut Arc<Session>> {
         if self.unsealed.len() >= UNSEALED {
             self.seal();
         }
-        Some(result)
+        let held = self.slots.get_mut(slot.index()).and_then(Option::as_mut);
+        let held = self.faults.expect(held, FaultKind::Session)?;
+        self.marks.changes(slot, &held.session, &mut held.mark);
+        if core::mem::take(&mut held.sealed) {
+            self.unsealed.push(slot);
+        }
+        Some(&mut held.session)
     }
 
     /// Removes the message of a session's queue that expired first, if one has expired. The one behind it may be sent next.

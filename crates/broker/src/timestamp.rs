@@ -1,7 +1,7 @@
 //! Replicated time and the index in the log: the core knows no other clocks.
 
 /// Replicated time in milliseconds since the Unix epoch. The leader stamps it into each entry; it never decreases. It decides about expiry,
-/// and is exact to about a second, since a quiet leader moves it once a second.
+/// and is exact to about a second, since a quiet leader moves it once a second while something has a deadline.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Timestamp(pub u64);
 

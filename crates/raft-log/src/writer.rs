@@ -147,7 +147,7 @@ impl Writer {
     }
 
     fn write(&mut self, group: &[Request]) -> Result<(), Error> {
-        let mut batch = WriteBatch::default();
+        let mut batch = WriteBatch::with_capacity_bytes(group.iter().map(Request::size).sum());
         let mut tally = Tally::default();
         for request in group {
             self.add(&mut batch, &request.work, &mut tally);

@@ -12,7 +12,7 @@ use quartet_packet::{PacketId, QoS, ReasonCode};
 
 use crate::effect::send;
 use crate::fan_out::{FanOut, QueueAdmission};
-use crate::session::Session;
+use crate::session::inbound::Inbound;
 use crate::session::repetitions::{Content, content};
 use crate::{
     Broker, ConnectionId, Effects, Limit, Message, POLICIES_SINCE, ServerPacket, SessionSlot,
@@ -100,8 +100,8 @@ impl Publish {
         let remembers = inbound.repetitions().is_some();
         if inbound.holds(packet_id) {
             if remembers {
-                let again = |session: &mut Session| session.inbound.answer_again(packet_id, connected);
-                broker.sessions.change(self.session, again);
+                let again = |inbound: &mut Inbound| inbound.answer_again(packet_id, connected);
+                broker.sessions.change_inbound(self.session, again);
             }
             return Arrival::Known;
         }
@@ -114,9 +114,8 @@ impl Publish {
             true => Content::default(),
             false => content(broker.seed, &self.message),
         });
-        let repeats =
-            |session: &mut Session| session.inbound.take_back(packet_id, content, connected, weaknesses);
-        if broker.sessions.change(self.session, repeats) == Some(true) {
+        let repeats = |inbound: &mut Inbound| inbound.take_back(packet_id, content, connected, weaknesses);
+        if broker.sessions.change_inbound(self.session, repeats) == Some(true) {
             broker.counters.newer.repetitions += 1;
             return Arrival::Known;
         }
@@ -189,7 +188,7 @@ impl Answer {
     /// Holds a QoS 2 identifier from PUBREC to PUBREL.
     fn hold(&self, broker: &mut Broker, session: SessionSlot, content: Option<Content>) {
         if let (QoS::ExactlyOnce, Some(packet_id)) = (self.qos, self.packet_id) {
-            broker.sessions.change(session, |session| session.inbound.take(packet_id, content));
+            broker.sessions.change_inbound(session, |inbound| inbound.take(packet_id, content));
         }
     }
 }

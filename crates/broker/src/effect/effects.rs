@@ -64,6 +64,11 @@ impl Effects {
         }
     }
 
+    /// Removes all effects and returns them. Their memory is used again.
+    pub fn drain(&mut self) -> impl Iterator<Item = Effect> {
+        self.list.drain(..)
+    }
+
     /// Removes all effects.
     pub fn clear(&mut self) {
         self.list.clear();

@@ -87,7 +87,7 @@ pub(crate) fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
         );
     }
     let _pid_file = config.node.pid_file.as_deref().map(PidFile::write).transpose()?;
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().context("the runtime")?;
+    let runtime = client_runtime().context("the runtime")?;
     let result = runtime.block_on(async {
         let stop = stop(arguments.until_stdin_closes)?;
         info!(node = config.node.name, version = env!("CARGO_PKG_VERSION"), "starting");
@@ -110,6 +110,16 @@ pub(crate) fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     });
     runtime.shutdown_timeout(LAST_TASKS);
     result
+}
+
+/// The threads for clients. One core is left to Raft's thread: more threads than cores only wake each other.
+fn client_runtime() -> std::io::Result<tokio::runtime::Runtime> {
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    if std::env::var_os("TOKIO_WORKER_THREADS").is_none() {
+        builder
+            .worker_threads(std::thread::available_parallelism().map_or(1, |cores| (cores.get() - 1).max(1)));
+    }
+    builder.enable_all().build()
 }
 
 /// Adds the process that has the port, if it is known.

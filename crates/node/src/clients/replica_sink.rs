@@ -1,6 +1,6 @@
 //! Performs the effects of applied entries on the connections of this node.
 //!
-//! The replica calls this [`Sink`] from Raft's threads, in log order. Nothing here waits.
+//! The replica calls this [`Sink`] from Raft's thread, in log order. Nothing here waits.
 
 use std::sync::Arc;
 

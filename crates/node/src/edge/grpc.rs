@@ -4,7 +4,7 @@
 //!   port ─► acceptor ──────► socket ─► HTTP/2 ─► caller ──────► peer service, admin service
 //!           (who is this?)                       (is it allowed?)
 //! ```
-//! It runs on Raft's threads: a storm of clients must not delay a heartbeat.
+//! It runs on Raft's thread: a storm of clients must not delay a heartbeat.
 
 mod acceptor;
 pub(crate) mod caller;

@@ -262,7 +262,7 @@ impl Applier {
         if self.witness.is_some() {
             self.witness = Some(self.events(&effects));
         }
-        self.sort_out(effects, own, &mut outcome);
+        self.sort_out(&mut effects, own, &mut outcome);
         Ok(outcome)
     }
 
@@ -284,6 +284,10 @@ impl Applier {
                     outcome.watch.next(is_publish(&bytes));
                     let at = Poisoned { index, position: place };
                     self.encoded(segment.origin, bytes, at, effects, outcome)?;
+                    if self.witness.is_none() {
+                        // At once, while the effects and their messages are in the processor's cache.
+                        self.sort_out(effects, own, outcome);
+                    }
                 }
                 Admission::Repeated => outcome.tally.repeated += 1,
                 Admission::Gap => {
@@ -361,8 +365,8 @@ impl Applier {
     }
 
     /// Performs the effects on the message store, and collects the effects for this node.
-    fn sort_out(&mut self, effects: Effects, own: Option<Origin>, outcome: &mut EntryOutcome) {
-        for effect in effects {
+    fn sort_out(&mut self, effects: &mut Effects, own: Option<Origin>, outcome: &mut EntryOutcome) {
+        for effect in effects.drain() {
             match effect {
                 Effect::Send { to, packet } => {
                     if own == Some(to.origin()) {

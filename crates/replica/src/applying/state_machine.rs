@@ -264,7 +264,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             Err(error) => return Err(self.give_up(error)),
         };
         let index = applier.last_applied.map_or(0, |last| last.index);
-        *self.shared.routes.write() = applier.broker.routes();
+        *self.shared.routes.write() = long_work::run(true, || applier.broker.routes());
         self.shared.access.send_replace(applier.broker.access().clone());
         self.replace(applier);
         self.digests.replaced();

@@ -14,7 +14,7 @@ impl<'a> Writer<'a> {
     }
 
     pub(crate) fn u8(&mut self, value: u8) {
-        self.out.put_u8(value);
+        self.raw(&[value]);
     }
 
     pub(crate) fn bool(&mut self, value: bool) {
@@ -23,10 +23,10 @@ impl<'a> Writer<'a> {
 
     pub(crate) fn u64(&mut self, mut value: u64) {
         while value >= 0x80 {
-            self.out.put_u8((value & 0x7f) as u8 | 0x80);
+            self.u8((value & 0x7f) as u8 | 0x80);
             value >>= 7;
         }
-        self.out.put_u8(value as u8);
+        self.u8(value as u8);
     }
 
     pub(crate) fn u32(&mut self, value: u32) {
@@ -61,8 +61,9 @@ impl<'a> Writer<'a> {
     }
 
     /// Bytes without their length.
+    #[inline]
     pub(crate) fn raw(&mut self, bytes: &[u8]) {
-        self.out.put_slice(bytes);
+        self.out.extend_from_slice(bytes);
     }
 
     pub(crate) fn option<T>(&mut self, value: Option<T>, write: impl FnOnce(&mut Self, T)) {

@@ -13,7 +13,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
-use futures::{Stream, StreamExt};
+use futures::{FutureExt, Stream, StreamExt};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{Backoff, RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
@@ -136,7 +136,7 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
                     Purpose::Replicate => link.log.clone(),
                     Purpose::Heartbeat => link.control.clone(),
                 };
-                let request = self.peers.request(input.map(wire::put_append));
+                let request = self.peers.request(without_overtaken_notices(input).map(wire::put_append));
                 self.peers.answer(self.node, client.append(request).await)
             };
             let answers = within(open).await.map_err(rpc_error)?;
@@ -221,6 +221,24 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
     }
 }
 
+/// Leaves out a request without entries if the next one is ready as soon as the other tasks have run. That one has the same previous
+/// entry and the same commit position, or a later one. A busy leader proposes its next entry right after each commit.
+fn without_overtaken_notices(
+    requests: impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin,
+) -> impl Stream<Item = AppendEntriesRequest<TypeConfig>> {
+    futures::stream::unfold(requests.enumerate().fuse(), |mut requests| async {
+        let (number, mut request) = requests.next().await?;
+        // The first request may be a heartbeat or a probe.
+        if number > 0 && request.entries.is_empty() {
+            tokio::task::yield_now().await;
+            if let Some(Some((_, next))) = requests.next().now_or_never() {
+                request = next;
+            }
+        }
+        Some((request, requests))
+    })
+}
+
 /// Converts a part of a checkpoint to a message.
 pub(super) fn snapshot_part(part: SnapshotPart, vote: &Bytes, counters: &Counters) -> proto::SnapshotRequest {
     use proto::snapshot_request::Part as Sent;
@@ -262,5 +280,31 @@ fn rpc_error(status: Status) -> RPCError<TypeConfig> {
             RPCError::Unreachable(Unreachable::new(&status))
         }
         _ => RPCError::Network(NetworkError::new(&status)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quartet_raft_log::{Entry, EntryPayload};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn only_a_commit_notice_with_a_request_right_behind_it_is_left_out() {
+        let id = |index| LogId::new_term_index(1, index);
+        let request = |(commit, entries)| AppendEntriesRequest::<TypeConfig> {
+            vote: Vote::new(1, 1),
+            prev_log_id: None,
+            entries: vec![Entry { log_id: id(0), payload: EntryPayload::Blank }; entries],
+            leader_commit: Some(id(commit)),
+        };
+        let requests = futures::stream::iter((0..).zip([0, 1, 0, 1, 1, 0]).map(request))
+            .chain(futures::stream::pending());
+        let sent = without_overtaken_notices(requests)
+            .take(5)
+            .map(|request| request.leader_commit)
+            .collect::<Vec<_>>();
+        let sent = tokio::time::timeout(ANSWER, sent).await.expect("the last notice does not wait");
+        assert_eq!(sent, [0, 1, 3, 4, 5].map(|index| Some(id(index))));
     }
 }

@@ -192,7 +192,7 @@ impl Batcher {
             let mut until = None;
             while in_flight.len() < self.limits.entries_in_flight {
                 let Some(waiting) = self.queues.lock().waiting() else { break };
-                until = schedule.wait_until(Instant::now(), waiting, !in_flight.is_empty());
+                until = schedule.wait_until(Instant::now(), waiting);
                 if until.is_some() {
                     break;
                 }
@@ -218,6 +218,9 @@ impl Batcher {
                     }
                 }
                 Some(outcome) = in_flight.next(), if !in_flight.is_empty() => {
+                    if in_flight.is_empty() {
+                        schedule.all_applied(Instant::now());
+                    }
                     if !matches!(outcome, Ok(Ok(_))) {
                         self.counters.entries_refused.one();
                         self.refused.send_modify(|count| *count += 1);

@@ -33,7 +33,7 @@ use crate::peers::qos0::QoS0Sender;
 use crate::proposing::proposal_stream;
 use crate::replica::shared::{Formed, Shared};
 use crate::replica::watch_serving;
-use crate::{Error, Raft, peers};
+use crate::{Error, Raft, long_work, peers};
 
 /// Maximum entries in one message to a follower. The log bounds them in bytes too.
 const ENTRIES_PER_MESSAGE: u64 = 1024;
@@ -114,7 +114,7 @@ async fn start(shared: &Arc<Shared>, mut disk: Disk) -> Result<Arc<Formed>, Erro
         let rebuilt = diverged.rebuild(&log, &peers, &checkpoints, node, purged.unwrap_or(0)).await?;
         applier = rebuilt.with_rules_of(&applier);
     }
-    take_state(shared, applier);
+    long_work::run(true, || take_state(shared, applier));
     let machine = StateMachine {
         shared: Arc::clone(shared),
         node,

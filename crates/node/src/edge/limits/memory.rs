@@ -18,6 +18,9 @@ use crate::edge::limits::uploads::Uploads;
 use crate::metrics::Metrics;
 use crate::metrics::process_memory::kibibytes;
 
+/// A process with fewer bytes has little to return to the system.
+const SMALL: u64 = 16 << 20;
+
 /// The second mark is this part (one eighth) above the first. A level ends this part below its mark: otherwise it would change with each
 /// new client.
 const PART: u64 = 8;
@@ -98,6 +101,9 @@ impl MemoryMark {
         // Without a measurement there is no mark.
         while let Some(used) = used() {
             self.measured(used);
+            if used > SMALL {
+                return_freed_memory();
+            }
             interval.after(used).await;
         }
     }
@@ -141,6 +147,12 @@ impl MemoryMark {
     pub(crate) fn drops_qos0(&self) -> bool {
         self.level() >= Level::DropsQos0
     }
+}
+
+/// The allocator returns memory that has been free for a second, but only when it takes or frees a page. An idle node does neither, and
+/// could stay above its mark. A large block has a page of its own, and costs no memory while it is not written.
+fn return_freed_memory() {
+    drop(std::hint::black_box(Vec::<u8>::with_capacity(4 << 20)));
 }
 
 /// The anonymous memory of this process in bytes.

@@ -33,8 +33,8 @@ pub(super) struct Queues {
     opened: u64,
     /// The node that had the last turn.
     turn: Option<NodeId>,
-    /// Only acknowledgements were added since the queues of the nodes were empty.
-    only_acknowledgements: bool,
+    /// See [`WaitingCommands`].
+    has_new_request: bool,
     bytes: usize,
 }
 
@@ -54,8 +54,7 @@ impl Queues {
 
     pub(super) fn push(&mut self, stream: StreamId, segment: NumberedCommands) {
         if let Some(queue) = self.by_node.get_mut(&stream.node) {
-            self.only_acknowledgements = (self.only_acknowledgements || self.bytes == 0)
-                && segment.iter().flatten().all(|(_, command)| is_acknowledge(&command));
+            self.has_new_request |= segment.iter().flatten().any(|(_, command)| !is_acknowledge(&command));
             queue.bytes += segment.commands.len();
             self.bytes += segment.commands.len();
             queue.segments.push_back(segment);
@@ -102,9 +101,9 @@ impl Queues {
         self.bytes + self.cluster.bytes()
     }
 
-    pub(super) fn waiting(&self) -> Option<WaitingCommands> {
-        let only_acknowledgements = self.only_acknowledgements && self.cluster.is_empty();
-        (!self.is_empty()).then(|| WaitingCommands { bytes: self.bytes(), only_acknowledgements })
+    pub(super) fn waiting(&mut self) -> Option<WaitingCommands> {
+        let has_new_request = std::mem::take(&mut self.has_new_request);
+        (!self.is_empty()).then(|| WaitingCommands { bytes: self.bytes(), has_new_request })
     }
 
     pub(super) fn is_empty(&self) -> bool {

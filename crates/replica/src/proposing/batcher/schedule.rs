@@ -1,79 +1,89 @@
 //! Decides when the next entry is proposed. An entry costs a sync on every node, however few commands it has.
 //!
 //! ```text
-//!   enough for a large entry ─────────────────────────────► at once
-//!   another entry is under way ───────────────────────────► when that is applied, or after OVERLAP
-//!   only acknowledgements, and other commands come often ─► with the next other command, or after HOLD
-//!   otherwise ────────────────────────────────────────────► at once
+//!   ──┬─ entry under way ─┬─ pause, as long again ─┬─ HOLD ─┬─►
+//!  proposed            applied                     └─ the first new request starts the next entry, with all that waits
 //! ```
 //!
-//! A client that waits for each answer before it publishes again would only be slowed by holding its acknowledgements. So holding stops
-//! when it is in vain, and is tried again from time to time.
+//! A request is a command of a connection other than acknowledgements. So at ordinary load acknowledgements need no entry of their own,
+//! and the nodes work on entries for half of the time at most. An idle leader proposes at once, and so does one with many commands.
+//!
+//! Clients that wait for each answer before they publish again would only be slowed by this. They show as holds that no new request ends.
+//! Then the leader stops holding commands, and tries it again from time to time.
 
 use std::time::{Duration, Instant};
 
-/// From this many bytes on, the commands of an entry cost more than its syncs and messages.
+/// From this many bytes on, commands cost more than the syncs and messages of their entry. They do not wait for the entry under way.
 const LARGE: usize = 64 << 10;
 
-/// An entry that takes longer waits for a network or a disk, not for a processor. The next one does not wait for it.
-const OVERLAP: Duration = Duration::from_millis(2);
+/// From this many bytes on, commands are not held.
+const FEW: usize = 4 << 10;
 
-/// How long acknowledgements wait for another command. The timer adds up to a millisecond.
+/// An entry that takes longer waits for a network or a disk, not for a processor. The next one does not wait for it.
+const OVERLAP: Duration = Duration::from_millis(5);
+
+/// With [`HOLD`], it bounds the latency that holding adds.
+const LONGEST_PAUSE: Duration = Duration::from_millis(2);
+
+/// How long commands wait for a new request after the pause. The timer adds up to a millisecond.
 const HOLD: Duration = Duration::from_millis(1);
 
-/// A hold that another command ends earns one credit, and one in vain costs this many: three in four must succeed.
+/// A hold that other commands end earns one credit, and one in vain costs this many: three in four must succeed.
 const COST_IN_VAIN: u32 = 3;
 
 /// The most credit: holding stops after eight holds in vain.
 const MAXIMUM_CREDIT: u32 = 8 * COST_IN_VAIN;
 
-/// Without credit, one hold is tried after this many entries. That costs a waiting client about one per cent of its time.
-const RETRY_ENTRIES: u32 = 512;
+/// Without credit, one hold is tried after this many entries. That costs a waiting client a few per cent of its time.
+const RETRY_ENTRIES: u32 = 256;
 
 /// The commands that wait for an entry.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct WaitingCommands {
     pub(super) bytes: usize,
-    pub(super) only_acknowledgements: bool,
+    /// A command other than acknowledgements has come since the last call.
+    pub(super) has_new_request: bool,
 }
 
 /// The schedule of one term.
 #[derive(Debug, Default)]
 pub(super) struct Schedule {
     last_entry: Option<Instant>,
-    held_since: Option<Instant>,
+    /// The end of the pause after the last entry, once that is applied.
+    pause_ends: Option<Instant>,
+    is_holding: bool,
     credit: u32,
     entries_without_credit: u32,
 }
 
 impl Schedule {
+    /// No entry is under way any more.
+    pub(super) fn all_applied(&mut self, now: Instant) {
+        self.pause_ends = self.last_entry.map(|last| now + (now - last).min(LONGEST_PAUSE));
+    }
+
     /// Until when the commands wait, unless more come or an entry is applied. With `None` the caller proposes them now.
-    pub(super) fn wait_until(
-        &mut self,
-        now: Instant,
-        waiting: WaitingCommands,
-        under_way: bool,
-    ) -> Option<Instant> {
-        let is_small = waiting.bytes < LARGE;
-        let may_hold = is_small && waiting.only_acknowledgements;
-        let until = if under_way {
-            self.last_entry.filter(|_| is_small).map(|last| last + OVERLAP)
-        } else {
-            (may_hold && self.credit > 0).then(|| *self.held_since.get_or_insert(now) + HOLD)
+    pub(super) fn wait_until(&mut self, now: Instant, waiting: WaitingCommands) -> Option<Instant> {
+        let until = match self.pause_ends {
+            None if waiting.bytes < LARGE => self.last_entry.map(|last| last + OVERLAP),
+            Some(ends) if waiting.has_new_request && now >= ends => None,
+            Some(ends) if self.credit > 0 && waiting.bytes < FEW => Some(ends + HOLD),
+            _ => None,
         };
         if until.is_some_and(|until| now < until) {
+            self.is_holding = self.pause_ends.is_some();
             return until;
         }
-        self.last_entry = Some(now);
-        self.credit = match self.held_since.take() {
-            Some(_) if may_hold => self.credit.saturating_sub(COST_IN_VAIN),
-            Some(_) => MAXIMUM_CREDIT.min(self.credit + 1),
-            None if self.credit > 0 => self.credit,
-            None => {
-                self.entries_without_credit = (self.entries_without_credit + 1) % RETRY_ENTRIES;
-                u32::from(self.entries_without_credit == 0)
-            }
-        };
+        (self.last_entry, self.pause_ends) = (Some(now), None);
+        if std::mem::take(&mut self.is_holding) {
+            self.credit = match until {
+                Some(_) => self.credit.saturating_sub(COST_IN_VAIN),
+                None => MAXIMUM_CREDIT.min(self.credit + 1),
+            };
+        } else if self.credit == 0 {
+            self.entries_without_credit = (self.entries_without_credit + 1) % RETRY_ENTRIES;
+            self.credit = u32::from(self.entries_without_credit == 0);
+        }
         None
     }
 }
@@ -82,44 +92,61 @@ impl Schedule {
 mod tests {
     use super::*;
 
-    const PUBLISH: WaitingCommands = WaitingCommands { bytes: 100, only_acknowledgements: false };
-    const PUBREL: WaitingCommands = WaitingCommands { bytes: 10, only_acknowledgements: true };
+    const PUBLISH: WaitingCommands = WaitingCommands { bytes: 100, has_new_request: true };
+    const PUBREL: WaitingCommands = WaitingCommands { bytes: 10, has_new_request: false };
+    const ENTRY: Duration = Duration::from_micros(400);
 
     /// Runs handshakes and returns how many PUBRELs were held. A client that `waits` publishes only after its PUBCOMP.
-    fn holds(schedule: &mut Schedule, handshakes: u32, waits: bool) -> u32 {
-        let (mut now, mut held) = (Instant::now(), 0);
+    fn holds(schedule: &mut Schedule, now: &mut Instant, handshakes: u32, waits: bool) -> u32 {
+        let mut held = 0;
         for _ in 0..handshakes {
-            assert_eq!(schedule.wait_until(now, PUBLISH, false), None, "a PUBLISH is never held");
-            if let Some(until) = schedule.wait_until(now, PUBREL, false) {
+            *now += ENTRY;
+            assert_eq!(schedule.wait_until(*now, PUBLISH), None, "the pause is over");
+            *now += ENTRY;
+            schedule.all_applied(*now);
+            if let Some(until) = schedule.wait_until(*now, PUBREL) {
                 held += 1;
-                assert_eq!(
-                    schedule.wait_until(now + HOLD / 2, PUBREL, false),
-                    Some(now + HOLD),
-                    "more do not extend it"
-                );
-                now = until;
-                assert!(!waits || schedule.wait_until(now, PUBREL, false).is_none());
+                if !waits {
+                    continue;
+                }
+                *now = until;
+                assert_eq!(schedule.wait_until(*now, PUBREL), None);
             }
+            *now += ENTRY;
+            schedule.all_applied(*now);
         }
         held
     }
 
     #[test]
-    fn acknowledgements_are_held_only_while_other_commands_take_them_along() {
-        let mut schedule = Schedule::default();
-        assert_eq!(holds(&mut schedule, 100, true), 0);
-        holds(&mut schedule, RETRY_ENTRIES, false);
-        assert_eq!(holds(&mut schedule, 1000, false), 1000);
-        assert_eq!(holds(&mut schedule, 100, true), 8);
-        assert!(holds(&mut schedule, 10_000, true) < 50);
+    fn commands_are_held_only_while_new_requests_take_them_along() {
+        let (mut schedule, mut now) = (Schedule::default(), Instant::now());
+        let mut holds = |handshakes, waits| holds(&mut schedule, &mut now, handshakes, waits);
+        assert_eq!(holds(100, true), 0);
+        holds(RETRY_ENTRIES, false);
+        assert_eq!(holds(1000, false), 1000);
+        assert_eq!(holds(100, true), 8);
+        assert!(holds(10_000, true) < 100);
+    }
+
+    #[test]
+    fn a_hold_is_short_after_a_slow_entry_and_ends_with_many_commands() {
+        let (mut schedule, start) = (Schedule { credit: 1, ..Schedule::default() }, Instant::now());
+        schedule.wait_until(start, PUBLISH);
+        let applied = start + Duration::from_secs(1);
+        schedule.all_applied(applied);
+        for now in [applied, applied + ENTRY] {
+            assert_eq!(schedule.wait_until(now, PUBLISH), Some(applied + LONGEST_PAUSE + HOLD));
+        }
+        assert_eq!(schedule.wait_until(applied + ENTRY, WaitingCommands { bytes: FEW, ..PUBREL }), None);
     }
 
     #[test]
     fn a_small_entry_waits_for_the_one_under_way_but_not_for_a_slow_one() {
         let (mut schedule, now) = (Schedule::default(), Instant::now());
-        assert_eq!(schedule.wait_until(now, PUBLISH, false), None);
-        assert_eq!(schedule.wait_until(now, WaitingCommands { bytes: LARGE, ..PUBLISH }, true), None);
-        assert_eq!(schedule.wait_until(now, PUBLISH, true), Some(now + OVERLAP));
-        assert_eq!(schedule.wait_until(now + OVERLAP, PUBLISH, true), None);
+        assert_eq!(schedule.wait_until(now, PUBLISH), None);
+        assert_eq!(schedule.wait_until(now, WaitingCommands { bytes: LARGE, ..PUBLISH }), None);
+        assert_eq!(schedule.wait_until(now, PUBLISH), Some(now + OVERLAP));
+        assert_eq!(schedule.wait_until(now + OVERLAP, PUBLISH), None);
     }
 }
