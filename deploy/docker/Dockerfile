@@ -25,8 +25,6 @@ COPY deploy/docker/quartet.toml /etc/quartet/config/quartet.toml
 USER 10001:10001
 # Commands in the container find the node with this.
 ENV QUARTET_CONFIG=/etc/quartet/config/quartet.toml
-# Otherwise glibc keeps some 320 MiB of memory after password checks.
-ENV MALLOC_MMAP_THRESHOLD_=1048576
 VOLUME /var/lib/quartet
 # MQTT, MQTT over WebSocket, peers and operators, probes and metrics.
 EXPOSE 1883 8083 2883 9884

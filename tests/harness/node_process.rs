@@ -69,8 +69,6 @@ impl NodeProcess {
         let child = command
             // Every checkpoint in a test is loaded again.
             .env("QUARTET_TEST_VERIFY_CHECKPOINTS", "1")
-            // As in deployments (docs/security.md).
-            .env("MALLOC_MMAP_THRESHOLD_", "1048576")
             .args([Path::new("server"), Path::new("--config"), &self.config])
             .envs(self.environment.iter().map(|(key, value)| (key, value)))
             .stdin(Stdio::null())

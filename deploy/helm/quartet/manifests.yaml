@@ -118,8 +118,6 @@ spec:
           value: $(QUARTET__NODE__NAME).quartet-headless:2883
         - name: QUARTET_CONFIG
           value: /etc/quartet/config/quartet.toml
-        - name: MALLOC_MMAP_THRESHOLD_
-          value: '1048576'
         image: quartet:0.3.0
         livenessProbe:
           failureThreshold: 6

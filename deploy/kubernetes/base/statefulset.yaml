@@ -60,9 +60,6 @@ spec:
             # For commands that are run in the pod, as `quartet cluster status`.
             - name: QUARTET_CONFIG
               value: /etc/quartet/config/quartet.toml
-            # Otherwise glibc keeps some 320 MiB of memory after password checks.
-            - name: MALLOC_MMAP_THRESHOLD_
-              value: "1048576"
           ports:
             - name: mqtt
               containerPort: 1883

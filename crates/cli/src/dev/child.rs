@@ -55,8 +55,6 @@ impl Child {
             .arg("--config")
             .arg(configuration)
             .arg(UNTIL_STDIN_CLOSES)
-            // The same value as in deploy/systemd/quartet.service; docs/security.md gives the reason.
-            .env("MALLOC_MMAP_THRESHOLD_", "1048576")
             .stdin(Stdio::piped())
             .stdout(log_file.try_clone().context("the log")?)
             .stderr(log_file)
