@@ -53,3 +53,7 @@ def faults():
     package, program = (re.search(pattern, dockerfile)[1] for pattern in (r"cargo build .*-p (\S+)", r"/target/release/(\S+)"))
     if not any(target["name"] == program and "bin" in target["kind"] for target in packages.get(package, [])):
         yield f"Dockerfile: the package {package} has no program {program}"
+    sent = re.findall(r"^!(\S+)$", (DOCKER / "Dockerfile.dockerignore").read_text(), re.M)
+    for name, targets in packages.items():
+        if not any(targets[0]["src_path"].startswith(f"{root.resolve() / path}/") for path in sent):
+            yield f"Dockerfile.dockerignore: the package {name} is left out, and cargo needs all of the workspace"
