@@ -13,7 +13,8 @@ use quartet_packet::PacketId;
 
 use crate::MessageHandle;
 
-const PAGE_KEYS: u64 = u64::BITS as u64;
+/// One for each bit of a word.
+const PAGE_KEYS: u64 = 64;
 
 /// A key of a [`PagedMap`].
 pub trait NumberKey: Copy {
@@ -61,7 +62,7 @@ fn locate(key: impl NumberKey) -> (u64, u64) {
 impl<K, V> MapPage<K, V> {
     /// The number of keys below this one.
     fn rank(&self, bit: u64) -> usize {
-        (self.present & (bit - 1)).count_ones() as usize
+        usize::try_from((self.present & (bit - 1)).count_ones()).unwrap_or(usize::MAX)
     }
 
     fn find(&self, bit: u64) -> Option<usize> {

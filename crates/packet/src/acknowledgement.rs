@@ -47,17 +47,19 @@ macro_rules! acknowledgement {
                 Ok(packet)
             }
 
+            /// The packet identifier, if the packet says nothing else.
+            pub(crate) fn only_packet_id(&self) -> Option<PacketId> {
+                let bare = self.reason_string.is_none() && self.user_properties.is_empty();
+                (bare && self.reason == ReasonCode::Success).then_some(self.packet_id)
+            }
+
             pub(crate) fn put(&self, version: Version, out: &mut dyn ByteSink) {
                 out.u16(self.packet_id.get());
-                if !version.is_v5() {
-                    return;
-                }
-                let bare = self.reason_string.is_none() && self.user_properties.is_empty();
-                if bare && self.reason == ReasonCode::Success {
+                if !version.is_v5() || self.only_packet_id().is_some() {
                     return;
                 }
                 out.u8(self.reason.value());
-                if !bare {
+                if self.reason_string.is_some() || !self.user_properties.is_empty() {
                     put_properties(self.reason_string.as_ref(), &self.user_properties, out);
                 }
             }

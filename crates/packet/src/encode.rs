@@ -127,6 +127,30 @@ fn encode_up_to(
         out.extend_from_slice(&publish.payload);
         return Ok(());
     }
+    // Most packets are acknowledgements of four bytes.
+    let short = match packet {
+        Packet::PubAck(ack) => ack.only_packet_id(),
+        Packet::PubRec(ack) => ack.only_packet_id(),
+        Packet::PubRel(ack) => ack.only_packet_id(),
+        Packet::PubComp(ack) => ack.only_packet_id(),
+        Packet::Connect(_)
+        | Packet::ConnAck(_)
+        | Packet::Publish(_)
+        | Packet::Subscribe(_)
+        | Packet::SubAck(_)
+        | Packet::Unsubscribe(_)
+        | Packet::UnsubAck(_)
+        | Packet::PingReq(_)
+        | Packet::PingResp(_)
+        | Packet::Disconnect(_)
+        | Packet::Auth(_) => None,
+    };
+    if let Some(packet_id) = short {
+        let [high, low] = packet_id.get().to_be_bytes();
+        fits(packet.packet_type(), 4, limit)?;
+        out.extend_from_slice(&[first_byte(packet.packet_type()), 2, high, low]);
+        return Ok(());
+    }
     check(packet, version)?;
     let mut length = ByteCounter::default();
     put_body(packet, version, &mut length);

@@ -35,6 +35,13 @@ pub enum TopicProblem {
 impl Topic {
     /// Checks the bytes and takes them as a topic name without copying.
     pub fn from_bytes(bytes: Bytes) -> Result<Self, TopicProblem> {
+        // Every node checks each topic. For a short name of ordinary ASCII characters one pass is enough.
+        let is_special = |byte: &u8| matches!(byte, 0 | b'+' | b'#' | 0x80..);
+        if (1..MAX_LEVELS).contains(&bytes.len())
+            && !bytes.iter().fold(false, |found, byte| found | is_special(byte))
+        {
+            return Ok(Self(Utf8String::from_checked(bytes)));
+        }
         utf8_string::check_length_and_encoding(&bytes)?;
         if bytes.is_empty() {
             return Err(TopicProblem::Empty);

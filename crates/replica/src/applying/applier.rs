@@ -263,6 +263,9 @@ impl Applier {
             self.witness = Some(self.events(&effects));
         }
         self.sort_out(&mut effects, own, &mut outcome);
+        if let EntryPayload::Normal(batch) = &entry.payload {
+            self.messages.end_entry(batch.len(), self.broker.next_message());
+        }
         Ok(outcome)
     }
 
@@ -382,7 +385,7 @@ impl Applier {
                             .push(ConnectionEffect::Close { connection: connection.serial, reason });
                     }
                 }
-                Effect::Store { handle, message } => self.messages.store(handle, &message),
+                Effect::Store { handle, message } => self.messages.store(handle, message),
                 Effect::Release { handle } => self.messages.release(handle),
                 Effect::Route(change) => outcome.routes.push(change),
                 Effect::EndedByOperator { client_id, .. } => {
@@ -395,7 +398,7 @@ impl Applier {
         }
     }
 
-    fn content_of(&self, packet: &ServerPacket, outcome: &mut EntryOutcome) -> DeliveryContent {
+    fn content_of(&mut self, packet: &ServerPacket, outcome: &mut EntryOutcome) -> DeliveryContent {
         let handle = match packet {
             ServerPacket::Publish { handle, .. } => *handle,
             ServerPacket::ConnAck { .. }
@@ -408,7 +411,7 @@ impl Applier {
             | ServerPacket::Routed
             | ServerPacket::Replaying => return DeliveryContent::None,
         };
-        match self.messages.get(handle) {
+        match self.messages.share(handle) {
             MessageLocation::Memory(message) => DeliveryContent::InMemory(message),
             MessageLocation::Disk => {
                 outcome.tally.messages_on_disk += 1;

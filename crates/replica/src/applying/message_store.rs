@@ -10,6 +10,9 @@
 //! disk. The messages of a checkpoint are fetched in steps. A message that is released before its step is kept for it, so that a
 //! checkpoint has all messages of one log index.
 //!
+//! A new message is a slice of its log entry. Most are released a few entries later, and are never copied. The others get their own
+//! memory when they leave the store or have stayed for a while, so that a small message does not keep a large entry in memory.
+//!
 //! Above the memory limit the oldest messages that are on disk leave the memory: those that have waited longest in queues. The task of a
 //! connection reads them back when they are to be sent, never `apply`.
 
@@ -19,10 +22,19 @@ use std::sync::Arc;
 use bytes::Bytes;
 use quartet_broker::{Message, MessageHandle, PagedMap};
 
+/// Slices are copied after once or twice this many bytes of further entries. The log keeps as many in memory anyway.
+const SLICES_FOR: usize = 1 << 20;
+
 /// All stored messages. `apply` changes them, a checkpoint fetches from them.
 #[derive(Default)]
 pub(crate) struct MessageStore {
     held: PagedMap<u64, Arc<Message>>,
+    /// New messages that are slices of their entries. They belong to no checkpoint yet.
+    slices: PagedMap<u64, Message>,
+    /// Slices below this handle are copied next.
+    older_slices: u64,
+    /// Bytes of entries since slices were last copied.
+    entry_bytes: usize,
     bytes: u64,
     /// Messages below this handle are on disk, unless they were released.
     written: u64,
@@ -51,17 +63,43 @@ impl MessageStore {
         Self { written: next, fetched: next, due: next, ..Self::default() }
     }
 
-    /// Stores a copy of `message`, so that the memory of the log entry can be freed.
-    pub(crate) fn store(&mut self, handle: MessageHandle, message: &Message) {
-        let message = Arc::new(detached(message));
+    /// Stores a message under a new handle.
+    pub(crate) fn store(&mut self, handle: MessageHandle, message: Message) {
         self.bytes += size(&message);
-        if let Some(before) = self.held.insert(handle.0, message) {
+        if let Some(before) = self.slices.insert(handle.0, message) {
             self.bytes -= size(&before);
+        }
+    }
+
+    /// An entry of `bytes` was applied, and the next message will get the handle `next`.
+    pub(crate) fn end_entry(&mut self, bytes: usize, next: MessageHandle) {
+        self.entry_bytes += bytes;
+        if self.entry_bytes >= SLICES_FOR {
+            self.copy_slices_below(if bytes >= SLICES_FOR { next.0 } else { self.older_slices });
+            (self.older_slices, self.entry_bytes) = (next.0, 0);
+        }
+    }
+
+    fn copy_slices_below(&mut self, end: u64) {
+        while let Some((&handle, _)) = self.slices.first_key_value()
+            && handle < end
+        {
+            self.copy_slice(handle);
+        }
+    }
+
+    fn copy_slice(&mut self, handle: u64) {
+        if let Some(message) = self.slices.remove(&handle) {
+            self.held.insert(handle, Arc::new(detached(&message)));
         }
     }
 
     /// Removes a message from the store. Connections that are still sending it keep their reference.
     pub(crate) fn release(&mut self, handle: MessageHandle) {
+        if let Some(message) = self.slices.remove(&handle.0) {
+            self.bytes -= size(&message);
+            return;
+        }
         let held = self.held.remove(&handle.0);
         if let Some(message) = &held {
             self.bytes -= size(message);
@@ -74,9 +112,18 @@ impl MessageStore {
         }
     }
 
+    /// Like [`get`](Self::get), and all receivers of a message share one copy.
+    pub(crate) fn share(&mut self, handle: MessageHandle) -> MessageLocation {
+        self.copy_slice(handle.0);
+        self.get(handle)
+    }
+
     pub(crate) fn get(&self, handle: MessageHandle) -> MessageLocation {
         match self.held.get(&handle.0) {
             Some(message) => MessageLocation::Memory(Arc::clone(message)),
+            None if let Some(slice) = self.slices.get(&handle.0) => {
+                MessageLocation::Memory(Arc::new(detached(slice)))
+            }
             None if handle.0 < self.written => MessageLocation::Disk,
             None => MessageLocation::Missing,
         }
@@ -84,6 +131,7 @@ impl MessageStore {
 
     /// Starts a checkpoint with all messages below `next`. Returns the messages that it has to delete on disk.
     pub(crate) fn begin(&mut self, next: MessageHandle) -> Vec<MessageHandle> {
+        self.copy_slices_below(next.0);
         self.due = next.0;
         mem::take(&mut self.released)
     }
@@ -128,7 +176,7 @@ impl MessageStore {
     }
 
     pub(crate) fn count(&self) -> u64 {
-        self.held.len() as u64
+        (self.held.len() + self.slices.len()) as u64
     }
 
     /// Bytes of their payloads, properties and topics.
@@ -176,13 +224,31 @@ mod tests {
     fn store(handles: std::ops::RangeInclusive<u64>) -> MessageStore {
         let mut store = MessageStore::default();
         for handle in handles {
-            store.store(MessageHandle(handle), &message("one"));
+            store.store(MessageHandle(handle), message("one"));
         }
         store
     }
 
     fn handles(fetched: &[(MessageHandle, Arc<Message>)]) -> Vec<u64> {
         fetched.iter().map(|(handle, _)| handle.0).collect()
+    }
+
+    #[test]
+    fn a_message_that_stays_or_is_sent_does_not_keep_its_entry_in_memory() {
+        let (mut store, entry) = (MessageStore::default(), Bytes::from(vec![7; 1000]));
+        let slice = || Message { payload: entry.slice(..3), ..message("") };
+        store.store(MessageHandle(1), slice());
+        store.end_entry(1000, MessageHandle(2));
+        assert!(!entry.is_unique(), "it is not copied at once");
+        (0..4).for_each(|_| store.end_entry(SLICES_FOR / 2, MessageHandle(2)));
+        assert!(entry.is_unique());
+        store.store(MessageHandle(2), slice());
+        store.end_entry(SLICES_FOR, MessageHandle(3));
+        assert!(entry.is_unique(), "a large entry is freed at once");
+        store.store(MessageHandle(3), slice());
+        let sent = store.share(MessageHandle(3));
+        assert!(entry.is_unique() && matches!(sent, MessageLocation::Memory(message) if *message == slice()));
+        assert_eq!((store.count(), store.bytes()), (3, 12));
     }
 
     #[test]
@@ -196,9 +262,9 @@ mod tests {
         // While the rest is fetched: messages are released before and after their step, or stored too late.
         store.release(MessageHandle(1));
         store.release(MessageHandle(5));
-        store.store(MessageHandle(7), &message("other"));
+        store.store(MessageHandle(7), message("other"));
         store.release(MessageHandle(7));
-        store.store(MessageHandle(8), &message("other"));
+        store.store(MessageHandle(8), message("other"));
         while store.fetch(1, &mut fetched) {}
         assert_eq!(handles(&fetched), [1, 3, 5, 4, 6]);
         store.written();

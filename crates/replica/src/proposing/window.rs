@@ -49,7 +49,7 @@ pub(crate) const COMMAND_COST: usize = 32;
 const LARGE: usize = 64 << 10;
 
 /// The longest wait of a command that nobody waits for. If its node dies meanwhile, its client gets a QoS 1 message or a PUBREL again.
-const UNAWAITED_DELAY: Duration = Duration::from_millis(5);
+const UNAWAITED_DELAY: Duration = Duration::from_millis(10);
 
 /// The window. It is shared by all connections, the stream to the leader, and the state machine.
 pub(crate) struct Window {

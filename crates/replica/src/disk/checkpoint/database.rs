@@ -25,7 +25,9 @@ use crate::codec::rows::{
 const STATE: &str = "state";
 const MESSAGES: &str = "messages";
 
-/// Size of a memtable: rows that change often are written out once for several checkpoints.
+/// Bytes that may stay in memtables after a checkpoint. An idle node would keep them for ever.
+const KEPT_BYTES: u64 = 4 << 20;
+/// Size of a memtable: a snapshot that is received makes few files.
 const WRITE_BUFFER_BYTES: usize = 32 << 20;
 /// Maximum bytes of RocksDB's write-ahead log that a restart has to replay.
 const WAL_BYTES: u64 = 256 << 20;
@@ -163,6 +165,19 @@ impl Database {
         wait.set_wait(true);
         let families = RowFamily::ALL.map(|family| self.family(family));
         self.db.flush_cfs_opt(&families, &wait).map_err(|error| self.failed("syncing it", &error))
+    }
+
+    /// Starts a flush if the memtables hold much. An error is not returned: the next write fails for the same reason and reports it.
+    pub(crate) fn free_memtables(&self) {
+        let families = RowFamily::ALL.map(|family| self.family(family));
+        let sizes = families.map(|family| {
+            self.db.property_int_value_cf(family, rocksdb::properties::CUR_SIZE_ACTIVE_MEM_TABLE)
+        });
+        if sizes.into_iter().flatten().flatten().sum::<u64>() > KEPT_BYTES {
+            let mut in_background = FlushOptions::default();
+            in_background.set_wait(false);
+            self.db.flush_cfs_opt(&families, &in_background).ok();
+        }
     }
 
     pub(crate) fn batch(&self) -> CheckpointBatch<'_> {

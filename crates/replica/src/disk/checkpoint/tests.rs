@@ -68,7 +68,7 @@ impl Living {
         applier.broker.end_entry(&mut effects);
         for effect in &effects {
             match effect {
-                Effect::Store { handle, message } => applier.messages.store(*handle, message),
+                Effect::Store { handle, message } => applier.messages.store(*handle, message.clone()),
                 Effect::Release { handle } => applier.messages.release(*handle),
                 _ => {}
             }

@@ -105,6 +105,7 @@ impl Checkpoints {
             taken.head.last_log_id.map_or(0, |last| last.index),
             begun.elapsed(),
         );
+        database.free_memtables();
         if self.verify {
             verify(database, self.cluster_id)?;
         }

@@ -7,6 +7,7 @@
 //!
 //! A request is a command of a connection other than acknowledgements. So at ordinary load acknowledgements need no entry of their own,
 //! and the nodes work on entries for half of the time at most. An idle leader proposes at once, and so does one with many commands.
+//! A request that comes during the pause waits only if another one is expected in time.
 //!
 //! Clients that wait for each answer before they publish again would only be slowed by this. They show as holds that no new request ends.
 //! Then the leader stops holding commands, and tries it again from time to time.
@@ -51,6 +52,7 @@ pub(super) struct Schedule {
     last_entry: Option<Instant>,
     /// The end of the pause after the last entry, once that is applied.
     pause_ends: Option<Instant>,
+    last_request: Option<Instant>,
     is_holding: bool,
     credit: u32,
     entries_without_credit: u32,
@@ -64,9 +66,12 @@ impl Schedule {
 
     /// Until when the commands wait, unless more come or an entry is applied. With `None` the caller proposes them now.
     pub(super) fn wait_until(&mut self, now: Instant, waiting: WaitingCommands) -> Option<Instant> {
+        // The next request is expected after the same time as this one.
+        let next_request =
+            waiting.has_new_request.then(|| now + (now - self.last_request.replace(now).unwrap_or(now)));
         let until = match self.pause_ends {
             None if waiting.bytes < LARGE => self.last_entry.map(|last| last + OVERLAP),
-            Some(ends) if waiting.has_new_request && now >= ends => None,
+            Some(ends) if next_request.is_some_and(|next| now >= ends || next > ends + HOLD) => None,
             Some(ends) if self.credit > 0 && waiting.bytes < FEW => Some(ends + HOLD),
             _ => None,
         };
@@ -135,6 +140,8 @@ mod tests {
         schedule.wait_until(start, PUBLISH);
         let applied = start + Duration::from_secs(1);
         schedule.all_applied(applied);
+        assert_eq!(Schedule { ..schedule }.wait_until(applied, PUBLISH), None, "requests are rare");
+        schedule.last_request = Some(applied);
         for now in [applied, applied + ENTRY] {
             assert_eq!(schedule.wait_until(now, PUBLISH), Some(applied + LONGEST_PAUSE + HOLD));
         }
