@@ -43,8 +43,10 @@ lint: setup ## Format check, lints and documents, without running tests
 fix: ## Format the code
 	$(CARGO) fmt --all
 
-bench: build ## QoS 0, 1 and 2 through three nodes beside mosquitto, in one run
-	@benches/beside-mosquitto.sh
+bench: build ## Three nodes beside Mosquitto, NATS and RabbitMQ, in one run (docs/bench.md)
+	@scripts/setup.sh bench
+	@benches/setup.sh
+	@benches/table.py $(ARGS)
 
 clean: ## Remove what was built
 	$(CARGO) clean

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Installs what building (`build`) or testing (`tests`) Quartet needs on Debian or Ubuntu, if it is missing:
+# Installs what building (`build`), measuring (`bench`) or testing (`tests`) Quartet needs on Debian or Ubuntu, if it is missing:
 #   build   g++ and libclang (RocksDB and its bindings). No protoc: the protos are compiled in pure Rust.
+#   bench   also mosquitto and Python.
 #   tests   also mosquitto's clients and broker, openssl, haproxy, nginx, Prometheus, iproute2, curl, Python with venv, Node.js with npm,
 #           and Chromium; and, once, into ~/.cache/quartet: the client libraries and Node-RED, kubectl and helm, and the last
 #           release, built from git's history.
@@ -18,7 +19,10 @@ command -v cargo >/dev/null || {
 if command -v dpkg-query >/dev/null; then
   need g++
   need libclang-dev
-  if [ "$what" = tests ]; then
+  if [ "$what" = bench ]; then
+    need mosquitto
+    need python3
+  elif [ "$what" = tests ]; then
     for package in mosquitto mosquitto-clients openssl haproxy nginx libnginx-mod-stream prometheus python3-venv iproute2 curl; do
       need "$package"
     done

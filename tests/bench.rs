@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use quartet_tests::{Cluster, Finished, quartet, quartet_binary, story};
+use quartet_tests::{Cluster, Finished, eventually, quartet, quartet_binary, resident, story};
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Command;
@@ -137,4 +137,40 @@ fn a_missing_broker_is_an_error() -> Result<()> {
         quartet(["bench", "--qos", "3"]).await?.expect_code(2)?;
         Ok(())
     })
+}
+
+/// The log keeps up to 256 MiB of entries in memory under load, and the allocator keeps what is freed.
+#[test]
+fn nodes_give_back_their_memory_after_a_load() -> Result<()> {
+    story(LIMIT, async {
+        let cluster = Cluster::start().await?;
+        let largest = || {
+            (0..cluster.size()).try_fold(0, |most, node| anyhow::Ok(resident(cluster.pid(node)?)?.max(most)))
+        };
+        while largest()? < 200 << 20 {
+            bench(&cluster, "--clients 4 --qos 1 --window 10 --size 8000 --quiet").await?.expect_code(0)?;
+        }
+        eventually("less memory", STEP, || async {
+            let bytes = largest()?;
+            ensure!(bytes < 100 << 20, "{} MiB", bytes >> 20);
+            Ok(Some(()))
+        })
+        .await
+    })
+}
+
+#[test]
+fn the_table_of_make_bench_has_ratios_counts_and_a_plot() -> Result<()> {
+    let out = tempfile::tempdir()?;
+    let mut table = std::process::Command::new(quartet_tests::package().join("../benches/table.py"));
+    table.args(["--turns", "1", "--seconds", "1", "idle", "ordinary", "--out"]).arg(out.path());
+    let finished = table.env("QUARTET_BIN", quartet_binary()?).output()?;
+    ensure!(finished.status.success(), "{finished:?}");
+    let read = |name| std::fs::read_to_string(out.path().join(name));
+    let run: Value = serde_json::from_str(&read("table.json")?)?;
+    let counts = &run["cases"]["QoS 2, 10 pairs, 1,000 a second"]["Quartet"]["counts"];
+    ensure!(["entries", "syncs", "wake_ups"].iter().all(|count| counts[count].as_f64() > Some(0.0)), "{run}");
+    ensure!(read("table.md")?.lines().any(|row| row.contains("| Mosquitto |") && row.contains('×')));
+    ensure!(read("table.svg")?.contains(">Mosquitto<"));
+    Ok(())
 }

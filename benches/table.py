@@ -1,0 +1,123 @@
+#!/usr/bin/env python3
+"""Measures three Quartet nodes beside other brokers, in turns, and reports medians, ratios and counts (docs/bench.md)."""
+
+import argparse
+import json
+import os
+import signal
+import sys
+import time
+from contextlib import ExitStack
+from pathlib import Path
+from typing import NamedTuple
+
+import measure
+import report
+from brokers import BenchError, Mosquitto, Nats, Quartet, RabbitMq
+
+TARGET = Path(os.environ.get("CARGO_TARGET_DIR", Path.home() / ".cache/quartet/target"))
+
+# Seconds between the end of a load and the reading of memory.
+REST = 20
+
+
+class Case(NamedTuple):
+    title: str
+    # Flags of `quartet bench`; none for an idle broker.
+    flags: str
+    peers: tuple = (Mosquitto,)
+    reads_memory: bool = False
+
+
+def pairs(qos, count, **rest):
+    return Case(f"QoS {qos}, {count} pairs", f"--qos {qos} --clients {count} --window 100", **rest)
+
+
+CASES = {
+    "idle": Case("idle", ""),
+    "ordinary": Case("QoS 2, 10 pairs, 1,000 a second", "--qos 2 --clients 10 --rate 1000"),
+    "single": Case("QoS 2, 1 pair, window 1", "--qos 2 --clients 1 --window 1"),
+    "qos2-4": pairs(2, 4),
+    "qos2-64": pairs(2, 64, reads_memory=True),
+    "qos1-4": pairs(1, 4, peers=(Mosquitto, Nats)),
+    "qos1-16": pairs(1, 16, peers=(RabbitMq,)),
+    "qos1-64": pairs(1, 64),
+    "fan-out": Case("QoS 1 to 100 subscribers", "--scenario fan-out --qos 1 --clients 100 --window 100"),
+    "qos0-64": pairs(0, 64, peers=(Mosquitto, Nats)),
+}
+
+
+def run_case(case, brokers, options):
+    """For each broker: the figures of each turn, the counts, and the memory. Only the brokers of this case run."""
+    results = {broker.name: {"turns": []} for broker in brokers}
+    with ExitStack() as stack:
+        for broker in brokers:
+            stack.enter_context(broker.running(options.out))
+        for _ in range(options.turns):
+            for broker in brokers:
+                if case.flags:
+                    figures = measure.load(options.program, broker, case.flags, options.seconds)
+                else:
+                    figures = measure.idle(broker, options.seconds)
+                results[broker.name]["turns"].append(figures)
+        for broker in brokers:
+            if case.flags:
+                results[broker.name]["counts"] = measure.counts_a_message(options.program, broker, case.flags, options.seconds)
+            else:
+                results[broker.name]["counts"] = measure.counts_a_second(broker, options.seconds)
+        if case.reads_memory:
+            time.sleep(REST)
+            for broker in brokers:
+                results[broker.name]["megabytes"] = measure.megabytes(broker)
+    return results
+
+
+def parse():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("cases", nargs="*", metavar="CASE", help=f"some of: {', '.join(CASES)} (default: all)")
+    parser.add_argument("--turns", type=int, default=5, help="measurements of each broker in each case (default: 5)")
+    parser.add_argument("--seconds", type=int, default=3, help="length of one measurement (default: 3)")
+    program = os.environ.get("QUARTET_BIN", TARGET / "release/quartet")
+    parser.add_argument("--program", type=Path, default=program, help="the quartet to measure (default: %(default)s)")
+    parser.add_argument("--baseline", type=Path, metavar="PROGRAM", help="another build of quartet, measured in the same turns")
+    parser.add_argument("--out", type=Path, default=TARGET / "bench", help="for the results and the brokers' data (default: %(default)s)")
+    options = parser.parse_args()
+    if unknown := set(options.cases) - set(CASES):
+        parser.error(f"no such case: {', '.join(sorted(unknown))}; there are: {', '.join(CASES)}")
+    if min(options.turns, options.seconds) < 1:
+        parser.error("--turns and --seconds must be 1 or more")
+    for program in filter(None, [options.program, options.baseline]):
+        if not os.access(program, os.X_OK):
+            parser.error(f"{program} is no program; `make build` builds one")
+    options.out, options.program = options.out.resolve(), options.program.resolve()
+    return options
+
+
+def main():
+    options = parse()
+    options.out.mkdir(parents=True, exist_ok=True)
+    ours = [Quartet(name, program) for name, program in [("Quartet", options.program), ("baseline", options.baseline)] if program]
+    run = {"cores": len(os.sched_getaffinity(0)), "load_average": os.getloadavg()[0], "sync_ms": measure.sync_milliseconds(options.out)}
+    run |= {"turns": options.turns, "seconds": options.seconds, "rest": REST, "brokers": {}, "cases": {}, "failures": []}
+    for name in options.cases or CASES:
+        case = CASES[name]
+        print(f"measuring: {case.title}", file=sys.stderr)
+        brokers = ours + [peer() for peer in case.peers]
+        for broker in brokers:
+            run["brokers"][broker.name] = f"{broker.version()}: {broker.setup}" if broker.is_installed() else "is not installed"
+        try:
+            run["cases"][case.title] = run_case(case, [broker for broker in brokers if broker.is_installed()], options)
+        except BenchError as error:
+            run["failures"].append(f"{case.title}: {error}")
+    files = {"table.json": json.dumps(run, indent=1), "table.md": report.markdown(run), "table.svg": report.plot(run)}
+    for name, text in files.items():
+        (options.out / name).write_text(text + "\n")
+    print(f"{files['table.md']}\n\nIn {options.out}: {', '.join(files)}")
+    return 1 if run["failures"] else 0
+
+
+if __name__ == "__main__":
+    # The brokers are stopped on the way out.
+    for number in signal.SIGINT, signal.SIGTERM, signal.SIGHUP:
+        signal.signal(number, lambda number, _: sys.exit(128 + number))
+    sys.exit(main())
