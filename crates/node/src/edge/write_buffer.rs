@@ -58,7 +58,7 @@ pub(crate) enum WriteOutcome {
 impl WriteBuffer {
     pub(crate) fn push(&mut self, bytes: Bytes) {
         self.bytes += bytes.len();
-        if bytes.len() >= SMALL || self.pieces.is_empty() {
+        if bytes.len() >= SMALL {
             self.pieces.push_back(Piece::Shared(bytes));
             return;
         }

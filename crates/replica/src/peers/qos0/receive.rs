@@ -49,7 +49,8 @@ pub(crate) async fn receive(shared: &Shared, mut batches: Streaming<proto::QoS0B
                 None => return Ok(()),
             },
             () = shared.wait_until_performed(next.unwrap_or_default()), if next.is_some() => incoming.release(),
-            _ = clock.tick(), if next.is_some() => incoming.expire(),
+            // The runtime and its timers may have ended during long work.
+            _ = clock.tick(), if next.is_some() && !shared.stopping.is_cancelled() => incoming.expire(),
         }
     }
 }
