@@ -3,8 +3,7 @@
 #   make run     installs what the build needs, builds, and starts three nodes behind one address
 #   make test    installs what the tests need, and runs every check and test that a change must pass
 #
-# The first build compiles RocksDB, which takes about 20 minutes on two cores. One cargo profile and one target directory outside the
-# clone serve everything, so that it is compiled once.
+# One cargo profile and one target directory outside the clone serve everything, so that RocksDB is compiled once.
 
 export CARGO_TARGET_DIR ?= $(HOME)/.cache/quartet/target
 CARGO := cargo
