@@ -40,6 +40,9 @@ pub const CONNECTION_WINDOW: u32 = 32 << 20;
 /// Interval between log lines about refused peers, which call repeatedly. Each refusal is counted.
 const SAY: Duration = Duration::from_secs(5);
 
+/// Connections that reach the wrong node are opened again at most this often: Raft calls ten times a second.
+const REDIAL: Duration = Duration::from_secs(2);
+
 pub(crate) struct Peers {
     pub(crate) peer_check: Arc<PeerCheck>,
     pub(crate) counters: Arc<Counters>,
@@ -60,6 +63,7 @@ pub(crate) struct Peers {
 pub(crate) struct PeerLink {
     pub(crate) node: NodeId,
     pub(crate) address: String,
+    opened: Instant,
     pub(crate) control: PeerClient<Channel>,
     pub(crate) log: PeerClient<Channel>,
     pub(crate) snapshot: PeerClient<Channel>,
@@ -112,6 +116,7 @@ impl Peers {
         let link = Arc::new(PeerLink {
             node,
             address: address.to_owned(),
+            opened: Instant::now(),
             control: connect()?,
             log: connect()?,
             snapshot: connect()?,
@@ -165,12 +170,19 @@ impl Peers {
         })
     }
 
+    /// Makes the next call to `node` look up its name again. After pods have changed their addresses, an old answer of DNS may have led
+    /// to another node or to this one, and such a connection never breaks.
+    fn redial(&self, node: NodeId) {
+        self.links.lock().retain(|other, link| *other != node || link.opened.elapsed() < REDIAL);
+    }
+
     /// Checks that the answer comes from `node`, and returns its message.
     pub(crate) fn answer<T>(&self, node: NodeId, response: Result<Response<T>, Status>) -> Result<T, Status> {
         match response {
             Ok(response) => {
                 let answered = self.admit(response.metadata(), None)?;
                 if answered.node != node {
+                    self.redial(node);
                     let message =
                         format!("node {} answers at the address of node {}", answered.node.0, node.0);
                     return Err(Status::unavailable(message));
@@ -178,6 +190,9 @@ impl Peers {
                 Ok(response.into_inner())
             }
             Err(status) => {
+                if status.code() == tonic::Code::PermissionDenied {
+                    self.redial(node);
+                }
                 let stale = stale_boot(&status, self.peer_check.node(), self.peer_check.boot());
                 let other = || self.peer_check.refused_by_other_cluster(&status);
                 if let Some(error) = stale.or_else(other).or_else(|| outdated(&status)) {
