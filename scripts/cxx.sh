@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
-# The C++ compiler that cargo calls (.cargo/config.toml). It compiles RocksDB in a few large units, and passes all else to `c++`.
+# The C++ compiler that cargo calls (.cargo/config.toml). It compiles RocksDB once on a machine, and passes all else to `c++`.
 #
-# RocksDB's headers cost more than its code, and a unit reads them once. RocksDB supports such builds (`make unity.a`).
+# RocksDB's headers cost more than its code, and a large unit reads them once. RocksDB supports such builds (`make unity.a`).
 # The crate asks for one file at a time: the first file of a unit gets the code of the whole unit, the others get empty objects.
+# Units are kept in ~/.cache/quartet/rocksdb, so they serve every profile, clone and target directory.
 set -euo pipefail
 
 # Twelve units: enough for several cores, and a compiler needs about 2 GiB for the largest.
@@ -11,31 +12,55 @@ list=rocksdb_lib_sources.txt
 
 source=${!#}
 [[ $source == rocksdb/*.cc && -f $list ]] || exec c++ "$@"
-files=($(grep -v build_version.cc "$list"))
-for ((index = 0; index < ${#files[@]}; index++)); do
-  [[ rocksdb/${files[index]} != "$source" ]] || break
-done
-((index < ${#files[@]})) || exec c++ "$@"
+mapfile -t files < <(grep -v -e build_version.cc -e util/crc32c "$list")
+members=()
+# RocksDB's own releases are built with -O2.
+flags=(-O2 -w)
+if [[ $source == rocksdb/util/crc32c* ]]; then
+  # Only the checksum may use newer instructions, so that a node can say what an old processor lacks (raft-log/processor.rs).
+  # No PCLMUL on x86: the default processor of Proxmox does not have it. On Arm, RocksDB asks the processor first.
+  members=("${source#rocksdb/}")
+  case $(c++ -dumpmachine) in
+    x86_64*) flags+=(-msse4.2) ;;
+    aarch64*) flags+=(-march=armv8-a+crc+crypto) ;;
+  esac
+else
+  for ((index = 0; index < ${#files[@]}; index++)); do
+    [[ rocksdb/${files[index]} != "$source" ]] || break
+  done
+  ((index < ${#files[@]})) || exec c++ "$@"
+  ((index % files_in_unit != 0)) || members=("${files[@]:index:files_in_unit}")
+fi
 
-flags=()
+# What depends on cargo's profile is left out. Headers in the target directory (lz4) count by their content.
+headers=()
 while (($# > 1)); do
   case $1 in
     -o) object=$2; shift ;;
-    # RocksDB's own releases are built with -O2.
-    -O3) flags+=(-O2) ;;
+    -O? | -g* | -W* | -w | -f*omit-frame-pointer | -m*omit-leaf-frame-pointer) ;;
+    -I) if [[ $2 == /* ]]; then headers+=("$2"); else flags+=(-I "$2"); fi; shift ;;
     *) flags+=("$1") ;;
   esac
   shift
 done
 
-((index % files_in_unit == 0)) || exec c++ "${flags[@]}" -w -x c++ /dev/null -o "$object"
+((${#members[@]} > 0)) || exec c++ -c -x c++ /dev/null -o "$object"
 
-# Cargo asks again in each new clone, because this script's path differs. The same unit is not compiled twice.
-unit=$(echo "// $(c++ --version | sed -n 1p) ${flags[*]}"; printf '#include "%s"\n' "${files[@]:index:files_in_unit}")
-if ! [[ -f $object.unit.o && $(<"$object.unit.cc") == "$unit" ]]; then
-  rm -f "$object.unit.o"
-  echo "$unit" >"$object.unit.cc"
-  c++ "${flags[@]}" -w "$object.unit.cc" -o "$object.part"
-  mv "$object.part" "$object.unit.o"
+# The directory's name has the version of the crate and of RocksDB.
+key=$({
+  echo "${PWD##*/} ${flags[*]} ${members[*]}"
+  c++ --version
+  for directory in "${headers[@]}"; do cat "$directory"/*.h; done
+} | sha256sum | cut -c1-32)
+cache=${HOME:-/nonexistent}/.cache/quartet/rocksdb
+mkdir -p "$cache" 2>/dev/null || cache=${object%/*}
+unit=$cache/$key
+# Two builds may come here at once: the second waits for the first.
+exec 9>"$unit.lock"
+flock 9
+if [[ ! -f $unit.o ]]; then
+  printf '#include "%s"\n' "${members[@]}" >"$unit.cc"
+  c++ "${flags[@]}" "${headers[@]/#/-I}" "$unit.cc" -o "$unit.part"
+  mv "$unit.part" "$unit.o"
 fi
-cp "$object.unit.o" "$object"
+cp "$unit.o" "$object"
