@@ -1,17 +1,15 @@
 #!/usr/bin/env bash
 # Builds the last release, which the tests upgrade from, and prints where its binary is. The file last-release names its version
-# and its commit.
+# and its commit; two arguments name another release.
 #
-# It is kept in ~/.cache/quartet/releases (QUARTET_RELEASES moves it) and built once, from git's history. Its dependencies, RocksDB
-# above all, are compiled for this release too: both are built in the same target directory.
+# It is kept in ~/.cache/quartet/releases (QUARTET_RELEASES moves it) and built once, from git's history. It shares the compiled
+# dependencies with the present version.
 set -euo pipefail
 cd "$(dirname "$0")"
 
-read -r version commit <last-release
+if (($# == 2)); then version=$1 commit=$2; else read -r version commit <last-release; fi
 directory=${QUARTET_RELEASES:-$HOME/.cache/quartet/releases}/$version
 release=$directory/quartet
-export CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-$HOME/.cache/quartet/target}"
-built=$CARGO_TARGET_DIR/release/quartet
 
 fail() { echo "quartet: $1" >&2; exit 1; }
 
@@ -22,29 +20,37 @@ find_commit() {
     fail "the commit of release $version is not in this clone: fetch it (git fetch --unshallow), or put the binary at $release"
 }
 
-# Both releases' binaries come to lie in the same place. The present one is put aside meanwhile, and back whatever happens.
-put_back() {
-  rm -rf "$source" "$built"
-  if [ -e "$built.present" ]; then mv "$built.present" "$built"; fi
+# Cargo shares a compiled crate only if its features are the same. This empty member asks for those of the present version.
+ask_for_present_features() {
+  mkdir -p "$source/crates/features/src"
+  touch "$source/crates/features/src/lib.rs"
+  {
+    printf '[package]\nname = "features"\nedition = "2024"\n[dependencies]\n'
+    grep -E '^(proptest|bolero|schemars) =' "$clone/Cargo.toml"
+  } >"$source/crates/features/Cargo.toml"
 }
 
 build() {
   find_commit
   echo "building release $version, to upgrade from: once" >&2
+  clone=$(git rev-parse --show-toplevel)
   source=$(mktemp -d)
-  if [ -e "$built" ]; then mv "$built" "$built.present"; fi
-  trap put_back EXIT
-  # -m: files as new as they are here. Cargo would take what was built of an older clone for theirs.
-  git -C "$(git rev-parse --show-toplevel)" archive "$commit" | tar -xm -C "$source"
-  # Dependencies are shared only under the same profile. 0.1.0 optimised those too that only a build runs.
+  trap 'rm -rf "$source"' EXIT
+  git -C "$clone" archive "$commit" | tar -xm -C "$source"
+  # Dependencies are shared only under the same profile, and with the same compiler for RocksDB.
   sed -i '/^\[profile\.release\.package\./,$d' "$source/Cargo.toml"
-  # Likewise the same compiler for RocksDB (.cargo/config.toml).
-  export CXX=${CXX:-$(git rev-parse --show-toplevel)/scripts/cxx.sh}
-  # Its own crates are compiled for this test alone: fast.
-  own=()
-  for crate in "$source"/crates/*/; do own+=(--config "profile.release.package.quartet-$(basename "$crate").opt-level=1"); done
-  (cd "$source" && cargo build --release --locked --workspace --bin quartet "${own[@]}" >&2)
-  cp "$built" "$release.part"
+  export CXX=${CXX:-$clone/scripts/cxx.sh}
+  # Its own crates are compiled for this test alone: fast. Settings of their own also keep them apart from the present ones.
+  for manifest in "$source"/crates/*/Cargo.toml "$source"/stand-ins/*/Cargo.toml; do
+    [ -f "$manifest" ] || continue
+    printf '[profile.release.package.%s]\nopt-level = 0\ncodegen-units = 4\n' "$(sed -n '0,/^name = /s///p' "$manifest")"
+  done >>"$source/Cargo.toml"
+  printf '[profile.release.package.openraft]\nopt-level = 0\n' >>"$source/Cargo.toml"
+  ask_for_present_features
+  export CARGO_BUILD_BUILD_DIR=${CARGO_BUILD_BUILD_DIR:-${CARGO_TARGET_DIR:-$HOME/.cache/quartet/target}}
+  # Not --locked, because of the new member. The release's own versions stay as its lock file has them.
+  (cd "$source" && cargo build --release --workspace --bin quartet --target-dir built >&2)
+  cp "$source/built/release/quartet" "$release.part"
   mv "$release.part" "$release"
 }
 
