@@ -1,6 +1,8 @@
 //! Rules that a machine checks better than a reviewer: headers of files, edges between crates and folders, names, cited
 //! statements, and nothing left unfinished.
 
+mod statements;
+
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -91,7 +93,7 @@ fn every_name_has_a_meaning() -> Result<()> {
 /// Dependencies point only down; what is not listed is not allowed.
 #[test]
 fn crates_depend_only_downwards() -> Result<()> {
-    let allowed: [(&str, &[&str]); 18] = [
+    let allowed: [(&str, &[&str]); 19] = [
         ("packet", &[]),
         ("access", &["packet"]),
         ("broker", &["access", "packet"]),
@@ -105,6 +107,7 @@ fn crates_depend_only_downwards() -> Result<()> {
             "node",
             &["access", "connection", "link", "link-runner", "replica", "websocket", "broker", "packet"],
         ),
+        ("admin", &[]),
         ("client", &["packet"]),
         (
             "cli",
@@ -291,18 +294,25 @@ fn hostile_input_is_tested() -> Result<()> {
     none(faults)
 }
 
-/// `autotests` is off, so a test file that is not listed never runs.
+/// `autotests` is off, so a test file that is no module and no program never runs.
 #[test]
 fn every_test_file_is_listed() -> Result<()> {
     let here = quartet_tests::package();
-    let manifest = fs::read_to_string(here.join("Cargo.toml"))?;
+    let lists = ["Cargo.toml", "cluster.rs", "tidy.rs"].map(|file| fs::read_to_string(here.join(file)));
+    let lists = lists.into_iter().collect::<Result<String, _>>()?;
     let mut faults = Vec::new();
     for entry in fs::read_dir(here)? {
         let path = entry?.path();
-        let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        let file = if path.join("main.rs").exists() { format!("{name}/main.rs") } else { name };
-        if file.ends_with(".rs") && !manifest.contains(&format!("path = \"{file}\"")) {
-            faults.push(format!("tests/{file} is not in tests/Cargo.toml"));
+        let file = path.file_name().unwrap_or_default().to_string_lossy();
+        let is_test =
+            file.ends_with(".rs") || ["mod.rs", "main.rs"].iter().any(|top| path.join(top).exists());
+        let name = file.trim_end_matches(".rs");
+        if is_test
+            && ![format!("\nmod {name};"), format!("\nname = \"{name}\"")]
+                .iter()
+                .any(|line| lists.contains(line))
+        {
+            faults.push(format!("tests/{file} is no module of tests/cluster.rs"));
         }
     }
     none(faults)

@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use quartet_tests::{Dev, package, quartet_binary, story, tell};
 use tokio::process::Command;
 
-use crate::{LIMIT, modules};
+use crate::browser::{LIMIT, modules};
 
 fn run(script: &str) -> Result<()> {
     story(2 * LIMIT, async {

@@ -13,8 +13,8 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use crate::installed::{installed, program};
-use crate::{CLIENT_LIMIT, LIMIT};
+use crate::clients::installed::{installed, program};
+use crate::clients::{CLIENT_LIMIT, LIMIT};
 
 /// Messages of each run, half of them before the death.
 const COUNT: &str = "1000";

@@ -11,7 +11,7 @@ use tokio::io::{AsyncBufReadExt as _, AsyncRead, BufReader};
 use tokio::process::{Child, ChildStdin, Command};
 use tokio::task::JoinHandle;
 
-use crate::CLIENT_LIMIT;
+use crate::clients::CLIENT_LIMIT;
 
 /// Lines that are shown when one is waited for in vain.
 const SHOWN: usize = 30;

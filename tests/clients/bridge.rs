@@ -12,9 +12,9 @@ use quartet_tests::{
 };
 use tokio::process::Command;
 
-use crate::LIMIT;
-use crate::across_a_death::node_of;
-use crate::beside::Beside;
+use crate::clients::LIMIT;
+use crate::clients::across_a_death::node_of;
+use crate::clients::beside::Beside;
 
 /// Messages in each direction, before and after the death.
 const HALF: u64 = 50;

@@ -18,9 +18,9 @@ use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout};
 use tokio::time::timeout;
 
-use crate::installed::{installed, program};
-use crate::rumqttc_features::{self, Deaths};
-use crate::{CLIENT_LIMIT, LIMIT};
+use crate::clients::installed::{installed, program};
+use crate::clients::rumqttc_features::{self, Deaths};
+use crate::clients::{CLIENT_LIMIT, LIMIT};
 
 /// The headings of the two tables.
 const FEATURES: &str = "Features";

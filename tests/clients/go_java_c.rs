@@ -24,11 +24,11 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
-use crate::across_a_death::node_of;
-use crate::beside::Beside;
-use crate::features::table;
-use crate::installed::{compiled, installed};
-use crate::{CLIENT_LIMIT, LIMIT};
+use crate::clients::across_a_death::node_of;
+use crate::clients::beside::Beside;
+use crate::clients::features::table;
+use crate::clients::installed::{compiled, installed};
+use crate::clients::{CLIENT_LIMIT, LIMIT};
 
 /// The heading of the table.
 const HEADING: &str = "Go, Java and C";

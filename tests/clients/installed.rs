@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Result;
 use tokio::process::Command;
 
-use crate::run;
+use crate::clients::run;
 
 /// Where the programs are.
 pub(crate) fn here() -> PathBuf {

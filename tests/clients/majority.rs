@@ -13,10 +13,10 @@ use quartet_tests::{
 };
 use tokio::process::Command;
 
-use crate::LIMIT;
-use crate::across_a_death::node_of;
-use crate::beside::Beside;
-use crate::installed::{installed, program};
+use crate::clients::LIMIT;
+use crate::clients::across_a_death::node_of;
+use crate::clients::beside::Beside;
+use crate::clients::installed::{installed, program};
 
 /// Seconds that dead nodes stay away: clients that try every second meet many refusals, and a CONNECT that is held ends in them.
 const AWAY: &str = "15";

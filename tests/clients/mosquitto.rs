@@ -9,7 +9,7 @@ use tokio::io::AsyncReadExt as _;
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use crate::{CLIENT_LIMIT, LIMIT, run};
+use crate::clients::{CLIENT_LIMIT, LIMIT, run};
 
 #[test]
 fn mosquitto_clients_at_every_qos() -> Result<()> {

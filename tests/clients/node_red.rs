@@ -11,10 +11,10 @@ use quartet_tests::{
 use serde_json::{Value, json};
 use tokio::process::Command;
 
-use crate::LIMIT;
-use crate::across_a_death::node_of;
-use crate::beside::{Beside, history};
-use crate::installed::installed;
+use crate::clients::LIMIT;
+use crate::clients::across_a_death::node_of;
+use crate::clients::beside::{Beside, history};
+use crate::clients::installed::installed;
 
 /// No editor, no HTTP, and nothing that asks the internet.
 const SETTINGS: &str = "module.exports = {

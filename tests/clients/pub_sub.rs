@@ -13,8 +13,8 @@ use quartet_tests::{
 use tempfile::TempDir;
 use tokio::process::Command;
 
-use crate::LIMIT;
-use crate::beside::Beside;
+use crate::clients::LIMIT;
+use crate::clients::beside::Beside;
 
 /// A shell line, a part of its output, its exit code with Mosquitto's clients, and that with `quartet pub` and `sub`.
 type Case = (&'static str, &'static str, i32, Option<i32>);

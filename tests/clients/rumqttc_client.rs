@@ -20,8 +20,8 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use crate::across_a_death::node_of;
-use crate::{CLIENT_LIMIT, LIMIT};
+use crate::clients::across_a_death::node_of;
+use crate::clients::{CLIENT_LIMIT, LIMIT};
 
 /// Messages before the death, and again after a connection was lost.
 const HALF: u64 = 500;

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use anyhow::{Context, Result, bail, ensure};
 use quartet_tests::{Client, Connect, Packet, Version, frame, story, unique};
 
-use crate::{Known, LIMIT, signing};
+use crate::credentials::{Known, LIMIT, signing};
 
 /// Authentication Method and Authentication Data.
 fn says(data: &str) -> Vec<u8> {

@@ -9,8 +9,8 @@ use anyhow::{Context, Result, ensure};
 use quartet_tests::{Cluster, Loopback, eventually, http, story};
 use serde_json::Value;
 
-use crate::LIMIT;
-use crate::tools::{Running, deploy, start};
+use crate::deploy::LIMIT;
+use crate::deploy::tools::{Running, deploy, start};
 
 /// What has to hold for so many seconds before an alert fires, holds for one here. Nothing else of the rules is changed.
 const FASTER: u64 = 6;

@@ -12,8 +12,8 @@ use quartet_tests::{
     unique,
 };
 
-use crate::LIMIT;
-use crate::tools::{content, deploy, start};
+use crate::deploy::LIMIT;
+use crate::deploy::tools::{content, deploy, start};
 
 /// The machines of the examples: three nodes, and the balancer.
 const NAMES: [&str; 4] = ["10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.10"];

@@ -3,8 +3,8 @@
 use anyhow::{Result, ensure};
 use quartet_tests::story;
 
-use crate::LIMIT;
-use crate::tools::{content, deploy};
+use crate::deploy::LIMIT;
+use crate::deploy::tools::{content, deploy};
 
 /// `make run` without the build, with `echo` as the program and a PORT in the environment.
 async fn run(words: &str) -> Result<String> {

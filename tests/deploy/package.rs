@@ -3,8 +3,8 @@
 use anyhow::{Context, Result, ensure};
 use quartet_tests::{quartet_binary, story};
 
-use crate::LIMIT;
-use crate::tools::{content, deploy, python};
+use crate::deploy::LIMIT;
+use crate::deploy::tools::{content, deploy, python};
 
 #[test]
 fn a_release_holds_what_runs() -> Result<()> {

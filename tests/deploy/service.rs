@@ -7,8 +7,8 @@ use nix::sys::signal::Signal;
 use quartet_tests::{Client, Connect, Machines, Version, story, unique};
 use tokio::net::UnixDatagram;
 
-use crate::LIMIT;
-use crate::tools::deploy;
+use crate::deploy::LIMIT;
+use crate::deploy::tools::deploy;
 
 /// A start or a stop, on a loaded machine.
 const SOON: Duration = Duration::from_secs(60);

@@ -6,7 +6,7 @@ use std::net::TcpListener;
 use anyhow::{Result, ensure};
 use quartet_tests::{Loopback, quartet, story};
 
-use crate::{LIMIT, says};
+use crate::first_hour::{LIMIT, says};
 
 #[test]
 fn errors_of_toml_name_their_likely_cause() -> Result<()> {

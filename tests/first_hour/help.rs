@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use quartet_tests::{quartet, story};
 
-use crate::{LIMIT, at_terminal, fits, into_closed_pipe, says};
+use crate::first_hour::{LIMIT, at_terminal, fits, into_closed_pipe, says};
 
 #[test]
 fn the_help_of_every_command_fits_80_columns() -> Result<()> {

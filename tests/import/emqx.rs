@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use quartet_tests::{Client, Connect, Version};
 use tokio::process::Command;
 
-use crate::stage::on_stage;
+use crate::import::stage::on_stage;
 
 #[test]
 fn users_keep_their_passwords_and_rights() -> Result<()> {

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpSocket};
 
-use crate::stage::{SOON, on_stage};
+use crate::import::stage::{SOON, on_stage};
 
 async fn client(address: SocketAddr) -> Result<Client> {
     Client::connect(address, &Connect::clean(Version::V5, unique("client"))).await

@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use quartet_tests::{Client, Connect, Expected, History, Reader, Version, eventually, frame, http, numbered};
 use serde_json::{Value, json};
 
-use crate::stage::{SOON, api, on_stage};
+use crate::links::stage::{SOON, api, on_stage};
 
 #[test]
 fn links_are_managed_over_http_and_have_metrics() -> Result<()> {

@@ -13,8 +13,8 @@ use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
 use serde_json::Value;
 
-use crate::network::Network;
-use crate::stage::{SOON, Stage, api};
+use crate::links::network::Network;
+use crate::links::stage::{SOON, Stage, api};
 
 /// What happens to a target.
 pub(crate) trait Target {

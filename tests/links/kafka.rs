@@ -5,10 +5,10 @@ use quartet_tests::package;
 use serde_json::json;
 use tokio::process::Command;
 
-use crate::faults::{endure, judge};
-use crate::network::Network;
-use crate::server::{Server, output};
-use crate::stage::{Stage, on_stage};
+use crate::links::faults::{endure, judge};
+use crate::links::network::Network;
+use crate::links::server::{Server, output};
+use crate::links::stage::{Stage, on_stage};
 
 /// Runs one of Kafka's tools.
 async fn tool(stage: &Stage, class: &str, words: &str) -> Result<String> {

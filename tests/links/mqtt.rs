@@ -9,10 +9,10 @@ use nix::sys::signal::Signal;
 use quartet_tests::{AckKind, Client, Cluster, Connect, Reader, Version, eventually, frame, quartet, unique};
 use serde_json::json;
 
-use crate::faults::{Target, endure, judge, load};
-use crate::network::Network;
-use crate::server::{Server, output};
-use crate::stage::{PASSWORD, SOON, Stage, on_stage};
+use crate::links::faults::{Target, endure, judge, load};
+use crate::links::network::Network;
+use crate::links::server::{Server, output};
+use crate::links::stage::{PASSWORD, SOON, Stage, on_stage};
 
 /// Plain on 1883; on 8883 with TLS, a client certificate, a password and an access list.
 async fn mosquitto(stage: &Stage, largest: u32) -> Result<Server> {

@@ -7,10 +7,10 @@ use quartet_tests::eventually;
 use serde_json::json;
 use tokio::process::Command;
 
-use crate::faults::{Target, endure, judge};
-use crate::network::Network;
-use crate::server::{Server, output};
-use crate::stage::{PASSWORD, SOON, Stage, on_stage};
+use crate::links::faults::{Target, endure, judge};
+use crate::links::network::Network;
+use crate::links::server::{Server, output};
+use crate::links::stage::{PASSWORD, SOON, Stage, on_stage};
 
 async fn start(stage: &Stage) -> Result<Server> {
     let server = Server::script(stage, "postgresql.sh", 5432).await?;

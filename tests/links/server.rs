@@ -11,8 +11,8 @@ use nix::unistd::Pid;
 use quartet_tests::{eventually, keep_last_words, package};
 use tokio::net::TcpStream;
 
-use crate::faults::Target;
-use crate::stage::{PASSWORD, SOON, Stage};
+use crate::links::faults::Target;
+use crate::links::stage::{PASSWORD, SOON, Stage};
 
 pub(crate) struct Server {
     command: Command,

@@ -6,10 +6,10 @@ use std::fs;
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
-use crate::faults::{endure, judge};
-use crate::network::Network;
-use crate::server::Server;
-use crate::stage::{PASSWORD, Stage, on_stage};
+use crate::links::faults::{endure, judge};
+use crate::links::network::Network;
+use crate::links::server::Server;
+use crate::links::stage::{PASSWORD, Stage, on_stage};
 
 fn flags(stage: &Stage, port: u16) -> String {
     format!("--filter plant/# --authority-secret authority.crt --to https://{}/in?a=b", stage.port(port))

@@ -3,7 +3,7 @@
 use anyhow::Result;
 use quartet_tests::{BOTH, Cluster, Version};
 
-use crate::CUTS;
+use crate::matrix::CUTS;
 
 /// What is killed, with `kill -9`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use anyhow::{Context, Result, ensure};
 use quartet_tests::{AckKind, Client, Connect, Packet, Publisher, Step, numbered, unique};
 
-use crate::death::{Cut, Place};
+use crate::matrix::death::{Cut, Place};
 
 /// Where the handshake is interrupted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

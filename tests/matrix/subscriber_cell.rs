@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 use anyhow::{Context, Result, ensure};
 use quartet_tests::{Client, Connect, Expected, History, Subscriber, unique};
 
-use crate::death::{Cut, Place};
+use crate::matrix::death::{Cut, Place};
 
 /// Where the handshake is interrupted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

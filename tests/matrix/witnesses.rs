@@ -3,7 +3,7 @@
 use anyhow::{Context, Result};
 use quartet_tests::{Cluster, Connect, Expected, History, Publisher, Subscriber, Version, unique};
 
-use crate::death::{Death, living};
+use crate::matrix::death::{Death, living};
 
 /// Four subscribers with kept sessions.
 pub(crate) struct Witnesses {

@@ -5,7 +5,7 @@ use quartet_tests::{
     Client, Cluster, ClusterOptions, Connect, Packet, Version, eventually, frame, http, story, tell, unique,
 };
 
-use crate::{LIMIT, SOON, behaviour, last_release, start, stop};
+use crate::upgrade::{LIMIT, SOON, behaviour, last_release, start, stop};
 
 /// What an old node with this configuration takes: a batch of 2 MiB, less what belongs to a packet in the log.
 const UNTIL_THEN: u32 = (2 << 20) - (128 << 10);

@@ -23,10 +23,10 @@ use quartet_tests::{
 };
 use tokio::time::Instant;
 
-use crate::LIMIT;
-use crate::beside::Beside;
-use crate::features::table;
-use crate::installed::{compiled, installed, program};
+use crate::clients::LIMIT;
+use crate::clients::beside::Beside;
+use crate::clients::features::table;
+use crate::clients::installed::{compiled, installed, program};
 use proxy::{Lost, PUBCOMP, PUBREC, Proxy};
 
 /// The heading of the table.

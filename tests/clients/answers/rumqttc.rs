@@ -5,7 +5,7 @@ use std::time::Duration;
 use quartet_tests::numbered;
 
 use super::COUNT;
-use crate::beside::Say;
+use crate::clients::beside::Say;
 
 /// Between a lost connection and the next try.
 const PAUSE: Duration = Duration::from_millis(500);

@@ -25,7 +25,6 @@
 //! Libraries are installed by `setup.sh`, pinned in `packages/`, `answers/go/go.mod` and the `pom.xml` of `docs/clients.md`.
 
 mod across_a_death;
-#[path = "answers/mod.rs"]
 mod answers;
 mod beside;
 mod bridge;
