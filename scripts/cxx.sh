@@ -13,15 +13,14 @@ list=rocksdb_lib_sources.txt
 source=${!#}
 [[ $source == rocksdb/*.cc && -f $list ]] || exec c++ "$@"
 mapfile -t files < <(grep -v -e build_version.cc -e util/crc32c "$list")
-members=()
+members=() chooser=
 # RocksDB's own releases are built with -O2.
 flags=(-O2 -w)
 if [[ $source == rocksdb/util/crc32c* ]]; then
-  # Only the checksum may use newer instructions, so that a node can say what an old processor lacks (raft-log/processor.rs).
-  # No PCLMUL on x86: the default processor of Proxmox does not have it. On Arm, RocksDB asks the processor first.
+  # The checksum is a unit of its own, since it alone may use newer instructions. On Arm, RocksDB asks the processor first.
   members=("${source#rocksdb/}")
-  case $(c++ -dumpmachine) in
-    x86_64*) flags+=(-msse4.2) ;;
+  case $(c++ -dumpmachine):$source in
+    x86_64*/crc32c.cc) chooser=${0%/*}/crc32c.cc ;;
     aarch64*) flags+=(-march=armv8-a+crc+crypto) ;;
   esac
 else
@@ -50,6 +49,7 @@ done
 key=$({
   echo "${PWD##*/} ${flags[*]} ${members[*]}"
   c++ --version
+  [[ -z $chooser ]] || cat "$chooser" "$0"
   for directory in "${headers[@]}"; do cat "$directory"/*.h; done
 } | sha256sum | cut -c1-32)
 cache=${HOME:-/nonexistent}/.cache/quartet/rocksdb
@@ -60,7 +60,18 @@ exec 9>"$unit.lock"
 flock 9
 if [[ ! -f $unit.o ]]; then
   printf '#include "%s"\n' "${members[@]}" >"$unit.cc"
-  c++ "${flags[@]}" "${headers[@]/#/-I}" "$unit.cc" -o "$unit.part"
+  compile() { c++ "${flags[@]}" "${headers[@]/#/-I}" "$@"; }
+  if [[ -z $chooser ]]; then
+    compile "$unit.cc" -o "$unit.part"
+  else
+    compile "$chooser" -o "$unit.0"
+    compile "$unit.cc" -Dcrc32c=tables -o "$unit.1"
+    compile "$unit.cc" -Dcrc32c=sse42 -msse4.2 -o "$unit.2"
+    compile "$unit.cc" -Dcrc32c=pclmul -msse4.2 -mpclmul -o "$unit.3"
+    # In this order: of an inline function, the linker keeps the first copy.
+    c++ -r -nostdlib "$unit".[0-3] -o "$unit.part"
+    rm "$unit".[0-3]
+  fi
   mv "$unit.part" "$unit.o"
 fi
 cp "$unit.o" "$object"
