@@ -1,7 +1,7 @@
 //! Measures how many commands one core applies per second, without network and log: QoS 2 messages from one publisher to one subscriber,
 //! four commands each (PUBLISH, PUBREC, PUBREL, PUBCOMP), many in each entry.
 //!
-//! `cargo run --release -p quartet-broker --example apply_speed [messages] [window] [clients in an access list]`
+//! `cargo run --release --example apply_speed [messages] [window] [clients in an access list]`
 
 use std::io::Write;
 use std::time::Instant;

@@ -1,7 +1,7 @@
 //! Measures how long a subscription takes to get its retained messages, among a million others.
 //!
 //! ```text
-//! cargo run --release --example retained_speed -p quartet-broker [topics]
+//! cargo run --release --example retained_speed [topics]
 //! ```
 //!
 //! Each line is one SUBSCRIBE at QoS 0 with all entries until its last message. It shows microseconds of `apply` (the median of five runs),

@@ -1,4 +1,4 @@
-//! Measures the time that decoder and encoder take for one packet: `cargo run --release -p quartet-packet --example decode_speed`.
+//! Measures the time that decoder and encoder take for one packet: `cargo run --release --example decode_speed`.
 
 use std::hint::black_box;
 use std::io::{self, Write};

@@ -1,6 +1,6 @@
 //! Measures the gain from recycled write-ahead logs: two databases with otherwise equal options are written and synced in turns.
 //!
-//! `cargo run --release -p quartet-raft-log -p quartet-node --example recycled_logs [directory]`
+//! `cargo run --release --example recycled_logs [directory]`
 #![allow(clippy::print_stdout, reason = "the numbers are what the program is for")]
 
 use std::error::Error;

@@ -1,7 +1,7 @@
 //! Measures how long nothing is acknowledged after the leader dies.
 //!
 //! ```text
-//!   cargo run --release -p quartet-replica --example failover_time -- [kills]
+//!   cargo run --release --example failover_time -- [kills]
 //! ```
 //!
 //! Three replicas run in one process. A client of a surviving node publishes at QoS 1 every few milliseconds, and the longest wait for a

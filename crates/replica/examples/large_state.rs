@@ -1,7 +1,7 @@
 //! Measures the cost of a large state: building it, checkpoints, memory, the next start, and sending it to a peer.
 //!
 //! ```text
-//!   cargo run --release -p quartet-replica -p quartet-node --example large_state [sessions] [messages]
+//!   cargo run --release --example large_state [sessions] [messages]
 //! ```
 //!
 //! By default there are 50,000 sessions and 50,000 queued messages of 1 KiB; with `QUARTET_LONG=1` a million of each. One process builds

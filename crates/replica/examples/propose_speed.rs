@@ -1,7 +1,7 @@
 //! Measures how many commands a second three replicas in one process handle, with fsync, over loopback.
 //!
 //! ```text
-//!   cargo run --release -p quartet-replica --example propose_speed -- [pairs] [in flight] [payload bytes] [seconds]
+//!   cargo run --release --example propose_speed -- [pairs] [in flight] [payload bytes] [seconds]
 //! ```
 //!
 //! Pairs of connections exchange messages at QoS 2, with four commands for each message (PUBLISH, PUBREL, PUBREC, PUBCOMP). They are
