@@ -38,7 +38,7 @@ build() {
   trap 'rm -rf "$source"' EXIT
   git -C "$clone" archive "$commit" | tar -xm -C "$source"
   # Dependencies are shared only under the same profile, and with the same compiler for RocksDB.
-  sed -i '/^\[profile\.release\.package\./,$d' "$source/Cargo.toml"
+  sed -i '/^\[profile\.release\.package\./,/^$/d' "$source/Cargo.toml"
   export CXX=${CXX:-$clone/scripts/cxx.sh}
   # Its own crates are compiled for this test alone: fast. Settings of their own also keep them apart from the present ones.
   for manifest in "$source"/crates/*/Cargo.toml "$source"/stand-ins/*/Cargo.toml; do
