@@ -10,6 +10,7 @@ COPY . .
 # RocksDB is compiled once: the builder's cache keeps its objects.
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/target \
+    --mount=type=cache,target=/root/.cache/quartet \
     CARGO_TARGET_DIR=/target cargo build --release --locked -p quartet \
  && strip -o /usr/local/bin/quartet /target/release/quartet \
  && deploy/release/components.py /usr/local/bin/quartet /usr/local/share/doc/quartet \
