@@ -3,14 +3,15 @@
 #   make run     installs what the build needs, builds, and starts three nodes behind one address
 #   make test    installs what the tests need, and runs every check and test that a change must pass
 #
-# One cargo profile and one target directory outside the clone serve everything, so that RocksDB is compiled once.
+# One target directory outside the clone serves everything, so that each dependency is compiled once (scripts/cargo.sh).
 
 export CARGO_TARGET_DIR ?= $(HOME)/.cache/quartet/target
+export PYTHONDONTWRITEBYTECODE := 1
 CARGO := cargo
 QUARTET := $(CARGO_TARGET_DIR)/release/quartet
 
-TARGETS := help run build release setup setup-tests test test-long test-kubernetes test-install lint fix bench bench-links chaos-table \
-  screenshots clean
+TARGETS := help run build release setup setup-tests quick core test test-long test-kubernetes test-install lint fix bench bench-links \
+  chaos-table screenshots clean
 .PHONY: $(TARGETS)
 .DEFAULT_GOAL := help
 
@@ -39,7 +40,7 @@ run: build ## Build and start a local cluster: three nodes, clients connect to p
 	@$(QUARTET) dev $(strip $(RUN_FLAGS)) $(ARGS)
 
 build: setup ## Build the binary
-	$(CARGO) build --release --locked --workspace --bin quartet
+	scripts/cargo.sh ship build --bin quartet
 	@echo "built $(QUARTET)"
 
 release: build ## Make package, archive, bill of materials and checksums in dist/
@@ -52,10 +53,20 @@ setup:
 setup-tests:
 	@scripts/setup.sh tests
 
-test: setup-tests ## Everything a change must pass: format, lints, tests, documents (under an hour with a cold cache)
+# T=NAME is a test of the program `cluster`; T=protocol/NAME and T=guides/NAME are those of the two others.
+quick: PROGRAM = $(if $(findstring /,$(T)),$(firstword $(subst /, ,$(T))),cluster)
+quick: setup ## The process tests that have T in their name, on an unoptimised program: make quick T=failover
+	$(if $(T),,$(error say which tests: make quick T=failover))
+	@QUARTET_BIN=$(CARGO_TARGET_DIR)/quick/release/quartet scripts/runner/main.py --only '$(lastword $(subst /, ,$(T)))' \
+	  quick --bin quartet --test $(PROGRAM)
+
+core: ## The tests of the pure crates, and 300 seeds of the simulation
+	@scripts/core.sh
+
+test: ## Everything a change must pass: format, lints, documents, tests
 	@scripts/test.sh
 
-test-long: setup-tests ## The long runs: many seeds, larger model, more tries
+test-long: ## The long runs: many seeds, larger model, more tries
 	@scripts/test-long.sh
 
 test-kubernetes: build ## docs/kubernetes.md on a real Kubernetes of three machines, all on this one (as root; ten minutes)
@@ -64,7 +75,8 @@ test-kubernetes: build ## docs/kubernetes.md on a real Kubernetes of three machi
 test-install: release ## Install the release on bare systems, and time it (as root)
 	@tests/install/run.sh dist $(ARGS)
 
-lint: setup ## Format check, lints and documents, without running tests
+lint: ## Format check, lints and documents, without running tests
+	@scripts/setup.sh lint
 	@scripts/lint.sh
 
 fix: ## Format the code

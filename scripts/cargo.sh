@@ -25,7 +25,7 @@ fi
 # The simulation and the property tests compute for long in these.
 pure=" quartet-packet quartet-access quartet-broker quartet-connection quartet-hostile quartet-sim "
 
-flags=(--release --locked --workspace)
+flags=(--release --locked)
 case $build in
   ship) flags+=(--target-dir "$target") ;;
   quick) flags+=(--target-dir "$target/quick") ;;

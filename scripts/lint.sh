@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Format, lints and documents, all without a warning. Uses the release profile, so that RocksDB is not built again.
+# Format, lints and documents, all without a warning. The quickest checks come first.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-export CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-$HOME/.cache/quartet/target}"
 
 cargo fmt --all --check
-cargo clippy --release --locked --workspace --all-targets -- -D warnings
-RUSTDOCFLAGS="-D warnings" cargo doc --release --locked --workspace --no-deps --document-private-items
+scripts/linters/run.sh
+scripts/cargo.sh quick clippy --all-targets -- -D warnings
+RUSTDOCFLAGS="-D warnings" scripts/cargo.sh quick doc --no-deps --document-private-items

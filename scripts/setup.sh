@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Installs what building (`build`), measuring (`bench`) or testing (`tests`) Quartet needs on Debian or Ubuntu, if it is missing:
+# Installs what building (`build`), linting (`lint`), measuring (`bench`) or testing (`tests`) Quartet needs on Debian or Ubuntu:
 #   build   g++ and libclang (RocksDB and its bindings). No protoc: the protos are compiled in pure Rust.
+#   lint    also shellcheck, Python with venv, and Node.js with npm.
 #   bench   also mosquitto and Python.
-#   tests   also mosquitto's clients and broker, openssl, haproxy, nginx, Prometheus, iproute2, curl, Python with venv, Node.js with npm,
-#           Chromium, PostgreSQL, a JDK with Maven, Go, Paho for C and Erlang; and, once, into ~/.cache/quartet: the client
-#           libraries, Node-RED, Kafka, kubectl and helm, and the last release, built from git's history.
+#   tests   also mosquitto's clients and broker, openssl, haproxy, nginx, Prometheus, iproute2, curl, Chromium, PostgreSQL, a JDK with
+#           Maven, Go, Paho for C and Erlang; and, once, into ~/.cache/quartet: the client libraries, Node-RED, Kafka, kubectl and helm.
 # Does nothing, and needs no rights, if everything is installed.
 set -euo pipefail
 
@@ -19,17 +19,21 @@ command -v cargo >/dev/null || {
 if command -v dpkg-query >/dev/null; then
   need g++
   need libclang-dev
+  if [ "$what" = lint ] || [ "$what" = tests ]; then
+    need shellcheck
+    need python3-venv
+    # Another Node.js has its own npm, and conflicts with Debian's.
+    command -v node >/dev/null || need nodejs
+    command -v npm >/dev/null || need npm
+  fi
   if [ "$what" = bench ]; then
     need mosquitto
     need python3
   elif [ "$what" = tests ]; then
-    for package in mosquitto mosquitto-clients openssl haproxy nginx libnginx-mod-stream prometheus python3-venv iproute2 curl postgresql; do
+    for package in mosquitto mosquitto-clients openssl haproxy nginx libnginx-mod-stream prometheus iproute2 curl postgresql; do
       need "$package"
     done
     command -v chromium >/dev/null || command -v chromium-browser >/dev/null || command -v google-chrome >/dev/null || need chromium
-    # Another Node.js has its own npm, and conflicts with Debian's.
-    command -v node >/dev/null || need nodejs
-    command -v npm >/dev/null || need npm
     command -v mvn >/dev/null || need maven
     command -v javac >/dev/null || need default-jdk-headless
     # An old Go is enough: tests/clients/setup.sh fetches a newer one with it.
@@ -69,5 +73,4 @@ if [ "$what" = tests ]; then
   done
   "$(dirname "$0")/../tests/links/setup-kafka.sh" >/dev/null
   "$(dirname "$0")/../tests/deploy/setup.sh" >/dev/null
-  "$(dirname "$0")/../tests/upgrade/setup.sh" >/dev/null
 fi

@@ -3,10 +3,8 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 export CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-$HOME/.cache/quartet/target}"
-export QUARTET_LONG=1
 
-cargo build --release --locked --workspace --all-targets
-cargo test --release --locked --workspace --no-fail-fast
+QUARTET_LONG=1 scripts/test.sh
 
 # The image and the Compose project, with podman.
 [ "$(id -u)" != 0 ] || tests/deploy/containers.sh

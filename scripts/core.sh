@@ -1,0 +1,15 @@
+#!/usr/bin/env bash
+# The tests of the pure crates, and some hundred seeds of the simulation. `make test` adds the model check and the planted bugs.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+# The last two have no tests here. They are named so that the dependencies have the features of the whole workspace.
+crates=(packet access broker connection link hostile sim)
+selection=("${crates[@]/#/--package=quartet-}" --package=quartet --package=quartet-tests --lib)
+for crate in "${crates[@]}"; do
+  for test in "crates/$crate"/tests/*.rs "crates/$crate"/tests/*/main.rs; do
+    name=$(basename "${test%/main.rs}" .rs)
+    [[ ! -f $test || $crate == sim && $name != seeds ]] || selection+=("--test=$name")
+  done
+done
+QUARTET_SIM_SEEDS=${QUARTET_SIM_SEEDS:-300} exec scripts/runner/main.py tests "${selection[@]}"
