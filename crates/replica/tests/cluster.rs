@@ -190,8 +190,16 @@ async fn a_leader_that_stops_in_good_order_hands_over_and_ends_its_boot() {
     assert!(began.elapsed() < Duration::from_secs(4), "took {:?}", began.elapsed());
     let next = cluster.leader().await;
     assert_ne!(next, leader);
-    let boot = cluster.node(next).replica.inspect(move |broker| broker.highest_boot(origin.node)).await;
-    assert_eq!(boot, Some((origin.boot, false)), "nobody has to wait for its silence");
+    until("its boot is over", async || {
+        let boot = cluster.node(next).replica.inspect(move |broker| broker.highest_boot(origin.node)).await;
+        (boot == Some((origin.boot, false))).then_some(())
+    })
+    .await;
+    assert_eq!(
+        cluster.node(next).replica.status().counters.nodes_declared_down,
+        0,
+        "nobody has to wait for its silence"
+    );
     cluster.start_node(leader).await;
     cluster.node(leader).serving().await;
     assert!(cluster.node(leader).replica.status().checkpoint.0 > 0, "it left a checkpoint");

@@ -132,7 +132,10 @@ async fn a_poisoned_command_harms_one_client() {
     assert_eq!(healthy.take(cluster.node(at), 15).await.len(), 15);
     cluster.same_state().await;
     for node in 0..3 {
-        assert_eq!(cluster.node(node).replica.status().counters.poisoned, 1, "every node skips it");
+        until("every node skips it", async || {
+            (cluster.node(node).replica.status().counters.poisoned == 1).then_some(())
+        })
+        .await;
         assert_eq!(
             cluster.node(node).replica.inspect(|broker| broker.statistics().counters.poisoned).await,
             1

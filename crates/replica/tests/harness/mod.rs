@@ -1,6 +1,7 @@
 //! Runs clusters of replicas in one process, over loopback and in temporary directories, with clients that send commands.
 
 use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -163,7 +164,10 @@ impl Cluster {
 
     /// The same cluster with all nodes stopped.
     pub fn stopped(size: usize, change: impl Fn(&mut Config) + 'static) -> Self {
-        let free = || std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        // An address of this process: on 127.0.0.1 any other could take a port while its node is down.
+        let [_, high, middle, low] = std::process::id().to_be_bytes();
+        let own = Ipv4Addr::new(127, 128 + high, middle, low);
+        let free = || std::net::TcpListener::bind((own, 0)).unwrap();
         let held: Vec<_> = (0..size).map(|_| free()).collect();
         let seed = |(at, listener): (usize, &std::net::TcpListener)| Seed {
             name: format!("node-{}", at + 1),
