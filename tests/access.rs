@@ -4,23 +4,16 @@
 //! nothing denied leaves a socket.
 
 use std::fs;
-use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
 use quartet_tests::{
-    AckKind, Client, Cluster, ClusterOptions, Connect, Finished, Packet, Version, Will, eventually, frame,
-    quartet, story,
+    AckKind, Client, Cluster, ClusterOptions, Connect, Finished, LIMIT, Packet, SOON, Version, Will,
+    eventually, frame, story, until,
 };
-
-const LIMIT: Duration = Duration::from_secs(180);
-
-/// Longer than a node needs to learn of an entry on a loaded machine.
-const SOON: Duration = Duration::from_secs(60);
 
 /// `quartet acl …` against one node.
 async fn acl(cluster: &Cluster, node: usize, words: &[&str]) -> Result<Finished> {
-    let address = cluster.peer_address(node).to_string();
-    quartet(["acl"].iter().chain(words).copied().chain(["--address", &address])).await
+    cluster.run(node, &[&["acl"], words].concat()).await
 }
 
 /// Loads a list through the first node.
@@ -102,8 +95,9 @@ fn nothing_denied_leaves_or_enters() -> Result<()> {
         let mut old = Client::connect(cluster.address(2), &old).await?;
         old.publish("open/x", "", 1, 1).await?;
         old.publish("open/x", "", 2, 2).await?;
-        let at = cluster.peer_address(2).to_string();
-        quartet(["settings", "set", "when_publish_denied=close", "--address", &at]).await?.expect_code(0)?;
+        cluster.run(2, &["settings", "set", "when_publish_denied=close"]).await?.expect_code(0)?;
+        // The leader has answered. A CONNACK shows that this node has the setting too.
+        cluster.node_serves(2).await?;
         old.send(&frame::publish(Version::V311, "open/x", "", 1, Some(3), false)).await?;
         old.closed().await?;
 
@@ -149,10 +143,13 @@ fn revoked_while_a_session_lasts() -> Result<()> {
         ensure!(begun.payload == b"under way" && begun.qos == 2, "{begun}");
         subscriber.reset()?;
         // Until the publisher's node has noticed, messages are in flight too.
-        let address = cluster.peer_address(1).to_string();
-        eventually("bob is away", SOON, || async {
-            let shown = quartet(["session", "show", "bob", "--address", &address]).await?.expect_code(0)?;
-            Ok(shown.stdout.contains("connected   no").then_some(()))
+        until("bob is away", || async {
+            Ok(cluster
+                .run(1, &["session", "show", "bob"])
+                .await?
+                .expect_code(0)?
+                .stdout
+                .contains("connected   no"))
         })
         .await?;
         publisher.publish("a/2", "queued", 2, 2).await?;
@@ -194,10 +191,7 @@ fn the_last_change_wins() -> Result<()> {
         in_force(&cluster, "allow everyone all a/#\n").await?;
 
         fs::write(&file, "allow everyone all b/#\nallow everybody all c\n")?;
-        eventually("the fault is told", SOON, || async {
-            Ok(cluster.log(0)?.contains("acl:2:7: ").then_some(()))
-        })
-        .await?;
+        cluster.logs(0, &["acl:2:7: "]).await?;
         in_force(&cluster, "allow everyone all a/#\n").await?;
         fs::write(&file, "allow everyone all b/#\n")?;
         in_force(&cluster, "allow everyone all b/#\n").await?;
@@ -210,10 +204,7 @@ fn the_last_change_wins() -> Result<()> {
         load(&cluster, "default deny\n").await?;
         cluster.kill(0)?;
         cluster.restart(0)?;
-        eventually("the node has looked at its file", SOON, || async {
-            Ok(cluster.log(0)?.contains("this stays so until the file changes again").then_some(()))
-        })
-        .await?;
+        cluster.logs(0, &["this stays so until the file changes again"]).await?;
         in_force(&cluster, "default deny\n").await?;
         let cleared = acl(&cluster, 0, &["clear"]).await?.expect_code(0)?;
         ensure!(cleared.stdout.contains("there is no access list"), "{cleared:?}");

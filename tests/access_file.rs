@@ -9,12 +9,9 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use quartet_tests::{
-    AckKind, Client, Cluster, ClusterOptions, Connect, Version, eventually, frame, quartet, story, unique,
+    AckKind, Client, Cluster, ClusterOptions, Connect, LIMIT, Version, frame, quartet, story, unique, until,
 };
 use tokio::task::JoinHandle;
-
-const LIMIT: Duration = Duration::from_secs(240);
-const SOON: Duration = Duration::from_secs(60);
 
 const NAMES_IT: &str = "[access]\nfile = \"acl\"\n";
 
@@ -45,10 +42,7 @@ impl Knocking {
 
     /// Waits until a list has refused it, and checks that no message was accepted before.
     async fn was_never_let_in(self) -> Result<()> {
-        eventually("a list refuses", SOON, || async {
-            Ok((self.refused.load(Ordering::Relaxed) > 0).then_some(()))
-        })
-        .await?;
+        until("a list refuses", || async { Ok(self.refused.load(Ordering::Relaxed) > 0) }).await?;
         self.task.abort();
         let let_in = self.let_in.load(Ordering::Relaxed);
         ensure!(let_in == 0, "let in {let_in} times");
@@ -148,13 +142,9 @@ fn a_file_that_cannot_be_used_stops_a_start_or_keeps_the_list() -> Result<()> {
                 quartet(["reload", &Cluster::name(0), "--address", &peer]).await?.expect_code(1)?;
             ensure!(reloaded.stderr.contains("access.file"), "{reloaded:?}");
         }
-        eventually("the node says so itself", SOON, || async {
-            let log = cluster.log(0)?;
-            Ok(log
-                .contains("acl: there is no such file; write it, or mend the path; the list in force stays")
-                .then_some(()))
-        })
-        .await?;
+        cluster
+            .logs(0, &["acl: there is no such file; write it, or mend the path; the list in force stays"])
+            .await?;
         ensure!(publish(cluster.address(0), "a/x").await? >= 0x80, "the list is gone with its file");
 
         // It does not start again without its file, even if the cluster has a list.

@@ -3,21 +3,16 @@
 
 use std::fs;
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use quartet_tests::{
-    Cluster, ClusterOptions, Connect, Expected, Finished, History, Load, Publisher, Reader, Subscriber,
-    Version, eventually, frame, numbered, parse_numbered, quartet, size, story, tell, unique,
+    Cluster, ClusterOptions, Connect, Expected, Finished, History, LIMIT, Load, Publisher, Reader, SOON,
+    Subscriber, Version, eventually, frame, numbered, parse_numbered, quartet, size, story, tell, unique,
+    until,
 };
-use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-
-const LIMIT: Duration = Duration::from_secs(400);
-
-/// Enough for an election, a snapshot and two promotions on a loaded machine.
-const SOON: Duration = Duration::from_secs(90);
 
 /// Messages in flight of the publisher that makes the load.
 const WINDOW: usize = 20;
@@ -38,12 +33,6 @@ async fn create(file: &str, cluster: &Cluster) -> Result<Finished> {
 async fn restore(file: &str, cluster: &Cluster, node: usize) -> Result<Finished> {
     let config = cluster.node_directory(node).join("quartet.toml").display().to_string();
     backup(&["restore", file, "--config", &config]).await
-}
-
-fn says(finished: &Finished, words: &str) -> Result<()> {
-    let said = format!("{}{}", finished.stdout, finished.stderr);
-    ensure!(said.contains(words) && !said.contains("panicked"), "not `{words}`: {finished:?}");
-    Ok(())
 }
 
 /// Clients that stopped in the middle of their handshakes, one at each step.
@@ -73,10 +62,9 @@ impl Stopped {
             let id = publisher.publish(&format!("{topic}/{step}"), first, 2).await?;
             if step == 0 {
                 // The client never reads this PUBREC.
-                let (name, at) = (publisher.name().to_owned(), cluster.any_peer()?);
-                eventually("the PUBLISH is applied", SOON, || async {
-                    let shown = quartet(["session", "show", &name, "--json", "--address", &at]).await?;
-                    Ok(shown.stdout.contains("awaiting-pubrel").then_some(()))
+                let name = publisher.name();
+                until("the PUBLISH is applied", || async {
+                    Ok(cluster.session(name).await?.to_string().contains("awaiting-pubrel"))
                 })
                 .await?;
             } else {
@@ -135,18 +123,16 @@ async fn furnish(cluster: &Cluster) -> Result<()> {
     keeper.client()?.receive_ack(quartet_tests::AckKind::PubAck, 1).await?;
     let file = cluster.directory().join("acl");
     fs::write(&file, RULES)?;
-    let at = cluster.any_peer()?;
-    quartet(["acl", "load", &file.display().to_string(), "--address", &at]).await?.expect_code(0)?;
-    quartet(["settings", "set", "maximum_sessions=4321", "--address", &at]).await?.expect_code(0)?;
+    cluster.run(0, &["acl", "load", &file.display().to_string()]).await?.expect_code(0)?;
+    cluster.run(0, &["settings", "set", "maximum_sessions=4321"]).await?.expect_code(0)?;
     Ok(())
 }
 
-/// The same as the command line shows it; `flags` name the node.
-async fn furniture(flags: &[String]) -> Result<Vec<String>> {
+/// The same as the command line shows it.
+async fn furniture(cluster: &Cluster) -> Result<Vec<String>> {
     let mut seen = Vec::new();
     for words in [&["retained", "list", "kept/#"][..], &["acl", "show"], &["settings"]] {
-        let words = words.iter().map(|word| (*word).to_owned());
-        seen.push(quartet(words.chain(flags.iter().cloned())).await?.expect_code(0)?.stdout);
+        seen.push(cluster.run(0, words).await?.expect_code(0)?.stdout);
     }
     Ok(seen)
 }
@@ -192,11 +178,10 @@ fn a_backup_becomes_a_cluster_beside_the_first() -> Result<()> {
         let (owed, began) = (load.count(), Instant::now());
         let made = create(&at, &first).await?.expect_code(0)?;
         let creating = began.elapsed();
-        says(&create(&at, &first).await?.expect_code(1)?, "exists already")?;
+        create(&at, &first).await?.expect_code(1)?.says(&["exists already"])?;
         load.acknowledged(load.count() + 200).await?;
-        let shown: Value =
-            serde_json::from_str(&backup(&["show", &at, "--json"]).await?.expect_code(0)?.stdout)?;
-        ensure!(shown == serde_json::from_str::<Value>(&made.stdout)?, "{shown} is shown, made was {made:?}");
+        let shown = backup(&["show", &at, "--json"]).await?.expect_code(0)?.json()?;
+        ensure!(shown == made.json()?, "{shown} is shown, made was {made:?}");
         // from-0 and from-1 have not released their messages.
         ensure!(shown["unreleased"].as_u64() >= Some(2) && shown["inflight"].as_u64() >= Some(4), "{shown}");
         ensure!(shown["access_rules"] == 1 && shown["retained_messages"] == 1, "{shown}");
@@ -210,8 +195,8 @@ fn a_backup_becomes_a_cluster_beside_the_first() -> Result<()> {
         let began = Instant::now();
         let restored = restore(&at, &second, 1).await?.expect_code(0)?;
         let restoring = began.elapsed();
-        says(&restored, "start this node, and node-1 and node-3 with empty data directories")?;
-        says(&restore(&at, &second, 1).await?.expect_code(1)?, "holds a node's disk")?;
+        restored.says(&["start this node, and node-1 and node-3 with empty data directories"])?;
+        restore(&at, &second, 1).await?.expect_code(1)?.says(&["holds a node's disk"])?;
         second.restart(1)?;
         second.node_serves(1).await?;
         let serving = began.elapsed();
@@ -236,17 +221,12 @@ fn a_backup_becomes_a_cluster_beside_the_first() -> Result<()> {
         let came = came.map(|(_, number)| number).max().unwrap_or_default();
         ensure!(came >= owed, "{owed} were acknowledged before the backup began, {came} are in it");
         History::of(away.delivered()).judge(&name, Expected::ExactlyOnce(came))?;
-        let certificates = second.certificates()?;
-        let shows = |address: String| ["--address".to_owned(), address];
-        let flags: Vec<String> =
-            shows(second.any_peer()?).into_iter().chain(certificates.flags("tester")).collect();
-        let (given, restored) = (furniture(&shows(first.any_peer()?)).await?, furniture(&flags).await?);
+        let (given, restored) = (furniture(&first).await?, furniture(&second).await?);
         ensure!(given == restored, "{given:#?} became {restored:#?}");
 
         // It is an ordinary cluster: it can be backed up, and survives the loss of the node that began it.
         let again = second.directory().join("again.backup").display().to_string();
-        let words = ["backup", "create", &again].map(str::to_owned);
-        quartet(words.into_iter().chain(flags)).await?.expect_code(0)?;
+        second.run(0, &["backup", "create", &again]).await?.expect_code(0)?;
         second.kill(1)?;
         second.node_serves(0).await?;
 
@@ -296,7 +276,7 @@ fn a_backup_that_is_not_whole_is_refused() -> Result<()> {
         let file = cluster.directory().join("whole.backup");
         over_http(&cluster, 0, &file).await?;
         let shown = backup(&["show", &file.display().to_string()]).await?.expect_code(0)?;
-        says(&shown, "50 messages queued")?;
+        shown.says(&["50 messages queued"])?;
         let whole = fs::read(&file)?;
         let target = Cluster::prepare(&ClusterOptions { nodes: 1, ..ClusterOptions::default() })?;
         let damaged = cluster.directory().join("damaged.backup");
@@ -310,8 +290,8 @@ fn a_backup_that_is_not_whole_is_refused() -> Result<()> {
             (b"# not a backup\n".to_vec(), "it does not start like a backup"),
         ] {
             fs::write(&damaged, bytes)?;
-            says(&backup(&["show", &at]).await?.expect_code(1)?, words)?;
-            says(&restore(&at, &target, 0).await?.expect_code(1)?, words)?;
+            backup(&["show", &at]).await?.expect_code(1)?.says(&[words])?;
+            restore(&at, &target, 0).await?.expect_code(1)?.says(&[words])?;
         }
         // Nothing of them is left, so the complete backup still finds an empty directory.
         restore(&file.display().to_string(), &target, 0).await?.expect_code(0)?;
@@ -347,7 +327,7 @@ fn many_sessions_are_backed_up_and_restored() -> Result<()> {
         let began = Instant::now();
         let made = create(&file, &first).await?.expect_code(0)?;
         let creating = began.elapsed();
-        let made: Value = serde_json::from_str(&made.stdout)?;
+        let made = made.json()?;
         ensure!(made["sessions"] == sessions && made["subscriptions"] == sessions, "{made}");
         let mut second = Cluster::prepare(&ClusterOptions::default())?;
         let began = Instant::now();

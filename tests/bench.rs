@@ -1,21 +1,17 @@
 //! `quartet bench` against three nodes: what it counts, what it writes, how it ends. Never how fast it is.
 
 use std::process::Stdio;
-use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use quartet_tests::{Cluster, Finished, eventually, quartet, quartet_binary, resident, story};
+use quartet_tests::{
+    Cluster, Finished, LIMIT, Loopback, SOON, eventually, quartet, quartet_binary, resident, story,
+};
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Command;
 use tokio::time::timeout;
-
-const LIMIT: Duration = Duration::from_secs(180);
-
-/// The longest time for one step.
-const STEP: Duration = Duration::from_secs(60);
 
 /// A short load on all three nodes, with the result on standard output.
 async fn bench(cluster: &Cluster, line: &str) -> Result<Finished> {
@@ -24,10 +20,6 @@ async fn bench(cluster: &Cluster, line: &str) -> Result<Finished> {
     let mut arguments = vec!["bench", "--targets", &targets, "--duration", "500ms", "--warm-up", "100ms"];
     arguments.extend(line.split_whitespace());
     quartet(arguments).await
-}
-
-fn result(finished: &Finished) -> Result<Value> {
-    serde_json::from_str(&finished.stdout).with_context(|| format!("no result on stdout: {finished:?}"))
 }
 
 #[test]
@@ -42,7 +34,7 @@ fn every_scenario_is_clean() -> Result<()> {
             {
                 let line = format!("--scenario {scenario} {more} --json -");
                 let finished = bench(&cluster, &line).await?.expect_code(0)?;
-                let told = result(&finished)?;
+                let told = finished.json()?;
                 let messages = &told["messages"];
                 ensure!(messages["delivered"].as_u64() > Some(0), "{line}: {told}");
                 for planted in ["lost", "doubled", "disordered", "streams_not_judged"] {
@@ -63,7 +55,7 @@ fn a_storm_of_connections_is_counted_and_the_nodes_are_watched() -> Result<()> {
         let pids: Vec<String> =
             (0..cluster.size()).map(|node| Ok(cluster.pid(node)?.to_string())).collect::<Result<_>>()?;
         let line = format!("--scenario connections --clients 60 --pid {} --quiet --json -", pids.join(","));
-        let told = result(&bench(&cluster, &line).await?.expect_code(0)?)?;
+        let told = bench(&cluster, &line).await?.expect_code(0)?.json()?;
         ensure!(told["connections"]["opened"] == 60 && told["messages"].is_null(), "{told}");
         ensure!(told["processor"]["broker_memory_bytes"].as_u64() > Some(1 << 20), "{told}");
         Ok(())
@@ -116,10 +108,10 @@ fn ctrl_c_ends_it_with_a_result() -> Result<()> {
             }
             bail!("it ended without measuring")
         };
-        timeout(STEP, measuring).await.context("no progress")??;
+        timeout(SOON, measuring).await.context("no progress")??;
         let pid = Pid::from_raw(i32::try_from(bench.id().context("it ended")?)?);
         kill(pid, Signal::SIGINT)?;
-        let output = timeout(STEP, bench.wait_with_output()).await.context("it does not end")??;
+        let output = timeout(SOON, bench.wait_with_output()).await.context("it does not end")??;
         let said = String::from_utf8_lossy(&output.stdout);
         ensure!(output.status.success() && said.contains("interrupted before its time"), "{output:?}");
         ensure!(said.contains("0 lost, 0 doubled, 0 out of order"), "{said}");
@@ -130,8 +122,9 @@ fn ctrl_c_ends_it_with_a_result() -> Result<()> {
 #[test]
 fn a_missing_broker_is_an_error() -> Result<()> {
     story(LIMIT, async {
-        // A reserved port, on which nothing listens.
-        let finished = quartet(["bench", "--targets", "127.0.0.1:1", "--clients", "2", "--quiet"]).await?;
+        let nobody = Loopback::take()?;
+        let target = nobody.port(1883).to_string();
+        let finished = quartet(["bench", "--targets", &target, "--clients", "2", "--quiet"]).await?;
         let finished = finished.expect_code(1)?;
         ensure!(finished.stderr.contains("no subscriber could connect"), "{finished:?}");
         quartet(["bench", "--qos", "3"]).await?.expect_code(2)?;
@@ -150,7 +143,7 @@ fn nodes_give_back_their_memory_after_a_load() -> Result<()> {
         while largest()? < 200 << 20 {
             bench(&cluster, "--clients 4 --qos 1 --window 10 --size 8000 --quiet").await?.expect_code(0)?;
         }
-        eventually("less memory", STEP, || async {
+        eventually("less memory", SOON, || async {
             let bytes = largest()?;
             ensure!(bytes < 100 << 20, "{} MiB", bytes >> 20);
             Ok(Some(()))

@@ -4,43 +4,20 @@
 use std::fs;
 use std::net::SocketAddr;
 use std::process::Stdio;
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use nix::sys::signal::Signal;
 use quartet_tests::{
-    Certificates, Cluster, ClusterOptions, Connect, Expected, Finished, History, Load, NodeProcess,
-    Publisher, Reader, Version, eventually, quartet, story, tell, unique,
+    Certificates, Cluster, ClusterOptions, Connect, Expected, History, LIMIT, Load, NodeProcess, Publisher,
+    Reader, SOON, Version, eventually, quartet, story, tell, unique, until,
 };
 use tokio::process::Command;
-
-const LIMIT: Duration = Duration::from_secs(300);
-
-/// Longer than any step takes on a loaded machine.
-const SOON: Duration = Duration::from_secs(60);
 
 /// Messages in flight of the publisher.
 const WINDOW: usize = 20;
 
 fn options() -> ClusterOptions {
     ClusterOptions { joining: 1, certificates: true, ..ClusterOptions::default() }
-}
-
-fn says(finished: &Finished, words: &[&str]) -> Result<()> {
-    let said = format!("{}{}", finished.stdout, finished.stderr);
-    for word in words {
-        ensure!(said.contains(word), "it does not say `{word}`: {finished:?}");
-    }
-    ensure!(!said.contains("panicked"), "a panic: {said}");
-    Ok(())
-}
-
-/// Waits until a node's log says this.
-async fn logs(cluster: &Cluster, node: usize, words: &str) -> Result<()> {
-    eventually(&format!("node-{} says `{words}`", node + 1), SOON, || async {
-        Ok(cluster.log(node)?.contains(words).then_some(()))
-    })
-    .await
 }
 
 /// QoS 2 continues when the leader dies, and while every node moves to another authority, in the steps of
@@ -77,7 +54,7 @@ fn a_cluster_loses_nothing_while_nodes_die_and_certificates_change() -> Result<(
         }
         reload(&mut cluster).await?;
         for node in 0..3 {
-            logs(&cluster, node, "new handshakes have the certificate").await?;
+            cluster.logs(node, &["new handshakes have the certificate"]).await?;
         }
         fs::copy(new.file("authority.pem"), old.file("authority.pem"))?;
         reload(&mut cluster).await?;
@@ -107,11 +84,11 @@ async fn reload(cluster: &mut Cluster) -> Result<()> {
     for node in 0..3 {
         let before = cluster.log(node)?.len();
         cluster.node(node).signal(Signal::SIGHUP)?;
-        eventually(&format!("node-{} has read its files again", node + 1), SOON, || async {
+        until(&format!("node-{} has read its files again", node + 1), || async {
             let log = cluster.log(node)?;
             let said = log.get(before..).unwrap_or_default();
             ensure!(!said.contains("is not reloaded"), "{said}");
-            Ok(said.contains("the configuration is reloaded").then_some(()))
+            Ok(said.contains("the configuration is reloaded"))
         })
         .await?;
     }
@@ -135,15 +112,15 @@ fn nodes_and_commands_without_a_right_certificate_are_refused() -> Result<()> {
             let words = ["cluster", "status", "--address", &address].map(str::to_owned);
             quartet(words.into_iter().chain(flags)).await?.expect_code(2)
         };
-        says(&status(Vec::new()).await?, &["speaks TLS", "quartet cert operator"])?;
-        logs(&cluster, 0, "it speaks no TLS").await?;
+        status(Vec::new()).await?.says(&["speaks TLS", "quartet cert operator"])?;
+        cluster.logs(0, &["it speaks no TLS"]).await?;
         // Neither side trusts the other; the first one that checks says so.
-        says(&status(foreign.flags("mallory")).await?, &["that is refused", "--authority"])?;
+        status(foreign.flags("mallory")).await?.says(&["that is refused", "--authority"])?;
         let mut stolen = foreign.flags("mallory");
         let authority = own.file("authority.pem").display().to_string();
         *stolen.last_mut().context("flags")? = authority;
-        says(&status(stolen).await?, &["refuses our certificate", "quartet cert show"])?;
-        says(&status(own.flags("alice")).await?, &["refuses", "names no operator"])?;
+        status(stolen).await?.says(&["refuses our certificate", "quartet cert show"])?;
+        status(own.flags("alice")).await?.says(&["refuses", "names no operator"])?;
 
         expired(&cluster, &own).await?;
         no_other_node(&mut cluster, &own, &foreign).await?;
@@ -184,9 +161,9 @@ async fn no_other_node(cluster: &mut Cluster, own: &Certificates, foreign: &Cert
     let add = async |cluster: &Cluster| {
         cluster.command(&["add", "node-4", &at, "--timeout", "1s"]).await?.expect_code(1)
     };
-    eventually("node-4 is asked, and not believed", SOON, || async {
-        says(&add(cluster).await?, &["no node answers"])?;
-        Ok(cluster.log(3)?.contains("it does not trust this node's certificate").then_some(()))
+    until("node-4 is asked, and not believed", || async {
+        add(cluster).await?.says(&["no node answers"])?;
+        Ok(cluster.log(3)?.contains("it does not trust this node's certificate"))
     })
     .await?;
     cluster.kill(3)?;
@@ -194,15 +171,14 @@ async fn no_other_node(cluster: &mut Cluster, own: &Certificates, foreign: &Cert
     // A node does not start with another node's certificate.
     fs::write(&file, good.replace(&own.toml("node-4"), &own.toml("node-2")))?;
     cluster.restart(3)?;
-    let ended = cluster.node(3).ended(SOON).await?;
-    ensure!(ended.code() == Some(1), "it ended with {ended}");
-    logs(cluster, 3, "quartet cert node node-4").await?;
+    cluster.fails(3).await?;
+    cluster.logs(3, &["quartet cert node node-4"]).await?;
 
     // A node with the right authority but another cluster is no member.
     fs::write(&file, good.replace("join = true", &format!("seeds = [\"node-4={at}\"]")))?;
     cluster.restart(3)?;
     cluster.node_serves(3).await?;
-    says(&add(cluster).await?, &["it belongs to another cluster"])?;
+    add(cluster).await?.says(&["it belongs to another cluster"])?;
     cluster.kill(3)?;
 
     // A process with the name and certificate of node-2, and the disk of node-3, is not accepted as node-3.
@@ -220,9 +196,9 @@ async fn no_other_node(cluster: &mut Cluster, own: &Certificates, foreign: &Cert
     let log = cluster.directory().join("liar.log");
     let mut liar = NodeProcess::new("liar", config, log, Vec::new());
     liar.start()?;
-    eventually("somebody refuses it", SOON, || async {
+    until("somebody refuses it", || async {
         let refused = "claims to be node 3, node-3, and its certificate is another's";
-        Ok((cluster.log(0)?.contains(refused) || cluster.log(1)?.contains(refused)).then_some(()))
+        Ok(cluster.log(0)?.contains(refused) || cluster.log(1)?.contains(refused))
     })
     .await?;
     liar.kill()?;

@@ -3,26 +3,16 @@
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Stdio;
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use quartet_tests::{Finished, Loopback, quartet_binary, story, tell};
-use serde_json::Value;
+use quartet_tests::{Finished, LIMIT, Loopback, quartet_binary, story, tell};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Command;
-
-/// A run of 15 s, its start, at most a minute of drain, and a loaded machine.
-const LIMIT: Duration = Duration::from_secs(240);
 
 async fn chaos(directory: &Path, arguments: &[&str]) -> Result<Finished> {
     let mut command = Command::new(quartet_binary()?);
     command.arg("chaos").args(arguments).current_dir(directory).stdin(Stdio::null()).kill_on_drop(true);
-    let output = command.output().await.context("starting quartet chaos")?;
-    Ok(Finished {
-        code: output.status.code(),
-        stdout: String::from_utf8_lossy(&output.stdout).into_owned(),
-        stderr: String::from_utf8_lossy(&output.stderr).into_owned(),
-    })
+    Ok(command.output().await.context("starting quartet chaos")?.into())
 }
 
 #[test]
@@ -31,8 +21,7 @@ fn a_cluster_of_its_own_under_all_faults_is_clean() -> Result<()> {
         let root = tempfile::tempdir()?;
         let arguments = ["--duration", "15s", "--seed", "1", "--scenario", "all", "--dir", "run", "--json"];
         let finished = chaos(root.path(), &arguments).await?.expect_code(0)?;
-        let report: Value =
-            serde_json::from_str(&finished.stdout).context("standard output is JSON alone")?;
+        let report = finished.json()?;
         ensure!(report["clean"] == true, "{report:#}");
         ensure!(report["verdict"]["acknowledged"].as_u64() > Some(500), "{report:#}");
         ensure!(report["verdict"]["delivered"].as_u64() > Some(500), "{report:#}");
@@ -132,8 +121,7 @@ fn any_broker_can_be_judged() -> Result<()> {
         let stopped = Command::new("sh").args(["-c", &kill]).status().await?;
         let finished = finished?;
         ensure!(stopped.success(), "mosquitto was there to the end: {finished:?}");
-        let report: Value =
-            serde_json::from_str(&finished.stdout).with_context(|| format!("{finished:?}"))?;
+        let report = finished.json()?;
         ensure!(finished.code == Some(i32::from(report["clean"] != true)), "{finished:?}");
         ensure!(report["verdict"]["acknowledged"].as_u64() > Some(100), "{report:#}");
         let left_out = report["left_out"].as_array().map_or(0, Vec::len);

@@ -4,12 +4,12 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use futures::future::try_join_all;
 use quartet_tests::{
-    Client, Cluster, ClusterOptions, Connect, Event, Packet, Version, Will, eventually, frame, story, unique,
+    Client, Cluster, ClusterOptions, Connect, Event, LIMIT, Packet, Version, Will, eventually, frame, story,
+    unique,
 };
 use tokio::time::Instant;
-
-const LIMIT: Duration = Duration::from_secs(240);
 
 const CONFIGURATION: &str = r#"
 [limits]
@@ -54,11 +54,10 @@ fn told(client: &Client, property: u8) -> Option<u32> {
 async fn the_servers_keep_alive(addresses: &[std::net::SocketAddr]) -> Result<()> {
     let connect =
         |version, keep_alive| Connect { keep_alive, ..Connect::clean(version, unique("keep-alive")) };
-    for (turn, (asked, granted)) in
-        [(0, Some(2)), (60, Some(2)), (3, Some(2)), (2, None), (1, None)].into_iter().enumerate()
-    {
-        let mut client = Client::connect(addresses[turn % 3], &connect(Version::V5, asked)).await?;
+    let cases = [(0, Some(2)), (60, Some(2)), (3, Some(2)), (2, None), (1, None)].into_iter().enumerate();
+    let closed = try_join_all(cases.map(async |(turn, (asked, granted))| {
         let since = Instant::now();
+        let mut client = Client::connect(addresses[turn % 3], &connect(Version::V5, asked)).await?;
         ensure!(told(&client, 0x13) == granted, "asked for {asked} s, told {:?}", told(&client, 0x13));
         let reason = client.closed_within(LATEST).await?;
         let lasted = since.elapsed();
@@ -66,10 +65,14 @@ async fn the_servers_keep_alive(addresses: &[std::net::SocketAddr]) -> Result<()
         ensure!(lasted >= Duration::from_secs(u64::from(asked.clamp(1, 2))), "closed after {lasted:?}");
         // From the CONNECT on it is one and a half times the granted one, far less than the 90 s of 60.
         ensure!(lasted < LATEST, "closed after {lasted:?}");
-    }
-    let mut old = Client::connect(addresses[0], &connect(Version::V311, 60)).await?;
-    ensure!(old.next(Duration::from_secs(5)).await? == Event::Quiet, "3.1.1 was not told and is closed");
-    old.ping().await
+        Ok(())
+    }));
+    let stays = async {
+        let mut old = Client::connect(addresses[0], &connect(Version::V311, 60)).await?;
+        ensure!(old.next(Duration::from_secs(5)).await? == Event::Quiet, "3.1.1 was not told and is closed");
+        old.ping().await
+    };
+    tokio::try_join!(closed, stays).map(drop)
 }
 
 /// CONNACK tells the largest packet and the number of messages in flight; more gets 0x95 and 0x93 `[MQTT-3.2.2-15]`.

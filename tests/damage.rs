@@ -11,11 +11,9 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use quartet_tests::{
-    Client, Cluster, ClusterOptions, Connect, Expected, History, Publisher, Subscriber, Version, numbered,
-    quartet, story, tell, unique,
+    Client, Cluster, ClusterOptions, Connect, Expected, History, LIMIT, Publisher, Subscriber, Version,
+    numbered, quartet, story, tell, unique,
 };
-
-const LIMIT: Duration = Duration::from_secs(180);
 
 /// The line that says why a command or a node ended begins with this.
 const ERROR: &str = "error: ";
@@ -38,9 +36,8 @@ fn says_all(line: &str, words: &[&str]) -> Result<()> {
 }
 
 /// Waits until a node has ended by itself, and returns its one line.
-async fn ends_with_one_line(cluster: &mut Cluster, node: usize, limit: Duration) -> Result<String> {
-    let status = cluster.node(node).ended(limit).await?;
-    ensure!(status.code() == Some(1), "it ended with {status}, not with exit code 1");
+async fn ends_with_one_line(cluster: &mut Cluster, node: usize) -> Result<String> {
+    cluster.fails(node).await?;
     Ok(one_line(&cluster.log(node)?)?.to_owned())
 }
 
@@ -138,14 +135,13 @@ fn a_taken_port_is_told_in_one_line() -> Result<()> {
         for address in [cluster.address(0), cluster.peer_address(0)] {
             let taken = TcpListener::bind(address)?;
             cluster.restart(0)?;
-            let line = ends_with_one_line(&mut cluster, 0, Duration::from_secs(20)).await?;
+            let line = ends_with_one_line(&mut cluster, 0).await?;
             says_all(&line, &[&address.to_string()])?;
             drop(taken);
             cluster.node(0).clear_log()?;
         }
         // The same node starts on the same directory as if nothing had happened.
-        (0..3).try_for_each(|node| cluster.restart(node))?;
-        cluster.serves().await
+        cluster.restart_all().await
     })
 }
 
@@ -158,7 +154,7 @@ fn a_foreign_directory_is_refused_and_left_alone() -> Result<()> {
         fs::create_dir_all(&data)?;
         fs::write(data.join("thesis.txt"), "years of work")?;
         cluster.restart(1)?;
-        let line = ends_with_one_line(&mut cluster, 1, Duration::from_secs(20)).await?;
+        let line = ends_with_one_line(&mut cluster, 1).await?;
         says_all(&line, &["thesis.txt", &data.display().to_string()])?;
         let names: Vec<_> = fs::read_dir(&data)?
             .map(|entry| entry.map(|entry| entry.file_name()))
@@ -258,7 +254,7 @@ fn a_damaged_directory_is_told_and_nothing_is_lost() -> Result<()> {
         }
         ensure!(harmed > 0, "no file with anything in it was found to damage");
         cluster.restart(damaged)?;
-        let line = ends_with_one_line(&mut cluster, damaged, Duration::from_secs(30)).await?;
+        let line = ends_with_one_line(&mut cluster, damaged).await?;
         says_all(&line, &[&cluster.data_directory(damaged).display().to_string()])?;
         tell(format!("    damaged files: {line}"));
         ledger.write(50).await?;
@@ -284,7 +280,7 @@ fn a_directory_of_another_cluster_is_refused() -> Result<()> {
         fs::remove_dir_all(cluster.data_directory(0))?;
         copy(&other.data_directory(0), &cluster.data_directory(0))?;
         cluster.restart(0)?;
-        let line = ends_with_one_line(&mut cluster, 0, Duration::from_secs(60)).await?;
+        let line = ends_with_one_line(&mut cluster, 0).await?;
         says_all(&line, &["cluster"])?;
         tell(format!("    another cluster's directory: {line}"));
         ledger.write(50).await?;
@@ -304,19 +300,7 @@ fn an_emptied_directory_never_starts_a_second_cluster() -> Result<()> {
             cluster.node(node).clear_log()?;
             fs::remove_dir_all(cluster.data_directory(node))?;
             cluster.restart(node)?;
-            let said = quartet_tests::eventually(
-                "the emptied node says that it waits",
-                Duration::from_secs(30),
-                || async {
-                    let log = cluster.log(node)?;
-                    Ok(log
-                        .lines()
-                        .find(|line| line.contains("cluster") && line.contains("empty"))
-                        .map(str::to_owned))
-                },
-            );
-            let said =
-                said.await.with_context(|| format!("it said:\n{}", cluster.log(node).unwrap_or_default()))?;
+            let said = cluster.logs(node, &["cluster", "empty"]).await?;
             tell(format!("    emptied directory: {said}"));
             let connect = Connect::clean(Version::V5, unique("c"));
             ensure!(
@@ -357,7 +341,7 @@ fn a_disk_from_yesterday_is_refused() -> Result<()> {
         fs::remove_dir_all(cluster.data_directory(0))?;
         copy(&copied, &cluster.data_directory(0))?;
         cluster.restart(0)?;
-        let line = ends_with_one_line(&mut cluster, 0, Duration::from_secs(60)).await?;
+        let line = ends_with_one_line(&mut cluster, 0).await?;
         tell(format!("    yesterday's disk: {line}"));
         ledger.write(50).await?;
         ledger.judge(&cluster, 2).await
@@ -376,8 +360,7 @@ fn a_full_disk_is_told_and_nothing_is_lost() -> Result<()> {
             tell("    full disk: not tried, mounting a small file system takes root");
             return Ok(());
         };
-        (0..3).try_for_each(|node| cluster.restart(node))?;
-        cluster.serves().await?;
+        cluster.restart_all().await?;
         let mut ledger = Ledger::open(&cluster, 0).await?;
         let filler = cluster.data_directory(2).with_file_name("data").join("filler");
         let free = small.free()?;

@@ -3,29 +3,20 @@
 
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use quartet_tests::{
-    AckKind, BOTH, Client, Connect, Dev, Finished, Publisher, Subscriber, Version, eventually, frame,
-    quartet, quartet_binary, story, unique,
+    AckKind, BOTH, Client, Connect, Dev, Finished, LIMIT, Publisher, SOON, Subscriber, Version, eventually,
+    frame, quartet, quartet_binary, story, unique, until,
 };
 use serde_json::Value;
 
-const LIMIT: Duration = Duration::from_secs(180);
-
-async fn status(dev: &Dev, more: &[&str]) -> Result<Finished> {
-    let directory = dev.directory().to_string_lossy().into_owned();
-    let mut arguments = vec!["cluster", "status", "--dir", &directory];
-    arguments.extend(more);
-    quartet(arguments).await
-}
-
-async fn session(dev: &Dev, name: &str, more: &[&str]) -> Result<Finished> {
-    let directory = dev.directory().to_string_lossy().into_owned();
-    let mut arguments = vec!["session", "show", name, "--dir", &directory];
-    arguments.extend(more);
-    quartet(arguments).await
+/// Waits until `quartet cluster status` ends with this code: an election passes through others.
+async fn status(dev: &Dev, code: i32) -> Result<Finished> {
+    eventually(&format!("the status is {code}"), SOON, || async {
+        dev.run(&["cluster", "status"]).await?.expect_code(code).map(Some)
+    })
+    .await
 }
 
 /// A node started by hand, killed when dropped.
@@ -68,16 +59,11 @@ fn a_handshake_finishes_through_the_balancer_after_its_node_was_killed() -> Resu
             subscriber.read().await?;
 
             // The status shows its node and its step.
-            let shown = session(&dev, &bob, &["--json"]).await?.expect_code(0)?;
-            let shown: Value = serde_json::from_str(&shown.stdout).with_context(|| shown.stdout.clone())?;
+            let shown = dev.run(&["session", "show", &bob, "--json"]).await?.expect_code(0)?.json()?;
             let step = shown.pointer("/handshakes/0/step").and_then(Value::as_str);
             ensure!(step == Some("awaiting-pubrel"), "bob's handshake: {shown:#}");
-            let place = shown.pointer("/connection/node").and_then(Value::as_str);
-            let node: u16 = place
-                .and_then(|name| name.strip_prefix("node-"))
-                .and_then(|number| number.parse().ok())
-                .with_context(|| format!("no connection/node in {shown:#}"))?;
-            let shown = session(&dev, &alice, &[]).await?.expect_code(0)?.stdout;
+            let node = dev.node_of(&bob).await?;
+            let shown = dev.run(&["session", "show", &alice]).await?.expect_code(0)?.stdout;
             for word in [&alice, &topic, &"PUBREC".to_owned()] {
                 ensure!(shown.contains(word), "`{word}` is not in what is shown of alice:\n{shown}");
             }
@@ -89,13 +75,10 @@ fn a_handshake_finishes_through_the_balancer_after_its_node_was_killed() -> Resu
             subscriber.drain(1).await?;
 
             // It stays down, and the status says so. Started by hand, it returns.
-            let degraded = status(&dev, &[]).await?.expect_code(1)?;
+            let degraded = status(&dev, 1).await?;
             ensure!(degraded.stdout.contains("degraded"), "{degraded:?}");
             let by_hand = ByHand::start(&dev.node_directory(node).join("quartet.toml"))?;
-            eventually("the node that was started by hand serves", Duration::from_secs(60), || async {
-                status(&dev, &[]).await?.expect_code(0).map(Some)
-            })
-            .await?;
+            status(&dev, 0).await?;
             let pid = u32::try_from(dev.node_pid(node)?)?;
             ensure!(pid == by_hand.0.id(), "its pid file says {pid}, not {}", by_hand.0.id());
             let mut client =
@@ -103,8 +86,7 @@ fn a_handshake_finishes_through_the_balancer_after_its_node_was_killed() -> Resu
             client.ping().await?;
             // It is stopped by hand too; the next round needs three nodes.
             drop(by_hand);
-            let code = status(&dev, &[]).await?.code;
-            ensure!(code == Some(1), "one of three is down, and the status is {code:?}");
+            status(&dev, 1).await?;
             dev.interrupt().await?;
             dev.start().await?;
         }
@@ -124,43 +106,31 @@ fn status_and_wait_tell_how_it_is() -> Result<()> {
             quartet(["cluster", "wait", "--timeout", "1s", "--dir", &directory.to_string_lossy()]).await?;
         ensure!(early.code.is_some_and(|code| code != 0), "{early:?}");
         dev.start().await?;
-        let healthy = status(&dev, &[]).await?.expect_code(0)?;
+        let healthy = status(&dev, 0).await?;
         ensure!(healthy.stdout.contains("healthy: tolerates the loss of 1 node"), "{}", healthy.stdout);
         for word in
             ["node-1", "node-2", "node-3", "leader", "follower", "role", "term", "applied", "lag", "uptime"]
         {
             ensure!(healthy.stdout.contains(word), "`{word}` is not in the status:\n{}", healthy.stdout);
         }
-        let json = status(&dev, &["--json"]).await?.expect_code(0)?;
-        let json: Value = serde_json::from_str(&json.stdout)?;
+        let json = dev.run(&["cluster", "status", "--json"]).await?.expect_code(0)?.json()?;
         let nodes = json.get("nodes").and_then(Value::as_array).context("no `nodes`")?;
         ensure!(nodes.len() == 3, "{} nodes in {json:#}", nodes.len());
-        let output = dev.output()?;
         for word in [&dev.address().to_string(), "kill -9", "cluster status", "session show"] {
-            ensure!(output.contains(word), "the banner does not say `{word}`:\n{output}");
+            until(&format!("the banner says `{word}`"), || async { Ok(dev.output()?.contains(word)) })
+                .await?;
         }
 
         dev.kill_node(1).await?;
-        // There is no leader for a moment, if the first node led.
-        eventually("the status is degraded", Duration::from_secs(20), || async {
-            status(&dev, &[]).await?.expect_code(1).map(Some)
-        })
-        .await?;
-        eventually("dev says who is down", Duration::from_secs(20), || async {
-            Ok(dev
-                .output()?
-                .lines()
-                .any(|line| line.contains("node-1") && line.contains("down"))
-                .then_some(()))
+        status(&dev, 1).await?;
+        until("dev says who is down", || async {
+            Ok(dev.output()?.lines().any(|line| line.contains("node-1") && line.contains("down")))
         })
         .await?;
         dev.kill_node(2).await?;
-        eventually("nothing is acknowledged", Duration::from_secs(20), || async {
-            status(&dev, &[]).await?.expect_code(2).map(Some)
-        })
-        .await?;
+        status(&dev, 2).await?;
         dev.kill_node(3).await?;
-        let nobody = status(&dev, &[]).await?.expect_code(2)?;
+        let nobody = status(&dev, 2).await?;
         ensure!(nobody.stdout.contains("unreachable"), "{nobody:?}");
         Ok(())
     })
@@ -201,7 +171,7 @@ fn it_starts_again_with_all_its_data() -> Result<()> {
         let directory = dev.directory().to_string_lossy().into_owned();
         let second = quartet(["dev", "--dir", &directory]).await?;
         ensure!(second.code == Some(1), "a second quartet dev on one directory: {second:?}");
-        status(&dev, &[]).await?.expect_code(0).map(drop)
+        status(&dev, 0).await.map(drop)
     })
 }
 
@@ -217,7 +187,7 @@ fn a_killed_node_is_started_again_if_asked() -> Result<()> {
         dev.serves().await?;
         let after = dev.node_pid(2)?;
         ensure!(before != after, "the pid file still says {before}");
-        status(&dev, &[]).await?.expect_code(0).map(drop)
+        status(&dev, 0).await.map(drop)
     })
 }
 
@@ -232,20 +202,13 @@ fn its_own_clients_are_enough_for_a_first_minute() -> Result<()> {
         for version in ["5", "311"] {
             let topic = unique("first");
             let name = unique("alice");
-            let out = home.path().join("out");
-            let mut listening = Command::new(quartet_binary()?)
-                .args([
-                    "sub", "-p", &port, "-i", &name, "-c", "-q", "2", "-V", version, "-C", "3", "-t", &topic,
-                ])
-                .stdin(Stdio::null())
-                .stdout(std::fs::File::create(&out)?)
-                .stderr(Stdio::null())
-                .spawn()?;
-            eventually("the subscription is there", Duration::from_secs(20), || async {
-                let shown = session(&dev, &name, &[]).await?;
-                Ok(shown.stdout.contains(&topic).then_some(()))
-            })
-            .await?;
+            let mut listening = tokio::process::Command::new(quartet_binary()?);
+            listening.args([
+                "sub", "-p", &port, "-i", &name, "-c", "-q", "2", "-V", version, "-C", "3", "-t", &topic,
+            ]);
+            let listening =
+                listening.stdin(Stdio::null()).stdout(Stdio::piped()).kill_on_drop(true).spawn()?;
+            dev.has_subscribed(&name, &topic).await?;
             for qos in ["0", "1", "2"] {
                 let payload = format!("hello {qos}");
                 let said =
@@ -253,19 +216,10 @@ fn its_own_clients_are_enough_for_a_first_minute() -> Result<()> {
                         .await?;
                 said.expect_code(0)?;
             }
-            let listening = std::sync::Mutex::new(&mut listening);
-            let ended = eventually("sub has its three messages", Duration::from_secs(20), || async {
-                let mut listening = listening.lock().map_err(|_| anyhow::anyhow!("a panic while waiting"))?;
-                Ok(listening.try_wait()?)
-            })
-            .await;
-            if ended.is_err() {
-                let mut listening = listening.lock().map_err(|_| anyhow::anyhow!("a panic while waiting"))?;
-                listening.kill()?;
-                listening.wait()?;
-            }
-            let said = std::fs::read_to_string(&out)?;
-            ensure!(ended?.success(), "sub failed after `{said}`");
+            let ended = tokio::time::timeout(SOON, listening.wait_with_output()).await;
+            let said = Finished::from(ended.context("sub lacks some of its three messages")??)
+                .expect_code(0)?
+                .stdout;
             let mut lines: Vec<&str> = said.lines().collect();
             // Order holds within one QoS only.
             lines.sort_unstable();

@@ -7,14 +7,9 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use quartet_tests::{
-    AckKind, Client, Cluster, ClusterOptions, Connect, Event, Packet, Subscriber, Version, eventually, frame,
+    AckKind, Client, Cluster, ClusterOptions, Connect, Event, LIMIT, Packet, Subscriber, Version, frame,
     story, unique,
 };
-
-const LIMIT: Duration = Duration::from_secs(180);
-
-/// Longer than a report and its entry take on a loaded machine.
-const SOON: Duration = Duration::from_secs(60);
 
 const QUOTA_EXCEEDED: u8 = 0x97;
 
@@ -28,12 +23,10 @@ async fn publish(client: &mut Client, topic: &str, payload: &str, qos: u8, id: u
 }
 
 async fn each_says(cluster: &Cluster, what: &str) -> Result<()> {
-    eventually(&format!("each node says: {what}"), SOON, || async {
-        Ok((0..cluster.size())
-            .all(|node| cluster.log(node).is_ok_and(|log| log.contains(what)))
-            .then_some(()))
-    })
-    .await
+    for node in 0..cluster.size() {
+        cluster.logs(node, &[what]).await?;
+    }
+    Ok(())
 }
 
 #[test]

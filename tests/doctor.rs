@@ -2,13 +2,10 @@
 
 use std::fs;
 use std::net::TcpListener;
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use quartet_tests::{Loopback, quartet, story};
+use quartet_tests::{LIMIT, Loopback, quartet, story};
 use serde_json::Value;
-
-const LIMIT: Duration = Duration::from_secs(120);
 
 /// The doctor's finding on one subject.
 fn said<'a>(findings: &'a [Value], what: &str) -> Result<(&'a str, &'a str, &'a str)> {

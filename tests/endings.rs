@@ -5,15 +5,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use quartet_tests::{
-    AckKind, Client, Cluster, ClusterOptions, Connect, Finished, Version, Will, eventually, frame, quartet,
-    story,
+    AckKind, Client, Cluster, ClusterOptions, Connect, Finished, LIMIT, Version, Will, frame, quartet, story,
 };
 use tokio::net::TcpStream;
 
-const LIMIT: Duration = Duration::from_secs(240);
-
 /// A command that cannot succeed must end before a person gives up waiting.
-const SOON: Duration = Duration::from_secs(20);
+const PATIENCE: Duration = Duration::from_secs(20);
 
 /// The largest packet of this cluster's nodes: small, so that the system accepts all of a message that is too large.
 const SMALL: &str = "[limits]\nmaximum_packet_size = \"64 KiB\"\n";
@@ -21,14 +18,6 @@ const SMALL: &str = "[limits]\nmaximum_packet_size = \"64 KiB\"\n";
 /// The lines of a node's log about a client.
 fn lines(cluster: &Cluster, node: usize, client: &str) -> Result<Vec<String>> {
     Ok(cluster.log(node)?.lines().filter(|line| line.contains(client)).map(str::to_owned).collect())
-}
-
-/// The first line about a client, when there is one.
-async fn line(cluster: &Cluster, node: usize, client: &str) -> Result<String> {
-    eventually(&format!("the log speaks of {client}"), Duration::from_secs(10), || async {
-        Ok(lines(cluster, node, client)?.into_iter().next())
-    })
-    .await
 }
 
 #[test]
@@ -45,7 +34,7 @@ fn each_refusal_has_a_line_that_says_who_and_why() -> Result<()> {
         let mut client = Client::open(address, Version::V311, "false-prophet").await?;
         client.send(&refused.bytes()).await?;
         client.closed().await?;
-        let said = line(&cluster, 0, "false-prophet").await?;
+        let said = cluster.logs(0, &["false-prophet"]).await?;
         ensure!(said.contains("WARN") && said.contains("3.1.1") && said.contains("127."), "{said}");
         ensure!(said.contains("topics that begin with $"), "{said}");
 
@@ -53,24 +42,24 @@ fn each_refusal_has_a_line_that_says_who_and_why() -> Result<()> {
         let mut client = Client::connect(address, &Connect::clean(Version::V311, "photographer")).await?;
         client.send(&frame::publish(Version::V311, "photo", vec![7; 70_000], 0, None, false)).await?;
         client.closed().await?;
-        let said = line(&cluster, 0, "photographer").await?;
+        let said = cluster.logs(0, &["photographer"]).await?;
         ensure!(said.contains("WARN") && said.contains("maximum_packet_size"), "{said}");
 
         // An invalid filter; the client continues.
         let mut client = Client::connect(address, &Connect::clean(Version::V5, "listener")).await?;
         ensure!(client.subscribe(1, &[("a/#/b", 0), ("a", 0)]).await? == [0x8f, 0]);
-        let said = line(&cluster, 0, "listener").await?;
+        let said = cluster.logs(0, &["listener"]).await?;
         ensure!(said.contains("subscription refused") && said.contains("0x8f"), "{said}");
         // A message to a topic of the broker.
         let mut client = Client::connect(address, &Connect::clean(Version::V5, "usurper")).await?;
         client.send(&frame::publish(Version::V5, "$SYS/broker/uptime", "1", 1, Some(1), false)).await?;
         ensure!(client.receive_ack(AckKind::PubAck, 1).await? == 0x90);
-        let said = line(&cluster, 0, "usurper").await?;
+        let said = cluster.logs(0, &["usurper"]).await?;
         ensure!(said.contains("message refused") && said.contains("0x90"), "{said}");
 
         // A client that vanishes has a line, but no warning.
         Client::connect(address, &Connect::clean(Version::V5, "vanished")).await?.reset()?;
-        let said = line(&cluster, 0, "vanished").await?;
+        let said = cluster.logs(0, &["vanished"]).await?;
         ensure!(said.contains("INFO"), "{said}");
 
         // A normal DISCONNECT and a balancer's probe have no line.
@@ -83,7 +72,7 @@ fn each_refusal_has_a_line_that_says_who_and_why() -> Result<()> {
         }
         // Sent behind all of them.
         Client::connect(address, &Connect::clean(Version::V5, "the-last")).await?.reset()?;
-        line(&cluster, 0, "the-last").await?;
+        cluster.logs(0, &["the-last"]).await?;
         let lines_now = cluster.log(0)?.lines().count();
         ensure!(lines(&cluster, 0, "polite")?.is_empty() && lines_now == told + 1, "{}", cluster.log(0)?);
         Ok(())
@@ -107,6 +96,7 @@ fn repeated_refusals_do_not_fill_the_log() -> Result<()> {
         for number in 0..100 {
             refused(&format!("one-of-many-{number}")).await?;
         }
+        cluster.logs(0, &["one-of-many"]).await?;
         ensure!(lines(&cluster, 0, "stubborn")?.len() == 1, "{}", cluster.log(0)?);
         let many = lines(&cluster, 0, "one-of-many")?.len();
         ensure!((5..=10).contains(&many), "{many} lines: {}", cluster.log(0)?);
@@ -124,7 +114,7 @@ async fn publish(cluster: &Cluster, size: usize, more: &[&str]) -> Result<Finish
     let begun = Instant::now();
     let finished =
         quartet(["pub", "-h", &host, "-p", &port, "-t", "photo", "-f", &file].iter().chain(more)).await?;
-    ensure!(begun.elapsed() < SOON, "it took {:?}: {finished:?}", begun.elapsed());
+    ensure!(begun.elapsed() < PATIENCE, "it took {:?}: {finished:?}", begun.elapsed());
     Ok(finished)
 }
 

@@ -5,31 +5,17 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use quartet_tests::{
-    Client, Cluster, ClusterOptions, Connect, Event, Expected, History, Load, LoadReport, Publisher, Reader,
-    Subscriber, Version, frame, numbered, story, tell, unique,
+    Client, Cluster, ClusterOptions, Connect, Event, Expected, History, LIMIT, Load, LoadReport, Publisher,
+    Reader, SOON, Subscriber, Version, frame, numbered, story, tell, unique,
 };
-use tokio::sync::Mutex;
-use tokio::time::{Instant, sleep};
 
-/// For all tests together: they wait for each other within it.
-const LIMIT: Duration = Duration::from_secs(600);
+use tokio::time::{Instant, sleep};
 
 /// A longer gap in acknowledgements means that a failover is broken, not slow. The measured gap is printed.
 const NO_GAP_IS_LONGER: Duration = Duration::from_secs(10);
 
 /// Messages in flight of each publisher.
 const WINDOW: usize = 20;
-
-/// One test at a time: each uses the whole machine, and measures how long a failover takes.
-static ALONE: Mutex<()> = Mutex::const_new(());
-
-/// Runs one test, alone.
-fn alone(told: impl Future<Output = Result<()>>) -> Result<()> {
-    story(LIMIT, async {
-        let _alone = ALONE.lock().await;
-        told.await
-    })
-}
 
 /// Publishers at QoS 1 and 2 and readers at QoS 2 on every node.
 struct Traffic {
@@ -117,7 +103,7 @@ impl Traffic {
 
 #[test]
 fn a_leader_dies_under_load_and_connections_elsewhere_stay() -> Result<()> {
-    alone(async {
+    story(LIMIT, async {
         let mut cluster = Traffic::cluster().await?;
         let mut traffic = Traffic::start(&cluster).await?;
         traffic.goes_on(200).await?;
@@ -149,7 +135,7 @@ fn a_leader_dies_under_load_and_connections_elsewhere_stay() -> Result<()> {
 
 #[test]
 fn a_follower_dies_under_load_and_nobody_elsewhere_waits() -> Result<()> {
-    alone(async {
+    story(LIMIT, async {
         let mut cluster = Traffic::cluster().await?;
         let mut traffic = Traffic::start(&cluster).await?;
         traffic.goes_on(200).await?;
@@ -172,7 +158,7 @@ fn a_follower_dies_under_load_and_nobody_elsewhere_waits() -> Result<()> {
 /// Each node in turn is killed and started again under load. It catches up and serves.
 #[test]
 fn each_node_in_turn_dies_comes_back_and_serves() -> Result<()> {
-    alone(async {
+    story(LIMIT, async {
         let mut cluster = Traffic::cluster().await?;
         let mut traffic = Traffic::start(&cluster).await?;
         for node in 0..cluster.size() {
@@ -182,19 +168,7 @@ fn each_node_in_turn_dies_comes_back_and_serves() -> Result<()> {
             cluster.restart(node)?;
             cluster.node_serves(node).await?;
             // It knows a session that was made while it was down.
-            let away = traffic.away.name().to_owned();
-            let status = quartet_tests::quartet([
-                "session",
-                "show",
-                &away,
-                "--address",
-                &cluster.peer_address(node).to_string(),
-            ])
-            .await?;
-            ensure!(
-                status.code == Some(0),
-                "the returned node does not know the session `{away}`: {status:?}"
-            );
+            cluster.run(node, &["session", "show", traffic.away.name()]).await?.expect_code(0)?;
         }
         traffic.end(&cluster).await?;
         cluster.healthy().await
@@ -224,7 +198,7 @@ fn one_node_alone_serves_on() -> Result<()> {
 /// everything continues.
 #[test]
 fn without_a_majority_nothing_is_acknowledged() -> Result<()> {
-    alone(async {
+    story(LIMIT, async {
         let mut cluster = Cluster::start().await?;
         let topic = unique("minority");
         let mut subscriber = Subscriber::new(Connect::kept(Version::V5, unique("s")));
@@ -290,7 +264,7 @@ fn without_a_majority_nothing_is_acknowledged() -> Result<()> {
 /// doubled. Twice, so that recovered state is recovered again.
 #[test]
 fn all_nodes_die_at_once_and_nothing_is_missing() -> Result<()> {
-    alone(async {
+    story(LIMIT, async {
         let mut cluster = Traffic::cluster().await?;
         let mut traffic = Traffic::start(&cluster).await?;
         for _ in 0..2 {
@@ -298,8 +272,7 @@ fn all_nodes_die_at_once_and_nothing_is_missing() -> Result<()> {
             cluster.kill_all()?;
             // Clients try to connect meanwhile.
             sleep(Duration::from_millis(200)).await;
-            (0..cluster.size()).try_for_each(|node| cluster.restart(node))?;
-            cluster.serves().await?;
+            cluster.restart_all().await?;
         }
         traffic.goes_on(50).await?;
         traffic.end(&cluster).await.map(drop)
@@ -310,7 +283,7 @@ fn all_nodes_die_at_once_and_nothing_is_missing() -> Result<()> {
 /// nobody has used since.
 #[test]
 fn an_acknowledgement_outlives_the_cluster() -> Result<()> {
-    alone(async {
+    story(LIMIT, async {
         let mut cluster = Cluster::start().await?;
         let topic = unique("durable");
         let mut subscriber = Subscriber::new(Connect::kept(Version::V311, unique("s")));
@@ -320,17 +293,13 @@ fn an_acknowledgement_outlives_the_cluster() -> Result<()> {
                 subscriber.subscribe(&topic, 2).await?;
             }
             drop(subscriber.detach());
-            let mut publisher = Client::connect_within(
-                cluster.address(0),
-                &Connect::clean(Version::V5, unique("p")),
-                Duration::from_secs(20),
-            )
-            .await?;
+            let mut publisher =
+                Client::connect_within(cluster.address(0), &Connect::clean(Version::V5, unique("p")), SOON)
+                    .await?;
             publisher.publish(&topic, numbered("p", round as u64, 0), 2, 1).await?;
             // At the moment of the acknowledgement.
             cluster.kill_all()?;
-            (0..cluster.size()).try_for_each(|node| cluster.restart(node))?;
-            cluster.serves().await?;
+            cluster.restart_all().await?;
             subscriber.join(cluster.address((round + 1) % 3)).await?;
             subscriber.drain(round).await?;
             History::of(subscriber.delivered()).judge("p", Expected::ExactlyOnce(round as u64))?;

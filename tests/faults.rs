@@ -2,12 +2,8 @@
 //!
 //! `QUARTET_TEST_FAULT_ON_TOPIC` makes the core count a fault for each PUBLISH to that topic.
 
-use std::time::Duration;
-
 use anyhow::{Result, ensure};
-use quartet_tests::{BOTH, Client, Cluster, ClusterOptions, Connect, http, story, unique};
-
-const LIMIT: Duration = Duration::from_secs(90);
+use quartet_tests::{BOTH, Client, Cluster, ClusterOptions, Connect, LIMIT, story, unique};
 
 const TOPIC: &str = "fault";
 
@@ -25,11 +21,8 @@ async fn publish_twice() -> Result<Cluster> {
 fn a_fault_is_counted_and_reported_once() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = publish_twice().await?;
-        let told = http::get(cluster.http_address(0), "/metrics").await?.body;
-        for series in ["quartet_faults_total{kind=\"message\"} 2", "quartet_faults_total{kind=\"session\"} 0"]
-        {
-            ensure!(told.lines().any(|line| line == series), "not told: {series}\n{told}");
-        }
+        cluster.metric_becomes(0, "quartet_faults_total{kind=\"message\"}", 2).await?;
+        cluster.metric_becomes(0, "quartet_faults_total{kind=\"session\"}", 0).await?;
         let lines = cluster.node(0).faults();
         ensure!(lines.len() == 1 && lines[0].contains("message at "), "{lines:?}");
         // This fault was planted.

@@ -5,12 +5,10 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use quartet_tests::{
-    AckKind, BOTH, Client, Cluster, ClusterOptions, Connect, Expected, History, Publisher, Subscriber,
-    Version, frame, is_lost, numbered, size, story, tell, unique,
+    AckKind, BOTH, Client, Cluster, ClusterOptions, Connect, Expected, History, LIMIT, Publisher, SOON,
+    Subscriber, Version, frame, is_lost, numbered, size, story, tell, unique,
 };
 use tokio::time::sleep;
-
-const LIMIT: Duration = Duration::from_secs(180);
 
 /// The owner's node is paused (SIGSTOP) with bytes of its client in its socket. On another node the client finishes its
 /// handshake and begins a new one with the same identifier. Then the node continues (SIGCONT). Neither the late PUBREL,
@@ -68,7 +66,7 @@ async fn stop_take_over_go_on(
     late.extend(frame::subscribe(version, 10, &[(&topic, 2)]));
     old.send(&late).await?;
 
-    let mut new = Client::connect_within(cluster.address(other), &connect, Duration::from_secs(20)).await?;
+    let mut new = Client::connect_within(cluster.address(other), &connect, SOON).await?;
     ensure!(new.session_present(), "the session is not found on the other node");
     let again = new.receive_publish().await?;
     ensure!((again.id, again.dup) == (Some(id), true), "{again} in place of message {id} again");

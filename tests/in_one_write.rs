@@ -1,14 +1,10 @@
 //! CONNECT, PUBLISH and DISCONNECT in one write, and the socket is closed: scripts with netcat, modems and sleeping
 //! sensors do this. [MQTT-3.1.4-5] allows clients to send before CONNACK, so everything counts.
 
-use std::time::Duration;
-
 use anyhow::{Result, ensure};
-use quartet_tests::{BOTH, Client, Cluster, Connect, Version, frame, story, unique};
+use quartet_tests::{BOTH, Client, Cluster, Connect, LIMIT, Version, frame, story, unique};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-
-const LIMIT: Duration = Duration::from_secs(240);
 
 /// How a client ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

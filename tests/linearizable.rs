@@ -1,18 +1,14 @@
 //! A subscription holds on every node from its SUBACK on: a QoS 1 message through node C right after node A's SUBACK is
 //! never missed, and nothing published after an UNSUBACK arrives.
 
-use std::time::Duration;
-
 use anyhow::{Context, Result, ensure};
-use quartet_tests::{Client, Cluster, Connect, Version, frame, size, story, tell, unique};
+use quartet_tests::{Client, Cluster, Connect, LIMIT, Version, frame, size, story, tell, unique};
 use tokio::time::Instant;
-
-/// The long run makes ten times as many tries.
-const LIMIT: Duration = Duration::from_secs(1200);
 
 #[test]
 fn a_message_right_after_suback_is_never_missed() -> Result<()> {
-    story(LIMIT, async {
+    // The long run makes ten times as many tries.
+    story(3 * LIMIT, async {
         let tries = size(1_000, 10_000);
         let cluster = Cluster::start().await?;
         let root = unique("linear");

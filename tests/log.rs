@@ -5,19 +5,13 @@ use std::fs;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
-use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use quartet_tests::{
-    AckKind, Client, Cluster, ClusterOptions, Connect, Version, eventually, frame, quartet, quartet_binary,
-    story, unique,
+    AckKind, Client, Cluster, ClusterOptions, Connect, LIMIT, SOON, Version, eventually, frame, quartet,
+    quartet_binary, story, unique, until,
 };
 use serde_json::Value;
-
-const LIMIT: Duration = Duration::from_secs(240);
-
-/// Longer than any step takes on a loaded machine. Nodes vote on their digests every 10 seconds.
-const SOON: Duration = Duration::from_secs(60);
 
 /// The output of `quartet log VERB --data-dir DIR --json …`.
 async fn log(verb: &str, dir: &Path, words: &[&str]) -> Result<Vec<Value>> {
@@ -74,16 +68,15 @@ fn a_handshake_that_was_cut_is_found_and_played_again() -> Result<()> {
         ensure!(kinds == ["connect", "subscribe", "acknowledge", "disconnect"], "{found:?}");
         let index = received(&found)?;
         let voted = eventually("the nodes have voted on a state behind it", SOON, || async {
-            let status = cluster.command(&["status", "--json"]).await?;
-            let status: Value = serde_json::from_str(&status.stdout)?;
+            let status = cluster.command(&["status", "--json"]).await?.json()?;
             Ok(status["digests"]["index"].as_u64().filter(|voted| *voted > index))
         })
         .await?;
 
-        eventually("node 3 has all votes", SOON, || async {
+        until("node 3 has all votes", || async {
             let state = state(&dir, &["--until", &voted.to_string()]).await?;
             let is_whole = state["votes"].as_array().is_some_and(|votes| votes.len() == 3);
-            Ok((is_whole && state["committed"] == true).then_some(()))
+            Ok(is_whole && state["committed"] == true)
         })
         .await?;
 

@@ -4,30 +4,16 @@
 
 use std::fs;
 use std::net::SocketAddr;
-use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use quartet_tests::{
-    Cluster, ClusterOptions, Connect, Expected, Finished, History, Publisher, Subscriber, Traffic, Version,
-    eventually, numbered, story, unique,
+    Cluster, ClusterOptions, Connect, Expected, History, LIMIT, Publisher, SOON, Subscriber, Traffic,
+    Version, eventually, numbered, story, unique, until,
 };
 use serde_json::Value;
-use tokio::sync::Mutex;
-
-const LIMIT: Duration = Duration::from_secs(400);
 
 /// Messages in flight of the publisher.
 const WINDOW: usize = 20;
-
-/// One test at a time: each starts processes and loads them.
-static ALONE: Mutex<()> = Mutex::const_new(());
-
-fn alone(told: impl Future<Output = Result<()>>) -> Result<()> {
-    story(LIMIT, async {
-        let _alone = ALONE.lock().await;
-        told.await
-    })
-}
 
 /// A publisher and a reader at QoS 2 that connect to any available node.
 async fn traffic(addresses: &[SocketAddr]) -> Result<Traffic> {
@@ -44,46 +30,33 @@ async fn works(cluster: &Cluster, node: usize) -> Result<()> {
     traffic.end(cluster.address(node)).await.map(drop)
 }
 
-async fn voters(cluster: &Cluster, asked: usize) -> Result<Vec<(String, u64)>> {
-    let status = cluster.status_from(asked).await?;
-    let voters = status.iter().filter(|node| node.all.get("voter").and_then(Value::as_bool) == Some(true));
-    Ok(voters
-        .map(|node| (node.name.clone(), node.all.get("node_id").and_then(Value::as_u64).unwrap_or_default()))
-        .collect())
-}
-
-fn says(finished: &Finished, words: &[&str]) -> Result<()> {
-    let said = format!("{}{}", finished.stdout, finished.stderr);
-    for word in words {
-        ensure!(said.contains(word), "it does not say `{word}`: {finished:?}");
-    }
-    ensure!(!said.contains("panicked"), "a panic: {said}");
-    Ok(())
-}
-
-/// Waits until a node's process has ended by itself, and returns its one line.
-async fn ends(cluster: &mut Cluster, node: usize) -> Result<String> {
-    let status = cluster.node(node).ended(Duration::from_secs(30)).await?;
-    ensure!(status.code() == Some(1), "it ended with {status}");
-    let log = cluster.log(node)?;
-    let line = log.lines().rfind(|line| line.starts_with("error: ")).context("no line says why")?;
-    Ok(line.to_owned())
+/// Waits until the status has this many voters, and returns their names and ids. It asks all nodes, and some may be behind.
+async fn voters(cluster: &Cluster, asked: usize, count: usize) -> Result<Vec<(String, u64)>> {
+    eventually(&format!("{count} nodes vote"), SOON, || async {
+        let status = cluster.status_from(asked).await?;
+        let voters = status.into_iter().filter(|node| node.all["voter"] == true);
+        let voters: Vec<_> =
+            voters.map(|node| (node.name, node.all["node_id"].as_u64().unwrap_or_default())).collect();
+        ensure!(voters.len() == count, "{voters:?}");
+        Ok(Some(voters))
+    })
+    .await
 }
 
 #[test]
 fn one_node_grows_to_three_under_load() -> Result<()> {
-    alone(async {
+    story(LIMIT, async {
         let options = ClusterOptions { nodes: 1, joining: 2, ..ClusterOptions::default() };
         let mut cluster = Cluster::start_with(options).await?;
         let mut traffic = traffic(&cluster.addresses_from(0)).await?;
         let two = cluster.add(1).await?;
-        says(&two, &["node-2 is a member (node id 2)", "has a vote", "2 voters tolerate the loss of none"])?;
+        two.says(&["node-2 is a member (node id 2)", "has a vote", "2 voters tolerate the loss of none"])?;
         traffic.goes_on(100).await?;
         let three = cluster.add(2).await?;
-        says(&three, &["node-3 is a member (node id 3)", "has a vote"])?;
+        three.says(&["node-3 is a member (node id 3)", "has a vote"])?;
         ensure!(!three.stderr.contains("warning"), "three voters are warned of: {three:?}");
         traffic.goes_on(100).await?;
-        ensure!(voters(&cluster, 0).await?.len() == 3, "{:?}", voters(&cluster, 0).await?);
+        voters(&cluster, 0, 3).await?;
         // Asked again, the command finds everything done.
         cluster.add(2).await?;
         // The first node can be removed now.
@@ -99,7 +72,7 @@ fn one_node_grows_to_three_under_load() -> Result<()> {
 
 #[test]
 fn nodes_are_removed_the_leader_too_and_never_below_quorum() -> Result<()> {
-    alone(async {
+    story(LIMIT, async {
         let mut cluster = Cluster::start().await?;
         let leader = cluster.leader().await?;
         let [alive, dead] = [cluster.others(leader)[0], cluster.others(leader)[1]];
@@ -107,34 +80,34 @@ fn nodes_are_removed_the_leader_too_and_never_below_quorum() -> Result<()> {
         cluster.kill(dead)?;
         traffic.goes_on(50).await?;
         let removed = cluster.command(&["remove", &Cluster::name(alive)]).await?;
-        says(&removed.expect_code(1)?, &["nothing would be acknowledged", "1 of 2 voters", "--force"])?;
+        removed.expect_code(1)?.says(&["nothing would be acknowledged", "1 of 2 voters", "--force"])?;
         traffic.goes_on(50).await?;
         let removed = cluster.command(&["remove", &Cluster::name(dead)]).await?.expect_code(0)?;
-        says(&removed, &["is removed", "2 voters tolerate the loss of none"])?;
-        ensure!(voters(&cluster, leader).await?.len() == 2, "it still has a vote");
+        removed.says(&["is removed", "2 voters tolerate the loss of none"])?;
+        voters(&cluster, leader, 2).await?;
         // The cluster refuses its disk from then on.
         for _ in 0..2 {
             cluster.restart(dead)?;
-            let line = ends(&mut cluster, dead).await?;
+            let line = cluster.fails(dead).await?;
             ensure!(line.contains("was removed from its cluster"), "{line}");
         }
         traffic.goes_on(50).await?;
         let at = cluster.peer_address(dead).to_string();
         let again = cluster.command(&["add", &Cluster::name(dead), &at, "--timeout", "1s"]).await?;
-        says(&again.expect_code(1)?, &["no node answers"])?;
+        again.expect_code(1)?.says(&["no node answers"])?;
         // With an empty disk it is a new node with a new id.
         fs::remove_dir_all(cluster.data_directory(dead))?;
-        says(&cluster.add(dead).await?, &["(node id 4)"])?;
+        cluster.add(dead).await?.says(&["(node id 4)"])?;
         traffic.goes_on(50).await?;
         let name = Cluster::name(leader);
         let removed = cluster.command(&["remove", &name]).await?.expect_code(0)?;
-        says(&removed, &["has handed over the leadership", "is removed"])?;
-        let line = ends(&mut cluster, leader).await?;
+        removed.says(&["has handed over the leadership", "is removed"])?;
+        let line = cluster.fails(leader).await?;
         ensure!(line.contains("was removed from its cluster"), "{line}");
         traffic.goes_on(50).await?;
         traffic.end(cluster.address(alive)).await?;
-        let left = voters(&cluster, alive).await?;
-        ensure!(left.len() == 2 && left.iter().all(|(left, _)| *left != name), "{left:?}");
+        let left = voters(&cluster, alive, 2).await?;
+        ensure!(left.iter().all(|(left, _)| *left != name), "{left:?}");
         cluster.healthy().await
     })
 }
@@ -142,22 +115,18 @@ fn nodes_are_removed_the_leader_too_and_never_below_quorum() -> Result<()> {
 /// A forced removal is written although it cannot be committed; it takes effect when a voter returns.
 #[test]
 fn a_forced_removal_waits_for_a_quorum() -> Result<()> {
-    alone(async {
+    story(LIMIT, async {
         let mut cluster = Cluster::start().await?;
         let leader = cluster.leader().await?;
         let [alive, dead] = [cluster.others(leader)[0], cluster.others(leader)[1]];
         cluster.kill(dead)?;
-        let address = cluster.peer_address(leader).to_string();
-        let words = ["cluster", "remove", &Cluster::name(alive), "--force", "--address", &address];
-        let forced = quartet_tests::quartet(words).await?.expect_code(1)?;
-        says(&forced, &["not committed", "when enough voters answer"])?;
+        let words = ["cluster", "remove", &Cluster::name(alive), "--force"];
+        let forced = cluster.run(leader, &words).await?.expect_code(1)?;
+        forced.says(&["not committed", "when enough voters answer"])?;
         cluster.restart(dead)?;
-        let line = ends(&mut cluster, alive).await?;
+        let line = cluster.fails(alive).await?;
         ensure!(line.contains("was removed from its cluster"), "{line}");
-        eventually("two voters are left", Duration::from_secs(30), || async {
-            Ok((voters(&cluster, leader).await?.len() == 2).then_some(()))
-        })
-        .await?;
+        voters(&cluster, leader, 2).await?;
         works(&cluster, dead).await
     })
 }
@@ -166,7 +135,7 @@ fn a_forced_removal_waits_for_a_quorum() -> Result<()> {
 /// quorum.
 #[test]
 fn a_lost_disk_is_replaced() -> Result<()> {
-    alone(async {
+    story(LIMIT, async {
         let mut cluster = Cluster::start().await?;
         let mut traffic = traffic(&cluster.addresses_from(0)).await?;
         for (node, id) in [(1, 4), (0, 5)] {
@@ -175,25 +144,19 @@ fn a_lost_disk_is_replaced() -> Result<()> {
             fs::remove_dir_all(cluster.data_directory(node))?;
             cluster.node(node).clear_log()?;
             cluster.restart(node)?;
-            eventually("it says that its disk is empty", Duration::from_secs(30), || async {
-                Ok(cluster.log(node)?.contains(&format!("quartet cluster replace {name}")).then_some(()))
-            })
-            .await?;
+            cluster.logs(node, &[&format!("quartet cluster replace {name}")]).await?;
             let at = cluster.peer_address(node).to_string();
-            let asked = cluster.peer_address(2).to_string();
-            let added = ["cluster", "add", &name, &at, "--address", &asked];
-            let added = quartet_tests::quartet(added).await?.expect_code(1)?;
-            says(&added, &["is a member already", "quartet cluster replace"])?;
-            let replaced = ["cluster", "replace", &name, "--timeout", "60s", "--address", &asked];
-            let replaced = quartet_tests::quartet(replaced).await?.expect_code(0)?;
-            says(&replaced, &[&format!("{name} is node id {id} now"), "serves clients"])?;
-            let again = ["cluster", "replace", &name, "--address", &asked];
-            let again = quartet_tests::quartet(again).await?.expect_code(1)?;
-            says(&again, &["that is its own, so there is nothing to replace"])?;
+            let added = cluster.run(2, &["cluster", "add", &name, &at]).await?.expect_code(1)?;
+            added.says(&["is a member already", "quartet cluster replace"])?;
+            let replaced =
+                cluster.run(2, &["cluster", "replace", &name, "--timeout", "60s"]).await?.expect_code(0)?;
+            replaced.says(&[&format!("{name} is node id {id} now"), "serves clients"])?;
+            let again = cluster.run(2, &["cluster", "replace", &name]).await?.expect_code(1)?;
+            again.says(&["that is its own, so there is nothing to replace"])?;
             traffic.goes_on(50).await?;
         }
         let expected = [("node-1", 5), ("node-2", 4), ("node-3", 3)].map(|(name, id)| (name.to_owned(), id));
-        let have = voters(&cluster, 2).await?;
+        let have = voters(&cluster, 2, 3).await?;
         ensure!(have == expected, "{have:?}");
         // The only node that still has its first disk is removed.
         cluster.kill(2)?;
@@ -207,14 +170,14 @@ fn a_lost_disk_is_replaced() -> Result<()> {
 
 #[test]
 fn the_leadership_is_handed_on_and_connections_stay() -> Result<()> {
-    alone(async {
+    story(LIMIT, async {
         let options = ClusterOptions { joining: 1, ..ClusterOptions::default() };
         let mut cluster = Cluster::start_with(options).await?;
         let mut traffic = traffic(&cluster.addresses_from(0)[..1]).await?;
         for to in [2, 0, 1] {
             let name = Cluster::name(to);
             let said = cluster.command(&["transfer-leader", &name]).await?.expect_code(0)?;
-            says(&said, &[&format!("{name} leads")])?;
+            said.says(&[&format!("{name} leads")])?;
             ensure!(cluster.leader().await? == to, "another one leads");
             traffic.goes_on(50).await?;
         }
@@ -222,19 +185,19 @@ fn the_leadership_is_handed_on_and_connections_stay() -> Result<()> {
         let leader = cluster.leader().await?;
         ensure!(leader != 1, "it still leads");
         let nobody = cluster.command(&["transfer-leader", "node-9"]).await?.expect_code(1)?;
-        says(&nobody, &["node-9", "node-1, node-2, node-3"])?;
+        nobody.says(&["node-9", "node-1, node-2, node-3"])?;
         // A learner serves and never leads.
         cluster.restart(3)?;
         let at = cluster.peer_address(3).to_string();
-        let learner = eventually("the learner is added", Duration::from_secs(60), || async {
+        let learner = eventually("the learner is added", SOON, || async {
             let finished = cluster.command(&["add", "node-4", &at, "--learner"]).await?;
             Ok((finished.code == Some(0)).then_some(finished))
         });
-        says(&learner.await?, &["as a learner"])?;
+        learner.await?.says(&["as a learner"])?;
         works(&cluster, 3).await?;
         let refused = cluster.command(&["transfer-leader", "node-4"]).await?.expect_code(1)?;
-        says(&refused, &["node-4 is no voter"])?;
-        ensure!(voters(&cluster, 0).await?.len() == 3, "a learner votes");
+        refused.says(&["node-4 is no voter"])?;
+        voters(&cluster, 0, 3).await?;
         let reconnects = traffic.end(cluster.address(0)).await?.reports[0].reconnects;
         ensure!(reconnects == 0, "{reconnects} connections were lost");
         cluster.healthy().await
@@ -244,7 +207,7 @@ fn the_leadership_is_handed_on_and_connections_stay() -> Result<()> {
 /// An address is no identity: a node that starts elsewhere is found there, also when all nodes move at once.
 #[test]
 fn nodes_move_to_other_addresses() -> Result<()> {
-    alone(async {
+    story(LIMIT, async {
         let mut cluster = Cluster::start().await?;
         let mut traffic = traffic(&cluster.addresses_from(0)[..1]).await?;
         let moved = |at: String| at.replace(":288", ":298");
@@ -263,13 +226,13 @@ fn nodes_move_to_other_addresses() -> Result<()> {
         cluster.restart(2)?;
         cluster.node_serves(2).await?;
         traffic.goes_on(50).await?;
-        eventually("the membership has its new address", Duration::from_secs(30), || async {
+        until("the membership has its new address", || async {
             let status = cluster.status_from(0).await?;
             let at = moved(old[2].clone());
             let there = |node: &quartet_tests::NodeStatus| {
                 node.name == "node-3" && node.all.get("address").and_then(Value::as_str) == Some(&at)
             };
-            Ok(status.iter().any(|node| there(node) && node.role != "down").then_some(()))
+            Ok(status.iter().any(|node| there(node) && node.role != "down"))
         })
         .await?;
         // It moves and returns under the same leader, whose streams began at the first address.
@@ -298,7 +261,7 @@ fn nodes_move_to_other_addresses() -> Result<()> {
 /// old disk can join.
 #[test]
 fn one_disk_goes_on_after_the_others_are_lost() -> Result<()> {
-    alone(async {
+    story(LIMIT, async {
         let mut cluster = Cluster::start().await?;
         let leader = cluster.leader().await?;
         let [empty, old] = [cluster.others(leader)[0], cluster.others(leader)[1]];
@@ -319,36 +282,36 @@ fn one_disk_goes_on_after_the_others_are_lost() -> Result<()> {
         let config = cluster.node_directory(leader).join("quartet.toml").display().to_string();
         let looked =
             quartet_tests::quartet(["cluster", "recover", "--config", &config]).await?.expect_code(1)?;
-        says(
-            &looked,
-            &["last entry", "may be lost", "node-1 (1), node-2 (2), node-3 (3)", "nothing was changed"],
-        )?;
+        looked.says(&[
+            "last entry",
+            "may be lost",
+            "node-1 (1), node-2 (2), node-3 (3)",
+            "nothing was changed",
+        ])?;
         let recover = ["cluster", "recover", "--config", &config, "--accept-loss"];
-        says(&quartet_tests::quartet(recover).await?.expect_code(0)?, &["this is node 4", "alone"])?;
+        quartet_tests::quartet(recover).await?.expect_code(0)?.says(&["this is node 4", "alone"])?;
         cluster.restart(leader)?;
         cluster.node_serves(leader).await?;
         // The handshake that was open then is finished now.
         publisher.join(cluster.address(leader)).await?;
         publisher.finish_down_to(0).await?;
         cluster.restart(old)?;
-        let line = ends(&mut cluster, old).await?;
+        let line = cluster.fails(old).await?;
         ensure!(line.contains("belongs to cluster"), "an old disk takes part: {line}");
         fs::remove_dir_all(cluster.data_directory(old))?;
         for node in [empty, old] {
             cluster.restart(node)?;
             let at = cluster.peer_address(node).to_string();
-            let asked = cluster.peer_address(leader).to_string();
+
             let name = Cluster::name(node);
-            eventually("the emptied node can be added", Duration::from_secs(60), || async {
-                let finished =
-                    quartet_tests::quartet(["cluster", "add", &name, &at, "--address", &asked]).await?;
-                Ok((finished.code == Some(0)).then_some(()))
+            until("the emptied node can be added", || async {
+                Ok(cluster.run(leader, &["cluster", "add", &name, &at]).await?.code == Some(0))
             })
             .await?;
         }
-        ensure!(voters(&cluster, leader).await?.len() == 3, "{:?}", voters(&cluster, leader).await?);
+        voters(&cluster, leader, 3).await?;
         cluster.kill(leader)?;
-        away.join_within(cluster.address(old), Duration::from_secs(30)).await?;
+        away.join_within(cluster.address(old), SOON).await?;
         away.drain(21).await?;
         History::of(away.delivered()).judge("p", Expected::ExactlyOnce(21))
     })

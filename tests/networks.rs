@@ -12,23 +12,18 @@ use anyhow::{Context, Result, ensure};
 use quartet_chaos::Brokers;
 use quartet_chaos::cluster::{LinkState, LocalCluster};
 use quartet_tests::{
-    Connect, Publisher, Traffic, Version, eventually, quartet, quartet_binary, story, tell, unique,
+    Connect, LIMIT, Publisher, Traffic, Version, eventually, quartet, quartet_binary, story, tell, unique,
 };
 use serde_json::Value;
 use tempfile::TempDir;
-use tokio::sync::Mutex;
-use tokio::time::Instant;
 
-const LIMIT: Duration = Duration::from_secs(300);
+use tokio::time::Instant;
 
 /// The longest time that a majority may need to elect a leader.
 const ELECTED: Duration = Duration::from_secs(15);
 
 /// Messages that are together much larger than HTTP/2's default window.
 const LARGE: (usize, usize) = (12, 1_000_000);
-
-/// One test at a time: each starts processes and loads them.
-static ALONE: Mutex<()> = Mutex::const_new(());
 
 struct Linked {
     local: LocalCluster,
@@ -49,9 +44,7 @@ impl Linked {
     /// This node's status of the cluster.
     async fn status(&self, node: usize) -> Result<Vec<Value>> {
         let address = self.local.grpc()[node].to_string();
-        let finished = quartet(&["cluster", "status", "--json", "--address", &address]).await?;
-        let status: Value =
-            serde_json::from_str(&finished.stdout).with_context(|| format!("{finished:?}"))?;
+        let status = quartet(&["cluster", "status", "--json", "--address", &address]).await?.json()?;
         Ok(status["nodes"].as_array().cloned().unwrap_or_default())
     }
 
@@ -112,17 +105,10 @@ impl Linked {
     }
 }
 
-fn alone(told: impl Future<Output = Result<()>>) -> Result<()> {
-    story(LIMIT, async {
-        let _alone = ALONE.lock().await;
-        told.await
-    })
-}
-
 /// If only one voter hears the leader, that voter must not keep the others from a majority.
 #[test]
 fn a_leader_without_a_majority_makes_room_for_one_that_has_it() -> Result<()> {
-    alone(async {
+    story(LIMIT, async {
         let linked = Linked::start(5, "").await?;
         let leader = linked.leader(&[0, 1, 2, 3, 4]).await?;
         let others: Vec<usize> = (0..5).filter(|node| *node != leader).collect();
@@ -154,7 +140,7 @@ const MEASURED: Duration = Duration::from_secs(6);
 /// Distant nodes work with default settings, and a dead one is replaced.
 #[test]
 fn nodes_50_and_150_ms_apart_serve() -> Result<()> {
-    alone(async {
+    story(LIMIT, async {
         let linked = Linked::start(3, "").await?;
         let links = linked.local.links().context("they can be made longer")?;
         for round_trip in [50, 150].map(Duration::from_millis) {

@@ -2,11 +2,8 @@
 //! thousands of packets. No log entry may hold so many of them that nodes stop while they apply it, or need unbounded
 //! memory.
 
-use std::time::Duration;
-
-use anyhow::{Context, Result, ensure};
-use quartet_tests::{Cluster, http, quartet, resident, story, tell};
-use serde_json::Value;
+use anyhow::{Result, ensure};
+use quartet_tests::{Cluster, LIMIT, quartet, resident, story, tell};
 
 /// Each client is a connection of the three nodes and of the load.
 const SUBSCRIBERS: &str = "2000";
@@ -17,17 +14,11 @@ const LONGEST_STEP: f64 = 1.0;
 /// Memory of a node in bytes: connections and their queues.
 const MOST_MEMORY: u64 = 1 << 30;
 
-async fn metric(cluster: &Cluster, node: usize, name: &str) -> Result<f64> {
-    let told = http::get(cluster.http_address(node), "/metrics").await?;
-    let line = told.body.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
-    line.with_context(|| format!("no {name}"))?.trim().parse().context("a number")
-}
-
 #[test]
 fn hundreds_of_messages_to_thousands_of_subscribers_are_applied_in_short_steps() -> Result<()> {
-    story(Duration::from_secs(300), async {
+    story(LIMIT, async {
         let cluster = Cluster::start().await?;
-        let term = metric(&cluster, 0, "quartet_raft_term").await?;
+        let term = cluster.metric(0, "quartet_raft_term").await?;
         let targets: Vec<String> =
             (0..cluster.size()).map(|node| cluster.address(node).to_string()).collect();
         let line =
@@ -35,18 +26,17 @@ fn hundreds_of_messages_to_thousands_of_subscribers_are_applied_in_short_steps()
         let mut arguments: Vec<&str> = line.split_whitespace().collect();
         let targets = targets.join(",");
         arguments.extend(["--clients", SUBSCRIBERS, "--targets", &targets]);
-        let finished = quartet(arguments).await?.expect_code(0)?;
-        let told: Value = serde_json::from_str(&finished.stdout).context("a result")?;
+        let told = quartet(arguments).await?.expect_code(0)?.json()?;
         ensure!(told["messages"]["delivered"].as_u64() > Some(0), "{told}");
         for node in 0..cluster.size() {
-            let longest = metric(&cluster, node, "quartet_raft_apply_longest_seconds").await?;
+            let longest = cluster.metric(node, "quartet_raft_apply_longest_seconds").await?;
             let memory = resident(cluster.pid(node)?)?;
             tell(format!("{}: longest step {longest} s, {} MiB", Cluster::name(node), memory >> 20));
             ensure!(longest < LONGEST_STEP, "one entry took {longest} s");
             ensure!(memory < MOST_MEMORY, "{} MiB", memory >> 20);
         }
         ensure!(
-            metric(&cluster, 0, "quartet_raft_term").await? == term,
+            cluster.metric(0, "quartet_raft_term").await? == term,
             "heartbeats stood still: another term"
         );
         Ok(())

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use quartet_tests::{Client, Cluster, ClusterOptions, Connect, Version, eventually, http, story, unique};
-
-const LIMIT: Duration = Duration::from_secs(240);
+use quartet_tests::{
+    Client, Cluster, ClusterOptions, Connect, LIMIT, SOON, Version, eventually, http, story, unique,
+};
 
 /// A node that may open 200 files, more clients than that, and enough work to make log files and checkpoints all the
 /// time.
@@ -47,7 +47,7 @@ fn a_node_lives_on_when_clients_want_more_than_there_is() -> Result<()> {
 
         // Waiting clients are accepted when others have left.
         drop(connected);
-        eventually("there is place again", LIMIT, || async {
+        eventually("there is place again", SOON, || async {
             let connect = Connect::clean(Version::V311, unique("late"));
             Ok(Client::connect_within(address, &connect, Duration::from_secs(1)).await.ok().map(drop))
         })

@@ -1,14 +1,10 @@
 //! Options of the standard that a configuration turns on: the payload format check, Response Information, and fewer
 //! topic aliases than the client accepts.
 
-use std::time::Duration;
-
 use anyhow::{Result, bail, ensure};
 use quartet_tests::{
-    AckKind, Client, Cluster, ClusterOptions, Connect, Packet, Version, Will, frame, story, unique,
+    AckKind, Client, Cluster, ClusterOptions, Connect, LIMIT, Packet, Version, Will, frame, story, unique,
 };
-
-const LIMIT: Duration = Duration::from_secs(120);
 
 const TOML: &str = "[limits]\npayload_format_check = true\nresponse_information = \"replies/{client_id}\"\n\
                     outbound_alias_maximum = 1\n";

@@ -1,14 +1,8 @@
 //! Overlapping subscriptions of one client, each with an identifier, as Node-RED makes them: each gets its own copy of
 //! a message, through every node and at every QoS. Clusters that were formed before 0.3.0 keep sending one copy.
 
-use std::time::Duration;
-
 use anyhow::{Result, ensure};
-use quartet_tests::{
-    Client, Cluster, Connect, PropertyValue, Version, Will, eventually, frame, quartet, story, unique,
-};
-
-const LIMIT: Duration = Duration::from_secs(120);
+use quartet_tests::{Client, Cluster, Connect, LIMIT, PropertyValue, Version, Will, frame, story, unique};
 
 const SUBSCRIPTION_IDENTIFIER: u8 = 0x0b;
 
@@ -71,26 +65,18 @@ fn each_input_has_its_copy_on_every_way() -> Result<()> {
 
         // For an absent session each copy is queued and counted.
         flows.reset()?;
+        cluster.has_left(&connect.client_id).await?;
         let mut meter =
             Client::connect(cluster.address(1), &Connect::clean(Version::V5, unique("p"))).await?;
         meter.publish(&power, "kept", 1, 1).await?;
-        let name = &connect.client_id;
-        eventually("three copies wait", Duration::from_secs(20), || async {
-            let address = cluster.peer_address(1).to_string();
-            let shown =
-                quartet(["session", "show", name, "--json", "--address", &address]).await?.expect_code(0)?;
-            let shown: serde_json::Value = serde_json::from_str(&shown.stdout)?;
-            Ok((shown["queue"]["messages"] == 3).then_some(()))
-        })
-        .await?;
+        let shown = cluster.session(&connect.client_id).await?;
+        ensure!(shown["queue"]["messages"] == 3, "not three copies wait: {shown}");
         let mut flows = Client::connect(cluster.address(2), &connect).await?;
         let expected = [(vec![], 1), (vec![1], 1), (vec![2], 1)];
         ensure!(copies(&mut flows, "kept", 3).await? == expected, "after a resume elsewhere");
 
         // Like a cluster that was formed before the setting existed.
-        let address = cluster.peer_address(2).to_string();
-        let words = ["settings", "set", "copy_for_each_identifier=false", "--address", &address];
-        quartet(words).await?.expect_code(0)?;
+        cluster.run(2, &["settings", "set", "copy_for_each_identifier=false"]).await?.expect_code(0)?;
         let mut meter =
             Client::connect(cluster.address(2), &Connect::clean(Version::V5, unique("p"))).await?;
         for (qos, id) in [(2, 1), (0, 0)] {

@@ -1,16 +1,12 @@
 //! Packet identifiers: a free one can name a new message at once, all 65,535 are used again and again, and a long queue
 //! never gives one identifier to two messages.
 
-use std::time::Duration;
-
 use anyhow::{Result, ensure};
 use quartet_tests::{
-    BOTH, Cluster, Connect, Expected, History, Publisher, Subscriber, Traffic, Version, numbered, size,
-    story, tell, unique,
+    BOTH, Cluster, Connect, Expected, History, LIMIT, Publisher, Subscriber, Traffic, Version, numbered,
+    size, story, tell, unique,
 };
 use tokio::time::Instant;
-
-const LIMIT: Duration = Duration::from_secs(240);
 
 /// A publisher uses four identifiers in turn, as fast as it can, while its node and then the leader are killed. Each
 /// identifier is reused right after its PUBCOMP, and each use is a new message `[MQTT-4.3.3-12]`.

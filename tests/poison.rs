@@ -3,15 +3,11 @@
 //!
 //! `QUARTET_TEST_PANIC_ON_TOPIC` makes the nodes panic inside `apply` at a PUBLISH to that topic.
 
-use std::time::Duration;
-
 use anyhow::{Result, ensure};
 use quartet_tests::{
-    BOTH, Client, Cluster, ClusterOptions, Connect, Expected, Publisher, Traffic, frame, numbered, story,
-    unique,
+    BOTH, Client, Cluster, ClusterOptions, Connect, Expected, LIMIT, Publisher, SOON, Traffic, frame,
+    numbered, story, unique,
 };
-
-const LIMIT: Duration = Duration::from_secs(180);
 
 const POISON: &str = "poison";
 
@@ -29,8 +25,8 @@ fn a_poisoned_command_harms_one_client() -> Result<()> {
         traffic.goes_on(100).await?;
         for (round, qos) in [(0, 1), (1, 2)] {
             let connect = Connect::kept(BOTH[round], unique("poisoner"));
-            let limit = Duration::from_secs(20);
-            let mut poisoner = Client::connect_within(cluster.address(round), &connect, limit).await?;
+
+            let mut poisoner = Client::connect_within(cluster.address(round), &connect, SOON).await?;
             poisoner
                 .publish(
                     &format!("{}/before", traffic.topic()),
@@ -40,17 +36,16 @@ fn a_poisoned_command_harms_one_client() -> Result<()> {
                 )
                 .await?;
             poisoner.send(&frame::publish(connect.version, POISON, "!", qos, Some(2), false)).await?;
-            poisoner.closed_within(Duration::from_secs(30)).await?;
+            poisoner.closed_within(SOON).await?;
             traffic.goes_on(100).await?;
             // The client can connect again, with its session.
-            let mut again = Client::connect_within(cluster.address(round), &connect, limit).await?;
+            let mut again = Client::connect_within(cluster.address(round), &connect, SOON).await?;
             ensure!(again.session_present(), "the poisoner's session is gone");
             again.publish("harmless", "x", 1, 3).await?;
         }
         // When the log is replayed, the command is skipped again.
         cluster.kill_all()?;
-        (0..3).try_for_each(|node| cluster.restart(node))?;
-        cluster.serves().await?;
+        cluster.restart_all().await?;
         traffic.goes_on(50).await?;
         let judged = traffic.end(cluster.address(0)).await?;
         judged.history.judge("before", Expected::ExactlyOnce(2))?;

@@ -2,21 +2,16 @@
 
 use std::fmt::Write as _;
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use futures::future::try_join_all;
 use quartet_tests::{
-    Authority, Client, Cluster, ClusterOptions, Connect, Packet, Tunnel, TunnelOptions, Version, eventually,
+    Authority, Client, Cluster, ClusterOptions, Connect, LIMIT, Packet, SOON, Tunnel, TunnelOptions, Version,
     story, unique,
 };
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::timeout;
-
-const LIMIT: Duration = Duration::from_secs(240);
-
-/// Longer than any step takes on a loaded machine.
-const SOON: Duration = Duration::from_secs(60);
 
 /// Listeners behind a balancer: plain MQTT, and WebSocket over TLS.
 const PLAIN: u16 = 1983;
@@ -54,14 +49,9 @@ impl Balanced {
 
     /// The log shows this address for a client.
     async fn saw(&self, client_id: &str, address: &str) -> Result<()> {
-        eventually(&format!("the log names {address}"), SOON, || async {
-            let log = self.cluster.log(0)?;
-            let line = log.lines().find(|line| line.contains(client_id) && line.contains("client gone"));
-            let Some(line) = line else { return Ok(None) };
-            ensure!(line.contains(&format!("client={address}")), "{line}");
-            Ok(Some(()))
-        })
-        .await
+        let line = self.cluster.logs(0, &[client_id, "client gone"]).await?;
+        ensure!(line.contains(&format!("client={address}")), "{line}");
+        Ok(())
     }
 }
 
@@ -124,9 +114,12 @@ fn connections_without_a_trusted_header_are_closed() -> Result<()> {
             ("half a header", b"PROXY TCP4 203."),
             ("nothing", &[]),
         ];
-        for (what, bytes) in cases {
-            ended(TcpStream::connect(plain).await?, bytes).await.context(what)?;
-        }
+        try_join_all(
+            cases.map(async |(what, bytes)| {
+                ended(TcpStream::connect(plain).await?, bytes).await.context(what)
+            }),
+        )
+        .await?;
         // Another address of this machine is not trusted.
         let stranger = TcpSocket::new_v4()?;
         stranger.bind("127.0.0.2:0".parse()?)?;

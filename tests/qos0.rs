@@ -2,15 +2,13 @@
 //! sessions get it only if the cluster queues it. A burst arrives complete at a client that reads, and QoS 0 never
 //! overtakes earlier messages through the log.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use quartet_tests::{
-    BOTH, Client, Cluster, ClusterOptions, Connect, Event, Version, Will, frame, numbered, parse_numbered,
-    story, tell, unique,
+    BOTH, Client, Cluster, ClusterOptions, Connect, DEADLINE, Event, LIMIT, Version, Will, frame, numbered,
+    parse_numbered, story, tell, unique,
 };
-
-const LIMIT: Duration = Duration::from_secs(120);
 
 /// Messages of one burst: few enough for the mailboxes, so that none is dropped on an idle machine.
 const COUNT: u64 = 500;
@@ -60,7 +58,7 @@ fn qos_0_reaches_the_subscribers_of_every_node_in_order() -> Result<()> {
                 let mut came = Vec::new();
                 let mut known = None;
                 while came.len() < COUNT as usize || known.is_none() {
-                    match client.next(Duration::from_secs(5)).await? {
+                    match client.next(DEADLINE).await? {
                         Event::Packet(quartet_tests::Packet::Publish(publish))
                             if publish.payload == b"known" =>
                         {

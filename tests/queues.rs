@@ -1,15 +1,8 @@
 //! Queues of absent clients and of shared subscriptions: only deliverable messages take a place, on every node and
 //! after each was lost.
 
-use std::time::Duration;
-
 use anyhow::{Result, ensure};
-use quartet_tests::{
-    Client, Cluster, ClusterOptions, Connect, Version, eventually, frame, http, quartet, story, unique,
-};
-use serde_json::Value;
-
-const LIMIT: Duration = Duration::from_secs(180);
+use quartet_tests::{Client, Cluster, ClusterOptions, Connect, LIMIT, Version, frame, story, unique, until};
 
 /// Messages that fit into a queue here.
 const PLACES: u16 = 10;
@@ -19,20 +12,13 @@ async fn away(cluster: &Cluster, connect: &Connect, filter: &str) -> Result<()> 
     ensure!(client.subscribe(1, &[(filter, 1)]).await? == [1]);
     client.send(&frame::disconnect()).await?;
     client.closed().await?;
-    Ok(())
+    cluster.has_left(&connect.client_id).await
 }
 
 async fn publish(client: &mut Client, topic: &str, payload: &str, id: u16, expiry: &[u8]) -> Result<u8> {
     let version = client.version();
     client.send(&frame::publish_with(version, topic, payload, 1, Some(id), false, false, expiry)).await?;
     client.receive_ack(quartet_tests::AckKind::PubAck, id).await
-}
-
-async fn queued(cluster: &Cluster, node: usize, client_id: &str) -> Result<Value> {
-    let address = cluster.peer_address(node).to_string();
-    let shown = quartet(["session", "show", client_id, "--json", "--address", &address]).await?;
-    let shown: Value = serde_json::from_str(&shown.expect_code(0)?.stdout)?;
-    Ok(shown["queue"].clone())
 }
 
 #[test]
@@ -53,23 +39,18 @@ fn expired_messages_take_no_place() -> Result<()> {
         for id in 2..=PLACES {
             publish(&mut publisher, &topic, "old", id, &frame::message_expiry(1)).await?;
         }
+        until("only what lives is shown", || async {
+            let queue = &cluster.session(&name).await?["queue"];
+            Ok(queue["messages"] == 1 && queue["overflowed"] == 0)
+        })
+        .await?;
         for node in 0..cluster.size() {
-            eventually("only what lives is shown", Duration::from_secs(20), || async {
-                let queue = queued(&cluster, node, &name).await?;
-                Ok((queue["messages"] == 1 && queue["overflowed"] == 0).then_some(()))
-            })
-            .await?;
+            cluster.metric_becomes(node, "quartet_queued_messages", 2).await?;
         }
-        let metrics = http::get(cluster.http_address(2), "/metrics").await?.body;
-        let line = |name: &str, value: u32| metrics.lines().any(|line| line == format!("{name} {value}"));
-        ensure!(line("quartet_queued_messages", 2), "the dead are counted: {metrics}");
 
         // Nodes that are killed load an older checkpoint and the log after it.
         cluster.kill_all()?;
-        for node in 0..cluster.size() {
-            cluster.restart(node)?;
-        }
-        cluster.serves().await?;
+        cluster.restart_all().await?;
         let mut publisher =
             Client::connect(cluster.address(2), &Connect::clean(Version::V5, unique("p"))).await?;
         for id in 2..=PLACES {
@@ -120,9 +101,8 @@ fn a_full_queue_can_refuse_its_publishers() -> Result<()> {
             ensure!(publish.payload == expected.to_string().as_bytes(), "{publish} in place of {expected}");
         }
         ensure!(publish(&mut publisher, &topic, "14", 14, &[]).await? == 0, "it is refused for ever");
-        let metrics = http::get(cluster.http_address(1), "/metrics").await?.body;
-        ensure!(metrics.contains("\nquartet_messages_refused_total 1\n"), "{metrics}");
-        ensure!(metrics.contains("\nquartet_messages_overflowed_total 0\n"), "{metrics}");
-        Ok(())
+        // The publishers' node has applied all of it.
+        cluster.metric_becomes(2, "quartet_messages_refused_total", 1).await?;
+        cluster.metric_becomes(2, "quartet_messages_overflowed_total", 0).await
     })
 }

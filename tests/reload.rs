@@ -1,16 +1,10 @@
 //! The configuration is read again while the node runs: after SIGHUP, and when an operator asks.
 
 use std::fs;
-use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use nix::sys::signal::Signal;
-use quartet_tests::{Client, Cluster, ClusterOptions, Connect, Version, eventually, quartet, story, unique};
-
-const LIMIT: Duration = Duration::from_secs(120);
-
-/// Longer than reading a file takes on a loaded machine.
-const SOON: Duration = Duration::from_secs(60);
+use quartet_tests::{Client, Cluster, ClusterOptions, Connect, LIMIT, Version, quartet, story, unique};
 
 /// Receive Maximum in CONNACK.
 const RECEIVE_MAXIMUM: u8 = 0x21;
@@ -33,25 +27,16 @@ fn a_reload_applies_changes_and_names_the_rest() -> Result<()> {
         ensure!(changed != good, "the configuration has no such line:\n{good}");
         fs::write(&file, changed)?;
         cluster.node(0).signal(Signal::SIGHUP)?;
-        eventually("the log tells of the reload", SOON, || async {
-            let log = cluster.log(0)?;
-            let said = log.contains("limits.receive_maximum: 7 -> 9, done, for new connections")
-                && log.contains("limits.maximum_connections: 10000 -> 77, needs a restart");
-            Ok(said.then_some(()))
-        })
-        .await?;
+        cluster.logs(0, &["limits.receive_maximum: 7 -> 9, done, for new connections"]).await?;
+        cluster.logs(0, &["limits.maximum_connections: 10000 -> 77, needs a restart"]).await?;
         let after = Client::connect(cluster.address(0), &connect()).await?;
         ensure!(told(&after) == Some(9), "told {:?} after the reload", told(&after));
         before.ping().await?;
 
         fs::write(&file, good.replace("receive_maximum = 7", "receive_maximum = 0"))?;
         cluster.node(0).signal(Signal::SIGHUP)?;
-        eventually("the log tells of the fault", SOON, || async {
-            let log = cluster.log(0)?;
-            let said = log.contains("not reloaded") && log.contains("the standard forbids 0");
-            Ok(said.then_some(()))
-        })
-        .await?;
+        cluster.logs(0, &["not reloaded"]).await?;
+        cluster.logs(0, &["the standard forbids 0"]).await?;
         let still = Client::connect(cluster.address(0), &connect()).await?;
         ensure!(told(&still) == Some(9), "told {:?} after a faulty reload", told(&still));
         let at = cluster.any_peer()?;

@@ -2,17 +2,9 @@
 //! PUBCOMP. The standard asks for PUBREL; two widely used libraries do this.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use quartet_tests::{
-    AckKind, BOTH, Client, Cluster, Connect, Version, eventually, frame, http, quartet, story, unique,
-};
-
-const LIMIT: Duration = Duration::from_secs(180);
-
-/// How long a node may take to log what it has applied.
-const SOON: Duration = Duration::from_secs(30);
+use quartet_tests::{AckKind, BOTH, Client, Cluster, Connect, LIMIT, Version, frame, story, unique};
 
 /// A publisher whose messages are all equal.
 struct Publisher {
@@ -68,14 +60,11 @@ fn a_message_published_again_after_its_node_was_killed_comes_once() -> Result<()
             wrong.publish(4, false).await?;
             let mut right = Publisher::new(&cluster, 2, version, &lowest).await?;
             right.publish(1, false).await?;
-            eventually("a line in the log of node 2", SOON, || async {
-                let log = cluster.log(1)?;
-                let told = log
-                    .lines()
-                    .filter(|line| line.contains("sent a PUBLISH again") && line.contains(&counts));
-                Ok((told.count() == 1).then_some(()))
-            })
-            .await?;
+            let words = ["sent a PUBLISH again", &counts];
+            cluster.logs(1, &words).await?;
+            let told =
+                cluster.log(1)?.lines().filter(|line| words.iter().all(|word| line.contains(word))).count();
+            ensure!(told == 1, "told {told} times");
             topics.extend([counts, lowest]);
         }
         let mut came = BTreeMap::new();
@@ -84,14 +73,10 @@ fn a_message_published_again_after_its_node_was_killed_comes_once() -> Result<()
         }
         watcher.silence().await?;
         ensure!(topics.iter().all(|topic| came.get(topic) == Some(&4)), "4 of each were published: {came:?}");
-        let metrics = http::get(cluster.http_address(1), "/metrics").await?.body;
-        ensure!(metrics.contains("\nquartet_publishes_repeated_total 2\n"), "{metrics}");
+        cluster.metric_becomes(1, "quartet_publishes_repeated_total", 2).await?;
 
         // With the setting off it is a new message.
-        let at = cluster.peer_address(1).to_string();
-        quartet(["settings", "set", "recognise_repetitions=false", "--address", &at])
-            .await?
-            .expect_code(0)?;
+        cluster.run(1, &["settings", "set", "recognise_repetitions=false"]).await?.expect_code(0)?;
         let topic = unique("off");
         let mut publisher = Publisher::new(&cluster, 1, Version::V311, &topic).await?;
         for id in 1..=3 {

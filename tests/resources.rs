@@ -23,14 +23,12 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use quartet_tests::{
-    AckKind, Client, Cluster, ClusterOptions, Connect, Event, HealthyPair, Packet, Subscriber, Version, Will,
-    decode, descriptors, eventually, frame, resident, size, story, tell, unique,
+    AckKind, Client, Cluster, ClusterOptions, Connect, Event, HealthyPair, LIMIT, Packet, Subscriber,
+    Version, Will, decode, descriptors, frame, resident, size, story, tell, unique, until,
 };
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
-
-const LIMIT: Duration = Duration::from_secs(600);
 
 const QUOTA_EXCEEDED: u8 = 0x97;
 
@@ -54,7 +52,7 @@ async fn publish_retained(client: &mut Client, topic: &str, id: u16) -> Result<u
 
 #[test]
 fn floods_meet_their_limits() -> Result<()> {
-    story(LIMIT, async {
+    story(2 * LIMIT, async {
         let options = ClusterOptions { toml: SMALL.to_owned(), ..ClusterOptions::default() };
         let cluster = Cluster::start_with(options).await?;
         let pair = HealthyPair::start(cluster.address(0), cluster.address(1)).await?;
@@ -74,9 +72,9 @@ fn floods_meet_their_limits() -> Result<()> {
         let report = pair.stop().await?;
         let grown = resident(cluster.pid(0)?)?.saturating_sub(before);
         ensure!(grown < MOST_GROWTH, "memory grew by {} MiB", grown >> 20);
-        eventually("the sockets are closed", Duration::from_secs(30), || async {
+        until("the sockets are closed", || async {
             // The two sessions of the pair are gone too.
-            Ok((descriptors(cluster.pid(0)?)? <= opened + 2).then_some(()))
+            Ok(descriptors(cluster.pid(0)?)? <= opened + 2)
         })
         .await?;
         for node in 0..cluster.size() {
@@ -124,6 +122,7 @@ async fn offline_queue(cluster: &Cluster) -> Result<()> {
     subscriber.subscribe(&topic, 1).await?;
     subscriber.client()?.send(&frame::disconnect()).await?;
     subscriber.client()?.closed().await?;
+    cluster.has_left(subscriber.name()).await?;
     let mut client = publisher(cluster, 0).await?;
     for number in 1..=150_u16 {
         client.publish(&topic, number.to_string(), 1, number).await?;
@@ -175,8 +174,8 @@ async fn churn(cluster: &Cluster) -> Result<()> {
         client.subscribe(1, &[(&filter, 2), ("$share/churn/t", 0)]).await?;
         client.unsubscribe(2, &[&filter, &filter, "$share/churn/t"]).await?;
     }
-    eventually("no subscription is left", Duration::from_secs(30), || async {
-        Ok((cluster.status_number(1, "subscriptions").await? <= held).then_some(()))
+    until("no subscription is left", || async {
+        Ok(cluster.status_number(1, "subscriptions").await? <= held)
     })
     .await
 }
@@ -231,6 +230,7 @@ async fn refused(cluster: &Cluster) -> Result<()> {
 /// A header reserves no memory: a hundred packets of a megabyte are announced, and ten bytes of each arrive.
 async fn announced(cluster: &Cluster) -> Result<()> {
     let before = resident(cluster.pid(0)?)?;
+    let sessions = cluster.status_number(0, "sessions").await?;
     let mut clients = Vec::new();
     for _ in 0..100 {
         let mut stranger = Client::open(cluster.address(0), Version::V5, "announced").await?;
@@ -242,7 +242,12 @@ async fn announced(cluster: &Cluster) -> Result<()> {
     }
     let grown = resident(cluster.pid(0)?)?.saturating_sub(before);
     ensure!(grown < 48 << 20, "memory grew by {} MiB for what was only announced", grown >> 20);
-    Ok(())
+    // The next flood needs their places.
+    drop(clients);
+    until("their sessions have ended", || async {
+        Ok(cluster.status_number(0, "sessions").await? <= sessions)
+    })
+    .await
 }
 
 /// Forty wills at once: each is published once.
@@ -419,20 +424,7 @@ fn silent_clients_are_closed() -> Result<()> {
             began.elapsed()
         );
 
-        eventually("the session is alone", Duration::from_secs(60), || async {
-            let shown = quartet_tests::quartet([
-                "session".to_owned(),
-                "show".to_owned(),
-                connect.client_id.clone(),
-                "--json".to_owned(),
-                "--address".to_owned(),
-                cluster.any_peer()?,
-            ])
-            .await?;
-            let session: serde_json::Value = serde_json::from_str(&shown.stdout)?;
-            Ok((session.is_object() && session["connection"].is_null()).then_some(()))
-        })
-        .await?;
+        cluster.has_left(&connect.client_id).await?;
         drop(deaf);
         let mut back = Subscriber::new(connect);
         back.join(cluster.address(2)).await?;

@@ -2,12 +2,11 @@
 //! thousands of them under a small window and at QoS 0.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use quartet_tests::{AckKind, BOTH, Client, Cluster, Connect, Publish, Version, frame, story, tell, unique};
-
-const LIMIT: Duration = Duration::from_secs(240);
+use quartet_tests::{
+    AckKind, BOTH, Client, Cluster, Connect, LIMIT, Publish, Version, frame, story, tell, unique,
+};
 
 /// Publishes with RETAIN, and finishes the handshake.
 async fn retain(client: &mut Client, topic: &str, payload: &str, qos: u8) -> Result<()> {
@@ -99,10 +98,7 @@ fn the_same_from_every_node_whoever_dies() -> Result<()> {
         cluster.healthy().await?;
         finds(&cluster, 0, &root, &changed).await?;
         cluster.kill_all()?;
-        for node in 0..3 {
-            cluster.restart(node)?;
-        }
-        cluster.serves().await?;
+        cluster.restart_all().await?;
         for node in 0..3 {
             finds(&cluster, node, &root, &changed).await?;
         }

@@ -4,9 +4,10 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use quartet_tests::{BOTH, Client, Cluster, Connect, Event, Packet, Version, Will, frame, story, unique};
-
-const LIMIT: Duration = Duration::from_secs(240);
+use futures::future::try_join_all;
+use quartet_tests::{
+    BOTH, Client, Cluster, Connect, Event, LIMIT, Packet, Version, Will, frame, story, unique,
+};
 
 /// Returns to each kind of node: more than enough where every third one failed.
 const TIMES: usize = 60;
@@ -101,20 +102,18 @@ fn clients_wait_while_there_is_no_leader() -> Result<()> {
         for node in [1, 2] {
             cluster.kill(node)?;
         }
-        let mut codes = Vec::new();
-        for version in BOTH {
-            // The first client comes while the node still hears its leader, the others later.
-            for _ in 0..2 {
-                let connect = Connect::clean(version, unique("waits"));
-                let mut client = Client::open(cluster.address(0), version, &connect.client_id).await?;
-                client.send(&connect.bytes()).await?;
-                match client.next(Duration::from_secs(30)).await? {
-                    Event::Closed => {}
-                    other => codes.push(format!("{other:?}")),
-                }
-            }
+        let waits = async |version| {
+            let connect = Connect::clean(version, unique("waits"));
+            let mut client = Client::open(cluster.address(0), version, &connect.client_id).await?;
+            client.send(&connect.bytes()).await?;
+            let event = client.next(Duration::from_secs(30)).await?;
+            ensure!(event == Event::Closed, "{version}: {event:?}");
+            Ok(())
+        };
+        // The first clients come while the node still hears its leader, the others later.
+        for _ in 0..2 {
+            try_join_all(BOTH.map(&waits)).await?;
         }
-        ensure!(codes.is_empty(), "{codes:?}");
         let connect = Connect::clean(Version::V5, unique("is served"));
         let mut client = Client::open(cluster.address(0), Version::V5, &connect.client_id).await?;
         client.send(&connect.bytes()).await?;

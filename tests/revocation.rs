@@ -3,21 +3,16 @@
 use std::fs;
 use std::path::PathBuf;
 use std::process::Stdio;
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use nix::sys::signal::Signal;
 use quartet_tests::{
-    Certificates, Cluster, ClusterOptions, eventually, quartet, quartet_binary, story, unique,
+    Certificates, Cluster, ClusterOptions, LIMIT, SOON, eventually, quartet, quartet_binary, story, unique,
+    until,
 };
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;
 use tokio::time::timeout;
-
-const LIMIT: Duration = Duration::from_secs(240);
-
-/// Longer than any step takes on a loaded machine.
-const SOON: Duration = Duration::from_secs(60);
 
 const PORT: u16 = 8893;
 
@@ -74,10 +69,7 @@ impl Plant {
     }
 
     async fn says(&self, words: &str) -> Result<()> {
-        eventually(&format!("the log says {words:?}"), SOON, || async {
-            Ok(self.cluster.log(0)?.contains(words).then_some(()))
-        })
-        .await
+        self.cluster.logs(0, &[words]).await.map(drop)
     }
 
     async fn reload(&mut self, words: &str) -> Result<()> {
@@ -174,9 +166,9 @@ fn lists_of_openssl_are_read() -> Result<()> {
         ensure!(said.contains("has version 1") && said.contains("crlnumber"), "{said}");
 
         openssl(&format!("ca -config v2.cnf {authority} -gencrl -crlsec 1 -out authority.crl")).await?;
-        eventually("the list is overdue", SOON, || async {
+        until("the list is overdue", || async {
             let said = quartet(&check).await?.expect_code(0)?.stdout;
-            Ok(said.contains("its successor was due on").then_some(()))
+            Ok(said.contains("its successor was due on"))
         })
         .await?;
         plant.cluster.restart(0)?;

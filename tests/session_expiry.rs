@@ -6,10 +6,10 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use quartet_tests::{AckKind, Client, Cluster, Connect, Version, Will, eventually, frame, story, unique};
+use quartet_tests::{
+    AckKind, Client, Cluster, Connect, LIMIT, Version, Will, eventually, frame, story, unique,
+};
 use tokio::time::{Instant, sleep};
-
-const LIMIT: Duration = Duration::from_secs(240);
 
 /// How long all nodes are down.
 const DOWN: Duration = Duration::from_secs(6);
@@ -76,10 +76,7 @@ fn expiry_goes_on_while_all_nodes_are_down() -> Result<()> {
         let long = Left::leave(&cluster, 1, 3600, &mut watching, &topic).await?;
         cluster.kill_all()?;
         sleep(DOWN).await;
-        for node in 0..cluster.size() {
-            cluster.restart(node)?;
-        }
-        cluster.serves().await?;
+        cluster.restart_all().await?;
         let mut watching = Client::connect(cluster.address(0), &witness).await?;
         watching.subscribe(1, &[(&topic, 0)]).await?;
         let mut asking =

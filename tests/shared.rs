@@ -7,18 +7,14 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use futures::future::try_join_all;
 use quartet_tests::{
-    AckKind, Client, Cluster, Connect, Event, Load, Packet, Publisher, Subscriber, Version, eventually,
-    frame, is_lost, numbered, parse_numbered, quartet, story, tell, unique,
+    AckKind, Client, Cluster, Connect, DEADLINE, Event, LIMIT, Load, Packet, Publisher, SOON, Subscriber,
+    Version, frame, is_lost, numbered, parse_numbered, story, tell, unique, until,
 };
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
-
-const LIMIT: Duration = Duration::from_secs(240);
-
-/// How long messages may take to be delivered, and a member to find a node that serves.
-const SETTLES: Duration = Duration::from_secs(60);
 
 /// A member that receives messages, and goes to the next node when its connection is lost.
 struct Member {
@@ -40,7 +36,7 @@ impl Member {
     /// It ends when no handshake is open.
     async fn end(self) -> Result<Subscriber> {
         self.stop.send_replace(true);
-        tokio::time::timeout(SETTLES, self.task).await.context("a member has open handshakes")??
+        tokio::time::timeout(SOON, self.task).await.context("a member has open handshakes")??
     }
 }
 
@@ -63,7 +59,7 @@ async fn take(
         let done = step.await;
         counted.send_replace(subscriber.delivered().len());
         let Err(mut error) = done else { continue };
-        let until = Instant::now() + SETTLES;
+        let until = Instant::now() + SOON;
         loop {
             if !is_lost(&error) || Instant::now() >= until {
                 return Err(error.context(format!("member {}", subscriber.name())));
@@ -133,9 +129,9 @@ fn each_message_to_one_member_while_nodes_die() -> Result<()> {
             reports.push(load.stop().await?);
         }
         let sent: u64 = reports.iter().map(|report| report.sent).sum();
-        eventually("all that was acknowledged comes to the members", SETTLES, || async {
+        until("all that was acknowledged comes to the members", || async {
             let came: usize = members.iter().map(|member| *member.count.borrow()).sum();
-            Ok((came as u64 >= sent).then_some(()))
+            Ok(came as u64 >= sent)
         })
         .await?;
         let mut ended = Vec::new();
@@ -263,9 +259,9 @@ fn a_slow_member_gets_less_and_equals_get_alike() -> Result<()> {
             publisher.finish_down_to(19).await?;
         }
         publisher.finish_down_to(0).await?;
-        eventually("the quick ones get all but the slow one's window", SETTLES, || async {
+        until("the quick ones get all but the slow one's window", || async {
             let came: usize = members.iter().map(|member| *member.count.borrow()).sum();
-            Ok((came as u64 >= COUNT - 3).then_some(()))
+            Ok(came as u64 >= COUNT - 3)
         })
         .await?;
         slow.drain(3).await?;
@@ -299,6 +295,7 @@ fn messages_wait_for_whichever_member_comes_first() -> Result<()> {
             member.subscribe(&filter, 2).await?;
             member.client()?.send(&frame::disconnect()).await?;
             member.client()?.closed().await?;
+            cluster.has_left(member.name()).await?;
             members.push(member);
         }
         let mut publisher = Publisher::new(Connect::kept(Version::V311, unique("p")));
@@ -307,8 +304,7 @@ fn messages_wait_for_whichever_member_comes_first() -> Result<()> {
             publisher.publish(&topic, numbered(publisher.name(), number, 8), 2).await?;
         }
         publisher.finish_down_to(0).await?;
-        let (name, address) = (members[0].name().to_owned(), cluster.any_peer()?);
-        let shown = quartet(["session", "show", &name, "--address", &address]).await?.expect_code(0)?.stdout;
+        let shown = cluster.run(0, &["session", "show", members[0].name()]).await?.expect_code(0)?.stdout;
         ensure!(shown.contains("shared by 2 members, 30 messages waiting"), "{shown}");
         members[1].join(cluster.address(0)).await?;
         members[1].drain(30).await?;
@@ -354,17 +350,24 @@ fn qos_0_goes_to_one_member_of_the_cluster() -> Result<()> {
             }
             names.push((name, publisher));
         }
-        let mut parts = Vec::new();
+        for _ in 0..sent {
+            own.receive_publish().await.context("the subscription beside the group")?;
+        }
+        let mut parts = vec![0; members.len()];
         let mut came: BTreeMap<(String, u64), usize> = BTreeMap::new();
-        let all = numbers(&mut own, sent).await?;
-        ensure!(all.len() == sent as usize, "the subscription beside the group got {}", all.len());
-        for member in &mut members {
-            let numbers = numbers(member, sent).await?;
-            parts.push(numbers.len());
-            for message in numbers {
-                *came.entry(message).or_default() += 1;
+        let deadline = Instant::now() + DEADLINE;
+        while parts.iter().sum::<usize>() < sent as usize && Instant::now() < deadline {
+            for (member, part) in members.iter_mut().zip(&mut parts) {
+                while let Event::Packet(Packet::Publish(publish)) =
+                    member.next(Duration::from_millis(10)).await?
+                {
+                    *came.entry(parse_numbered(&publish.payload).context("not one of ours")?).or_default() +=
+                        1;
+                    *part += 1;
+                }
             }
         }
+        try_join_all(members.iter_mut().map(Client::silence)).await?;
         for (name, _) in &names {
             judge(&came, name, COUNT)?;
         }
@@ -375,19 +378,6 @@ fn qos_0_goes_to_one_member_of_the_cluster() -> Result<()> {
         tell(format!("    {sent} messages at QoS 0 from three nodes, each to one of six members: {parts:?}"));
         Ok(())
     })
-}
-
-/// The numbered messages that arrive until nothing more comes, or until there are `most`.
-async fn numbers(client: &mut Client, most: u64) -> Result<Vec<(String, u64)>> {
-    let mut came = Vec::new();
-    while came.len() < most as usize {
-        match client.next(Duration::from_secs(1)).await? {
-            Event::Packet(Packet::Publish(publish)) => came.extend(parse_numbered(&publish.payload)),
-            Event::Quiet => break,
-            other => ensure!(false, "{} came, then {other:?}", came.len()),
-        }
-    }
-    Ok(came)
 }
 
 /// [MQTT-4.8.2-6]: a message that a member refuses goes to no other.

@@ -6,12 +6,10 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use nix::sys::signal::Signal;
 use quartet_tests::{
-    Client, Cluster, ClusterOptions, Connect, Event, Expected, History, Load, Packet, Publisher, Reader,
-    Version, eventually, frame, http, numbered, quartet, story, tell, unique,
+    Client, Cluster, ClusterOptions, Connect, DEADLINE, Event, Expected, History, LIMIT, Load, Packet,
+    Publisher, Reader, SOON, Version, frame, http, numbered, quartet, story, tell, unique, until,
 };
 use tokio::time::Instant;
-
-const LIMIT: Duration = Duration::from_secs(180);
 
 const SERVER_SHUTTING_DOWN: u8 = 0x8b;
 
@@ -38,7 +36,7 @@ fn a_node_that_is_told_to_stop_says_goodbye_and_hands_over() -> Result<()> {
         cluster.node(leader).signal(Signal::SIGTERM)?;
         let mut goodbye = None;
         loop {
-            match new.next(Duration::from_secs(15)).await? {
+            match new.next(DEADLINE).await? {
                 Event::Packet(Packet::Disconnect { code, .. }) => goodbye = Some(code),
                 Event::Packet(_) => {}
                 Event::Closed => break,
@@ -46,8 +44,8 @@ fn a_node_that_is_told_to_stop_says_goodbye_and_hands_over() -> Result<()> {
             }
         }
         ensure!(goodbye == Some(SERVER_SHUTTING_DOWN), "the goodbye was {goodbye:02x?}, not 0x8B");
-        ensure!(old.closed_within(Duration::from_secs(15)).await?.is_none(), "3.1.1 knows no goodbye");
-        let status = cluster.node(leader).ended(Duration::from_secs(30)).await?;
+        ensure!(old.closed_within(DEADLINE).await?.is_none(), "3.1.1 knows no goodbye");
+        let status = cluster.node(leader).ended(SOON).await?;
         ensure!(status.success(), "the node ended with {status}");
         tell(format!("    the leader was gone {:.2?} after SIGTERM", told.elapsed()));
 
@@ -94,7 +92,7 @@ fn nodes_are_restarted_one_after_another() -> Result<()> {
             let count = load.count() + 100;
             load.acknowledged(count).await?;
             cluster.node(node).signal(Signal::SIGTERM)?;
-            let status = cluster.node(node).ended(Duration::from_secs(30)).await?;
+            let status = cluster.node(node).ended(SOON).await?;
             ensure!(status.success(), "node {} ended with {status}", node + 1);
             cluster.restart(node)?;
             cluster.node_serves(node).await?;
@@ -118,9 +116,9 @@ fn a_second_signal_ends_a_node_at_once() -> Result<()> {
         let mut cluster = Cluster::start_with(options).await?;
         cluster.node(0).signal(Signal::SIGTERM)?;
         let probe = cluster.http_address(0);
-        eventually("the node drains", Duration::from_secs(30), || async {
+        until("the node drains", || async {
             let told = http::get(probe, "/readyz").await?;
-            Ok((told.status == 503 && told.body.contains("the node is about to stop")).then_some(()))
+            Ok(told.status == 503 && told.body.contains("the node is about to stop"))
         })
         .await?;
         cluster.node(0).signal(Signal::SIGTERM)?;
@@ -152,16 +150,16 @@ fn a_drain_loses_nothing_under_load() -> Result<()> {
         let began = Instant::now();
         let drain = tokio::spawn(async move { quartet(["drain", &name, "--address", &peer]).await });
         let probe = cluster.http_address(leader);
-        eventually("the drained node is unready", Duration::from_secs(30), || async {
+        until("the drained node is unready", || async {
             let told = http::get(probe, "/readyz").await?;
-            Ok((told.status == 503 && told.body.contains("staying: the node is about to stop")).then_some(()))
+            Ok(told.status == 503 && told.body.contains("staying: the node is about to stop"))
         })
         .await?;
         // Balancers that have not noticed still send clients.
         let late = Connect::clean(Version::V5, unique("late"));
         Client::connect_within(cluster.address(leader), &late, Duration::ZERO).await?.ping().await?;
         drain.await??.expect_code(0)?;
-        let status = cluster.node(leader).ended(Duration::from_secs(30)).await?;
+        let status = cluster.node(leader).ended(SOON).await?;
         ensure!(status.success(), "the node ended with {status}");
         let took = began.elapsed();
 

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use quartet_hostile::hostile_packet;
-use quartet_tests::{Cluster, HealthyPair, descriptors, eventually, resident, size, story, tell};
+use quartet_tests::{Cluster, HealthyPair, descriptors, resident, size, story, tell, until};
 use rand::rngs::SmallRng;
 use rand::{Rng, RngExt, SeedableRng};
 use tokio::io::AsyncWriteExt as _;
@@ -53,11 +53,11 @@ fn hostile_packets_disturb_nobody() -> Result<()> {
         let before = sizes(&cluster)?;
         let pair = HealthyPair::start(addresses[0], addresses[1]).await?;
 
-        let until = Instant::now() + Duration::from_secs(seconds);
+        let ends = Instant::now() + Duration::from_secs(seconds);
         let mut clients = JoinSet::new();
         for client in 0..CLIENTS {
             let random = SmallRng::seed_from_u64(seed.wrapping_add(client));
-            clients.spawn(storm(random, addresses.clone(), until));
+            clients.spawn(storm(random, addresses.clone(), ends));
         }
         let mut sent = Sent::default();
         while let Some(ended) = clients.join_next().await {
@@ -74,10 +74,10 @@ fn hostile_packets_disturb_nobody() -> Result<()> {
                 ensure!(!log.contains(word), "{}: `{word}` in its log", Cluster::name(node));
             }
         }
-        eventually("the hostile sockets are closed", Duration::from_secs(40), || async {
+        until("the hostile sockets are closed", || async {
             let after = sizes(&cluster)?;
             let closed = before.iter().zip(&after).all(|(before, after)| after.1 <= before.1 + 4);
-            Ok(closed.then_some(()))
+            Ok(closed)
         })
         .await?;
         for (node, (before, after)) in before.iter().zip(sizes(&cluster)?).enumerate() {

@@ -2,20 +2,16 @@
 //! after the leader was killed and after a node is gone; readable only where that is allowed.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use futures::future::try_join_all;
 use quartet_tests::{
-    Client, Cluster, ClusterOptions, Connect, PortBlock, Version, eventually, frame, story, tell, unique,
+    Client, Cluster, ClusterOptions, Connect, LIMIT, Loopback, PortBlock, SOON, Version, eventually, frame,
+    story, tell, unique, until,
 };
-
-const LIMIT: Duration = Duration::from_secs(240);
-
-/// How long a value may take to become correct: nodes report, and the leader publishes, every second.
-const TRUE_BY: Duration = Duration::from_secs(30);
 
 type Tree = BTreeMap<String, String>;
 
@@ -63,7 +59,7 @@ async fn number(cluster: &Cluster, node: usize, topic: &str) -> Result<u64> {
 
 /// Waits until a number has the expected value.
 async fn becomes(cluster: &Cluster, node: usize, topic: &str, wanted: u64) -> Result<()> {
-    eventually(topic, TRUE_BY, || async {
+    eventually(topic, SOON, || async {
         let found = number(cluster, node, topic).await?;
         if found == wanted { Ok(Some(())) } else { bail!("{topic} is {found}, not {wanted}") }
     })
@@ -90,6 +86,7 @@ fn form(value: &str) -> &'static str {
 struct Mosquitto {
     process: Child,
     address: SocketAddr,
+    _own: Loopback,
     _directory: tempfile::TempDir,
 }
 
@@ -102,14 +99,16 @@ impl Mosquitto {
             return Ok(None);
         };
         let directory = tempfile::tempdir()?;
-        let address = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
+        let own = Loopback::take()?;
+        let address = own.port(1883);
         let configuration = directory.path().join("mosquitto.conf");
-        let text = format!("listener {} 127.0.0.1\nallow_anonymous true\nsys_interval 1\n", address.port());
+        let text =
+            format!("listener {} {}\nallow_anonymous true\nsys_interval 1\n", address.port(), address.ip());
         std::fs::write(&configuration, text)?;
         let mut command = Command::new(program);
         command.arg("-c").arg(&configuration).stdout(Stdio::null()).stderr(Stdio::null());
         let process = command.spawn().context("mosquitto")?;
-        Ok(Some(Self { process, address, _directory: directory }))
+        Ok(Some(Self { process, address, _own: own, _directory: directory }))
     }
 }
 
@@ -128,12 +127,12 @@ fn every_topic_of_mosquitto_is_there_in_its_form() -> Result<()> {
             return Ok(());
         };
         let cluster = Cluster::start_with(options()).await?;
-        let theirs = eventually("mosquitto has published all of its tree", TRUE_BY, || async {
+        let theirs = eventually("mosquitto has published all of its tree", SOON, || async {
             let tree = tree(mosquitto.address, Version::V311, "$SYS/#", 1).await?;
             Ok((tree.len() >= 50).then_some(tree))
         })
         .await?;
-        let ours = eventually("so has the cluster", TRUE_BY, || async {
+        let ours = eventually("so has the cluster", SOON, || async {
             let tree = tree(cluster.address(1), Version::V311, "$SYS/#", 1).await?;
             Ok(tree.contains_key("$SYS/brokers/node-3/uptime").then_some(tree))
         })
@@ -197,7 +196,7 @@ fn values_are_the_clusters_and_outlive_its_nodes() -> Result<()> {
         let topics = ["publish/messages/received", "publish/bytes/received"];
         let [received, payload] = topics.map(|topic| format!("$SYS/broker/{topic}"));
         // Each reader publishes one message of three bytes.
-        eventually("every message and byte is counted once", TRUE_BY, || async {
+        eventually("every message and byte is counted once", SOON, || async {
             let tree = tree(cluster.address(1), Version::V5, "$SYS/broker/publish/#", 2).await?;
             let number = |topic: &str| tree.get(topic).and_then(|value| value.parse::<u64>().ok());
             let (Some(messages), Some(octets)) = (number(&received), number(&payload)) else {
@@ -220,7 +219,7 @@ fn values_are_the_clusters_and_outlive_its_nodes() -> Result<()> {
         let maximum = number(&cluster, other, "$SYS/broker/clients/maximum").await?;
         cluster.kill(leader)?;
         cluster.leader().await?;
-        let after = eventually("the next leader publishes", TRUE_BY, || async {
+        let after = eventually("the next leader publishes", SOON, || async {
             let after = number(&cluster, other, &received).await?;
             Ok((after > before).then_some(after))
         })
@@ -236,21 +235,21 @@ fn values_are_the_clusters_and_outlive_its_nodes() -> Result<()> {
             let names = tree.get("$SYS/brokers").map(String::as_str).unwrap_or_default().split(',');
             names.map(str::to_owned).collect()
         };
-        eventually("the dead node's branch ends", Duration::from_secs(60), || async {
+        until("the dead node's branch ends", || async {
             let tree = tree(cluster.address(other), Version::V5, "$SYS/#", 1).await?;
             let below = format!("$SYS/brokers/{gone}/");
             let left = tree.keys().filter(|topic| topic.starts_with(&below)).count();
-            Ok((left == 0 && !named(&tree).contains(&gone)).then_some(()))
+            Ok(left == 0 && !named(&tree).contains(&gone))
         })
         .await?;
         cluster.restart(leader)?;
         cluster.healthy().await?;
-        eventually("its branch is back, and the sums go on", TRUE_BY, || async {
+        until("its branch is back, and the sums go on", || async {
             let tree = tree(cluster.address(leader), Version::V5, "$SYS/#", 1).await?;
             let roles: Vec<_> = tree.iter().filter(|(topic, _)| topic.ends_with("/role")).collect();
             let leaders = roles.iter().filter(|(_, role)| *role == "leader").count();
             let sum: u64 = tree.get(&received).context("no sum")?.parse()?;
-            Ok((named(&tree).len() == 3 && roles.len() == 3 && leaders == 1 && sum >= after).then_some(()))
+            Ok(named(&tree).len() == 3 && roles.len() == 3 && leaders == 1 && sum >= after)
         })
         .await?;
         tell("it is gone, and back");
@@ -272,7 +271,7 @@ fn subscribers_get_what_changes() -> Result<()> {
         let mut blind =
             Client::connect(cluster.address(0), &Connect::clean(Version::V5, unique("blind"))).await?;
         blind.subscribe(1, &[("#", 1), ("+/broker/#", 1), ("+/broker/uptime", 1)]).await?;
-        for (qos, node) in [(0, 0), (1, 1), (2, 2)] {
+        let live = async |(qos, node)| {
             let mut client =
                 Client::connect(cluster.address(node), &Connect::clean(Version::V5, unique("live"))).await?;
             client.subscribe(1, &[("$SYS/broker/uptime", qos)]).await?;
@@ -282,23 +281,15 @@ fn subscribers_get_what_changes() -> Result<()> {
                 let publish = client.receive_publish().await?;
                 ensure!(publish.qos == qos && publish.topic == "$SYS/broker/uptime", "{publish}");
                 ensure!(publish.retain == last.is_none() || !publish.retain, "{publish}");
-                let uptime = seconds(&String::from_utf8(publish.payload)?)?;
+                let uptime = seconds(std::str::from_utf8(&publish.payload)?)?;
                 ensure!(last.is_none_or(|last| uptime > last), "{uptime} after {last:?}");
                 changes += u32::from(last.is_some());
                 last = Some(uptime);
-                match publish.id {
-                    Some(id) if qos == 1 => client.send(&frame::puback(id)).await?,
-                    Some(id) => {
-                        client.send(&frame::pubrec(id)).await?;
-                        client
-                            .receive_where("PUBREL", |packet| packet.to_string().starts_with("PUBREL"))
-                            .await?;
-                        client.send(&frame::pubcomp(id)).await?;
-                    }
-                    None => {}
-                }
+                client.finish(&publish).await?;
             }
-        }
+            Ok(())
+        };
+        try_join_all([(0, 0), (1, 1), (2, 2)].map(&live)).await?;
         tell("at each QoS, through each node");
         blind.publish("$SYS/broker/uptime", "never", 0, 0).await?;
         blind.silence().await?;
@@ -309,9 +300,9 @@ fn subscribers_get_what_changes() -> Result<()> {
         let first = dashboard.receive_publish().await?;
         let then = seconds(&String::from_utf8(first.payload)?)?;
         drop(dashboard);
-        eventually("time goes on", TRUE_BY, || async {
+        until("time goes on", || async {
             let now = seconds(&value(&cluster, 1, "$SYS/broker/uptime").await?)?;
-            Ok((now > then + 4).then_some(()))
+            Ok(now > then + 4)
         })
         .await?;
         let mut dashboard = Client::connect(cluster.address(1), &persistent).await?;
@@ -379,8 +370,8 @@ fn sys_is_hidden_beyond_loopback() -> Result<()> {
         // Values change meanwhile.
         for turn in 1..=3_u16 {
             let before = cluster.status_number(1, "applied").await?;
-            eventually("entries of several intervals are applied", TRUE_BY, || async {
-                Ok((cluster.status_number(1, "applied").await? > before + 4).then_some(()))
+            until("entries of several intervals are applied", || async {
+                Ok(cluster.status_number(1, "applied").await? > before + 4)
             })
             .await?;
             client.publish("open", "mine", 1, turn).await?;

@@ -4,23 +4,18 @@
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::atomic::{AtomicU16, Ordering};
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use futures::future::try_join_all;
 use nix::sys::signal::Signal;
 use quartet_tests::{
-    AckKind, Authority, Client, Cluster, ClusterOptions, Connect, DEADLINE, Issued, Packet, Tunnel,
-    TunnelOptions, Version, eventually, frame, story, unique,
+    AckKind, Authority, Client, Cluster, ClusterOptions, Connect, DEADLINE, Issued, LIMIT, Packet, SOON,
+    Tunnel, TunnelOptions, Version, frame, story, unique, until,
 };
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::process::Command;
 use tokio::time::timeout;
-
-const LIMIT: Duration = Duration::from_secs(240);
-
-/// Longer than any step takes on a loaded machine.
-const SOON: Duration = Duration::from_secs(60);
 
 /// Listeners of each node, by port: TLS, WebSocket over TLS, required certificates, optional certificates.
 const TLS: u16 = 8883;
@@ -194,11 +189,6 @@ async fn shown(tunnel: &Tunnel) -> Result<(Client, String)> {
     Ok((client, agreed.rsplit(' ').next().unwrap_or_default().to_owned()))
 }
 
-async fn logged(secured: &Secured, words: &str) -> Result<()> {
-    let what = format!("the log says {words:?}");
-    eventually(&what, SOON, || async { Ok(secured.cluster.log(0)?.contains(words).then_some(())) }).await
-}
-
 #[test]
 fn certificates_are_renewed_under_connected_clients() -> Result<()> {
     story(LIMIT, async {
@@ -209,7 +199,7 @@ fn certificates_are_renewed_under_connected_clients() -> Result<()> {
 
         secured.authority.issue("server", "/CN=node", "DNS:localhost").await?;
         secured.cluster.node(0).signal(Signal::SIGHUP)?;
-        logged(&secured, "new handshakes have the certificate in").await?;
+        secured.cluster.logs(0, &["new handshakes have the certificate in"]).await?;
         let (mut second, new) = shown(&tunnel).await?;
         ensure!(new != old, "the old certificate is shown after the reload");
         first.ping().await?;
@@ -218,16 +208,16 @@ fn certificates_are_renewed_under_connected_clients() -> Result<()> {
         let good = std::fs::read(&secured.server.certificate)?;
         std::fs::write(&secured.server.certificate, &good[..good.len() / 2])?;
         secured.cluster.node(0).signal(Signal::SIGHUP)?;
-        logged(&secured, "the configuration is not reloaded").await?;
-        logged(&secured, "listener.2.certificate").await?;
+        secured.cluster.logs(0, &["the configuration is not reloaded"]).await?;
+        secured.cluster.logs(0, &["listener.2.certificate"]).await?;
         let (mut third, still) = shown(&tunnel).await?;
         ensure!(still == new, "a broken file has changed what is shown");
 
         // Without a signal the node notices the change by itself.
         secured.authority.issue("server", "/CN=node", "DNS:localhost").await?;
-        eventually("the changed file is noticed", SOON, || async {
+        until("the changed file is noticed", || async {
             let (_, now) = shown(&tunnel).await?;
-            Ok((now != new).then_some(()))
+            Ok(now != new)
         })
         .await?;
         for client in [&mut first, &mut second, &mut third] {
@@ -291,7 +281,7 @@ fn other_bytes_than_a_tls_handshake_end_the_connection() -> Result<()> {
             ("a hello that does not go on", tls, &HELLO),
             ("nothing", wss, &[]),
         ];
-        for (what, address, bytes) in cases {
+        try_join_all(cases.map(async |(what, address, bytes)| {
             let mut socket = TcpStream::connect(address).await?;
             socket.write_all(bytes).await.ok();
             let mut answer = Vec::new();
@@ -300,7 +290,9 @@ fn other_bytes_than_a_tls_handshake_end_the_connection() -> Result<()> {
             ensure!(ended.is_ok(), "{what}: the socket stays open");
             let alert = answer.is_empty() || answer.starts_with(&[0x15, 3]);
             ensure!(alert, "{what}: answered with {answer:02x?}");
-        }
+            Ok(())
+        }))
+        .await?;
         // MQTT's own rules hold inside TLS.
         let (mut broken, _) = shown(&tunnel).await?;
         broken.send(&[0xff; 100]).await?;

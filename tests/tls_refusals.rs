@@ -4,19 +4,13 @@
 use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use quartet_tests::{Authority, Cluster, ClusterOptions, eventually, quartet, story};
+use quartet_tests::{Authority, Cluster, ClusterOptions, LIMIT, SOON, quartet, story};
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 use tokio::process::Command;
 use tokio::time::timeout;
-
-const LIMIT: Duration = Duration::from_secs(240);
-
-/// Longer than any step takes on a loaded machine.
-const SOON: Duration = Duration::from_secs(60);
 
 /// Listeners: one that requires certificates, and one that does not.
 const MUTUAL: u16 = 8893;
@@ -89,12 +83,7 @@ impl Plant {
 
     /// The log has one line with all of this.
     async fn says(&self, what: &str, words: &[&str]) -> Result<()> {
-        let wanted = format!("{what}: the log says {words:?}");
-        let found = eventually(&wanted, SOON, || async {
-            let log = self.cluster.log(0)?;
-            Ok(log.lines().any(|line| words.iter().all(|word| line.contains(word))).then_some(()))
-        });
-        found.await.with_context(|| self.cluster.log(0).unwrap_or_default())
+        self.cluster.logs(0, words).await.map(drop).with_context(|| what.to_owned())
     }
 }
 

@@ -1,21 +1,16 @@
 //! Characters in topics, filters in a packet, and the size of packets, with common programs.
 
 use std::process::Stdio;
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use quartet_tests::{
-    AckKind, Client, Cluster, ClusterOptions, Connect, Packet, Version, eventually, frame, http, quartet,
-    resident, story, tell, unique,
+    AckKind, Client, Cluster, ClusterOptions, Connect, LIMIT, Packet, SOON, Version, frame, http, quartet,
+    resident, story, tell, unique, until,
 };
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines};
 use tokio::net::TcpStream;
 use tokio::process::{Child, ChildStdout, Command};
 use tokio::time::timeout;
-
-const LIMIT: Duration = Duration::from_secs(300);
-
-const SOON: Duration = Duration::from_secs(30);
 
 /// A `mosquitto_sub` with a persistent session, and its output: messages, and with `-d` its protocol.
 struct Subscriber {
@@ -170,8 +165,8 @@ fn slow_uploads_are_bounded_together() -> Result<()> {
             }));
         }
         // 128 MiB have room for thirteen of them.
-        eventually("what has room is read", SOON, || async {
-            Ok((uploads.iter().filter(|upload| upload.is_finished()).count() >= 12).then_some(()))
+        until("what has room is read", || async {
+            Ok(uploads.iter().filter(|upload| upload.is_finished()).count() >= 12)
         })
         .await?;
         let mut small =

@@ -4,7 +4,6 @@
 //! The protocol's tests also run over WebSocket; the harness cuts what a client sends into frames in four ways.
 
 use std::net::{SocketAddr, TcpListener};
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use nix::sys::signal::Signal;
@@ -12,10 +11,9 @@ use quartet_tests::websocket::{
     BINARY, CLOSE, CONTINUATION, FIELDS, Frame, PING, PONG, TEXT, WebSocket, client_frame, request,
 };
 use quartet_tests::{
-    AckKind, Client, Cluster, ClusterOptions, Connect, DEADLINE, Packet, Version, frame, story, tell, unique,
+    AckKind, Client, Cluster, ClusterOptions, Connect, DEADLINE, LIMIT, Packet, SOON, Version, frame, story,
+    tell, unique,
 };
-
-const LIMIT: Duration = Duration::from_secs(240);
 
 const ALL: [Version; 3] = [Version::V31, Version::V311, Version::V5];
 
@@ -285,7 +283,7 @@ fn close_frames_give_the_reason() -> Result<()> {
             ensure!(said.0 == 1001 && said.1.contains("is stopping"), "{said:?}");
         }
         ensure!(closed(&mut request).await?.close_code() == Some(1001), "before CONNECT too");
-        let status = cluster.node(2).ended(Duration::from_secs(30)).await?;
+        let status = cluster.node(2).ended(SOON).await?;
         ensure!(status.success(), "{status}");
         Ok(())
     })

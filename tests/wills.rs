@@ -5,14 +5,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use futures::future::try_join_all;
 use quartet_tests::{
-    BOTH, Brokers, Client, Cluster, Connect, Expected, History, Load, Publisher, Reader, Subscriber, Version,
-    Will, frame, size, story, tell, unique,
+    BOTH, Brokers, Client, Cluster, Connect, Expected, History, LIMIT, Load, Publisher, Reader, Subscriber,
+    Version, Will, frame, size, story, tell, unique,
 };
 use tokio::task::JoinSet;
 use tokio::time::Instant;
-
-const LIMIT: Duration = Duration::from_secs(240);
 
 /// How long a node may be silent before its connections end, as configured for these clusters: the minimum.
 const SILENCE: Duration = Duration::from_secs(10);
@@ -82,59 +81,57 @@ impl Witness {
 fn every_end_but_a_normal_disconnect_publishes_the_will() -> Result<()> {
     story(LIMIT, async {
         let brokers = Brokers::find().await?;
-        for (turn, version) in BOTH.into_iter().enumerate() {
-            for qos in [0, 1, 2] {
-                let topic = unique("will");
-                let mut witness = Witness::new(brokers.address(turn), &topic).await?;
-                let name = |end: &str| format!("{end}-{version}-{qos}");
-                let connect = |end: &str| with_will(version, &topic, &unique(&name(end)), qos, 0);
+        let round = async |(turn, version): (usize, Version), qos| {
+            let topic = unique("will");
+            let mut witness = Witness::new(brokers.address(turn), &topic).await?;
+            let name = |end: &str| format!("{end}-{version}-{qos}");
+            let connect = |end: &str| with_will(version, &topic, &unique(&name(end)), qos, 0);
 
-                let normal = connect("normal");
-                let mut client = Client::connect(brokers.address(1), &normal).await?;
-                client.send(&frame::disconnect()).await?;
+            let normal = connect("normal");
+            let mut client = Client::connect(brokers.address(1), &normal).await?;
+            client.send(&frame::disconnect()).await?;
 
-                let lost = connect("lost");
-                let mut client = Client::connect(brokers.address(1), &lost).await?;
-                client.publish(&format!("{topic}/last"), "last word", 2, 1).await?;
-                client.reset()?;
-                witness.waits_for(&lost.client_id, SLACK).await?;
-                let order: Vec<_> = witness.subscriber.delivered().iter().map(|one| &one.payload).collect();
-                ensure!(order == [b"last word".as_slice(), lost.client_id.as_bytes()], "{order:?}");
+            let lost = connect("lost");
+            let mut client = Client::connect(brokers.address(1), &lost).await?;
+            client.publish(&format!("{topic}/last"), "last word", 2, 1).await?;
+            client.reset()?;
+            witness.waits_for(&lost.client_id, SLACK).await?;
+            let order: Vec<_> = witness.subscriber.delivered().iter().map(|one| &one.payload).collect();
+            ensure!(order == [b"last word".as_slice(), lost.client_id.as_bytes()], "{order:?}");
 
-                let taken = connect("taken");
-                let _old = Client::connect(brokers.address(1), &taken).await?;
-                let mut new = Client::connect(brokers.address(2), &taken).await?;
-                witness.waits_for(&taken.client_id, SLACK).await?;
-                new.send(&frame::disconnect()).await?;
+            let taken = connect("taken");
+            let _old = Client::connect(brokers.address(1), &taken).await?;
+            let mut new = Client::connect(brokers.address(2), &taken).await?;
+            witness.waits_for(&taken.client_id, SLACK).await?;
+            new.send(&frame::disconnect()).await?;
 
-                let silent = Connect { keep_alive: 1, ..connect("silent") };
-                let _silent = Client::connect(brokers.address(2), &silent).await?;
-                let broken = connect("broken");
-                let mut client = Client::connect(brokers.address(2), &broken).await?;
-                // A second CONNECT [MQTT-3.1.0-2].
-                client.send(&broken.bytes()).await?;
-                witness.waits_for(&broken.client_id, SLACK).await?;
-                let asked = connect("asked");
-                if version.is_v5() {
-                    let mut client = Client::connect(brokers.address(0), &asked).await?;
-                    client.send(&WITH_WILL).await?;
-                    witness.waits_for(&asked.client_id, SLACK).await?;
-                }
-                witness.waits_for(&silent.client_id, SLACK).await?;
-
-                let heard = witness.heard(brokers.address(1)).await?;
-                let mut expected: Vec<_> = [&lost, &taken, &silent, &broken].map(|one| &one.client_id).into();
-                expected.extend(version.is_v5().then_some(&asked.client_id));
-                for name in expected {
-                    ensure!(heard.get(name) == Some(&1), "{name}: heard {heard:?}");
-                }
-                ensure!(
-                    !heard.contains_key(&normal.client_id),
-                    "a will after a normal DISCONNECT: {heard:?}"
-                );
+            let silent = Connect { keep_alive: 1, ..connect("silent") };
+            let _silent = Client::connect(brokers.address(2), &silent).await?;
+            let broken = connect("broken");
+            let mut client = Client::connect(brokers.address(2), &broken).await?;
+            // A second CONNECT [MQTT-3.1.0-2].
+            client.send(&broken.bytes()).await?;
+            witness.waits_for(&broken.client_id, SLACK).await?;
+            let asked = connect("asked");
+            if version.is_v5() {
+                let mut client = Client::connect(brokers.address(0), &asked).await?;
+                client.send(&WITH_WILL).await?;
+                witness.waits_for(&asked.client_id, SLACK).await?;
             }
-        }
-        Ok(())
+            witness.waits_for(&silent.client_id, SLACK).await?;
+
+            let heard = witness.heard(brokers.address(1)).await?;
+            let mut expected: Vec<_> = [&lost, &taken, &silent, &broken].map(|one| &one.client_id).into();
+            expected.extend(version.is_v5().then_some(&asked.client_id));
+            for name in expected {
+                ensure!(heard.get(name) == Some(&1), "{name}: heard {heard:?}");
+            }
+            ensure!(!heard.contains_key(&normal.client_id), "a will after a normal DISCONNECT: {heard:?}");
+            Ok(())
+        };
+        let rounds =
+            BOTH.into_iter().enumerate().flat_map(|version| [0, 1, 2].map(|qos| round(version, qos)));
+        try_join_all(rounds).await.map(drop)
     })
 }
 
@@ -159,8 +156,8 @@ fn a_node_dies_with_its_clients() -> Result<()> {
         }
         let elsewhere = Client::connect(cluster.address(other), &before).await?;
 
-        elsewhere.reset()?;
         let lost = Instant::now();
+        elsewhere.reset()?;
         cluster.kill(killed)?;
         let dead = Instant::now();
         // It returns before the cluster has noticed: a takeover within the delay [MQTT-3.1.3-9].

@@ -1,13 +1,13 @@
 //! The console in Chromium. The tests are the scripts in `console/`; each starts its own `quartet dev`.
 
 use anyhow::{Result, ensure};
-use quartet_tests::{Dev, package, quartet_binary, story, tell};
+use quartet_tests::{Dev, LIMIT, package, quartet_binary, story, tell};
 use tokio::process::Command;
 
-use crate::browser::{LIMIT, modules};
+use crate::browser::modules;
 
 fn run(script: &str) -> Result<()> {
-    story(2 * LIMIT, async {
+    story(3 * LIMIT, async {
         let home = tempfile::tempdir()?;
         let ports = Dev::prepare(&home.path().join("dev"), &[])?;
         let output = Command::new("node")

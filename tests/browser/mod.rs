@@ -11,13 +11,10 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use quartet_tests::{Dev, quartet, story, tell, unique};
-use serde_json::Value;
+use quartet_tests::{Dev, LIMIT, story, tell, unique};
 use site::Site;
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
-
-const LIMIT: Duration = Duration::from_secs(500);
 
 /// Longest until the page says its next word: a browser starts slowly on a busy machine.
 const NEXT_WORD: Duration = Duration::from_secs(180);
@@ -65,16 +62,6 @@ async fn modules(sort: &str) -> Result<String> {
     Ok(String::from_utf8(output.stdout)?.trim().to_owned())
 }
 
-/// The node, counted from 1, that holds a client's connection.
-async fn node_of(dev: &Dev, client_id: &str) -> Result<u16> {
-    let directory = dev.directory().to_string_lossy().into_owned();
-    let shown = quartet(["session", "show", client_id, "--dir", &directory, "--json"]).await?;
-    let shown: Value = serde_json::from_str(&shown.expect_code(0)?.stdout)?;
-    let name = shown["connection"]["node"].as_str().with_context(|| format!("not connected: {shown}"))?;
-    let number = name.strip_prefix("node-").and_then(|number| number.parse().ok());
-    number.with_context(|| format!("a node of quartet dev is called {name}"))
-}
-
 /// The page's next word that means something.
 async fn word(site: &mut Site) -> Result<String> {
     loop {
@@ -107,7 +94,7 @@ fn mqtt_js_in_chromium_across_a_death() -> Result<()> {
             let mut browser = browse(&url, &home.path().join(version))?;
             let half = word(&mut site).await?;
             ensure!(half == "half", "{version}: {half}");
-            dev.kill_node(node_of(&dev, &names[victim]).await?).await?;
+            dev.kill_node(dev.node_of(&names[victim]).await?).await?;
             let last = word(&mut site).await?;
             ensure!(last == "ok", "{version}: {last}");
             browser.kill().await?;

@@ -7,27 +7,16 @@
 use std::process::Stdio;
 
 use anyhow::{Context, Result, ensure};
-use quartet_tests::{Dev, quartet, story, tell, unique};
-use serde_json::Value;
+use quartet_tests::{Dev, LIMIT, story, tell, unique};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Command;
 use tokio::time::timeout;
 
+use crate::clients::CLIENT_LIMIT;
 use crate::clients::installed::{installed, program};
-use crate::clients::{CLIENT_LIMIT, LIMIT};
 
 /// Messages of each run, half of them before the death.
 const COUNT: &str = "1000";
-
-/// The node, counted from 1, that holds a client's connection.
-pub(crate) async fn node_of(dev: &Dev, client_id: &str) -> Result<u16> {
-    let directory = dev.directory().to_string_lossy().into_owned();
-    let shown = quartet(["session", "show", client_id, "--dir", &directory, "--json"]).await?;
-    let shown: Value = serde_json::from_str(&shown.expect_code(0)?.stdout)?;
-    let name = shown["connection"]["node"].as_str().with_context(|| format!("not connected: {shown}"))?;
-    let number = name.strip_prefix("node-").and_then(|number| number.parse().ok());
-    number.with_context(|| format!("a node of quartet dev is called {name}"))
-}
 
 /// The version of a run, and whose node dies: the first client's (0) or the second's (1).
 type Run = (&'static str, usize);
@@ -50,7 +39,7 @@ async fn across_a_death(name: &str, runs: &[Run], start: impl Fn() -> Command) -
         let mut lines = BufReader::new(client.stdout.take().context("no stdout")?).lines();
         let half = timeout(CLIENT_LIMIT, lines.next_line()).await.context("it does not get half-way")??;
         if half.as_deref() == Some("half") {
-            dev.kill_node(node_of(&dev, &names[victim]).await?).await?;
+            dev.kill_node(dev.node_of(&names[victim]).await?).await?;
         }
         let last = timeout(CLIENT_LIMIT, lines.next_line()).await.context("it does not end")??;
         let output = timeout(CLIENT_LIMIT, client.wait_with_output()).await.context("it does not end")??;

@@ -7,13 +7,11 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use quartet_tests::{
-    Connect, Dev, Expected, History, Load, PortBlock, Publisher, Reader, Version, eventually, numbered,
-    quartet, story, tell, unique,
+    Connect, Dev, Expected, History, LIMIT, Load, PortBlock, Publisher, Reader, SOON, Version, eventually,
+    numbered, story, tell, unique,
 };
 use tokio::process::Command;
 
-use crate::clients::LIMIT;
-use crate::clients::across_a_death::node_of;
 use crate::clients::beside::Beside;
 
 /// Messages in each direction, before and after the death.
@@ -69,12 +67,7 @@ async fn bridge(dev: &Dev, home: &Path) -> Result<()> {
     std::fs::write(&file, configuration(ports.first(), dev.address(), &name, &topic))?;
     let mut process = Beside::start("mosquitto", Command::new("mosquitto").arg("-v").arg("-c").arg(&file))?;
 
-    let directory = dev.directory().to_string_lossy().into_owned();
-    let subscribed = || async {
-        let shown = quartet(["session", "show", &name, "--dir", &directory]).await?;
-        Ok(shown.stdout.contains(&format!("{topic}/down/#")).then_some(()))
-    };
-    let connected = eventually("the bridge has subscribed", Duration::from_secs(30), subscribed).await;
+    let connected = dev.has_subscribed(&name, &format!("{topic}/down/#")).await;
     connected.map_err(|error| error.context(format!("mosquitto said {:#?}", process.said())))?;
 
     let connect = |name: &str| Connect::kept(Version::V311, unique(name));
@@ -101,11 +94,8 @@ async fn bridge(dev: &Dev, home: &Path) -> Result<()> {
         anyhow::Ok(())
     };
     both(HALF).await?;
-    dev.kill_node(node_of(dev, &name).await?).await?;
-    eventually("the bridge is connected again", Duration::from_secs(60), || async {
-        Ok(node_of(dev, &name).await.ok())
-    })
-    .await?;
+    dev.kill_node(dev.node_of(&name).await?).await?;
+    eventually("the bridge is connected again", SOON, || async { Ok(dev.node_of(&name).await.ok()) }).await?;
     both(HALF).await?;
     stop.send_replace(true);
     let sent = publishing.await??;

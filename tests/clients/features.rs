@@ -13,14 +13,14 @@ use std::path::Path;
 use std::process::Stdio;
 
 use anyhow::{Context, Result, bail, ensure};
-use quartet_tests::{Dev, story, tell};
+use quartet_tests::{Dev, LIMIT, story, tell};
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout};
 use tokio::time::timeout;
 
+use crate::clients::CLIENT_LIMIT;
 use crate::clients::installed::{installed, program};
 use crate::clients::rumqttc_features::{self, Deaths};
-use crate::clients::{CLIENT_LIMIT, LIMIT};
 
 /// The headings of the two tables.
 const FEATURES: &str = "Features";

@@ -15,8 +15,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use quartet_tests::{
-    Connect, Dev, Expected, History, Subscriber, Version, eventually, numbered, parse_numbered, story, tell,
-    unique,
+    Connect, Dev, Expected, History, LIMIT, Subscriber, Version, eventually, numbered, parse_numbered, story,
+    tell, unique,
 };
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::ChildStdin;
@@ -24,11 +24,10 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
-use crate::clients::across_a_death::node_of;
+use crate::clients::CLIENT_LIMIT;
 use crate::clients::beside::Beside;
 use crate::clients::features::table;
 use crate::clients::installed::{compiled, installed};
-use crate::clients::{CLIENT_LIMIT, LIMIT};
 
 /// The heading of the table.
 const HEADING: &str = "Go, Java and C";
@@ -215,7 +214,7 @@ fn across_deaths(libraries: &[Library], variables: &[(&str, &str)]) -> Result<()
         while let Some(next) = all.iter().position(|running| running.deaths < deaths) {
             let mut nodes = Vec::new();
             for running in &all {
-                let node = || async { node_of(&dev, running.library.client_id).await.map(Some) };
+                let node = || async { dev.node_of(running.library.client_id).await.map(Some) };
                 nodes.push(eventually("the program is connected", CLIENT_LIMIT, node).await?);
             }
             flow(&all, u64::MAX, WINDOW / 4).await?;

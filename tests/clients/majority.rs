@@ -8,13 +8,11 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use quartet_tests::{
-    Client, Connect, Dev, Expected, History, Publisher, QUIET, Reader, Version, eventually, frame, numbered,
-    story, tell, unique,
+    Client, Connect, Dev, Expected, History, LIMIT, Publisher, QUIET, Reader, Version, eventually, frame,
+    numbered, story, tell, unique,
 };
 use tokio::process::Command;
 
-use crate::clients::LIMIT;
-use crate::clients::across_a_death::node_of;
 use crate::clients::beside::Beside;
 use crate::clients::installed::{installed, program};
 
@@ -102,12 +100,6 @@ fn defaults_over_a_loss_of_majority() -> Result<()> {
             subscribers.push((subscriber, own, name));
         }
 
-        // First one node dies, which holds a mosquitto_sub, then two at once.
-        dev.kill_node(node_of(&dev, &subscribers[0].2).await?).await?;
-        for (subscriber, own, _) in &subscribers {
-            until_heard(&dev, own, "after a death", subscriber, "after a death").await?;
-        }
-        dev.serves().await?;
         let before: Vec<usize> = gateways.iter().map(|(gateway, ..)| gateway.times("closed")).collect();
         dev.kill_node(1).await?;
         dev.kill_node(2).await?;
@@ -118,6 +110,12 @@ fn defaults_over_a_loss_of_majority() -> Result<()> {
 
         for (subscriber, own, _) in &mut subscribers {
             until_heard(&dev, own, "after a majority", subscriber, "after a majority").await?;
+            subscriber.runs()?;
+        }
+        // Then one node dies, which holds a mosquitto_sub. The rest does not wait for its return.
+        dev.kill_node(dev.node_of(&subscribers[0].2).await?).await?;
+        for (subscriber, own, _) in &mut subscribers {
+            until_heard(&dev, own, "after a death", subscriber, "after a death").await?;
             subscriber.runs()?;
         }
         let mut sent = Vec::new();

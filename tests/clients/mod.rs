@@ -46,9 +46,6 @@ use anyhow::{Context, Result, ensure};
 use tokio::process::Command;
 use tokio::time::timeout;
 
-/// Longest that one test takes.
-const LIMIT: Duration = Duration::from_secs(400);
-
 /// Longest that one step of a client's work takes.
 const CLIENT_LIMIT: Duration = Duration::from_secs(180);
 

@@ -1,15 +1,14 @@
 //! Debian's `mosquitto_pub` and `mosquitto_sub`, with 3.1, 3.1.1 and 5.0 and every QoS.
 
 use std::process::Stdio;
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use quartet_tests::{Dev, quartet, story, unique};
+use quartet_tests::{Dev, LIMIT, story, unique};
 use tokio::io::AsyncReadExt as _;
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use crate::clients::{CLIENT_LIMIT, LIMIT, run};
+use crate::clients::{CLIENT_LIMIT, run};
 
 #[test]
 fn mosquitto_clients_at_every_qos() -> Result<()> {
@@ -26,16 +25,7 @@ fn mosquitto_clients_at_every_qos() -> Result<()> {
                 subscribe.args(["-i", &name]).stdout(Stdio::piped()).kill_on_drop(true);
                 let mut subscriber =
                     subscribe.spawn().context("mosquitto_sub cannot be started: is it installed?")?;
-                let directory = dev.directory().to_string_lossy().into_owned();
-                quartet_tests::eventually(
-                    "mosquitto_sub has subscribed",
-                    Duration::from_secs(20),
-                    || async {
-                        let shown = quartet(["session", "show", &name, "--dir", &directory]).await?;
-                        Ok(shown.stdout.contains(&topic).then_some(()))
-                    },
-                )
-                .await?;
+                dev.has_subscribed(&name, &topic).await?;
                 let publish = |more: &[&str]| {
                     let mut command = Command::new("mosquitto_pub");
                     command.args(["-p", &port, "-V", version, "-q", qos, "-t", &topic]).args(more);

@@ -2,17 +2,14 @@
 //! identifier that a message carries: each must get every message once, whatever the other has subscribed to.
 
 use std::path::Path;
-use std::time::Duration;
 
 use anyhow::{Context, Result};
 use quartet_tests::{
-    Connect, Dev, Expected, Load, Publisher, Version, eventually, numbered, quartet, story, tell, unique,
+    Connect, Dev, Expected, LIMIT, Load, Publisher, Version, eventually, numbered, story, tell, unique,
 };
 use serde_json::{Value, json};
 use tokio::process::Command;
 
-use crate::clients::LIMIT;
-use crate::clients::across_a_death::node_of;
 use crate::clients::beside::{Beside, history};
 use crate::clients::installed::installed;
 
@@ -75,19 +72,15 @@ fn node_red_overlapping_inputs() -> Result<()> {
             .arg(home.path().join("user"));
         let mut node_red = Beside::start("Node-RED", command.arg("--settings").arg(&settings).arg(&flow))?;
         node_red.says("Connected to broker", 1).await?;
-        let directory = dev.directory().to_string_lossy().into_owned();
-        eventually("both inputs have subscribed", Duration::from_secs(20), || async {
-            let shown = quartet(["session", "show", &client_id, "--dir", &directory]).await?;
-            let there = FILTERS.iter().all(|filter| shown.stdout.contains(&format!("{topic}/{filter}")));
-            Ok(there.then_some(()))
-        })
-        .await?;
+        for filter in FILTERS {
+            dev.has_subscribed(&client_id, &format!("{topic}/{filter}")).await?;
+        }
 
         let publisher = Publisher::new(Connect::kept(Version::V311, unique("meter")));
         let meter = format!("{topic}/power");
         let mut load = Load::start(vec![dev.address()], publisher, &meter, 2, 4);
         load.acknowledged(HALF).await?;
-        dev.kill_node(node_of(&dev, &client_id).await?).await?;
+        dev.kill_node(dev.node_of(&client_id).await?).await?;
         node_red.says("Connected to broker", 2).await?;
         load.acknowledged(load.count() + HALF).await?;
         let report = load.stop().await?;

@@ -8,12 +8,11 @@ use std::process::Stdio;
 
 use anyhow::{Context as _, Result, ensure};
 use quartet_tests::{
-    Certificates, Cluster, ClusterOptions, Finished, Loopback, quartet_binary, story, unique,
+    Certificates, Cluster, ClusterOptions, Finished, LIMIT, Loopback, package, quartet_binary, story, unique,
 };
 use tempfile::TempDir;
 use tokio::process::Command;
 
-use crate::clients::LIMIT;
 use crate::clients::beside::Beside;
 
 /// A shell line, a part of its output, its exit code with Mosquitto's clients, and that with `quartet pub` and `sub`.
@@ -164,7 +163,7 @@ impl Shell {
             .current_dir(&self.home)
             .stdin(Stdio::null());
         command.env("PUB", format!("{prefix}pub")).env("SUB", format!("{prefix}sub"));
-        command.env("H", self.host().to_string()).env("T", &topic).env("TESTS", env!("CARGO_MANIFEST_DIR"));
+        command.env("H", self.host().to_string()).env("T", &topic).env("TESTS", package());
         let output = command.env("XDG_CONFIG_HOME", "none").env("TZ", "IST-5:30").output().await?;
         let text = |bytes| String::from_utf8_lossy(bytes).replace(&topic, "TOPIC");
         Ok(Finished {

@@ -15,13 +15,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use quartet_tests::{Dev, eventually, story, tell, unique};
+use quartet_tests::{Dev, LIMIT, eventually, story, tell, unique};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use crate::clients::across_a_death::node_of;
-use crate::clients::{CLIENT_LIMIT, LIMIT};
+use crate::clients::CLIENT_LIMIT;
 
 /// Messages before the death, and again after a connection was lost.
 const HALF: u64 = 500;
@@ -185,7 +184,7 @@ macro_rules! clients {
                 let (half, is_half) = oneshot::channel();
                 let killing = async {
                     is_half.await?;
-                    dev.kill_node(node_of(dev, &names[victim]).await?).await
+                    dev.kill_node(dev.node_of(&names[victim]).await?).await
                 };
                 let publishing = publish(publisher.0.clone(), topic, &told, half);
                 let all = async { tokio::try_join!(publishing, killing) };

@@ -3,20 +3,15 @@
 use std::fs;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use quartet_tests::{Cluster, Loopback, eventually, http, story};
+use quartet_tests::{Cluster, LIMIT, Loopback, http, story, until};
 use serde_json::Value;
 
-use crate::deploy::LIMIT;
 use crate::deploy::tools::{Running, deploy, start};
 
 /// What has to hold for so many seconds before an alert fires, holds for one here. Nothing else of the rules is changed.
 const FASTER: u64 = 6;
-
-/// The longest `for` that is waited for here, some elections, and a loaded machine.
-const SOON: Duration = Duration::from_secs(90);
 
 /// The shipped rules, with less patience.
 fn rules() -> Result<String> {
@@ -74,7 +69,7 @@ impl Prometheus {
 
     async fn until(&self, alert: &str, fires: bool) -> Result<()> {
         let what = format!("{alert} {}", if fires { "fires" } else { "ends" });
-        eventually(&what, SOON, || async { Ok((self.fires(alert).await? == fires).then_some(())) }).await
+        until(&what, || async { Ok(self.fires(alert).await? == fires) }).await
     }
 }
 
@@ -83,8 +78,8 @@ fn alerts_fire_when_nodes_die() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::start().await?;
         let prometheus = Prometheus::watch(&cluster, &cluster.directory().join("prometheus"))?;
-        eventually("all nodes are watched", SOON, || async {
-            Ok((prometheus.value("count(quartet_raft_term)").await? == Some(3.0)).then_some(()))
+        until("all nodes are watched", || async {
+            Ok(prometheus.value("count(quartet_raft_term)").await? == Some(3.0))
         })
         .await?;
 

@@ -4,23 +4,18 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use quartet_tests::{
-    Client, Connect, Event, Machines, Publisher, Step, Subscriber, Version, eventually, http, quartet, story,
-    unique,
+    Client, Connect, Event, LIMIT, Machines, Publisher, SOON, Step, Subscriber, Version, eventually, http,
+    quartet, story, unique,
 };
 
-use crate::deploy::LIMIT;
 use crate::deploy::tools::{content, deploy, start};
 
 /// The machines of the examples: three nodes, and the balancer.
 const NAMES: [&str; 4] = ["10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.10"];
 const BALANCER: usize = 3;
-
-/// Elections, checks of the balancer, and a loaded machine.
-const SOON: Duration = Duration::from_secs(60);
 
 /// What the guide has nodes listen at for a balancer.
 fn listeners() -> Result<String> {

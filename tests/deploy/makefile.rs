@@ -1,9 +1,8 @@
 //! What `make run` passes on to `quartet dev`.
 
 use anyhow::{Result, ensure};
-use quartet_tests::story;
+use quartet_tests::{LIMIT, story};
 
-use crate::deploy::LIMIT;
 use crate::deploy::tools::{content, deploy};
 
 /// `make run` without the build, with `echo` as the program and a PORT in the environment.

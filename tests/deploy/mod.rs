@@ -18,14 +18,10 @@ mod package;
 mod service;
 mod tools;
 
-use std::time::Duration;
-
 use anyhow::{Result, ensure};
-use quartet_tests::{quartet, story};
+use quartet_tests::{LIMIT, quartet, story};
 
 use tools::{content, deploy, here, python};
-
-const LIMIT: Duration = Duration::from_secs(240);
 
 #[test]
 fn manifests_are_right() -> Result<()> {

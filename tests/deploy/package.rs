@@ -1,9 +1,8 @@
 //! The files of a release: built of this binary, opened, and used from where they lie.
 
 use anyhow::{Context, Result, ensure};
-use quartet_tests::{quartet_binary, story};
+use quartet_tests::{LIMIT, quartet_binary, story};
 
-use crate::deploy::LIMIT;
 use crate::deploy::tools::{content, deploy, python};
 
 #[test]

@@ -1,17 +1,11 @@
 //! The service of the package: its configuration as it is installed, on a machine of its own, with systemd's socket.
 
-use std::time::Duration;
-
 use anyhow::{Context, Result, ensure};
 use nix::sys::signal::Signal;
-use quartet_tests::{Client, Connect, Machines, Version, story, unique};
+use quartet_tests::{Client, Connect, LIMIT, Machines, SOON, Version, story, unique};
 use tokio::net::UnixDatagram;
 
-use crate::deploy::LIMIT;
 use crate::deploy::tools::deploy;
-
-/// A start or a stop, on a loaded machine.
-const SOON: Duration = Duration::from_secs(60);
 
 /// Reads what systemd is told until it is this.
 async fn told(socket: &UnixDatagram, awaited: &str) -> Result<()> {

@@ -4,9 +4,9 @@ use std::fs;
 use std::net::TcpListener;
 
 use anyhow::{Result, ensure};
-use quartet_tests::{Loopback, quartet, story};
+use quartet_tests::{LIMIT, Loopback, quartet, story};
 
-use crate::first_hour::{LIMIT, says};
+use crate::first_hour::says;
 
 #[test]
 fn errors_of_toml_name_their_likely_cause() -> Result<()> {

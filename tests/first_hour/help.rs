@@ -1,9 +1,9 @@
 //! Help, and answers to commands that do not exist.
 
 use anyhow::{Result, ensure};
-use quartet_tests::{quartet, story};
+use quartet_tests::{LIMIT, quartet, story};
 
-use crate::first_hour::{LIMIT, at_terminal, fits, into_closed_pipe, says};
+use crate::first_hour::{at_terminal, fits, into_closed_pipe, says};
 
 #[test]
 fn the_help_of_every_command_fits_80_columns() -> Result<()> {

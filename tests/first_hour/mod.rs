@@ -5,21 +5,13 @@ mod help;
 mod running;
 
 use std::process::Stdio;
-use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use quartet_tests::{Finished, package, quartet_binary, story};
+use quartet_tests::{Finished, LIMIT, package, quartet_binary, story};
 use tokio::process::Command;
 
-const LIMIT: Duration = Duration::from_secs(120);
-
 async fn finish(command: &mut Command) -> Result<Finished> {
-    let output = command.stdin(Stdio::null()).kill_on_drop(true).output().await?;
-    Ok(Finished {
-        code: output.status.code(),
-        stdout: String::from_utf8(output.stdout)?,
-        stderr: String::from_utf8(output.stderr)?,
-    })
+    Ok(command.stdin(Stdio::null()).kill_on_drop(true).output().await?.into())
 }
 
 /// Runs `quartet` at a terminal, and types `keys` at its first prompt.

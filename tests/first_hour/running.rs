@@ -3,11 +3,11 @@
 use std::fs;
 
 use anyhow::{Result, ensure};
-use quartet_tests::{Client, Connect, Loopback, Version, quartet, quartet_binary, story};
+use quartet_tests::{Client, Connect, LIMIT, Loopback, Version, quartet, quartet_binary, story};
 use tempfile::TempDir;
 use tokio::process::{Child, Command};
 
-use crate::first_hour::{LIMIT, at_terminal, finish, fits, into_closed_pipe, says};
+use crate::first_hour::{at_terminal, finish, fits, into_closed_pipe, says};
 
 /// One node with a password file. Its log goes into a closed pipe, which must not stop it.
 struct Node {

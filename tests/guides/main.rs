@@ -14,19 +14,15 @@ mod stage;
 use std::fs;
 use std::path::Path;
 use std::process::ExitCode;
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use libtest_mimic::{Arguments, Failed, Trial};
-use quartet_tests::{story, tell};
+use quartet_tests::{LIMIT, story, tell};
 
 use guide::Guide;
 
 /// Guides that are followed at once: they wait most of their time.
 const AT_ONCE: usize = 4;
-
-/// Longest that a guide may take, with what is prepared for it.
-const LIMIT: Duration = Duration::from_secs(170);
 
 /// It is followed on a real Kubernetes, by `tests/kubernetes`.
 const ON_KUBERNETES: &str = "docs/kubernetes.md";

@@ -2,10 +2,10 @@
 
 use anyhow::{Result, ensure};
 use libtest_mimic::Trial;
-use quartet_tests::story;
+use quartet_tests::{LIMIT, story};
 
 use crate::guide::Guide;
-use crate::{LIMIT, stage, trial};
+use crate::{stage, trial};
 
 /// Name, guide, and what must be said of it; nothing where it is right.
 const GUIDES: &[(&str, &str, &str)] = &[
@@ -19,7 +19,7 @@ const GUIDES: &[(&str, &str, &str)] = &[
     ("in_a_pipe_too", "```sh\nquartet clients list | cat\n```\n", "planted.md:2: exit code 2"),
     (
         "and_in_the_background",
-        "```sh\nquartet sub -q 7 -t a &\nsleep 1\n```\n",
+        "```sh\nquartet sub -q 7 -t a &\nwhile [ -d /proc/$! ]; do sleep 0.1; done\n```\n",
         "planted.md:2: that was no command in the background",
     ),
     (

@@ -20,7 +20,7 @@ use tokio::process::Command;
 use crate::guide::{Guide, How, exchanges, missing};
 
 /// Longest that one guide may take on a loaded machine.
-const LIMIT: Duration = Duration::from_secs(150);
+const LONGEST: Duration = Duration::from_secs(150);
 
 /// Follows a guide from its beginning to its end.
 ///
@@ -65,10 +65,10 @@ pub(crate) async fn play(guide: &Guide) -> Result<()> {
         }
     }
     let mut machine = machine.spawn().context("starting unshare, of util-linux")?;
-    let ended = tokio::time::timeout(LIMIT, machine.wait()).await;
+    let ended = tokio::time::timeout(LONGEST, machine.wait()).await;
     let said = String::from_utf8_lossy(&fs::read(&log)?).into_owned();
     match ended {
-        Err(_) => bail!("{} is not at its end after {LIMIT:?}:\n{said}", guide.path),
+        Err(_) => bail!("{} is not at its end after {LONGEST:?}:\n{said}", guide.path),
         Ok(status) => ensure!(status?.success(), "{said}{}", refused(&said)),
     }
     for (line, place, expected) in sessions {

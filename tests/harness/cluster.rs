@@ -4,7 +4,6 @@ use std::fmt::Write as _;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
-use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use nix::sys::signal::Signal;
@@ -12,11 +11,10 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::story::{keep_fault, keep_last_words};
-use crate::{Certificates, Client, Connect, Finished, Loopback, NodeProcess, Version, eventually, quartet};
-
-/// How long a cluster may take until it serves: a failover takes a second or two, a cold start on a loaded machine
-/// longer.
-const SERVES: Duration = Duration::from_secs(60);
+use crate::{
+    Certificates, Client, Connect, Finished, Loopback, NodeProcess, SOON, Version, eventually, http, quartet,
+    until,
+};
 
 /// How a cluster differs from the usual one.
 #[derive(Clone, Debug)]
@@ -183,10 +181,16 @@ impl Cluster {
         self.certificates.as_ref().context("a cluster without certificates")
     }
 
-    /// The flags that name the node and the certificate for a command.
-    fn asks(&self, address: &str) -> Vec<String> {
-        let shown = self.certificates.as_ref().map(|certificates| certificates.flags(OPERATOR));
-        ["--address".to_owned(), address.to_owned()].into_iter().chain(shown.into_iter().flatten()).collect()
+    /// Runs `quartet` with these words against a node, with the operator's certificate if there is one.
+    ///
+    /// # Errors
+    ///
+    /// The command cannot be run.
+    pub async fn run(&self, node: usize, words: &[&str]) -> Result<Finished> {
+        let mut words: Vec<String> = words.iter().map(|word| (*word).to_owned()).collect();
+        words.extend(["--address".to_owned(), self.peer_address(node).to_string()]);
+        words.extend(self.certificates.iter().flat_map(|certificates| certificates.flags(OPERATOR)));
+        quartet(words).await
     }
 
     /// Runs `quartet cluster …` through the first running node.
@@ -195,9 +199,7 @@ impl Cluster {
     ///
     /// No node runs, or the command cannot be run.
     pub async fn command(&self, words: &[&str]) -> Result<Finished> {
-        let address = self.any_peer()?;
-        let words = ["cluster"].iter().chain(words).map(|word| (*word).to_owned());
-        quartet(words.chain(self.asks(&address))).await
+        self.run(self.first_running()?, &[&["cluster"], words].concat()).await
     }
 
     /// Starts a joining node and adds it, as an operator does.
@@ -206,13 +208,12 @@ impl Cluster {
     ///
     /// It does not become a voter that serves.
     pub async fn add(&mut self, node: usize) -> Result<Finished> {
-        let address = self.any_peer()?;
+        let asked = self.first_running()?;
         if !self.nodes[node].is_started() {
             self.nodes[node].start()?;
         }
         let at = self.peer_address(node).to_string();
-        let words = ["cluster", "add", &name(node), &at, "--timeout", "60s"].map(str::to_owned);
-        quartet(words.into_iter().chain(self.asks(&address))).await?.expect_code(0)
+        self.run(asked, &["cluster", "add", &name(node), &at, "--timeout", "60s"]).await?.expect_code(0)
     }
 
     /// How many nodes it has, dead or alive.
@@ -274,6 +275,67 @@ impl Cluster {
         self.nodes[node].log()
     }
 
+    /// Waits for a line of a node's log that has all these words, and returns the first.
+    ///
+    /// # Errors
+    ///
+    /// There is none in time.
+    pub async fn logs(&self, node: usize, words: &[&str]) -> Result<String> {
+        eventually(&format!("{} logs {words:?}", name(node)), SOON, || async {
+            let has_all = |line: &&str| words.iter().all(|word| line.contains(word));
+            Ok(self.log(node)?.lines().find(has_all).map(str::to_owned))
+        })
+        .await
+    }
+
+    /// The present value of a node's metric. `series` is its name, with its labels if it has any.
+    ///
+    /// # Errors
+    ///
+    /// The node does not answer, or has no such series.
+    pub async fn metric(&self, node: usize, series: &str) -> Result<f64> {
+        let metrics = http::get(self.http_address(node), "/metrics").await?.body;
+        let value = metrics.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' '));
+        Ok(value.with_context(|| format!("{} has no {series}", name(node)))?.parse()?)
+    }
+
+    /// Waits until a node's metric has this value. A counter that is beyond it never has.
+    ///
+    /// # Errors
+    ///
+    /// It has another value in the end.
+    pub async fn metric_becomes(&self, node: usize, series: &str, wanted: u32) -> Result<()> {
+        until(&format!("{series} of {} is {wanted}", name(node)), || async {
+            let value = self.metric(node, series).await?;
+            ensure!(value == f64::from(wanted), "it is {value}");
+            Ok(true)
+        })
+        .await
+    }
+
+    /// What `quartet session show --json` says. The command asks the node that has applied most.
+    ///
+    /// # Errors
+    ///
+    /// There is no such session.
+    pub async fn session(&self, client_id: &str) -> Result<Value> {
+        self.run(self.first_running()?, &["session", "show", client_id, "--json"])
+            .await?
+            .expect_code(0)?
+            .json()
+    }
+
+    /// Waits until the end of a client's connection is in the log. A node closes the socket before that, so a message
+    /// through another node could still find the client connected.
+    ///
+    /// # Errors
+    ///
+    /// It stays connected, or its session is gone.
+    pub async fn has_left(&self, client_id: &str) -> Result<()> {
+        let what = format!("{client_id} has left");
+        until(&what, || async { Ok(self.session(client_id).await?["connection"].is_null()) }).await
+    }
+
     /// A node's process id.
     ///
     /// # Errors
@@ -328,6 +390,28 @@ impl Cluster {
         self.nodes[node].start()
     }
 
+    /// Starts all nodes again, and waits until they serve.
+    ///
+    /// # Errors
+    ///
+    /// One runs already, or does not serve in time.
+    pub async fn restart_all(&mut self) -> Result<()> {
+        self.nodes.iter_mut().try_for_each(NodeProcess::start)?;
+        self.serves().await
+    }
+
+    /// Waits until a node has ended by itself with exit code 1, and returns its last line of an error.
+    ///
+    /// # Errors
+    ///
+    /// It runs on, ends with another code, or does not say why.
+    pub async fn fails(&mut self, node: usize) -> Result<String> {
+        let status = self.nodes[node].ended(SOON).await?;
+        ensure!(status.code() == Some(1), "{} ended with {status}, not with exit code 1", name(node));
+        let log = self.log(node)?;
+        Ok(log.lines().rfind(|line| line.starts_with("error: ")).context("no line says why")?.to_owned())
+    }
+
     /// SIGSTOP: the process is paused, its sockets stay open.
     ///
     /// # Errors
@@ -368,7 +452,7 @@ impl Cluster {
         if let Some((user, password)) = &self.login {
             connect = connect.with_login(user, password.as_str());
         }
-        let client = Client::connect_within(self.address(node), &connect, SERVES).await;
+        let client = Client::connect_within(self.address(node), &connect, SOON).await;
         client
             .with_context(|| format!("{} does not serve", name(node)))?
             .send(&crate::frame::disconnect())
@@ -381,10 +465,8 @@ impl Cluster {
     ///
     /// It does not in time.
     pub async fn healthy(&self) -> Result<()> {
-        eventually("the cluster is healthy", SERVES, || async {
-            let words = ["cluster", "status"].map(str::to_owned);
-            let finished = quartet(words.into_iter().chain(self.asks(&self.any_peer()?))).await?;
-            if finished.code == Some(0) { Ok(Some(())) } else { bail!("status says: {finished:?}") }
+        until("the cluster is healthy", || async {
+            self.command(&["status"]).await?.expect_code(0).map(|_| true)
         })
         .await
     }
@@ -395,8 +477,11 @@ impl Cluster {
     ///
     /// None runs.
     pub fn any_peer(&self) -> Result<String> {
-        let node = self.nodes.iter().position(NodeProcess::is_started).context("no node runs")?;
-        Ok(self.peer_address(node).to_string())
+        Ok(self.peer_address(self.first_running()?).to_string())
+    }
+
+    fn first_running(&self) -> Result<usize> {
+        self.nodes.iter().position(NodeProcess::is_started).context("no node runs")
     }
 
     /// The status of each node, as one node reports it.
@@ -405,11 +490,7 @@ impl Cluster {
     ///
     /// The node does not answer, or its answer has another form.
     pub async fn status_from(&self, node: usize) -> Result<Vec<NodeStatus>> {
-        let address = self.peer_address(node).to_string();
-        let words = ["cluster", "status", "--json"].map(str::to_owned);
-        let finished = quartet(words.into_iter().chain(self.asks(&address))).await?;
-        let whole: Value =
-            serde_json::from_str(&finished.stdout).with_context(|| format!("in {finished:?}"))?;
+        let whole = self.run(node, &["cluster", "status", "--json"]).await?.json()?;
         let nodes =
             whole.get("nodes").and_then(Value::as_array).with_context(|| format!("no `nodes` in {whole}"))?;
         nodes.iter().map(|node| node_status(node).with_context(|| format!("in {whole}"))).collect()
@@ -421,7 +502,7 @@ impl Cluster {
     ///
     /// There is no leader in time.
     pub async fn leader(&self) -> Result<usize> {
-        eventually("a node leads", SERVES, || async {
+        eventually("a node leads", SOON, || async {
             let running = (0..self.size()).filter(|node| self.nodes[*node].is_started());
             let mut leaders = Vec::new();
             for asked in running {
@@ -446,8 +527,8 @@ impl Cluster {
     /// They do not agree in time; with the status of each.
     pub async fn agrees_and_is_drained(&self) -> Result<()> {
         const KEYS: [&str; 4] = ["applied", "sessions", "subscriptions", "queued_messages"];
-        let asked = self.nodes.iter().position(NodeProcess::is_started).context("no node runs")?;
-        eventually("all nodes hold the same and nothing waits", SERVES, || async {
+        let asked = self.first_running()?;
+        eventually("all nodes hold the same and nothing waits", SOON, || async {
             let status = self.status_from(asked).await?;
             let answering = status.iter().filter(|node| node.role != "down");
             let mut numbers: Vec<_> =
@@ -467,7 +548,7 @@ impl Cluster {
         (0..self.size()).filter(|other| *other != node).collect()
     }
 
-    /// Sum of a number over all nodes, by its key in the status.
+    /// A number that a node reports of itself, by its key in the status.
     ///
     /// # Errors
     ///

@@ -4,7 +4,6 @@ use std::fs::OpenOptions;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use nix::errno::Errno;
@@ -12,7 +11,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 use crate::story::keep_last_words;
-use crate::{PortBlock, eventually, quartet, quartet_binary};
+use crate::{Finished, PortBlock, SOON, eventually, quartet, quartet_binary, until};
 
 /// A running `quartet dev`, ended by Ctrl-C when dropped.
 #[derive(Debug)]
@@ -96,14 +95,40 @@ impl Dev {
     ///
     /// It does not in time.
     pub async fn serves(&self) -> Result<()> {
-        let directory = self.directory.to_string_lossy();
-        // The directory is there a moment after the start.
-        eventually("quartet cluster wait says that all serve", Duration::from_secs(70), || async {
-            let waited = quartet(["cluster", "wait", "--dir", &directory, "--timeout", "60s"]).await?;
-            waited.expect_code(0).map(Some)
+        self.run(&["cluster", "wait", "--timeout", "80s"]).await?.expect_code(0).map(drop)
+    }
+
+    /// Runs `quartet` with these words against this cluster.
+    ///
+    /// # Errors
+    ///
+    /// The command cannot be run.
+    pub async fn run(&self, words: &[&str]) -> Result<Finished> {
+        quartet([words, &["--dir", &self.directory.to_string_lossy()]].concat()).await
+    }
+
+    /// The node, counted from 1, that holds a client's connection.
+    ///
+    /// # Errors
+    ///
+    /// It is not connected.
+    pub async fn node_of(&self, client_id: &str) -> Result<u16> {
+        let shown = self.run(&["session", "show", client_id, "--json"]).await?.expect_code(0)?.json()?;
+        let name = shown["connection"]["node"].as_str().with_context(|| format!("not connected: {shown}"))?;
+        let number = name.strip_prefix("node-").and_then(|number| number.parse().ok());
+        number.with_context(|| format!("a node of quartet dev is called {name}"))
+    }
+
+    /// Waits until a client's session has this subscription.
+    ///
+    /// # Errors
+    ///
+    /// It does not in time.
+    pub async fn has_subscribed(&self, client_id: &str, filter: &str) -> Result<()> {
+        until(&format!("{client_id} has subscribed to {filter}"), || async {
+            Ok(self.run(&["session", "show", client_id]).await?.stdout.contains(filter))
         })
         .await
-        .map(drop)
     }
 
     /// The balancer's address.
@@ -151,10 +176,7 @@ impl Dev {
         let pid = self.node_pid(node)?;
         kill(Pid::from_raw(pid), Signal::SIGKILL)
             .with_context(|| format!("killing node {node}, process {pid}"))?;
-        eventually("the killed node is gone", Duration::from_secs(10), || async {
-            Ok(gone(pid).then_some(()))
-        })
-        .await
+        until("the killed node is gone", || async { Ok(gone(pid)) }).await
     }
 
     /// Ctrl-C: SIGINT to the one process in the foreground; waits for its end.
@@ -166,7 +188,7 @@ impl Dev {
         let child = self.child.as_mut().context("quartet dev does not run")?;
         kill(Pid::from_raw(i32::try_from(child.id())?), Signal::SIGINT)?;
         let child = std::sync::Mutex::new(child);
-        let status = eventually("quartet dev ends on Ctrl-C", Duration::from_secs(30), || async {
+        let status = eventually("quartet dev ends on Ctrl-C", SOON, || async {
             let mut child = child.lock().map_err(|_| anyhow::anyhow!("a panic while waiting"))?;
             Ok(child.try_wait()?)
         })

@@ -15,7 +15,9 @@
 //!
 //! [`Cluster`] starts `quartet server` processes on a loopback address of its own, kills, stops and restarts
 //! them; [`Dev`] runs `quartet dev`. Everything started is ended by its pid when the value is dropped.
-//! Tests wait for conditions with a deadline and never sleep for luck.
+//!
+//! Tests wait for conditions ([`until`], [`eventually`]) and never sleep for luck. A packet shows only that its own node
+//! has applied an entry: another node's metrics and log may be behind, and a log line may follow its packet.
 
 mod authority;
 mod brokers;
@@ -39,6 +41,7 @@ mod process_size;
 mod publisher;
 mod quartet;
 mod read;
+mod said;
 mod story;
 mod subscriber;
 mod traffic;
@@ -67,7 +70,7 @@ pub use process_size::{descriptors, resident};
 pub use publisher::{Publisher, Step};
 pub use quartet::{Finished, quartet, quartet_binary};
 pub use read::decode;
-pub use story::{eventually, keep_last_words, size, story, tell, tell_last_words};
+pub use story::{LIMIT, SOON, eventually, keep_last_words, size, story, tell, tell_last_words, until};
 pub use subscriber::{Delivery, Subscriber};
 pub use traffic::{Judged, Traffic};
 pub use tunnel::{Tunnel, TunnelOptions};

@@ -203,9 +203,9 @@ impl Reader {
     /// What the subscriber must not see, or a missing message.
     pub async fn until(self, last: impl Into<Vec<u8>>) -> Result<Subscriber> {
         /// A reader may still have to receive all messages of a test.
-        const LIMIT: Duration = Duration::from_secs(120);
+        const BACKLOG: Duration = Duration::from_secs(120);
         self.last.send_replace(Some(last.into()));
-        tokio::time::timeout(LIMIT, self.task)
+        tokio::time::timeout(BACKLOG, self.task)
             .await
             .context("the last message did not come to a reader")??
     }

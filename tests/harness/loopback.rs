@@ -60,9 +60,9 @@ impl PortBlock {
     const WEBSOCKET: u16 = 6200;
     /// So many ports above are probes and metrics.
     const HTTP: u16 = 8000;
-    /// Below the ports that the kernel uses for outgoing connections (32,768 and up); the HTTP ports are above all
-    /// others.
-    const RANGE: std::ops::Range<u16> = 12_000..17_000;
+    /// Below the ports that the kernel uses for outgoing connections (32,768 and up). It is no wider than the least
+    /// distance above, so that no port of one block belongs to another.
+    const RANGE: std::ops::Range<u16> = 12_000..13_000;
 
     /// Reserves a free block.
     ///

@@ -9,7 +9,7 @@ use anyhow::{Context, Result, ensure};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use crate::{eventually, quartet_binary};
+use crate::{eventually, quartet_binary, until};
 
 /// Bytes of the log that a failing test shows.
 const LAST_BYTES: usize = 6_000;
@@ -124,7 +124,7 @@ impl NodeProcess {
     pub async fn pause(&self) -> Result<()> {
         self.signal(Signal::SIGSTOP)?;
         let tasks = format!("/proc/{}/task", self.pid()?);
-        eventually("every thread stands still", Duration::from_secs(10), || async {
+        until("every thread stands still", || async {
             let mut still = true;
             for task in std::fs::read_dir(&tasks)? {
                 let stat = std::fs::read_to_string(task?.path().join("stat")).unwrap_or_default();
@@ -132,7 +132,7 @@ impl NodeProcess {
                 let state = stat.rsplit(')').next().unwrap_or_default().trim_start().chars().next();
                 still &= matches!(state, None | Some('T' | 't'));
             }
-            Ok(still.then_some(()))
+            Ok(still)
         })
         .await
     }

@@ -9,6 +9,12 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use tokio::time::Instant;
 
+/// The longest time for a whole test, beside others on a small machine. It only ends a test that hangs.
+pub const LIMIT: Duration = Duration::from_secs(400);
+
+/// The longest time for one step, such as a start, an election or a snapshot, on the same machine.
+pub const SOON: Duration = Duration::from_secs(90);
+
 thread_local! {
     /// Ends of the logs of the clusters that this test's thread has dropped.
     static LAST_WORDS: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
@@ -99,6 +105,22 @@ where
         tokio::time::sleep(pause).await;
         pause = (pause * 3 / 2).min(LONGEST_PAUSE);
     }
+}
+
+/// Waits until a condition holds, for [`SOON`] at most. An error counts as "not yet".
+///
+/// # Errors
+///
+/// The time limit, with the last error of the condition.
+pub async fn until<F>(what: &str, mut condition: impl FnMut() -> F) -> Result<()>
+where
+    F: Future<Output = Result<bool>>,
+{
+    eventually(what, SOON, || {
+        let holds = condition();
+        async { Ok(holds.await?.then_some(())) }
+    })
+    .await
 }
 
 /// The size of a test: the usual one, or the larger one of long runs (`QUARTET_LONG=1`).

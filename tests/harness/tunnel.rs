@@ -9,16 +9,12 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::process::Stdio;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, Command};
 
-use crate::{Issued, eventually};
-
-/// How long an interpreter may take to start, or a handshake to end, on a loaded machine.
-const SOON: Duration = Duration::from_secs(60);
+use crate::{Issued, SOON, eventually};
 
 /// How a tunnel speaks TLS.
 #[derive(Clone, Copy, Debug)]

@@ -4,12 +4,14 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use quartet_tests::{AckKind, Client, Cluster, Connect, Finished, Version, frame, quartet, size, unique};
+use quartet_tests::{
+    AckKind, Client, Cluster, Connect, Finished, SOON, Version, frame, quartet, size, unique,
+};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpSocket};
 
-use crate::import::stage::{SOON, on_stage};
+use crate::import::stage::on_stage;
 
 async fn client(address: SocketAddr) -> Result<Client> {
     Client::connect(address, &Connect::clean(Version::V5, unique("client"))).await

@@ -1,7 +1,7 @@
 //! The sessions in Mosquitto's database continue at any node, from each step of a handshake.
 
 use anyhow::{Context, Result, ensure};
-use quartet_tests::{AckKind, Client, Connect, Version, frame};
+use quartet_tests::{AckKind, Client, Connect, SOON, Version, frame};
 use tokio::process::Command;
 
 use crate::import::stage::{Stage, on_stage};
@@ -56,15 +56,13 @@ fn every_step_of_a_handshake_continues_at_another_node() -> Result<()> {
         move_over(stage, 3).await?;
         stage.nodes[0].kill().await?;
 
-        let mut publisher =
-            Client::connect_within(stage.node(2), &writes, crate::import::stage::SOON).await?;
+        let mut publisher = Client::connect_within(stage.node(2), &writes, SOON).await?;
         publisher.send(&unreleased(true)).await?;
         publisher.receive_ack(AckKind::PubRec, 9).await?;
         publisher.send(&frame::pubrel(9)).await?;
         publisher.receive_ack(AckKind::PubComp, 9).await?;
         publisher.publish("a/e", "new", 2, 9).await?;
-        let mut subscriber =
-            Client::connect_within(stage.node(3), &reads, crate::import::stage::SOON).await?;
+        let mut subscriber = Client::connect_within(stage.node(3), &reads, SOON).await?;
         ensure!(subscriber.session_present() && publisher.session_present());
         subscriber.receive_ack(AckKind::PubRel, sent[0]).await?;
         subscriber.send(&frame::pubcomp(sent[0])).await?;

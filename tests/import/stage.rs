@@ -3,21 +3,20 @@
 use std::fs::{self, File};
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use quartet_tests::{Finished, Loopback, eventually, keep_last_words, quartet, quartet_binary};
+use quartet_tests::{
+    Finished, LIMIT, Loopback, SOON, eventually, keep_last_words, quartet, quartet_binary, until,
+};
 use tempfile::TempDir;
 use tokio::net::TcpStream;
 use tokio::process::{Child, Command};
 
-pub(crate) const SOON: Duration = Duration::from_secs(60);
-
 /// Runs a test with a new stage.
 pub(crate) fn on_stage(test: impl AsyncFnOnce(&mut Stage) -> Result<()>) -> Result<()> {
-    quartet_tests::story(Duration::from_secs(300), async {
+    quartet_tests::story(LIMIT, async {
         let hosts = (0..4).map(|_| Loopback::take()).collect::<Result<_>>()?;
         let mut stage = Stage { directory: tempfile::tempdir()?, hosts, mosquitto: None, nodes: Vec::new() };
         let result = test(&mut stage).await;
@@ -113,9 +112,9 @@ impl Stage {
             self.nodes.push(node);
         }
         quartet(["cluster", "wait", "--config", &config]).await?.expect_code(0)?;
-        eventually("all nodes vote", SOON, || async {
+        until("all nodes vote", || async {
             let status = quartet(["status", "--config", &config]).await?.stdout;
-            Ok((count == 1 || status.contains("tolerates the loss of 1 ")).then_some(()))
+            Ok(count == 1 || status.contains("tolerates the loss of 1 "))
         })
         .await
     }

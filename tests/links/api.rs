@@ -1,10 +1,12 @@
 //! Links over HTTP, publishing with an idempotency key, and events.
 
 use anyhow::{Result, ensure};
-use quartet_tests::{Client, Connect, Expected, History, Reader, Version, eventually, frame, http, numbered};
+use quartet_tests::{
+    Client, Connect, Expected, History, Reader, SOON, Version, eventually, frame, http, numbered, until,
+};
 use serde_json::{Value, json};
 
-use crate::links::stage::{SOON, api, on_stage};
+use crate::links::stage::{api, on_stage};
 
 #[test]
 fn links_are_managed_over_http_and_have_metrics() -> Result<()> {
@@ -45,14 +47,8 @@ fn links_are_managed_over_http_and_have_metrics() -> Result<()> {
             keys(&link) == keys(&description["components"]["schemas"]["Link"]["properties"]),
             "{link} is not as described"
         );
-        eventually("the lag grows", SOON, || async {
-            let metrics = http::get(node, "/metrics").await?.body;
-            let lag = metrics
-                .lines()
-                .find_map(|line| line.strip_prefix("quartet_link_lag_seconds{link=\"hook\"} "));
-            Ok(lag.filter(|lag| *lag != "0").map(drop))
-        })
-        .await?;
+        let lag = "quartet_link_lag_seconds{link=\"hook\"}";
+        until("the lag grows", || async { Ok(stage.cluster.metric(0, lag).await? > 0.0) }).await?;
         stage.api("POST", "links/hook/resume", &Value::Null).await?;
         stage.link_where("hook", |link| link["state"] == "failing").await?;
         ensure!(stage.api("DELETE", "links/hook", &Value::Null).await?.0 == 409, "messages wait");
@@ -90,8 +86,7 @@ fn a_key_publishes_once_through_any_node_while_nodes_die() -> Result<()> {
             }
         }
         cluster.kill_all()?;
-        (0..3).try_for_each(|node| cluster.restart(node))?;
-        cluster.serves().await?;
+        cluster.restart_all().await?;
         ensure!(post(1, 1, 1).await? == (200, json!({ "repeated": true })));
         ensure!(post(2, 1, 2).await?.0 == 422);
         stage.publish(json!({ "topic": "orders", "payload": "last" })).await?;
@@ -113,6 +108,8 @@ fn events_say_what_clients_do_to_those_who_may_read_them() -> Result<()> {
         let (address, device) = (stage.cluster.address(1), Connect::kept(Version::V5, "a/\"b"));
         let mut client = Client::connect(address, &device).await?;
         stage.run("settings set events=true").await?;
+        // The client's node reports refusals: it must have the setting.
+        stage.cluster.node_serves(1).await?;
         let mut next = async |kind: &str, field: &str, expected: Value| {
             let event: Value = serde_json::from_slice(&watcher.take().await?.payload)?;
             ensure!(

@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use nix::sys::signal::Signal;
 use quartet_tests::{
-    Cluster, Connect, Expected, History, Load, LoadReport, Publisher, Version, eventually, size, tell, unique,
+    Cluster, Connect, Expected, History, Load, LoadReport, Publisher, SOON, Version, eventually, size, tell,
+    unique,
 };
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
@@ -14,7 +15,7 @@ use rand::{RngExt, SeedableRng};
 use serde_json::Value;
 
 use crate::links::network::Network;
-use crate::links::stage::{SOON, Stage, api};
+use crate::links::stage::{Stage, api};
 
 /// What happens to a target.
 pub(crate) trait Target {

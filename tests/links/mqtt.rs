@@ -6,13 +6,13 @@ use std::process::Command;
 
 use anyhow::{Result, ensure};
 use nix::sys::signal::Signal;
-use quartet_tests::{AckKind, Client, Cluster, Connect, Reader, Version, eventually, frame, quartet, unique};
+use quartet_tests::{AckKind, Client, Cluster, Connect, Reader, Version, frame, quartet, unique, until};
 use serde_json::json;
 
 use crate::links::faults::{Target, endure, judge, load};
 use crate::links::network::Network;
 use crate::links::server::{Server, output};
-use crate::links::stage::{PASSWORD, SOON, Stage, on_stage};
+use crate::links::stage::{PASSWORD, Stage, on_stage};
 
 /// Plain on 1883; on 8883 with TLS, a client certificate, a password and an access list.
 async fn mosquitto(stage: &Stage, largest: u32) -> Result<Server> {
@@ -139,7 +139,7 @@ fn logins_retained_messages_refusals_and_version_3() -> Result<()> {
             let found = there.take().await?;
             ensure!(found.topic == "site/open/a" && found.qos == qos, "{found:?}");
         }
-        ensure!(stage.drained("hub").await?["refused"] == 2);
+        stage.refused("hub", 2).await?;
 
         let old = format!(
             "--filter site/up --remote-filter down --to mqtt://{},{}?version=3.1.1",
@@ -177,9 +177,8 @@ fn a_message_without_room_does_not_repeat_the_others() -> Result<()> {
             let (from, to) = if topic == "up" { (&mut here, &mut there) } else { (&mut there, &mut here) };
             to.subscribe(1, &[(topic, 1)]).await?;
             stage.run("link pause hub").await?;
-            eventually("the link has left", SOON, || async {
-                Ok((!quartet(["client", "list", "--address", &peer]).await?.stdout.contains("-hub-"))
-                    .then_some(()))
+            until("the link has left", || async {
+                Ok(!quartet(["client", "list", "--address", &peer]).await?.stdout.contains("-hub-"))
             })
             .await?;
             from.send(&frame::publish_with(Version::V5, topic, "retained", 1, Some(2), false, true, &[]))
@@ -217,7 +216,7 @@ fn a_too_large_message_of_a_broker_before_5_is_skipped() -> Result<()> {
             there.publish("down", "small", 2, 2).await?;
             ensure!(here.take().await?.payload == b"small");
         }
-        ensure!(stage.drained("hub").await?["refused"] == 3);
+        stage.refused("hub", 3).await?;
         Ok(())
     })
 }

@@ -3,14 +3,14 @@
 use std::fs;
 
 use anyhow::{Result, ensure};
-use quartet_tests::eventually;
+use quartet_tests::{SOON, eventually};
 use serde_json::json;
 use tokio::process::Command;
 
 use crate::links::faults::{Target, endure, judge};
 use crate::links::network::Network;
 use crate::links::server::{Server, output};
-use crate::links::stage::{PASSWORD, SOON, Stage, on_stage};
+use crate::links::stage::{PASSWORD, Stage, on_stage};
 
 async fn start(stage: &Stage) -> Result<Server> {
     let server = Server::script(stage, "postgresql.sh", 5432).await?;
@@ -91,7 +91,7 @@ fn columns_come_from_messages_and_bad_rows_are_set_aside() -> Result<()> {
         stage.link_where("rows", |link| link["waiting_messages"] == 8 && link["state"] == "paused").await?;
         let resumed = sql(&stage, "SELECT now()").await?;
         stage.run("link resume rows").await?;
-        ensure!(stage.drained("rows").await?["refused"] == 5);
+        stage.refused("rows", 5).await?;
         let rows = "1|m1|1.000000000000000000001|2023-11-14 22:13:20.5+00|C\n4|'); DROP--|2|2026-01-02 03:04:05+00|C\n8|at-qos-0|||";
         expect(&stage, r#"SELECT position, machine, c, at, "un""it" FROM rows ORDER BY 1"#, rows).await?;
         let refused =

@@ -8,11 +8,11 @@ use std::process::{Child, Command, Stdio};
 use anyhow::{Result, ensure};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use quartet_tests::{eventually, keep_last_words, package};
+use quartet_tests::{SOON, eventually, keep_last_words, package};
 use tokio::net::TcpStream;
 
 use crate::links::faults::Target;
-use crate::links::stage::{PASSWORD, SOON, Stage};
+use crate::links::stage::{PASSWORD, Stage};
 
 pub(crate) struct Server {
     command: Command,

@@ -7,14 +7,12 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use quartet_tests::{
-    Authority, Client, Cluster, ClusterOptions, Connect, Finished, Loopback, Version, eventually, http,
+    Authority, Client, Cluster, ClusterOptions, Connect, Finished, Loopback, SOON, Version, eventually, http,
     quartet, size, unique,
 };
 use serde_json::Value;
 use tempfile::TempDir;
 
-/// Longer than any step takes on a loaded machine.
-pub(crate) const SOON: Duration = Duration::from_secs(120);
 /// The password of all targets, in the secret `right`.
 pub(crate) const PASSWORD: &str = "sesame-7c1f09";
 const TOKEN: &str = "0f1e2d3c4b5a69788796a5b4";
@@ -89,6 +87,14 @@ impl Stage {
         let is_drained = |link: &Value| link["state"] == "running" && link["waiting_messages"] == 0;
         self.link_where(name, is_drained).await?;
         self.link_where(name, is_drained).await
+    }
+
+    /// Waits until a link is drained, and has refused exactly this many messages.
+    pub(crate) async fn refused(&self, name: &str, count: u64) -> Result<()> {
+        self.link_where(name, |link| link["refused"].as_u64() >= Some(count)).await?;
+        let link = self.drained(name).await?;
+        ensure!(link["refused"] == count, "{link}");
+        Ok(())
     }
 
     /// Adds or replaces a link, and waits until it runs.

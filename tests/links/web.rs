@@ -66,7 +66,7 @@ fn retry_after_is_kept_and_a_bad_message_is_found() -> Result<()> {
             stage.publish(json!({ "topic": "plant/a", "payload": payload })).await?;
         }
         stage.publish(json!({ "topic": "plant/a", "payload_base64": "/wA=" })).await?;
-        ensure!(stage.drained("hook").await?["refused"] == 1);
+        stage.refused("hook", 1).await?;
         let requests = requests(&stage)?;
         let (first, again) = (&requests[0], &requests[1]);
         ensure!(again["at"].as_f64() >= first["at"].as_f64().map(|at| at + 2.0), "{first}\n{again}");
@@ -102,7 +102,7 @@ fn a_server_that_rejects_everything_loses_nothing() -> Result<()> {
         let link = stage.link_where("hook", has_decided).await?;
         ensure!(link["refused"] == 0 && link["last_error"].to_string().contains("422"), "{link}");
         fs::remove_file(stage.file("broken"))?;
-        ensure!(stage.drained("hook").await?["refused"] == 1);
+        stage.refused("hook", 1).await?;
         let requests = requests(&stage)?;
         let mut payloads: Vec<_> =
             accepted(&requests).filter_map(|message| message["payload"].as_str()).collect();

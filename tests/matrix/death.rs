@@ -89,8 +89,7 @@ impl Death {
             }
             Self::AllAndBack => {
                 cluster.kill_all()?;
-                (0..cluster.size()).try_for_each(|node| cluster.restart(node))?;
-                cluster.serves().await
+                cluster.restart_all().await
             }
             Self::None => Ok(()),
         }

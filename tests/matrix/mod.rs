@@ -20,10 +20,8 @@ mod publisher_cell;
 mod subscriber_cell;
 mod witnesses;
 
-use std::time::Duration;
-
 use anyhow::{Result, ensure};
-use quartet_tests::{Cluster, Publisher, numbered, story, tell};
+use quartet_tests::{Cluster, LIMIT, Publisher, numbered, story, tell};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -31,9 +29,6 @@ use death::{Cut, Death};
 use publisher_cell::{PublisherCell, PublisherStep};
 use subscriber_cell::{SubscriberCell, SubscriberStep};
 use witnesses::Witnesses;
-
-/// Longest for one test here; the usual is well under a minute.
-const LIMIT: Duration = Duration::from_secs(240);
 
 #[test]
 fn each_step_survives_the_leader() -> Result<()> {

@@ -40,8 +40,8 @@ async fn a_silent_client_is_closed(stage: Stage) -> Result<()> {
         stage.connect(&Connect { keep_alive: 2, will: Some(will), ..stage.kept("silent") }).await?;
     silent.subscribe(1, &[(&topic, 0)]).await?;
     stage.step([&mut silent]).await?;
-    silent.send(&frame::pingreq()).await?;
     let since = Instant::now();
+    silent.send(&frame::pingreq()).await?;
     let told = loop {
         // A message to the silent client.
         witness.publish(&topic, "still here", 0, 0).await?;

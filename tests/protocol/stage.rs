@@ -6,15 +6,12 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use quartet_tests::{Brokers, Client, Connect, DEADLINE, Version, tell_last_words, unique};
+use quartet_tests::{Brokers, Client, Connect, DEADLINE, LIMIT, Version, tell_last_words, unique};
 use tokio::runtime::Runtime;
 use tokio::sync::OnceCell;
 
 use crate::case::Case;
 use crate::moves::{Moves, Place};
-
-/// Time limit for a case, with all others that run beside it.
-const LIMIT: Duration = Duration::from_secs(400);
 
 /// How long a client tries to reconnect after its node was killed. It covers a failover on a busy machine.
 const COMES_BACK: Duration = Duration::from_secs(30);

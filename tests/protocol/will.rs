@@ -206,8 +206,9 @@ async fn a_delay_is_waited_for(stage: Stage) -> Result<()> {
     let (topic, mut witness) = witness(&stage).await?;
     stage.step([]).await?;
     let will = Will { delay: 2, ..Will::new(&topic, "late", 1) };
-    stage.connect(&with_will(&stage, will)).await?.reset()?;
+    let client = stage.connect(&with_will(&stage, will)).await?;
     let since = Instant::now();
+    client.reset()?;
     let publish = witness.take().await?;
     ensure!(publish.payload == b"late", "{publish}");
     // The cluster's clock counts, which advances in steps.

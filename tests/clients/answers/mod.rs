@@ -18,12 +18,11 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use quartet_tests::{
-    Cluster, ClusterOptions, Connect, Publisher, Subscriber, Version, eventually, numbered, parse_numbered,
-    story, tell, unique,
+    Cluster, ClusterOptions, Connect, LIMIT, Publisher, Subscriber, Version, eventually, numbered,
+    parse_numbered, story, tell, unique,
 };
 use tokio::time::Instant;
 
-use crate::clients::LIMIT;
 use crate::clients::beside::Beside;
 use crate::clients::features::table;
 use crate::clients::installed::{compiled, installed, program};

@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use quartet_tests::{eventually, unique};
+use quartet_tests::{unique, until};
 use rumqttc::v5::mqttbytes::QoS;
 use rumqttc::v5::mqttbytes::v5::{
     ConnAck, Filter, LastWill, LastWillProperties, Packet, PubAckReason, Publish, PublishProperties,
@@ -14,8 +14,6 @@ use rumqttc::v5::{AsyncClient, ConnectionError, Event, EventLoop, MqttOptions};
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
-/// Longest wait of a feature.
-pub(super) const LIMIT: Duration = Duration::from_secs(60);
 /// Between a lost connection and the next try.
 const PAUSE: Duration = Duration::from_millis(300);
 /// Requests that wait for the event loop.
@@ -171,7 +169,7 @@ impl Client {
 
     /// Waits until what it has heard is so.
     pub(super) async fn until(&self, what: &str, condition: impl Fn(&Heard) -> bool) -> Result<()> {
-        let waiting = eventually(what, LIMIT, || async { Ok(condition(&self.heard()).then_some(())) });
+        let waiting = until(what, || async { Ok(condition(&self.heard())) });
         waiting.await.with_context(|| {
             let heard = self.heard();
             format!("{}: {} messages came, errors {:?}", self.name, heard.publishes.len(), heard.errors)

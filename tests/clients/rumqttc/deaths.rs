@@ -3,11 +3,11 @@
 use std::future::Future;
 
 use anyhow::{Context, Result, ensure};
-use quartet_tests::{eventually, unique};
+use quartet_tests::{SOON, eventually, unique};
 use rumqttc::v5::mqttbytes::QoS;
 use rumqttc::v5::mqttbytes::v5::{Filter, PublishProperties, SubscribeProperties};
 
-use super::client::{Client, LIMIT, delay, kept, named, options, will};
+use super::client::{Client, delay, kept, named, options, will};
 use super::{Feature, Middle, across_deaths};
 
 /// At QoS 2, not retained.
@@ -231,7 +231,7 @@ async fn shared(port: u16, middle: Middle) -> Result<()> {
         came
     };
     let all = || async { Ok((came().len() >= expected.len()).then_some(())) };
-    eventually("all came to somebody", LIMIT, all).await?;
+    eventually("all came to somebody", SOON, all).await?;
     ensure!(came() == expected, "{:?}", came());
     Ok(())
 }
@@ -323,7 +323,7 @@ async fn offline(port: u16, middle: Middle) -> Result<()> {
         came
     };
     let all = || async { Ok((came().len() >= expected.len()).then_some(())) };
-    eventually("all came", LIMIT, all).await?;
+    eventually("all came", SOON, all).await?;
     ensure!(came() == expected, "{:?}", came());
     Ok(())
 }

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Result, ensure};
-use quartet_tests::{eventually, unique};
+use quartet_tests::{SOON, eventually, unique};
 use rumqttc::v5::mqttbytes::QoS;
 use rumqttc::v5::mqttbytes::v5::{
     Filter, PublishProperties, RetainForwardRule, SubscribeProperties, SubscribeReasonCode, UnsubAckReason,
 };
 
-use super::client::{Client, Heard, LIMIT};
+use super::client::{Client, Heard};
 use super::{Feature, feature};
 
 pub(super) fn all(port: u16) -> Vec<Feature> {
@@ -106,7 +106,7 @@ async fn shared(port: u16) -> Result<()> {
     }
     let came = || members.iter().flat_map(|member| member.heard().payloads()).collect::<Vec<_>>();
     let all = || async { Ok((came().len() >= numbers.len()).then_some(())) };
-    eventually("all came to somebody", LIMIT, all).await?;
+    eventually("all came to somebody", SOON, all).await?;
     let mut came = came();
     came.sort_unstable();
     numbers.sort_unstable();

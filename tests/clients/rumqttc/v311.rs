@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use quartet_tests::unique;
+use quartet_tests::{SOON, unique};
 use rumqttc::{AsyncClient, Event, Incoming, MqttOptions, QoS};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-use super::client::{self, Client, LIMIT};
+use super::client::{self, Client};
 use super::{Feature, feature};
 
 /// Messages of each QoS.
@@ -52,7 +52,7 @@ impl Old {
     /// The next packet that is wanted.
     async fn next<T>(&mut self, wanted: impl Fn(Incoming) -> Option<T>) -> Result<T> {
         loop {
-            let packet = timeout(LIMIT, self.heard.recv()).await?;
+            let packet = timeout(SOON, self.heard.recv()).await?;
             match packet.map(&wanted) {
                 Some(Some(found)) => return Ok(found),
                 Some(None) => {}
