@@ -17,7 +17,7 @@ export CARGO_BUILD_BUILD_DIR=$target
 
 # Cargo compares times of files, so it would take what another clone has built for this clone's code.
 if [ "$(cat "$target/clone" 2>/dev/null)" != "$PWD" ]; then
-  rm -rf "$target"/release/.fingerprint/quartet-*
+  rm -rf "$target"/release/.fingerprint/{quartet,openraft-rt}-*
   mkdir -p "$target"
   echo "$PWD" >"$target/clone"
 fi
