@@ -1,4 +1,4 @@
-//! Events of clients as messages: JSON at QoS 2 on `$events/KIND/CLIENT-ID`, while [`Policies::events`](crate::Policies::events) is on.
+//! Events of clients as messages: JSON at QoS 2 on `$events/KIND/CLIENT-ID`, while [`Settings::events`](crate::Settings::events) is on.
 //!
 //! `apply` publishes an event in the step that causes it. So it is published exactly once, in order with the client's messages, also
 //! when the client's node has died. Refusals are the exception: most never reach the log, so nodes report them.
@@ -90,7 +90,7 @@ impl ReportRefusal {
 impl Broker {
     /// Whether events are published now. They make the state grow, so none is while a node is short of disk.
     pub(crate) fn has_events(&self) -> bool {
-        self.settings.policies.events && !self.streams.short_of_disk()
+        self.settings.events && !self.streams.short_of_disk()
     }
 
     /// Publishes an event of a client's session. Returns the work that this cost.

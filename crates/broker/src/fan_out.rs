@@ -202,7 +202,7 @@ fn matching(broker: &Broker, topic: &Topic, publisher: Option<SessionSlot>) -> M
     );
     matched.groups.sort_unstable();
     matched.sessions.reserve(found.len());
-    let copies = broker.settings.policies.copy_for_each_identifier;
+    let copies = broker.settings.copy_for_each_identifier;
     merge(&mut found, publisher, copies, |slot, merged| {
         let session = matched.faults.expect(broker.sessions.get(slot), FaultKind::Subscription);
         let is_due = |session: &Session| {

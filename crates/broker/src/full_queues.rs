@@ -91,7 +91,7 @@ impl FullQueues {
 impl Broker {
     /// Whether publishers are refused for full queues at all.
     pub(crate) fn awaits_full_queues(&self) -> bool {
-        self.settings.policies.when_queue_full == WhenQueueFull::Refuse
+        self.settings.when_queue_full == WhenQueueFull::Refuse
     }
 
     /// Whether publishers wait for this full queue.

@@ -155,7 +155,10 @@ pub use session::repetitions::packet_id_run::PacketIdRun;
 pub use session::repetitions::{RememberedMessage, Repetitions};
 pub use session::replays::Replay;
 pub use session::will::SessionWill;
-pub use settings::{POLICIES_SINCE, Policies, Settings, WhenPublishDenied, WhenQueueFull};
+pub use settings::{
+    NUMBERED_SETTINGS_SINCE, POLICIES_SINCE, SETTINGS, Setting, SettingKind, Settings, WhenPublishDenied,
+    WhenQueueFull,
+};
 pub use statistics::{EventCounters, NewerCounters, Statistics};
 pub use stored_message::StoredMessage;
 pub use stream::{Admission, CommandNumber, CommandStream};

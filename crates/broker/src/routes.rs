@@ -68,8 +68,8 @@ impl Routes {
             holding,
             links,
             queues_qos0: settings.queue_qos0_messages,
-            copies: settings.policies.copy_for_each_identifier,
-            control_characters: settings.policies.control_characters_in_properties,
+            copies: settings.copy_for_each_identifier,
+            control_characters: settings.control_characters_in_properties,
         }
     }
 

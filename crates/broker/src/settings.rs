@@ -1,215 +1,116 @@
-//! Limits and policies that `apply` reads. They are changed through the log, so that all nodes have the same; a node's configuration file
-//! only proposes them.
+//! The table of limits and policies that `apply` reads. They are changed through the log, so that all nodes have the same; a node's
+//! configuration file only proposes them.
+//!
+//! A setting is one entry. Its field, digest, bytes and configuration key follow from it:
+//!
+//! ```text
+//! /// The text that users read in `quartet settings` and docs/configuration.md.
+//! NUMBER key: TYPE = OLD VALUE => DEFAULT OF NEW CLUSTERS, KIND, since BEHAVIOUR;
+//! ```
+//!
+//! A new setting takes the next number and the behaviour of the next release. The old value is what clusters did before they had the
+//! setting. It is never stored or hashed, so a new entry changes no bytes and no digest. For the same reason a number and an old value
+//! never change. Another default goes behind `=>`, which is left out where both are the same.
+
+mod forms;
+mod table;
 
 use quartet_packet::Version;
 
-use crate::digest::{DigestHasher, DigestKind};
+pub use forms::{NUMBERED_SETTINGS_SINCE, POLICIES_SINCE};
+pub use table::{Setting, SettingKind};
+use table::{SettingValue, choice, settings};
 
-/// The first behaviour with [`Policies`]. Before it they have the values of [`Policies::of_old_clusters`].
-pub const POLICIES_SINCE: u16 = 3;
-
-/// Replicated settings, set when the cluster is formatted and changed by [`Configure`](crate::Configure).
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Settings {
-    /// Most QoS 1 and 2 messages in flight to one client, even if its Receive Maximum is higher. Bounds the mailbox of a connection and the
-    /// work of resuming a session.
-    pub maximum_inflight: u16,
-    /// Most messages queued for one session, and for one shared subscription. Further messages are not queued for it, and are counted.
-    pub maximum_queued_messages: u32,
+settings! {
+    /// Most QoS 1 and 2 messages in flight to one client, even if the client accepts more.
+    // Bounds the mailbox of a connection and the work of resuming a session.
+    1 maximum_inflight: u16 = 1024, CountAboveZero, since 1;
+    /// Most messages queued for one session, and for one shared subscription. Beyond it, new messages are not queued there, but counted.
+    2 maximum_queued_messages: u32 = 100_000, CountAboveZero, since 1;
     /// Most bytes of topics, properties and payloads queued for one session, and for one shared subscription.
-    pub maximum_queued_bytes: u64,
-    /// Whether QoS 0 messages are queued for a session while its client is away. If not, they are dropped, as the standard allows. If so,
-    /// each QoS 0 message that matches such a session goes through the log: one absent client that subscribes to `#` makes all QoS 0 of the
-    /// cluster take the log.
-    pub queue_qos0_messages: bool,
-    /// Longest Session Expiry Interval in seconds; `u32::MAX`: sessions may last for ever.
-    pub maximum_session_expiry: u32,
-    /// Seconds that a session of MQTT 3.1 or 3.1.1 without Clean Session outlives its connection, since such a client cannot say.
-    /// `u32::MAX`: for ever, as 3.1.1 requires unless an administrator decides otherwise. Never above
-    /// [`maximum_session_expiry`](Self::maximum_session_expiry), and never 0.
-    pub session_expiry_before_v5: u32,
-    /// Most sessions in the cluster, since every node holds all of them in memory.
-    pub maximum_sessions: u32,
-    /// Most sessions of one user: half of the maximum, so that others have room.
-    pub maximum_user_sessions: u32,
-    /// Most connections of one user in the cluster: by default as many as one node accepts.
-    pub maximum_user_connections: u32,
-    /// Most messages queued for all sessions of one user. Further messages are not queued, and are counted.
-    pub maximum_user_queued_messages: u32,
-    /// Most bytes of topics, properties and payloads queued for them.
-    pub maximum_user_queued_bytes: u64,
+    3 maximum_queued_bytes: u64 = 256 << 20, BytesAboveZero, since 1;
+    /// Whether QoS 0 messages are queued for a session whose client is away.
+    // Such messages go through the log: one absent client that subscribes to `#` makes all QoS 0 of the cluster take it.
+    4 queue_qos0_messages: bool = false, Flag, since 1;
+    /// Longest Session Expiry Interval. Without it, or with `never`, sessions may last for ever.
+    5 maximum_session_expiry: u32 = u32::MAX, Expiry, since 1;
+    /// How long a session of MQTT 3.1 or 3.1.1 without Clean Session lasts after its connection. Without it, or with `never`, for ever.
+    // Such a client cannot say, and 3.1.1 requires for ever unless an administrator decides otherwise.
+    6 session_expiry_before_v5: u32 = u32::MAX, Expiry, since 1;
+    /// Most sessions in the cluster. Every node keeps all of them in memory.
+    7 maximum_sessions: u32 = 1_000_000, CountAboveZero, since 1;
+    /// Most sessions of one user. Limits for users do not apply to anonymous clients.
+    // Half of the maximum, so that others have room.
+    8 maximum_user_sessions: u32 = 500_000, CountAboveZero, since 1;
+    /// Most connections of one user in the whole cluster.
+    // As many as one node accepts.
+    9 maximum_user_connections: u32 = 10_000, CountAboveZero, since 1;
+    /// Most messages queued for all sessions of one user. Beyond it, new messages are not queued, but counted.
+    10 maximum_user_queued_messages: u32 = 10_000_000, CountAboveZero, since 1;
+    /// Most bytes queued for all sessions of one user.
+    11 maximum_user_queued_bytes: u64 = 16 << 30, BytesAboveZero, since 1;
     /// Most subscriptions of one session.
-    pub maximum_subscriptions: u32,
-    /// Most bytes of the filters of one session, where each level counts as 128 more: a filter may have 64 KiB or 128 levels, and every
-    /// node keeps them in memory as a tree.
-    pub maximum_subscription_bytes: u64,
-    /// Most shared subscriptions of one session, since each change of its window updates all its groups.
-    pub maximum_shared_subscriptions: u32,
-    /// Most retained messages in the cluster, since every node keeps all of them. A message for a further topic is not retained.
-    pub maximum_retained_messages: u32,
-    /// Most bytes of their topics, properties and payloads.
-    pub maximum_retained_bytes: u64,
-    /// Most retained messages published by one user: half of the maximum.
-    pub maximum_user_retained_messages: u32,
-    /// Most bytes of their topics, properties and payloads.
-    pub maximum_user_retained_bytes: u64,
-    /// Units of left-over work at the end of one entry (one session detached, one message released, …), so that no entry delays the next
-    /// ones for long.
-    pub work_per_entry: u32,
-    /// Number of ended sessions whose last CONNECT is remembered, to refuse CONNECTs that were delayed in a slow node.
-    pub remembered_ends: u32,
-    /// Choices that the standard leaves open.
-    pub policies: Policies,
+    12 maximum_subscriptions: u32 = 100_000, CountAboveZero, since 1;
+    /// Most bytes of the topic filters of one session. Each level of a filter counts as 128 bytes more.
+    // A filter may have 64 KiB or 128 levels, and every node keeps them in memory as a tree.
+    13 maximum_subscription_bytes: u64 = 64 << 20, BytesAboveZero, since 1;
+    /// Most shared subscriptions of one session.
+    // Each change of a session's window updates all its groups.
+    14 maximum_shared_subscriptions: u32 = 256, CountAboveZero, since 1;
+    /// Most retained messages in the cluster. Every node keeps all of them. Beyond it, no message of a new topic is retained.
+    15 maximum_retained_messages: u32 = 1_000_000, Count, since 1;
+    /// Most bytes of topics, properties and payloads of all retained messages.
+    16 maximum_retained_bytes: u64 = 1 << 30, Bytes, since 1;
+    /// Most retained messages that one user has published.
+    17 maximum_user_retained_messages: u32 = 500_000, Count, since 1;
+    /// Most bytes of topics, properties and payloads of the retained messages that one user has published.
+    18 maximum_user_retained_bytes: u64 = 512 << 20, Bytes, since 1;
+    /// Units of deferred work, such as the end of a large session, that one log entry may do. More would delay the entries behind it.
+    19 work_per_entry: u32 = 256, CountAboveZero, since 1;
+    /// How many ended sessions are remembered, to refuse a CONNECT that was sent before the end and arrives late.
+    20 remembered_ends: u32 = 65_536, CountAboveZero, since 1;
+    /// Whether the cluster recognises a QoS 2 message that a client publishes again after its PUBREL, and does not publish it again. Some
+    /// libraries do so when a connection is lost.
+    21 recognise_repetitions: bool = true, Flag, since 3;
+    /// Whether a client whose subscriptions overlap gets one copy of a message for each subscription that has an identifier. Otherwise one
+    /// copy has all identifiers, which Node-RED does not read. Clusters formed before 0.3.0 have `false`.
+    22 copy_for_each_identifier: bool = false => true, Flag, since 3;
+    /// What happens to a message for a session whose queue is full: `drop` discards it for that session and counts it, `refuse` refuses it
+    /// to its publisher.
+    23 when_queue_full: WhenQueueFull = WhenQueueFull::Drop, Choice(WhenQueueFull::NAMES), since 3;
+    /// What happens when a client before MQTT 5.0 publishes what the access list denies: `acknowledge` acknowledges and drops the message,
+    /// `close` closes the connection. Clusters formed before 0.3.0 have `close`.
+    24 when_publish_denied: WhenPublishDenied = WhenPublishDenied::Close => WhenPublishDenied::Acknowledge,
+        Choice(WhenPublishDenied::NAMES), since 3;
+    /// Whether user properties, content type and response topic may contain control characters, such as line feeds, and non-characters.
+    /// Clients on libmosquitto close their connection at each such message. Clusters formed before 0.3.0 have `true`.
+    25 control_characters_in_properties: bool = true => false, Flag, since 3;
+    /// Whether the cluster publishes a message under `$events/` when a client connects, disconnects, subscribes, unsubscribes or is
+    /// refused, and when a session ends.
+    26 events: bool = false, Flag, since 3;
 }
 
-/// Choices that the standard leaves open, or that concern clients which break it. In force since [`POLICIES_SINCE`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct Policies {
-    /// Whether a QoS 2 PUBLISH that a client repeats after its PUBREL is recognised and not published again.
-    pub recognise_repetitions: bool,
-    /// Whether a client with overlapping subscriptions gets one copy for each subscription identifier. If not, one copy carries all
-    /// identifiers.
-    pub copy_for_each_identifier: bool,
+choice! {
     /// What happens to a message for a session whose queue is full.
-    pub when_queue_full: WhenQueueFull,
-    /// What happens when a client before 5.0 publishes to a topic that is denied.
-    pub when_publish_denied: WhenPublishDenied,
-    /// Whether strings in message properties may have control characters and non-characters. Common 5.0 clients close their connection when
-    /// they receive one.
-    pub control_characters_in_properties: bool,
-    /// Whether events of clients are published under `$events`.
-    pub events: bool,
-}
-
-/// What happens to a message for a session whose queue is full.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum WhenQueueFull {
-    /// It is not queued for that session, and counted. The publisher gets success.
-    Drop,
-    /// The publisher is refused, and the message is queued for nobody.
-    Refuse,
-}
-
-/// What happens when a client before 5.0 publishes to a topic that is denied. Closing is the only refusal that it understands.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum WhenPublishDenied {
-    /// The message is acknowledged, dropped and counted.
-    Acknowledge,
-    /// The connection is closed.
-    Close,
-}
-
-impl Policies {
-    /// The policies of clusters that were formed before behaviour 3, until an operator changes them.
-    #[must_use]
-    pub const fn of_old_clusters() -> Self {
-        Self {
-            recognise_repetitions: true,
-            copy_for_each_identifier: false,
-            when_queue_full: WhenQueueFull::Drop,
-            when_publish_denied: WhenPublishDenied::Close,
-            control_characters_in_properties: true,
-            events: false,
-        }
-    }
-
-    /// The policies of a new cluster, unless its configuration says otherwise.
-    #[must_use]
-    pub const fn of_new_clusters() -> Self {
-        Self {
-            copy_for_each_identifier: true,
-            when_publish_denied: WhenPublishDenied::Acknowledge,
-            control_characters_in_properties: false,
-            ..Self::of_old_clusters()
-        }
+    WhenQueueFull {
+        /// It is not queued for that session, and counted. The publisher gets success.
+        0 Drop "drop",
+        /// The publisher is refused, and the message is queued for nobody.
+        1 Refuse "refuse",
     }
 }
 
-impl Default for Settings {
-    fn default() -> Self {
-        Self {
-            maximum_inflight: 1024,
-            maximum_queued_messages: 100_000,
-            maximum_queued_bytes: 256 << 20,
-            queue_qos0_messages: false,
-            maximum_session_expiry: u32::MAX,
-            session_expiry_before_v5: u32::MAX,
-            maximum_sessions: 1_000_000,
-            maximum_user_sessions: 500_000,
-            maximum_user_connections: 10_000,
-            maximum_user_queued_messages: 10_000_000,
-            maximum_user_queued_bytes: 16 << 30,
-            maximum_subscriptions: 100_000,
-            maximum_subscription_bytes: 64 << 20,
-            maximum_shared_subscriptions: 256,
-            maximum_retained_messages: 1_000_000,
-            maximum_retained_bytes: 1 << 30,
-            maximum_user_retained_messages: 500_000,
-            maximum_user_retained_bytes: 512 << 20,
-            work_per_entry: 256,
-            remembered_ends: 65_536,
-            policies: Policies::of_old_clusters(),
-        }
+choice! {
+    /// What happens when a client before 5.0 publishes to a topic that is denied. Closing is the only refusal that it understands.
+    WhenPublishDenied {
+        /// The message is acknowledged, dropped and counted.
+        1 Acknowledge "acknowledge",
+        /// The connection is closed.
+        0 Close "close",
     }
 }
 
 impl Settings {
-    /// The settings of a new cluster, unless its configuration says otherwise.
-    #[must_use]
-    pub fn of_new_clusters() -> Self {
-        Self { policies: Policies::of_new_clusters(), ..Self::default() }
-    }
-
-    /// These settings, without those that a cluster of this behaviour does not have.
-    #[must_use]
-    pub fn known_to(self, behaviour: u16) -> Self {
-        let policies = if behaviour < POLICIES_SINCE { Policies::of_old_clusters() } else { self.policies };
-        Self { policies, ..self }
-    }
-
-    /// Their hash in the digest. Old policies are left out, so that older releases get the same digest.
-    pub(crate) fn element(&self) -> u64 {
-        let mixer = DigestHasher::new(DigestKind::Settings)
-            .word(u64::from(self.maximum_inflight))
-            .word(u64::from(self.maximum_queued_messages))
-            .word(self.maximum_queued_bytes)
-            .flag(self.queue_qos0_messages)
-            .word(u64::from(self.maximum_session_expiry))
-            .word(u64::from(self.session_expiry_before_v5))
-            .word(u64::from(self.maximum_sessions))
-            .word(u64::from(self.maximum_user_sessions))
-            .word(u64::from(self.maximum_user_connections))
-            .word(u64::from(self.maximum_user_queued_messages))
-            .word(self.maximum_user_queued_bytes)
-            .word(u64::from(self.maximum_subscriptions))
-            .word(self.maximum_subscription_bytes)
-            .word(u64::from(self.maximum_shared_subscriptions))
-            .word(u64::from(self.maximum_retained_messages))
-            .word(self.maximum_retained_bytes)
-            .word(u64::from(self.maximum_user_retained_messages))
-            .word(self.maximum_user_retained_bytes)
-            .word(u64::from(self.work_per_entry))
-            .word(u64::from(self.remembered_ends));
-        if self.policies == Policies::of_old_clusters() {
-            return mixer.finish();
-        }
-        let Policies {
-            recognise_repetitions,
-            copy_for_each_identifier,
-            when_queue_full,
-            when_publish_denied,
-            control_characters_in_properties,
-            events,
-        } = self.policies;
-        mixer
-            .flag(recognise_repetitions)
-            .flag(copy_for_each_identifier)
-            .flag(when_queue_full == WhenQueueFull::Refuse)
-            .flag(when_publish_denied == WhenPublishDenied::Acknowledge)
-            .word(u64::from(control_characters_in_properties) | u64::from(events) << 1)
-            .finish()
-    }
-
     /// The Session Expiry Interval in force, in seconds, if a CONNECT of this version asks for `asked`. Clean Session is 0.
     pub(crate) fn session_expiry(&self, version: Version, asked: u32) -> u32 {
         let granted = match version {

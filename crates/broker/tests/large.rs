@@ -220,7 +220,8 @@ fn a_lowered_limit_of_memory_is_reached_in_steps() {
     }
     assert_eq!(cluster.broker.statistics().remembered_ends, 1_000);
     let settings = Settings { remembered_ends: 10, ..cluster.broker.settings().clone() };
-    cluster.entry(Some(ClusterCommand::Configure(Configure { settings }).into()));
+    cluster
+        .entry(Some(ClusterCommand::Configure(Configure::new(settings, cluster.broker.behaviour())).into()));
     assert_eq!(cluster.broker.statistics().remembered_ends, 1_000 - u64::from(WORK));
     cluster.settle();
     assert_eq!(cluster.broker.statistics().remembered_ends, 10);

@@ -20,6 +20,7 @@ pub mod command;
 pub mod message;
 mod reader;
 pub mod rows;
+mod settings;
 mod writer;
 
 pub use reader::Malformed;

@@ -121,7 +121,7 @@ impl Replica {
         self.shared.maximum_inflight.load(std::sync::atomic::Ordering::Relaxed)
     }
 
-    /// The replicated setting [`events`](quartet_broker::Policies::events). It does not wait for `apply`.
+    /// The replicated setting [`events`](quartet_broker::Settings::events). It does not wait for `apply`.
     #[must_use]
     pub fn has_events(&self) -> bool {
         self.shared.events.load(std::sync::atomic::Ordering::Relaxed)

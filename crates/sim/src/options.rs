@@ -215,7 +215,7 @@ pub(crate) struct RunOptions {
 impl RunOptions {
     /// Whether this client gets a copy of a message for each matching filter, with that filter's identifier.
     pub(crate) fn copies(&self, plan: &ClientPlan) -> bool {
-        plan.version.is_v5() && self.settings.policies.copy_for_each_identifier
+        plan.version.is_v5() && self.settings.copy_for_each_identifier
     }
 
     /// Draws the options of a run.
@@ -259,9 +259,9 @@ impl RunOptions {
         let mut own = Random::new(random.clone().next() ^ u64::from(QUEUES_QOS0));
         settings.queue_qos0_messages = own.chance(usize::from(QUEUES_QOS0));
         let mut own = Random::new(random.clone().next() ^ u64::from(COPIES));
-        settings.policies.copy_for_each_identifier = own.chance(usize::from(COPIES));
+        settings.copy_for_each_identifier = own.chance(usize::from(COPIES));
         if overflows && own.chance(usize::from(REFUSES)) {
-            settings.policies.when_queue_full = WhenQueueFull::Refuse;
+            settings.when_queue_full = WhenQueueFull::Refuse;
         }
         let mut own = Random::new(random.clone().next() ^ u64::from(WITH_RIGHTS));
         // Members need all rights: the workload does not look at reason codes, and a refused member would go unnoticed.

@@ -12,8 +12,8 @@ use crate::events::SessionEnd;
 use crate::stream::NodeUpOutcome;
 use crate::system::{NodeCounts, NodeGauges};
 use crate::{
-    Boot, Broker, CloseReason, Effect, Effects, GroupId, LogIndex, NodeId, Origin, REMOVALS_SINCE,
-    RouteChange, Settings,
+    Boot, Broker, CloseReason, Effect, Effects, GroupId, LogIndex, NUMBERED_SETTINGS_SINCE, NodeId, Origin,
+    POLICIES_SINCE, REMOVALS_SINCE, RouteChange, Settings,
 };
 
 /// Longest name and version of a node, in bytes: both are in the state and in topics.
@@ -70,23 +70,43 @@ pub struct AdvanceTime;
 /// Replaces the replicated settings. The last command wins.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Configure {
-    /// The new settings.
-    pub settings: Settings,
+    settings: Settings,
+    numbered: bool,
 }
 
 impl Configure {
+    /// The command for a cluster in which `behaviour` is in force. Settings that it does not have get their old values.
+    #[must_use]
+    pub fn new(settings: Settings, behaviour: u16) -> Self {
+        Self { settings: settings.known_to(behaviour), numbered: behaviour >= NUMBERED_SETTINGS_SINCE }
+    }
+
+    /// The new settings.
+    #[must_use]
+    pub fn settings(&self) -> &Settings {
+        &self.settings
+    }
+
+    /// Whether it is written as numbers and values, which releases before 0.4.0 cannot read.
+    #[must_use]
+    pub fn is_numbered(&self) -> bool {
+        self.numbered
+    }
+
     /// Lower limits apply to new content only; nothing existing is removed.
-    pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
+    pub(crate) fn apply(mut self, broker: &mut Broker, effects: &mut Effects) {
+        // The stored state has no place for a setting before its behaviour. But 0.3.0 takes policies at any time.
+        self.settings = self.settings.known_to(broker.behaviour.max(POLICIES_SINCE));
         let queues = self.settings.queue_qos0_messages;
         if queues != broker.settings.queue_qos0_messages {
             effects.push(Effect::Route(RouteChange::QueuesQos0(queues)));
         }
-        let copies = self.settings.policies.copy_for_each_identifier;
-        if copies != broker.settings.policies.copy_for_each_identifier {
+        let copies = self.settings.copy_for_each_identifier;
+        if copies != broker.settings.copy_for_each_identifier {
             effects.push(Effect::Route(RouteChange::CopyForEachIdentifier(copies)));
         }
-        let characters = self.settings.policies.control_characters_in_properties;
-        if characters != broker.settings.policies.control_characters_in_properties {
+        let characters = self.settings.control_characters_in_properties;
+        if characters != broker.settings.control_characters_in_properties {
             effects.push(Effect::Route(RouteChange::ControlCharactersInProperties(characters)));
         }
         broker.settings = self.settings;

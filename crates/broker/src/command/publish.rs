@@ -108,7 +108,7 @@ impl Publish {
         // The runner of a link decides that by itself.
         let recognises = session.link.is_none()
             && broker.behaviour >= POLICIES_SINCE
-            && broker.settings.policies.recognise_repetitions;
+            && broker.settings.recognise_repetitions;
         if !recognises && !remembers {
             return Arrival::New(None);
         }
@@ -143,7 +143,7 @@ impl Publish {
         let session = broker.sessions.get(self.session);
         is_denied
             && self.packet_id.is_some()
-            && broker.settings.policies.when_publish_denied == WhenPublishDenied::Acknowledge
+            && broker.settings.when_publish_denied == WhenPublishDenied::Acknowledge
             && session.is_some_and(|session| !session.version.is_v5())
     }
 

@@ -9,9 +9,9 @@ use quartet_broker::{
     Ack, AckKind, Acknowledge, AdvanceTime, Boot, Broker, Changes, ClusterCommand, Command, Configure,
     Connect, ConnectionCommand, ConnectionId, Disconnect, Effect, Effects, EndSession, FilterRequest,
     LoadAccess, LogIndex, Message, MessageCopy, MessageHandle, NEWEST_BEHAVIOUR, NodeCounts, NodeDown,
-    NodeGauges, NodeId, NodeUp, Origin, Policies, Principal, Publish, PublishSystem, PublishVerdict,
-    RemoveRetained, ReportDisk, ReportNode, Routes, Rows, ServerPacket, SessionSlot, Settings, Subscribe,
-    Timestamp, Unsubscribe, Upgrade, VoteDigest, WhenQueueFull, Will, invariants,
+    NodeGauges, NodeId, NodeUp, Origin, Principal, Publish, PublishSystem, PublishVerdict, RemoveRetained,
+    ReportDisk, ReportNode, Routes, Rows, ServerPacket, SessionSlot, Settings, Subscribe, Timestamp,
+    Unsubscribe, Upgrade, VoteDigest, WhenQueueFull, Will, invariants,
 };
 use quartet_packet::{
     PacketId, PublishProperties, QoS, ReasonCode, RetainHandling, SubscriptionOptions, Topic, TopicFilter,
@@ -90,7 +90,7 @@ impl World {
             maximum_user_retained_bytes: 24,
             work_per_entry,
             remembered_ends: 2,
-            policies: Policies::of_new_clusters(),
+            ..Settings::of_new_clusters()
         };
         let mut one = Broker::new(42, settings);
         let newest = Upgrade { behaviour: NEWEST_BEHAVIOUR };
@@ -368,22 +368,20 @@ impl World {
                 .into()
             }
             Step::Wait { .. } => ClusterCommand::AdvanceTime(AdvanceTime).into(),
-            Step::Configure { queue, inflight, queue_qos0 } => ClusterCommand::Configure(Configure {
-                settings: Settings {
+            Step::Configure { queue, inflight, queue_qos0 } => ClusterCommand::Configure(Configure::new(
+                Settings {
                     queue_qos0_messages: *queue_qos0,
                     maximum_queued_messages: *queue,
                     maximum_inflight: *inflight,
-                    policies: Policies {
-                        copy_for_each_identifier: inflight % 2 == 1,
-                        when_queue_full: match queue % 3 {
-                            0 => WhenQueueFull::Drop,
-                            _ => WhenQueueFull::Refuse,
-                        },
-                        ..Policies::of_new_clusters()
+                    copy_for_each_identifier: inflight % 2 == 1,
+                    when_queue_full: match queue % 3 {
+                        0 => WhenQueueFull::Drop,
+                        _ => WhenQueueFull::Refuse,
                     },
                     ..self.one.settings().clone()
                 },
-            })
+                NEWEST_BEHAVIOUR,
+            ))
             .into(),
             Step::Vote { node, back, digest } => ClusterCommand::VoteDigest(VoteDigest {
                 node: NodeId(*node),

@@ -4,9 +4,9 @@ use bytes::Bytes;
 use quartet_broker::{
     Ack, AckKind, Acknowledge, AdvanceTime, Boot, ChangeLink, ClusterCommand, Command, Configure, Connect,
     ConnectionCommand, ConnectionId, Disconnect, EndSession, FilterRequest, LinkChange, LoadAccess, LogIndex,
-    Message, NodeCounts, NodeDown, NodeGauges, NodeId, NodeUp, Origin, Principal, Publish, PublishKey,
-    PublishOnce, PublishSystem, PublishVerdict, RemoveRetained, ReportDisk, ReportNode, SessionSlot,
-    Subscribe, TakeLink, Timestamp, Unsubscribe, Upgrade, VoteDigest, WhenPublishDenied, WhenQueueFull, Will,
+    Message, NEWEST_BEHAVIOUR, NodeCounts, NodeDown, NodeGauges, NodeId, NodeUp, Origin, Principal, Publish,
+    PublishKey, PublishOnce, PublishSystem, PublishVerdict, RemoveRetained, ReportDisk, ReportNode, SETTINGS,
+    SessionSlot, SettingKind, Subscribe, TakeLink, Timestamp, Unsubscribe, Upgrade, VoteDigest, Will,
 };
 use quartet_packet::{
     PacketId, PublishProperties, QoS, ReasonCode, RetainHandling, SubscriptionOptions, Topic, TopicFilter,
@@ -53,44 +53,14 @@ impl Stage {
     fn settings(&self, line: &Line) -> Outcome<Command> {
         let mut settings = self.broker.settings().clone();
         for (key, value) in line.options() {
-            let value = number(value)?;
-            match key {
-                "maximum_inflight" => settings.maximum_inflight = small(value)?,
-                "maximum_queued_messages" => settings.maximum_queued_messages = small(value)?,
-                "maximum_queued_bytes" => settings.maximum_queued_bytes = value,
-                "queue_qos0_messages" => settings.queue_qos0_messages = value > 0,
-                "maximum_session_expiry" => settings.maximum_session_expiry = small(value)?,
-                "session_expiry_before_v5" => settings.session_expiry_before_v5 = small(value)?,
-                "maximum_sessions" => settings.maximum_sessions = small(value)?,
-                "maximum_user_sessions" => settings.maximum_user_sessions = small(value)?,
-                "maximum_user_connections" => settings.maximum_user_connections = small(value)?,
-                "maximum_user_queued_messages" => settings.maximum_user_queued_messages = small(value)?,
-                "maximum_user_queued_bytes" => settings.maximum_user_queued_bytes = value,
-                "maximum_subscriptions" => settings.maximum_subscriptions = small(value)?,
-                "maximum_subscription_bytes" => settings.maximum_subscription_bytes = value,
-                "maximum_shared_subscriptions" => settings.maximum_shared_subscriptions = small(value)?,
-                "maximum_retained_messages" => settings.maximum_retained_messages = small(value)?,
-                "maximum_retained_bytes" => settings.maximum_retained_bytes = value,
-                "maximum_user_retained_messages" => settings.maximum_user_retained_messages = small(value)?,
-                "maximum_user_retained_bytes" => settings.maximum_user_retained_bytes = value,
-                "work_per_entry" => settings.work_per_entry = small(value)?,
-                "copy_for_each_identifier" => settings.policies.copy_for_each_identifier = value > 0,
-                "when_queue_full" => {
-                    let refuses = value > 0;
-                    settings.policies.when_queue_full =
-                        if refuses { WhenQueueFull::Refuse } else { WhenQueueFull::Drop };
-                }
-                "events" => settings.policies.events = value > 0,
-                "remembered_ends" => settings.remembered_ends = small(value)?,
-                "recognise_repetitions" => settings.policies.recognise_repetitions = value > 0,
-                "acknowledge_denied" => {
-                    settings.policies.when_publish_denied =
-                        if value > 0 { WhenPublishDenied::Acknowledge } else { WhenPublishDenied::Close };
-                }
-                _ => return Err(format!("no setting {key}")),
-            }
+            let setting =
+                SETTINGS.iter().find(|setting| setting.key == key).ok_or(format!("no setting {key}"))?;
+            let names = if let SettingKind::Choice(names) = setting.kind { names } else { &[] };
+            let named = names.iter().find(|(name, _)| *name == value);
+            let number = named.map_or_else(|| number(value), |(_, number)| Ok(*number))?;
+            (setting.set)(&mut settings, number).ok_or(format!("{key} cannot be {value}"))?;
         }
-        Ok(ClusterCommand::Configure(Configure { settings }).into())
+        Ok(ClusterCommand::Configure(Configure::new(settings, NEWEST_BEHAVIOUR)).into())
     }
 
     fn load_access(&self, line: &Line) -> Outcome<Command> {

@@ -18,16 +18,21 @@ pub(crate) trait Choice: Copy + PartialEq + 'static {
     }
 }
 
+/// The value whose name is written.
+pub(super) fn named<T: Copy>(names: &[(&str, T)], value: &Value) -> Result<T, String> {
+    let text = text(value)?.trim();
+    if let Some((_, value)) = names.iter().find(|(name, _)| *name == text) {
+        return Ok(*value);
+    }
+    let meant = nearest(text, names.iter().map(|(name, _)| *name));
+    Err(meant.map_or_else(String::new, |meant| format!("did you mean {meant:?}?")))
+}
+
 impl<T: Choice> Field for T {
     const EXPECTED: &'static str = <T as Choice>::EXPECTED;
 
     fn read(value: &Value) -> Result<Self, String> {
-        let text = text(value)?.trim();
-        if let Some((_, value)) = T::NAMES.iter().find(|(name, _)| *name == text) {
-            return Ok(*value);
-        }
-        let meant = nearest(text, T::NAMES.iter().map(|(name, _)| *name));
-        Err(meant.map_or_else(String::new, |meant| format!("did you mean {meant:?}?")))
+        named(T::NAMES, value)
     }
 
     fn toml(&self) -> String {

@@ -5,6 +5,7 @@
 
 use std::path::PathBuf;
 
+use super::choice::named;
 use super::field::Field;
 use super::key::{Applies, Key};
 use super::layers::{Origin, Value, join};
@@ -94,9 +95,30 @@ impl KeyReader<'_> {
     }
 
     /// The same with a rule.
-    pub(crate) fn optional_if<T: Field>(mut self, rule: impl FnOnce(&T) -> Result<(), String>) -> Option<T> {
-        let (path, expected) = (self.key.path(), T::EXPECTED);
+    pub(crate) fn optional_if<T: Field>(self, rule: impl FnOnce(&T) -> Result<(), String>) -> Option<T> {
         let each = if T::IS_LIST { "a list, each " } else { "" };
+        self.read((each, T::EXPECTED), T::read, T::toml, rule)
+    }
+
+    /// The number of the name that is written, or `default`: for a choice whose names come from a table.
+    pub(crate) fn one_of(mut self, names: &[(&str, u64)], default: u64) -> u64 {
+        let quoted = |(name, _): &(&str, u64)| format!("{name:?}");
+        let toml = |number: &u64| names.iter().filter(|name| name.1 == *number).map(quoted).collect();
+        let mut all: Vec<String> = names.iter().map(quoted).collect();
+        let last = all.pop().unwrap_or_default();
+        let expected = format!("write {} or {last}", all.join(", "));
+        self.key.default = Some(toml(&default));
+        self.read(("", &expected), |value| named(names, value), toml, |_| Ok(())).unwrap_or(default)
+    }
+
+    fn read<T>(
+        mut self,
+        (each, expected): (&str, &str),
+        parse: impl FnOnce(&Value) -> Result<T, String>,
+        toml: impl FnOnce(&T) -> String,
+        rule: impl FnOnce(&T) -> Result<(), String>,
+    ) -> Option<T> {
+        let path = self.key.path();
         self.key.expected = format!("{each}{}", expected.trim_start_matches("write "));
         let read = match (self.reader.settings.get(&path).cloned(), self.without_effect) {
             (Some(_), Some(why)) => {
@@ -105,7 +127,7 @@ impl KeyReader<'_> {
                 None
             }
             (Some(setting), None) => {
-                let read = T::read(&setting.value).map_err(|wrong| match wrong.as_str() {
+                let read = parse(&setting.value).map_err(|wrong| match wrong.as_str() {
                     "" => format!("; {expected}"),
                     wrong => format!(": {wrong}; {expected}"),
                 });
@@ -113,7 +135,7 @@ impl KeyReader<'_> {
                     read.and_then(|value| rule(&value).map(|()| value).map_err(|wrong| format!(": {wrong}")));
                 match checked {
                     Ok(value) => {
-                        self.key.value = Some((value.toml(), setting.origin));
+                        self.key.value = Some((toml(&value), setting.origin));
                         Some(value)
                     }
                     Err(wrong) => {

@@ -3,9 +3,8 @@
 //! The section counts once, when the cluster is formed. After that the settings in force are those in the log, the same on every node.
 //! `quartet settings` reads and changes them by the same code, so keys, units and rules are the same.
 
-use quartet_broker::{Policies, Settings, WhenPublishDenied, WhenQueueFull};
+use quartet_broker::{SETTINGS, Setting, SettingKind, Settings, release_with};
 
-use super::choice::Choice;
 use super::field::{self, Field};
 use super::key::Applies::Formation;
 use super::key::Key;
@@ -21,6 +20,9 @@ const SECTION: &str = "settings";
 /// Stands for the default in place of a value.
 const DEFAULT: &str = "default";
 
+/// The expiry of what lasts for ever.
+const NEVER: &str = "never";
+
 /// The keys, with the values that these settings have. A value that means "for ever" is not written.
 pub(crate) fn keys(settings: &Settings) -> Vec<Key> {
     let mut reader = ConfigReader::default();
@@ -34,17 +36,18 @@ pub(crate) fn keys(settings: &Settings) -> Vec<Key> {
 /// All faults, as the configuration would have them.
 pub(crate) fn changed(settings: &Settings, assignments: &[String]) -> Result<Settings, Error> {
     let mut layers = Layers::default();
-    let mut kept = keys(settings);
+    let written = |key: Key| (key.name, Some(key.value.map_or(NEVER.to_owned(), |(toml, _)| toml)));
+    let mut kept: Vec<_> = keys(settings).into_iter().map(written).collect();
     let mut wanted = Vec::new();
     for assignment in assignments {
         let (name, value) = assignment.split_once('=').unwrap_or((assignment, ""));
-        match kept.iter().position(|key| key.name == name.trim()) {
-            Some(index) if value.trim() == DEFAULT => kept[index].value = None,
+        match kept.iter_mut().find(|(key, _)| *key == name.trim()) {
+            Some((_, toml)) if value.trim() == DEFAULT => *toml = None,
             _ => wanted.push(assignment),
         }
     }
-    for Key { name, value, .. } in kept {
-        if let Some((toml, _)) = value {
+    for (name, toml) in kept {
+        if let Some(toml) = toml {
             // Flags have no quotes.
             layers.flag(&format!("{SECTION}.{name}={}", toml.trim_matches('"')));
         }
@@ -63,97 +66,57 @@ pub(crate) fn changed(settings: &Settings, assignments: &[String]) -> Result<Set
     Err(Error::Wrong(problems.collect()))
 }
 
+/// Refuses a setting that differs from its old value before its behaviour is in force.
+///
+/// # Errors
+/// The setting, and the release that it needs.
+pub(crate) fn check_known(settings: &Settings, behaviour: u16) -> Result<(), String> {
+    let Some((Setting { key, since, .. }, _)) =
+        settings.changed().find(|(setting, _)| setting.since > behaviour)
+    else {
+        return Ok(());
+    };
+    let release = release_with(*since).unwrap_or("the newest release");
+    Err(format!(
+        "not all nodes know {key} yet: it needs {release} on every member; then quartet cluster upgrade, or wait"
+    ))
+}
+
 /// Reads the section. Keys that are not written have the values of `defaults`.
-#[rustfmt::skip]
 pub(super) fn read_over(reader: &mut ConfigReader, defaults: &Settings) -> Settings {
     let mut section = reader.section(SECTION);
-    let policies = &defaults.policies;
-    Settings {
-        maximum_inflight: section.key("maximum_inflight", Formation,
-            "Most QoS 1 and 2 messages in flight to one client, even if the client accepts more.")
-            .or_if(defaults.maximum_inflight, above_zero),
-        maximum_queued_messages: section.key("maximum_queued_messages", Formation,
-            "Most messages queued for one session, and for one shared subscription. Beyond it, new messages are not queued there, but \
-             counted.")
-            .or_if(defaults.maximum_queued_messages, above_zero),
-        maximum_queued_bytes: section.key("maximum_queued_bytes", Formation,
-            "Most bytes of topics, properties and payloads queued for one session, and for one shared subscription.")
-            .or_if(ByteSize(defaults.maximum_queued_bytes), some_bytes).0,
-        queue_qos0_messages: section.key("queue_qos0_messages", Formation,
-            "Whether QoS 0 messages are queued for a session whose client is away.").or(defaults.queue_qos0_messages),
-        maximum_session_expiry: session_expiry(section.key("maximum_session_expiry", Formation,
-            "Longest Session Expiry Interval. Without it, or with `never`, sessions may last for ever."), defaults.maximum_session_expiry),
-        session_expiry_before_v5: session_expiry(section.key("session_expiry_before_v5", Formation,
-            "How long a session of MQTT 3.1 or 3.1.1 without Clean Session lasts after its connection. Without it, or with \
-             `never`, for ever."),
-            defaults.session_expiry_before_v5),
-        maximum_sessions: section.key("maximum_sessions", Formation,
-            "Most sessions in the cluster. Every node keeps all of them in memory.").or_if(defaults.maximum_sessions, above_zero),
-        maximum_user_sessions: section.key("maximum_user_sessions", Formation,
-            "Most sessions of one user. Limits for users do not apply to anonymous clients.")
-            .or_if(defaults.maximum_user_sessions, above_zero),
-        maximum_user_connections: section.key("maximum_user_connections", Formation,
-            "Most connections of one user in the whole cluster.").or_if(defaults.maximum_user_connections, above_zero),
-        maximum_user_queued_messages: section.key("maximum_user_queued_messages", Formation,
-            "Most messages queued for all sessions of one user. Beyond it, new messages are not queued, but counted.")
-            .or_if(defaults.maximum_user_queued_messages, above_zero),
-        maximum_user_queued_bytes: section.key("maximum_user_queued_bytes", Formation,
-            "Most bytes queued for all sessions of one user.").or_if(ByteSize(defaults.maximum_user_queued_bytes), some_bytes).0,
-        maximum_subscriptions: section.key("maximum_subscriptions", Formation, "Most subscriptions of one session.")
-            .or_if(defaults.maximum_subscriptions, above_zero),
-        maximum_subscription_bytes: section.key("maximum_subscription_bytes", Formation,
-            "Most bytes of the topic filters of one session. Each level of a filter counts as 128 bytes more.")
-            .or_if(ByteSize(defaults.maximum_subscription_bytes), some_bytes).0,
-        maximum_shared_subscriptions: section.key("maximum_shared_subscriptions", Formation, "Most shared subscriptions of one session.")
-            .or_if(defaults.maximum_shared_subscriptions, above_zero),
-        maximum_retained_messages: section.key("maximum_retained_messages", Formation,
-            "Most retained messages in the cluster. Every node keeps all of them. Beyond it, no message of a new topic is retained.")
-            .or(defaults.maximum_retained_messages),
-        maximum_retained_bytes: section.key("maximum_retained_bytes", Formation,
-            "Most bytes of topics, properties and payloads of all retained messages.").or(ByteSize(defaults.maximum_retained_bytes)).0,
-        maximum_user_retained_messages: section.key("maximum_user_retained_messages", Formation,
-            "Most retained messages that one user has published.").or(defaults.maximum_user_retained_messages),
-        maximum_user_retained_bytes: section.key("maximum_user_retained_bytes", Formation,
-            "Most bytes of topics, properties and payloads of the retained messages that one user has published.")
-            .or(ByteSize(defaults.maximum_user_retained_bytes)).0,
-        work_per_entry: section.key("work_per_entry", Formation,
-            "Units of deferred work, such as the end of a large session, that one log entry may do. More would delay the entries behind \
-             it.")
-            .or_if(defaults.work_per_entry, above_zero),
-        remembered_ends: section.key("remembered_ends", Formation,
-            "How many ended sessions are remembered, to refuse a CONNECT that was sent before the end and arrives late.")
-            .or_if(defaults.remembered_ends, above_zero),
-        policies: Policies {
-            recognise_repetitions: section.key("recognise_repetitions", Formation,
-                "Whether the cluster recognises a QoS 2 message that a client publishes again after its PUBREL, and does not publish it \
-                 again. Some libraries do so when a connection is lost.").or(policies.recognise_repetitions),
-            copy_for_each_identifier: section.key("copy_for_each_identifier", Formation,
-                "Whether a client whose subscriptions overlap gets one copy of a message for each subscription that has an identifier. \
-                 Otherwise one copy has all identifiers, which Node-RED does not read. Clusters formed before 0.3.0 have `false`.")
-                .or(policies.copy_for_each_identifier),
-            when_queue_full: section.key("when_queue_full", Formation,
-                "What happens to a message for a session whose queue is full: `drop` discards it for that session and counts it, `refuse` \
-                 refuses it to its publisher.").or(policies.when_queue_full),
-            when_publish_denied: section.key("when_publish_denied", Formation,
-                "What happens when a client before MQTT 5.0 publishes what the access list denies: `acknowledge` acknowledges and drops \
-                 the message, `close` closes the connection. Clusters formed before 0.3.0 have `close`.").or(policies.when_publish_denied),
-            control_characters_in_properties: section.key("control_characters_in_properties", Formation,
-                "Whether user properties, content type and response topic may contain control characters, such as line feeds, and \
-                 non-characters. Clients on libmosquitto close their connection at each such message. Clusters formed before 0.3.0 have \
-                 `true`.")
-                .or(policies.control_characters_in_properties),
-            events: section.key("events", Formation,
-                "Whether the cluster publishes a message under `$events/` when a client connects, disconnects, subscribes, unsubscribes \
-                 or is refused, and when a session ends.").or(policies.events),
+    let mut settings = defaults.clone();
+    for setting in SETTINGS {
+        let value = read(section.key(setting.key, Formation, setting.text), setting, (setting.get)(defaults));
+        // Always fits: it was read with the type of the field.
+        (setting.set)(&mut settings, value);
+    }
+    settings
+}
+
+/// The value of one setting as a number.
+fn read(key: KeyReader<'_>, setting: &Setting, default: u64) -> u64 {
+    let may_be_zero = setting.kind == SettingKind::Count;
+    match setting.kind {
+        SettingKind::Flag => key.or(default != 0).into(),
+        SettingKind::Count | SettingKind::CountAboveZero => match setting.most {
+            0xffff => count(key, default as u16, may_be_zero),
+            0xffff_ffff => count(key, default as u32, may_be_zero),
+            _ => count(key, default, may_be_zero),
         },
+        SettingKind::Bytes => key.or(ByteSize(default)).0,
+        SettingKind::BytesAboveZero => key.or_if(ByteSize(default), some_bytes).0,
+        SettingKind::Expiry => session_expiry(key, default as u32).into(),
+        SettingKind::Choice(names) => key.one_of(names, default),
     }
 }
 
-fn above_zero<T: PartialEq + Default>(value: &T) -> Result<(), String> {
-    match *value == T::default() {
-        true => Err("zero would stop the core; write at least 1".to_owned()),
-        false => Ok(()),
-    }
+fn count<T: Field + Copy + Into<u64>>(key: KeyReader<'_>, default: T, may_be_zero: bool) -> u64 {
+    let rule = |value: &T| match (*value).into() {
+        0 if !may_be_zero => Err("zero would stop the core; write at least 1".to_owned()),
+        _ => Ok(()),
+    };
+    key.or_if(default, rule).into()
 }
 
 fn some_bytes(size: &ByteSize) -> Result<(), String> {
@@ -174,7 +137,7 @@ impl Field for Expiry {
 
     fn read(value: &Value) -> Result<Self, String> {
         match field::text(value).map(str::trim) {
-            Ok("never") => Ok(Self::Never),
+            Ok(NEVER) => Ok(Self::Never),
             _ => Span::read(value).map(Self::After),
         }
     }
@@ -182,7 +145,7 @@ impl Field for Expiry {
     fn toml(&self) -> String {
         match self {
             Self::After(span) => span.toml(),
-            Self::Never => "\"never\"".to_owned(),
+            Self::Never => format!("{NEVER:?}"),
         }
     }
 }
@@ -203,17 +166,6 @@ fn session_expiry(key: KeyReader<'_>, default: u32) -> u32 {
         _ => Some(key.or_if(Expiry::After(Span::seconds(default.into())), rule)),
     };
     expiry.as_ref().and_then(seconds).unwrap_or(default)
-}
-
-impl Choice for WhenQueueFull {
-    const EXPECTED: &'static str = "write \"drop\" or \"refuse\"";
-    const NAMES: &'static [(&'static str, Self)] = &[("drop", Self::Drop), ("refuse", Self::Refuse)];
-}
-
-impl Choice for WhenPublishDenied {
-    const EXPECTED: &'static str = "write \"acknowledge\" or \"close\"";
-    const NAMES: &'static [(&'static str, Self)] =
-        &[("acknowledge", Self::Acknowledge), ("close", Self::Close)];
 }
 
 #[cfg(test)]
@@ -257,5 +209,17 @@ mod tests {
         assert!(fault("maximum_sessions=0").contains("write at least 1"));
         assert!(fault("maximum_session_expiry=10").contains("the unit is missing"));
         assert!(fault("maximum_sessions").contains("write it as"));
+        assert!(fault("maximum_inflight=65536").contains("from 0 to 65535"));
+        assert!(
+            fault("when_queue_full=refuze").contains(r#"did you mean "refuse"?; write "drop" or "refuse""#)
+        );
+    }
+
+    #[test]
+    fn a_setting_waits_for_its_behaviour() {
+        let wanted = change(&Settings::default(), &["maximum_sessions=5", "events=true"]).expect("valid");
+        let refused = check_known(&wanted, 2).expect_err("too early");
+        assert!(refused.starts_with("not all nodes know events yet: it needs 0.3.0"), "{refused}");
+        assert_eq!(check_known(&wanted, 3), Ok(()));
     }
 }

@@ -5,9 +5,9 @@
 //!      │
 //!      ├  1 Connect   2 Disconnect   3 Publish   4 Acknowledge   5 Subscribe   6 Unsubscribe
 //!      │     of a connection: node and boot are those of the segment, so only the serial is written
-//!      └ 16 NodeUp   17 NodeDown   18 AdvanceTime   19 Configure   20 Upgrade   21 VoteDigest
+//!      └ 16 NodeUp   17 NodeDown   18 AdvanceTime   19 Configure (before behaviour 4)   20 Upgrade   21 VoteDigest
 //!        22 ReportNode   23 PublishSystem   24 LoadAccess   25 ReportDisk
-//!        26 EndSession   27 RemoveRetained   28 ChangeLink   29 TakeLink   30 PublishOnce   31 ReportRefusal
+//!        26 EndSession   27 RemoveRetained   28 ChangeLink   29 TakeLink   30 PublishOnce   31 ReportRefusal   32 Configure
 //!            of the cluster
 //! ```
 //!
@@ -33,7 +33,7 @@ use bytes::{Bytes, BytesMut};
 use quartet_broker::{ClusterCommand, ConnectionCommand, Origin};
 
 use super::{Malformed, Reader, Writer};
-pub(crate) use cluster::{policies, put_policies, put_settings, settings, text};
+pub(crate) use cluster::text;
 pub(crate) use connection::{filter, pack_options, unpack_options};
 pub(crate) use system::{counts, gauges, put_counts, put_gauges};
 
@@ -48,7 +48,7 @@ mod kind {
     pub(super) const NODE_UP: u8 = 16;
     pub(super) const NODE_DOWN: u8 = 17;
     pub(super) const ADVANCE_TIME: u8 = 18;
-    pub(super) const CONFIGURE: u8 = 19;
+    pub(super) const CONFIGURE_IN_A_ROW: u8 = 19;
     pub(super) const UPGRADE: u8 = 20;
     pub(super) const VOTE_DIGEST: u8 = 21;
     pub(super) const REPORT_NODE: u8 = 22;
@@ -61,6 +61,7 @@ mod kind {
     pub(super) const TAKE_LINK: u8 = 29;
     pub(super) const PUBLISH_ONCE: u8 = 30;
     pub(super) const REPORT_REFUSAL: u8 = 31;
+    pub(super) const CONFIGURE: u8 = 32;
 }
 
 /// Whether an encoded command is a PUBLISH, the only kind that may reach thousands of clients.

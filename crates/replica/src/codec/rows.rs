@@ -31,8 +31,8 @@ mod system;
 use bytes::{Bytes, BytesMut};
 use quartet_broker::{
     Boot, CommandNumber, CommandStream, EventCounters, GroupId, LimitCounts, LogIndex, MessageHandle,
-    NewerCounters, NodeId, Origin, Policies, PublishKey, RetainedPart, Row, RowKey, SessionSlot, StateHeader,
-    Timestamp, UsedKey,
+    NUMBERED_SETTINGS_SINCE, NewerCounters, NodeId, Origin, PublishKey, RetainedPart, Row, RowKey,
+    SessionSlot, StateHeader, Timestamp, UsedKey,
 };
 use quartet_packet::{Topic, Utf8String};
 use quartet_raft_log::codec::{
@@ -40,8 +40,7 @@ use quartet_raft_log::codec::{
 };
 use quartet_raft_log::{LogId, StoredMembership};
 
-use super::command::{policies, put_policies, put_settings, settings};
-use super::{Malformed, Reader, Writer};
+use super::{Malformed, Reader, Writer, settings};
 use access::{access, put_access};
 use full_queue::{full_queue, put_full_queue};
 use group::{group, put_group};
@@ -259,7 +258,12 @@ fn put_header(header: &StateHeader, out: &mut BytesMut) {
     out.raw(&seed.to_be_bytes());
     // Must stay at this place: see `behaviour`.
     out.u16(*behaviour);
-    put_settings(out, settings);
+    let numbered = *behaviour >= NUMBERED_SETTINGS_SINCE;
+    if numbered {
+        settings::put_numbered(out, settings)
+    } else {
+        settings::put_in_a_row(out, settings)
+    }
     out.u64(index.0);
     out.u64(time.0);
     out.u64(next_message.0);
@@ -292,25 +296,30 @@ fn put_header(header: &StateHeader, out: &mut BytesMut) {
     put_system(system, out);
     out.option(*recheck_from, |out, group| out.u64(group.0));
     out.raw(&digest.to_be_bytes());
-    // Left out while they have their old values, since an older release cannot read them.
-    if settings.policies != Policies::of_old_clusters() || counters.newer != NewerCounters::default() {
-        put_policies(out, &settings.policies);
-        for counter in counters.newer.values() {
-            out.u64(counter);
+    if !numbered {
+        // The rest is left out while it has its old values, since releases before 0.3.0 cannot read it.
+        if settings.has_old_policies() && counters.newer == NewerCounters::default() {
+            return;
         }
-        out.length(full_queues.len());
-        for (name, full) in full_queues {
-            put_full_queue(*name, *full, out);
-        }
+        settings::put_policies(out, settings);
+    }
+    for counter in counters.newer.values() {
+        out.u64(counter);
+    }
+    out.length(full_queues.len());
+    for (name, full) in full_queues {
+        put_full_queue(*name, *full, out);
     }
 }
 
 fn header(bytes: Bytes) -> Result<StateHeader, Malformed> {
     let mut reader = Reader::new("header row", bytes);
+    let (seed, behaviour) = (reader.fixed_u64()?, reader.u16()?);
+    let numbered = behaviour >= NUMBERED_SETTINGS_SINCE;
     let mut header = StateHeader {
-        seed: reader.fixed_u64()?,
-        behaviour: reader.u16()?,
-        settings: settings(&mut reader)?,
+        seed,
+        behaviour,
+        settings: if numbered { settings::numbered(&mut reader)? } else { settings::in_a_row(&mut reader)? },
         index: LogIndex(reader.u64()?),
         time: Timestamp(reader.u64()?),
         next_message: MessageHandle(reader.u64()?),
@@ -336,8 +345,10 @@ fn header(bytes: Bytes) -> Result<StateHeader, Malformed> {
         full_queues: Vec::new(),
         digest: reader.fixed_u64()?,
     };
-    if !reader.is_empty() {
-        header.settings.policies = policies(&mut reader)?;
+    if numbered || !reader.is_empty() {
+        if !numbered {
+            settings::policies(&mut reader, &mut header.settings)?;
+        }
         let mut values = NewerCounters::default().values();
         for value in &mut values {
             *value = reader.u64()?;

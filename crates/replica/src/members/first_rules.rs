@@ -50,7 +50,9 @@ pub(crate) async fn note(shared: &Shared, formed: &Formed, behaviour: u16) -> Re
 /// # Errors
 /// [`Error::Stopped`], [`Error::Log`].
 pub(crate) async fn put_in_force(shared: &Shared, formed: &Formed, behaviour: u16) -> Result<(), Error> {
-    tokio::try_join!(propose_settings(shared, behaviour), upgrade::propose(shared, behaviour))?;
+    // In this order: a setting counts only once its behaviour is in force.
+    upgrade::propose(shared, behaviour).await?;
+    propose_settings(shared, behaviour).await?;
     shared.first_rules.store(false, Ordering::Release);
     Ok(formed.log.save_slot(FIRST_RULES_SLOT, &[]).await?)
 }
@@ -61,7 +63,7 @@ async fn propose_settings(shared: &Shared, behaviour: u16) -> Result<(), Error> 
     if settings == none {
         return Ok(());
     }
-    let first = ClusterCommand::Configure(Configure { settings });
+    let first = ClusterCommand::Configure(Configure::new(settings, behaviour));
     shared.propose_until(&first, |broker| *broker.settings() != none).await
 }
 

@@ -197,7 +197,7 @@ impl Shared {
         self.time.store(applier.broker.time().0, Ordering::Release);
         self.subscriptions.store(applier.broker.subscription_count(), Ordering::Relaxed);
         self.maximum_inflight.store(applier.broker.settings().maximum_inflight, Ordering::Relaxed);
-        self.events.store(applier.broker.settings().policies.events, Ordering::Relaxed);
+        self.events.store(applier.broker.settings().events, Ordering::Relaxed);
         let has_links = applier.broker.link_count() > 0;
         self.has_links.send_if_modified(|known| std::mem::replace(known, has_links) != has_links);
         if applier.broker.has_work() {

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use quartet_broker::{Broker, ClusterCommand, Configure, POLICIES_SINCE, Settings, release_with};
+use quartet_broker::{Broker, ClusterCommand, Configure, Settings};
 use quartet_replica::{Replica, Role};
 use tokio::time::{Instant, timeout};
 
@@ -63,12 +63,7 @@ pub(super) async fn change(
     }
     let before = read(replica).await;
     let wanted = settings::changed(&before, assignments).map_err(refused)?;
-    if wanted != wanted.clone().known_to(replica.inspect(Broker::behaviour).await) {
-        let release = release_with(POLICIES_SINCE).unwrap_or("the newest release");
-        return Err(refused(format!(
-            "not all nodes know this setting yet: it needs {release} on every member; then quartet cluster upgrade, or wait"
-        )));
-    }
+    settings::check_known(&wanted, replica.inspect(Broker::behaviour).await).map_err(refused)?;
     if timeout(MAXIMUM_WAIT, propose(replica, &wanted)).await.is_err() {
         return Err(refused(format!(
             "the change was not committed within {} s and may still come: see quartet cluster status, then quartet \
@@ -87,7 +82,8 @@ async fn propose(replica: &Replica, wanted: &Settings) {
     let mut proposed: Option<Instant> = None;
     while read(replica).await != *wanted {
         if proposed.is_none_or(|at| at.elapsed() >= PROPOSE_AGAIN) {
-            replica.propose_cluster(&ClusterCommand::Configure(Configure { settings: wanted.clone() }));
+            let command = Configure::new(wanted.clone(), replica.inspect(Broker::behaviour).await);
+            replica.propose_cluster(&ClusterCommand::Configure(command));
             proposed = Some(Instant::now());
         }
         tokio::time::sleep(POLL).await;

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use quartet_broker::{
-    AdvanceTime, Boot, ClusterCommand, Configure, LoadAccess, LogIndex, NodeDown, NodeId, NodeUp, Origin,
-    Policies, ReportDisk, Settings, Upgrade, VoteDigest, WhenPublishDenied, WhenQueueFull,
+    AdvanceTime, Boot, ClusterCommand, Configure, LoadAccess, LogIndex, NEWEST_BEHAVIOUR, NodeDown, NodeId,
+    NodeUp, Origin, POLICIES_SINCE, ReportDisk, Upgrade, VoteDigest,
 };
 
 use super::{kind, link, removal, system};
-use crate::codec::{Malformed, Reader, Writer};
+use crate::codec::{Malformed, Reader, Writer, settings};
 
 pub(super) fn put_origin(out: &mut Writer<'_>, kind: u8, origin: Origin) {
     out.u8(kind);
@@ -21,11 +21,14 @@ pub(super) fn put_origin_fields(out: &mut Writer<'_>, origin: Origin) {
 }
 
 pub(super) fn put_configure(out: &mut Writer<'_>, command: &Configure) {
-    out.u8(kind::CONFIGURE);
-    put_settings(out, &command.settings);
-    // Old policies are not written, since an older release cannot read them.
-    if command.settings.policies != Policies::of_old_clusters() {
-        put_policies(out, &command.settings.policies);
+    if command.is_numbered() {
+        out.u8(kind::CONFIGURE);
+        return settings::put_numbered(out, command.settings());
+    }
+    out.u8(kind::CONFIGURE_IN_A_ROW);
+    settings::put_in_a_row(out, command.settings());
+    if !command.settings().has_old_policies() {
+        settings::put_policies(out, command.settings());
     }
 }
 
@@ -71,9 +74,12 @@ pub(super) fn decode(reader: &mut Reader) -> Result<ClusterCommand, Malformed> {
         kind::NODE_DOWN => ClusterCommand::NodeDown(NodeDown { origin: origin(reader)? }),
         kind::ADVANCE_TIME => ClusterCommand::AdvanceTime(AdvanceTime),
         kind::CONFIGURE => {
-            let settings = settings(reader)?;
-            let policies = if reader.is_empty() { Policies::of_old_clusters() } else { policies(reader)? };
-            ClusterCommand::Configure(Configure { settings: Settings { policies, ..settings } })
+            ClusterCommand::Configure(Configure::new(settings::numbered(reader)?, NEWEST_BEHAVIOUR))
+        }
+        kind::CONFIGURE_IN_A_ROW => {
+            let mut settings = settings::in_a_row(reader)?;
+            reader.trailing(|reader| settings::policies(reader, &mut settings))?;
+            ClusterCommand::Configure(Configure::new(settings, POLICIES_SINCE))
         }
         kind::UPGRADE => ClusterCommand::Upgrade(Upgrade { behaviour: reader.u16()? }),
         kind::VOTE_DIGEST => ClusterCommand::VoteDigest(VoteDigest {
@@ -94,92 +100,6 @@ pub(super) fn decode(reader: &mut Reader) -> Result<ClusterCommand, Malformed> {
         kind::PUBLISH_ONCE => ClusterCommand::PublishOnce(link::publish_once(reader)?),
         kind::REPORT_REFUSAL => ClusterCommand::ReportRefusal(link::report_refusal(reader)?),
         _ => return Err(reader.malformed("not a kind that goes without a number")),
-    })
-}
-
-/// Writes the settings without policies, which older releases do not know.
-pub(crate) fn put_settings(out: &mut Writer<'_>, settings: &Settings) {
-    out.u16(settings.maximum_inflight);
-    out.u32(settings.maximum_queued_messages);
-    out.u64(settings.maximum_queued_bytes);
-    out.bool(settings.queue_qos0_messages);
-    out.u32(settings.maximum_session_expiry);
-    out.u32(settings.session_expiry_before_v5);
-    out.u32(settings.maximum_sessions);
-    out.u32(settings.maximum_user_sessions);
-    out.u32(settings.maximum_user_connections);
-    out.u32(settings.maximum_user_queued_messages);
-    out.u64(settings.maximum_user_queued_bytes);
-    out.u32(settings.maximum_subscriptions);
-    out.u64(settings.maximum_subscription_bytes);
-    out.u32(settings.maximum_shared_subscriptions);
-    out.u32(settings.maximum_retained_messages);
-    out.u64(settings.maximum_retained_bytes);
-    out.u32(settings.maximum_user_retained_messages);
-    out.u64(settings.maximum_user_retained_bytes);
-    out.u32(settings.work_per_entry);
-    out.u32(settings.remembered_ends);
-}
-
-pub(crate) fn settings(reader: &mut Reader) -> Result<Settings, Malformed> {
-    Ok(Settings {
-        maximum_inflight: reader.u16()?,
-        maximum_queued_messages: reader.u32()?,
-        maximum_queued_bytes: reader.u64()?,
-        queue_qos0_messages: reader.bool()?,
-        maximum_session_expiry: reader.u32()?,
-        session_expiry_before_v5: reader.u32()?,
-        maximum_sessions: reader.u32()?,
-        maximum_user_sessions: reader.u32()?,
-        maximum_user_connections: reader.u32()?,
-        maximum_user_queued_messages: reader.u32()?,
-        maximum_user_queued_bytes: reader.u64()?,
-        maximum_subscriptions: reader.u32()?,
-        maximum_subscription_bytes: reader.u64()?,
-        maximum_shared_subscriptions: reader.u32()?,
-        maximum_retained_messages: reader.u32()?,
-        maximum_retained_bytes: reader.u64()?,
-        maximum_user_retained_messages: reader.u32()?,
-        maximum_user_retained_bytes: reader.u64()?,
-        work_per_entry: reader.u32()?,
-        remembered_ends: reader.u32()?,
-        policies: Policies::of_old_clusters(),
-    })
-}
-
-pub(crate) fn put_policies(out: &mut Writer<'_>, policies: &Policies) {
-    let Policies {
-        recognise_repetitions,
-        copy_for_each_identifier,
-        when_queue_full,
-        when_publish_denied,
-        control_characters_in_properties,
-        events,
-    } = policies;
-    out.bool(*recognise_repetitions);
-    out.bool(*copy_for_each_identifier);
-    out.bool(*when_queue_full == WhenQueueFull::Refuse);
-    out.bool(*when_publish_denied == WhenPublishDenied::Acknowledge);
-    out.u8(u8::from(*control_characters_in_properties) | u8::from(*events) << 1);
-}
-
-pub(crate) fn policies(reader: &mut Reader) -> Result<Policies, Malformed> {
-    let (recognise_repetitions, copy_for_each_identifier) = (reader.bool()?, reader.bool()?);
-    let (refuses, acknowledges, flags) = (reader.bool()?, reader.bool()?, reader.u8()?);
-    if flags > 3 {
-        return Err(reader.malformed("unknown policies"));
-    }
-    Ok(Policies {
-        recognise_repetitions,
-        copy_for_each_identifier,
-        when_queue_full: if refuses { WhenQueueFull::Refuse } else { WhenQueueFull::Drop },
-        when_publish_denied: if acknowledges {
-            WhenPublishDenied::Acknowledge
-        } else {
-            WhenPublishDenied::Close
-        },
-        control_characters_in_properties: flags & 1 != 0,
-        events: flags & 2 != 0,
     })
 }
 

@@ -7,10 +7,10 @@ use proptest::prelude::*;
 use quartet_broker::{
     Ack, AckKind, Acknowledge, AdvanceTime, Boot, ChangeLink, ClusterCommand, Command, Configure, Connect,
     ConnectionCommand, ConnectionId, Disconnect, EndSession, FilterRequest, LinkChange, LoadAccess, LogIndex,
-    Message, NodeCounts, NodeDown, NodeGauges, NodeId, NodeUp, Origin, Policies, Principal, Publish,
-    PublishKey, PublishOnce, PublishSystem, PublishVerdict, RemoveRetained, ReportDisk, ReportNode,
-    ReportRefusal, SessionSlot, Settings, Subscribe, TakeLink, Timestamp, Unsubscribe, Upgrade, VoteDigest,
-    Will,
+    Message, NodeCounts, NodeDown, NodeGauges, NodeId, NodeUp, Origin, Principal, Publish, PublishKey,
+    PublishOnce, PublishSystem, PublishVerdict, RemoveRetained, ReportDisk, ReportNode, ReportRefusal,
+    SessionSlot, Settings, Subscribe, TakeLink, Timestamp, Unsubscribe, Upgrade, VoteDigest,
+    WhenPublishDenied, WhenQueueFull, Will,
 };
 use quartet_packet::{
     PacketId, PublishProperties, PublishProperty, QoS, ReasonCode, RetainHandling, SubscriptionOptions,
@@ -234,15 +234,32 @@ fn commands_of_the_cluster() {
         maximum_user_retained_bytes: 18,
         work_per_entry: 8,
         remembered_ends: 9,
-        policies: Policies::of_old_clusters(),
+        ..Settings::default()
     };
-    let newer = Settings { policies: Policies::of_new_clusters(), ..settings.clone() };
+    let newer = Settings {
+        copy_for_each_identifier: true,
+        when_publish_denied: WhenPublishDenied::Acknowledge,
+        control_characters_in_properties: false,
+        ..settings.clone()
+    };
+    let all = Settings {
+        recognise_repetitions: false,
+        when_queue_full: WhenQueueFull::Refuse,
+        events: true,
+        ..newer.clone()
+    };
+    golden(ClusterCommand::Configure(Configure::new(Settings::default(), 4)), b"\x20\x00");
     golden(
-        ClusterCommand::Configure(Configure { settings }),
+        ClusterCommand::Configure(Configure::new(all, 4)),
+        b"\x20\x1a\x01\x01\x02\x02\x03\x03\x04\x01\x05\x04\x06\x0b\x07\x05\x08\x0c\x09\x0d\x0a\x0e\x0b\x0f\x0c\x06\x0d\x10\
+          \x0e\x07\x0f\xac\x02\x10\x0a\x11\x11\x12\x12\x13\x08\x14\x09\x15\x00\x16\x01\x17\x01\x18\x01\x19\x00\x1a\x01",
+    );
+    golden(
+        ClusterCommand::Configure(Configure::new(settings, 3)),
         b"\x13\x01\x02\x03\x01\x04\x0b\x05\x0c\x0d\x0e\x0f\x06\x10\x07\xac\x02\x0a\x11\x12\x08\x09",
     );
     golden(
-        ClusterCommand::Configure(Configure { settings: newer }),
+        ClusterCommand::Configure(Configure::new(newer, 3)),
         b"\x13\x01\x02\x03\x01\x04\x0b\x05\x0c\x0d\x0e\x0f\x06\x10\x07\xac\x02\x0a\x11\x12\x08\x09\x01\x01\x00\x01\x00",
     );
     golden(ClusterCommand::Upgrade(Upgrade { behaviour: 300 }), b"\x14\xac\x02");
@@ -347,7 +364,7 @@ proptest! {
     }
 
     #[test]
-    fn hostile_bytes_are_refused_or_are_a_command(bytes in proptest::collection::vec(any::<u8>(), 0..64), kind in 0..32_u8) {
+    fn hostile_bytes_are_refused_or_are_a_command(bytes in proptest::collection::vec(any::<u8>(), 0..64), kind in 0..33_u8) {
         let mut hostile = vec![kind];
         hostile.extend(bytes);
         let hostile = Bytes::from(hostile);

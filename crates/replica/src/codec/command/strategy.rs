@@ -8,9 +8,10 @@ use proptest::option;
 use proptest::prelude::*;
 use quartet_broker::{
     Ack, AckKind, Acknowledge, AdvanceTime, Boot, ClusterCommand, Configure, Connect, ConnectionCommand,
-    ConnectionId, Disconnect, EndSession, FilterRequest, LoadAccess, LogIndex, Message, NodeCounts, NodeDown,
-    NodeGauges, NodeId, NodeUp, Origin, Principal, Publish, PublishSystem, PublishVerdict, RemoveRetained,
-    ReportDisk, ReportNode, SessionSlot, Settings, Subscribe, Unsubscribe, Upgrade, VoteDigest, Will,
+    ConnectionId, Disconnect, EndSession, FilterRequest, LoadAccess, LogIndex, Message, NEWEST_BEHAVIOUR,
+    NodeCounts, NodeDown, NodeGauges, NodeId, NodeUp, Origin, Principal, Publish, PublishSystem,
+    PublishVerdict, RemoveRetained, ReportDisk, ReportNode, SETTINGS, SessionSlot, Settings, Subscribe,
+    Unsubscribe, Upgrade, VoteDigest, Will,
 };
 use quartet_packet::{
     PacketId, PublishProperties, PublishProperty, QoS, ReasonCode, RetainHandling, SubscriptionOptions,
@@ -185,22 +186,29 @@ pub(crate) fn connection_command() -> impl Strategy<Value = ConnectionCommand> {
     prop_oneof![connect(), disconnect(), publish(), acknowledge(), subscribe(), unsubscribe()]
 }
 
+/// Any settings; about half have their old value.
+pub(crate) fn settings() -> impl Strategy<Value = Settings> {
+    let values: Vec<_> = SETTINGS.iter().map(|setting| option::of(0..=setting.most)).collect();
+    values.prop_map(|values| {
+        let mut settings = Settings::default();
+        for (setting, value) in SETTINGS.iter().zip(values) {
+            value.and_then(|value| (setting.set)(&mut settings, value));
+        }
+        settings
+    })
+}
+
 /// Any command of the cluster.
 pub(crate) fn cluster_command() -> impl Strategy<Value = ClusterCommand> {
     let origin = || {
         (any::<u64>(), any::<u64>()).prop_map(|(node, boot)| Origin { node: NodeId(node), boot: Boot(boot) })
     };
-    let settings = (any::<u16>(), any::<u32>(), any::<u64>()).prop_map(|(small, middle, large)| Settings {
-        maximum_inflight: small,
-        maximum_sessions: middle,
-        maximum_queued_bytes: large,
-        ..Settings::default()
-    });
     prop_oneof![
         origin().prop_map(|origin| ClusterCommand::NodeUp(NodeUp { origin })),
         origin().prop_map(|origin| ClusterCommand::NodeDown(NodeDown { origin })),
         Just(ClusterCommand::AdvanceTime(AdvanceTime)),
-        settings.prop_map(|settings| ClusterCommand::Configure(Configure { settings })),
+        (settings(), 1..=NEWEST_BEHAVIOUR)
+            .prop_map(|(settings, behaviour)| ClusterCommand::Configure(Configure::new(settings, behaviour))),
         any::<u16>().prop_map(|behaviour| ClusterCommand::Upgrade(Upgrade { behaviour })),
         (any::<u64>(), any::<u64>(), any::<u64>()).prop_map(|(node, index, digest)| {
             ClusterCommand::VoteDigest(VoteDigest { node: NodeId(node), index: LogIndex(index), digest })

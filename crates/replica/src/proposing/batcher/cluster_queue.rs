@@ -146,7 +146,7 @@ mod tests {
 
     fn configure(maximum_sessions: u32) -> ClusterCommand {
         let settings = Settings { maximum_subscriptions: maximum_sessions, ..Settings::default() };
-        ClusterCommand::Configure(Configure { settings })
+        ClusterCommand::Configure(Configure::new(settings, 4))
     }
 
     #[test]
