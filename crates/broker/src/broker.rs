@@ -228,8 +228,8 @@ impl Broker {
     #[must_use]
     pub fn has_work(&self) -> bool {
         !self.ended_boots.is_empty()
-            || self.sessions.ending() > 0
-            || self.sessions.first_unpumped().is_some()
+            || self.sessions.indexes().ending() > 0
+            || self.sessions.indexes().first_unpumped().is_some()
             || self.groups.first_unpumped().is_some()
             || self.groups.first_abandoned().is_some()
             || !self.system.due.is_empty()
@@ -241,7 +241,7 @@ impl Broker {
     /// When the next session or message expires, or the next delayed will is due.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Timestamp> {
-        let sessions = [self.sessions.first_deadline(), self.sessions.first_will()];
+        let sessions = [self.sessions.indexes().first_deadline(), self.sessions.indexes().first_will()];
         let sessions = sessions.into_iter().flatten().map(|(at, _)| at);
         sessions.chain(self.retained.first_deadline()).chain(self.next_expiry()).min()
     }
@@ -285,7 +285,7 @@ impl Broker {
     /// The number of subscriptions: the most that one message can reach.
     #[must_use]
     pub fn subscription_count(&self) -> u64 {
-        self.sessions.totals().subscriptions
+        self.sessions.indexes().totals().subscriptions
     }
 
     /// The result of the votes for an index, given the nodes that may vote.
@@ -358,12 +358,12 @@ impl Broker {
     /// Numbers about the state.
     #[must_use]
     pub fn statistics(&self) -> Statistics {
-        let totals = self.sessions.totals();
+        let totals = self.sessions.indexes().totals();
         let (group_messages, group_bytes) = self.groups.waiting();
         Statistics {
             sessions: length(self.sessions.len()),
-            connected: length(self.sessions.attached()),
-            ending: length(self.sessions.ending()),
+            connected: length(self.sessions.indexes().attached()),
+            ending: length(self.sessions.indexes().ending()),
             queued_messages: totals.queued + group_messages,
             queued_bytes: totals.queued_bytes + group_bytes,
             inflight: totals.inflight,

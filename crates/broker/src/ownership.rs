@@ -55,7 +55,7 @@ impl Broker {
     /// Closes a connection: it owns no session any more, and its node closes the socket.
     pub(crate) fn close(&mut self, connection: ConnectionId, reason: CloseReason, effects: &mut Effects) {
         effects.push(Effect::Close { connection, reason });
-        if let Some(slot) = self.sessions.owned_by(connection) {
+        if let Some(slot) = self.sessions.indexes().owned_by(connection) {
             self.detach(slot, self.time, reason.name(), effects);
         }
     }

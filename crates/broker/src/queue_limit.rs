@@ -93,7 +93,7 @@ impl Broker {
         if session.user == ANONYMOUS {
             return None;
         }
-        let usage = self.sessions.users().of(session.user);
+        let usage = self.sessions.indexes().users().of(session.user);
         let load = QueueLoad { count: load.count + others, ..load };
         let takes = QueueLimit::of_user(settings).takes(load, usage.queued, usage.queued_bytes);
         (!takes).then_some(Limit::UserQueue)

@@ -1,4 +1,4 @@
-//! The slab of sessions and its indexes.
+//! The slab of sessions.
 //!
 //! A session keeps its slot while it exists. A new one takes the lowest free slot, so that slots depend on the state and not on its
 //! history. Each session is behind an `Arc`: a frozen copy of the state only copies pointers, and a session is copied at its first change
@@ -12,6 +12,7 @@
 //! A session's hash is updated when the digest is needed, or when many sessions have changed. So a session that a thousand commands change
 //! is hashed once, not a thousand times.
 
+pub(crate) mod indexes;
 pub(crate) mod marks;
 
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -20,86 +21,19 @@ use alloc::vec::Vec;
 
 use quartet_packet::{QoS, TopicFilter, Utf8String};
 
-use crate::digest::{DigestHasher, DigestKind, length};
+use crate::digest::{DigestHasher, DigestKind};
 use crate::expiry::{first, follow_expiries, reschedule};
 use crate::faults::{FaultKind, Faults};
 use crate::members::{MemberState, Members};
 use crate::session::Session;
 use crate::session::inbound::Inbound;
 use crate::session::queue::Delivery;
-use crate::users::{UserUsage, Users};
-use crate::{ConnectionId, Effects, MessageHandle, Origin, SessionSlot, Subscription, Timestamp};
+use crate::{ConnectionId, Effects, MessageHandle, SessionSlot, Subscription, Timestamp};
+use indexes::{Facets, Indexes};
 use marks::{FreedSlots, SessionChange, SessionMark, SessionMarks};
 
 /// Most sessions whose hash may be outdated. Hashing all of them takes about ten microseconds, and rarely more are busy at once.
 const UNSEALED: usize = 1024;
-
-/// Sums over all sessions.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Totals {
-    pub(crate) queued: u64,
-    pub(crate) queued_bytes: u64,
-    pub(crate) inflight: u64,
-    pub(crate) unreleased: u64,
-    pub(crate) subscriptions: u64,
-    pub(crate) shared: u64,
-    pub(crate) wills: u64,
-    pub(crate) replays: u64,
-}
-
-/// The properties that indexes and sums depend on. The default is that of no session.
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
-struct Facets {
-    connection: Option<ConnectionId>,
-    expires_at: Option<Timestamp>,
-    ending: bool,
-    unpumped: bool,
-    will_due_at: Option<Timestamp>,
-    /// `None` if it has ended and is no member of a group.
-    member_state: Option<MemberState>,
-    user: u64,
-    totals: Totals,
-}
-
-impl Facets {
-    #[inline]
-    fn of(session: &Session) -> Self {
-        let outbound = &session.outbound;
-        Self {
-            connection: session.connection,
-            expires_at: session.expires_at,
-            ending: session.ending,
-            unpumped: session.unpumped,
-            will_due_at: session.will.as_ref().and_then(|will| will.due_at),
-            member_state: (!session.ending).then(|| member_state(session)),
-            user: session.user,
-            totals: Totals {
-                queued: outbound.queue().len(),
-                queued_bytes: outbound.queue().bytes(),
-                inflight: length(outbound.inflight().len()),
-                unreleased: u64::from(session.inbound.len()),
-                subscriptions: length(session.filters.len()),
-                shared: u64::from(session.filters.shared_len()),
-                wills: u64::from(session.will.is_some()),
-                replays: length(outbound.replays().len()),
-            },
-        }
-    }
-
-    /// What it counts towards its user's limits. Ended sessions count nothing.
-    fn usage(&self) -> UserUsage {
-        if self.member_state.is_none() {
-            return UserUsage::default();
-        }
-        UserUsage {
-            sessions: 1,
-            connections: u64::from(self.connection.is_some()),
-            queued: self.totals.queued,
-            queued_bytes: self.totals.queued_bytes,
-            ..UserUsage::default()
-        }
-    }
-}
 
 /// One slot of the slab.
 #[derive(Clone, Debug)]
@@ -121,16 +55,10 @@ pub(crate) struct Sessions {
     slots: Vec<Option<Slot>>,
     free: BTreeSet<SessionSlot>,
     by_client: BTreeMap<Utf8String, SessionSlot>,
-    attached: BTreeMap<ConnectionId, SessionSlot>,
-    deadlines: BTreeSet<(Timestamp, SessionSlot)>,
-    wills: BTreeSet<(Timestamp, SessionSlot)>,
     /// When the first message of each queue expires.
     expiries: BTreeSet<(Timestamp, SessionSlot)>,
-    ending: BTreeSet<SessionSlot>,
-    unpumped: BTreeSet<SessionSlot>,
     members: Members,
-    users: Users,
-    totals: Totals,
+    indexes: Indexes,
     digest: u64,
     /// Sessions whose hash in the digest is outdated. Some may be gone, up to date, or listed twice.
     unsealed: Vec<SessionSlot>,
@@ -149,39 +77,9 @@ impl Sessions {
         self.by_client.get(client_id).copied()
     }
 
-    /// The slot that a connection owns.
-    pub(crate) fn owned_by(&self, connection: ConnectionId) -> Option<SessionSlot> {
-        self.attached.get(&connection).copied()
-    }
-
-    /// The first session that is owned by a connection of this boot.
-    pub(crate) fn first_of_boot(&self, origin: Origin) -> Option<SessionSlot> {
-        let of = |serial| ConnectionId { node: origin.node, boot: origin.boot, serial };
-        let mut owned = self.attached.range(of(0)..=of(u64::MAX));
-        owned.next().map(|(_, slot)| *slot)
-    }
-
-    /// The session that expires first.
-    pub(crate) fn first_deadline(&self) -> Option<(Timestamp, SessionSlot)> {
-        self.deadlines.first().copied()
-    }
-
-    /// The session whose delayed will is due first.
-    pub(crate) fn first_will(&self) -> Option<(Timestamp, SessionSlot)> {
-        self.wills.first().copied()
-    }
-
     /// The session in whose queue a message expires first, and when.
     pub(crate) fn first_expiry(&self) -> Option<(Timestamp, SessionSlot)> {
         self.expiries.first().copied()
-    }
-
-    pub(crate) fn first_ending(&self) -> Option<SessionSlot> {
-        self.ending.first().copied()
-    }
-
-    pub(crate) fn first_unpumped(&self) -> Option<SessionSlot> {
-        self.unpumped.first().copied()
     }
 
     /// The number of living sessions.
@@ -189,28 +87,13 @@ impl Sessions {
         self.by_client.len()
     }
 
-    /// The number of sessions with an owner.
-    pub(crate) fn attached(&self) -> usize {
-        self.attached.len()
-    }
-
-    /// The number of ended sessions whose content is not released yet.
-    pub(crate) fn ending(&self) -> usize {
-        self.ending.len()
+    pub(crate) fn indexes(&self) -> &Indexes {
+        &self.indexes
     }
 
     /// The members of shared subscriptions.
     pub(crate) fn members(&self) -> &Members {
         &self.members
-    }
-
-    /// The usage of each user.
-    pub(crate) fn users(&self) -> &Users {
-        &self.users
-    }
-
-    pub(crate) fn totals(&self) -> Totals {
-        self.totals
     }
 
     pub(crate) fn digest(&self) -> u64 {
@@ -289,7 +172,7 @@ impl Sessions {
                     }
                 }
             }
-            self.follow(slot, before, after);
+            self.indexes.follow(slot, before, after, &mut self.faults);
             if let Some(client_id) = ended {
                 self.faults.expect(self.by_client.remove(&client_id), FaultKind::Index);
             }
@@ -308,7 +191,8 @@ impl Sessions {
         let before = inbound.len();
         let result = change(inbound);
         let after = inbound.len();
-        self.totals.unreleased = self.totals.unreleased + u64::from(after) - u64::from(before);
+        self.indexes.totals.unreleased =
+            self.indexes.totals.unreleased + u64::from(after) - u64::from(before);
         Some(result)
     }
 
@@ -331,7 +215,7 @@ impl Sessions {
         {
             // A fault stays in the session until its next change.
             Arc::make_mut(session).outbound.begin(delivery, None, to, now, effects);
-            self.totals.inflight += 1;
+            self.indexes.totals.inflight += 1;
         } else {
             self.change(slot, |session| session.outbound.deliver(delivery, to, now, effects));
         }
@@ -420,7 +304,7 @@ impl Sessions {
         if !held.session.ending {
             self.faults.expect(self.by_client.remove(&held.session.client_id), FaultKind::Index);
         }
-        self.follow(slot, Facets::of(&held.session), Facets::default());
+        self.indexes.follow(slot, Facets::of(&held.session), Facets::default(), &mut self.faults);
         // Free slots at the end are removed, so that the slab ends with its last session.
         while let Some(None) = self.slots.last() {
             self.slots.pop();
@@ -444,23 +328,6 @@ impl Sessions {
 
     pub(crate) fn clients(&self) -> &BTreeMap<Utf8String, SessionSlot> {
         &self.by_client
-    }
-
-    pub(crate) fn owners(&self) -> &BTreeMap<ConnectionId, SessionSlot> {
-        &self.attached
-    }
-
-    pub(crate) fn deadlines(&self) -> &BTreeSet<(Timestamp, SessionSlot)> {
-        &self.deadlines
-    }
-
-    pub(crate) fn wills(&self) -> &BTreeSet<(Timestamp, SessionSlot)> {
-        &self.wills
-    }
-
-    /// The sessions that are ending, and those that are unpumped.
-    pub(crate) fn marked(&self) -> (&BTreeSet<SessionSlot>, &BTreeSet<SessionSlot>) {
-        (&self.ending, &self.unpumped)
     }
 
     /// Whether the index of expiries is correct.
@@ -540,49 +407,7 @@ impl Sessions {
         let came = reschedule(&mut self.expiries, slot, None, first(&expiries));
         self.faults.require(came, FaultKind::Index);
         self.slots[slot.index()] = Some(Slot { session, element, sealed: true, mark, expiries });
-        self.follow(slot, Facets::default(), facets);
-    }
-
-    fn follow(&mut self, slot: SessionSlot, before: Facets, after: Facets) {
-        if before.connection != after.connection {
-            if let Some(connection) = before.connection {
-                self.faults.expect(self.attached.remove(&connection), FaultKind::Index);
-            }
-            if let Some(connection) = after.connection {
-                let other = self.attached.insert(connection, slot);
-                self.faults.require(other.is_none(), FaultKind::Index);
-            }
-        }
-        let ends = reschedule(&mut self.deadlines, slot, before.expires_at, after.expires_at);
-        let wills = reschedule(&mut self.wills, slot, before.will_due_at, after.will_due_at);
-        self.faults.require(ends && wills, FaultKind::Index);
-        member(&mut self.ending, slot, after.ending);
-        member(&mut self.unpumped, slot, after.unpumped);
-        if before.user == after.user {
-            self.users.follow(after.user, before.usage(), after.usage());
-        } else {
-            // The session was added, removed or claimed.
-            self.users.follow(before.user, before.usage(), UserUsage::default());
-            self.users.follow(after.user, UserUsage::default(), after.usage());
-        }
-        let totals = &mut self.totals;
-        totals.queued = totals.queued + after.totals.queued - before.totals.queued;
-        totals.queued_bytes = totals.queued_bytes + after.totals.queued_bytes - before.totals.queued_bytes;
-        totals.inflight = totals.inflight + after.totals.inflight - before.totals.inflight;
-        totals.unreleased = totals.unreleased + after.totals.unreleased - before.totals.unreleased;
-        totals.subscriptions =
-            totals.subscriptions + after.totals.subscriptions - before.totals.subscriptions;
-        totals.shared = totals.shared + after.totals.shared - before.totals.shared;
-        totals.replays = totals.replays + after.totals.replays - before.totals.replays;
-        totals.wills = totals.wills + after.totals.wills - before.totals.wills;
-    }
-}
-
-fn member(set: &mut BTreeSet<SessionSlot>, slot: SessionSlot, member: bool) {
-    if member {
-        set.insert(slot);
-    } else if !set.is_empty() {
-        set.remove(&slot);
+        self.indexes.follow(slot, Facets::default(), facets, &mut self.faults);
     }
 }
 

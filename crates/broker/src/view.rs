@@ -104,7 +104,7 @@ impl Broker {
     /// The client whose session this connection owns.
     #[must_use]
     pub fn client_of(&self, connection: ConnectionId) -> Option<&Utf8String> {
-        let session = self.sessions.get(self.sessions.owned_by(connection)?)?;
+        let session = self.sessions.get(self.sessions.indexes().owned_by(connection)?)?;
         Some(&session.client_id)
     }
 

@@ -79,7 +79,7 @@ impl Broker {
 
     /// Publishes delayed wills that are due, within the budget.
     pub(crate) fn publish_due_wills(&mut self, budget: &mut u32, effects: &mut Effects) {
-        while let Some((at, slot)) = self.sessions.first_will() {
+        while let Some((at, slot)) = self.sessions.indexes().first_will() {
             if at > self.time || *budget == 0 {
                 return;
             }

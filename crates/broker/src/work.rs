@@ -38,7 +38,7 @@ impl Broker {
     fn detach_ended_boots(&mut self, budget: &mut u32, effects: &mut Effects) {
         while let Some((origin, at)) = self.ended_boots.first_key_value() {
             let (origin, at) = (*origin, *at);
-            while let Some(slot) = self.sessions.first_of_boot(origin) {
+            while let Some(slot) = self.sessions.indexes().first_of_boot(origin) {
                 if *budget == 0 {
                     return;
                 }
@@ -49,7 +49,7 @@ impl Broker {
     }
 
     fn expire_sessions(&mut self, budget: &mut u32, effects: &mut Effects) {
-        while let Some((at, slot)) = self.sessions.first_deadline() {
+        while let Some((at, slot)) = self.sessions.indexes().first_deadline() {
             if at > self.time || *budget == 0 {
                 return;
             }
@@ -60,7 +60,7 @@ impl Broker {
     }
 
     fn pump_unpumped(&mut self, budget: &mut u32, effects: &mut Effects) {
-        while let Some(slot) = self.sessions.first_unpumped() {
+        while let Some(slot) = self.sessions.indexes().first_unpumped() {
             if *budget == 0 {
                 return;
             }
@@ -82,7 +82,7 @@ impl Broker {
     }
 
     fn release_ended(&mut self, budget: &mut u32, effects: &mut Effects) {
-        while let Some(slot) = self.sessions.first_ending() {
+        while let Some(slot) = self.sessions.indexes().first_ending() {
             if *budget == 0 {
                 return;
             }

@@ -57,7 +57,7 @@ impl Broker {
     pub(crate) fn end_boot(&mut self, origin: Origin, effects: &mut Effects) {
         effects.push(Effect::BootEnded(origin));
         self.refresh_system();
-        if self.sessions.first_of_boot(origin).is_some() {
+        if self.sessions.indexes().first_of_boot(origin).is_some() {
             self.ended_boots.insert(origin, self.time);
         }
     }

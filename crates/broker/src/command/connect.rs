@@ -64,7 +64,7 @@ impl Connect {
             broker.counters.fenced += 1;
             return;
         }
-        if broker.sessions.owned_by(self.connection).is_some() {
+        if broker.sessions.indexes().owned_by(self.connection).is_some() {
             // A second CONNECT on one connection [MQTT-3.1.0-2]. The front end should have closed the connection already.
             broker.counters.refused += 1;
             return broker.close(self.connection, CloseReason::ProtocolError, effects);
@@ -149,7 +149,7 @@ impl Connect {
         // the limit, but a client that ends large sessions quickly cannot fill the node.
         let most = u64::from(broker.settings.maximum_sessions);
         let full = session.is_none() && length(broker.sessions.len()) >= most;
-        if full || length(broker.sessions.ending()) > most {
+        if full || length(broker.sessions.indexes().ending()) > most {
             return Some(CloseReason::QuotaExceeded(Limit::Sessions));
         }
         if session.is_none() && broker.streams.short_of_disk() {
@@ -164,7 +164,7 @@ impl Connect {
         if user == ANONYMOUS {
             return None;
         }
-        let (usage, settings) = (broker.sessions.users().of(user), &broker.settings);
+        let (usage, settings) = (broker.sessions.indexes().users().of(user), &broker.settings);
         if session.is_none() && usage.sessions >= u64::from(settings.maximum_user_sessions) {
             return Some(Limit::UserSessions);
         }
@@ -220,7 +220,8 @@ impl Connect {
                 }
             }
         });
-        broker.system.clients_maximum = broker.system.clients_maximum.max(length(broker.sessions.attached()));
+        broker.system.clients_maximum =
+            broker.system.clients_maximum.max(length(broker.sessions.indexes().attached()));
         broker.pump(slot, effects);
         broker.session_event("connected", slot, effects, |json| {
             json.text("address", self.address.as_deref().map_or("", Utf8String::as_str));

@@ -140,7 +140,9 @@ pub struct TakeLink {
 impl TakeLink {
     pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
         let Self { name, runner: connection, read_at, window } = self;
-        if broker.sessions.owned_by(connection).is_some() || !broker.streams.alive(connection.origin()) {
+        if broker.sessions.indexes().owned_by(connection).is_some()
+            || !broker.streams.alive(connection.origin())
+        {
             return;
         }
         let view = broker.link(name.as_str());

@@ -21,7 +21,7 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         })?;
         deadlines.extend(session.expires_at.map(|at| (at, slot)));
     }
-    require(&deadlines == broker.sessions.deadlines(), INVARIANT.id, || {
+    require(&deadlines == broker.sessions.indexes().deadlines(), INVARIANT.id, || {
         format!("the index differs from {deadlines:?}")
     })
 }

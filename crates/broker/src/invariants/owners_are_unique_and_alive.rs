@@ -24,7 +24,7 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         )?;
         require(!session.ending, INVARIANT.id, || format!("{slot:?} is over and owned by {owner:?}"))?;
     }
-    require(&owners == broker.sessions.owners(), INVARIANT.id, || {
+    require(&owners == broker.sessions.indexes().owners(), INVARIANT.id, || {
         format!("the index differs from {owners:?}")
     })
 }

@@ -28,7 +28,7 @@ fn check(broker: &Broker) -> Result<(), Violation> {
     require(&clients == sessions.clients(), INVARIANT.id, || {
         format!("found by client id: {:?}", sessions.clients())
     })?;
-    require((&ending, &unpumped) == sessions.marked(), INVARIANT.id, || {
-        format!("ending {ending:?}, unpumped {unpumped:?}, indexed {:?}", sessions.marked())
+    require((&ending, &unpumped) == sessions.indexes().marked(), INVARIANT.id, || {
+        format!("ending {ending:?}, unpumped {unpumped:?}, indexed {:?}", sessions.indexes().marked())
     })
 }

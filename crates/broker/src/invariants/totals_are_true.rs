@@ -5,7 +5,7 @@ use alloc::format;
 use super::{Invariant, Violation, require};
 use crate::Broker;
 use crate::digest::length;
-use crate::sessions::Totals;
+use crate::sessions::indexes::Totals;
 use crate::users::{UserUsage, Users};
 
 pub(super) const INVARIANT: Invariant = Invariant { id: "totals-are-true", check };
@@ -23,7 +23,7 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         sums.wills += u64::from(session.will.is_some());
         sums.replays += length(outbound.replays().len());
     }
-    let kept = broker.sessions.totals();
+    let kept = broker.sessions.indexes().totals();
     require(sums == kept, INVARIANT.id, || format!("kept {kept:?}, summed {sums:?}"))?;
     let mut users = Users::default();
     for (_, session) in broker.sessions.iter().filter(|(_, session)| !session.ending) {
@@ -37,7 +37,7 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         };
         users.follow(session.user, UserUsage::default(), usage);
     }
-    let kept = broker.sessions.users();
+    let kept = broker.sessions.indexes().users();
     require(users == *kept, INVARIANT.id, || format!("users: kept {kept:?}, summed {users:?}"))?;
     let mut users = Users::default();
     for (_, retained) in broker.retained.iter() {

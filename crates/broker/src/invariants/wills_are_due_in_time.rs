@@ -29,5 +29,7 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         })?;
         due.extend(at.map(|at| (at, slot)));
     }
-    require(&due == broker.sessions.wills(), INVARIANT.id, || format!("the index differs from {due:?}"))
+    require(&due == broker.sessions.indexes().wills(), INVARIANT.id, || {
+        format!("the index differs from {due:?}")
+    })
 }
