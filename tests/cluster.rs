@@ -57,6 +57,7 @@ mod shutdown;
 mod slow_disks;
 mod storm;
 mod sys;
+mod test_switches;
 mod tls;
 mod tls_refusals;
 mod topics;

@@ -17,12 +17,14 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::{Instant, timeout};
 
+use crate::credentials::scram;
+
 const LIMIT: Duration = Duration::from_secs(300);
 
 const QUOTA_EXCEEDED: u8 = 0x97;
 
-/// The nodes' test mechanism: the answer "response" proves any user.
-const METHOD: &str = "REHEARSAL";
+/// One for each limit of a user, and one who has reached none.
+const USERS: [&str; 5] = ["queue", "retained", "sessions", "connections", "another"];
 
 /// Small enough to be reached at once, large enough for the pair and the rows before.
 const SMALL: &str = r#"
@@ -86,8 +88,8 @@ const TABLE: &[(&str, Of, Edge)] = &[
 #[test]
 fn each_limit_holds_at_its_edge() -> Result<()> {
     story(LIMIT, async {
-        let environment = vec![("QUARTET_TEST_AUTHENTICATION".to_owned(), METHOD.to_owned())];
-        let options = ClusterOptions { toml: SMALL.to_owned(), environment, ..ClusterOptions::default() };
+        let (_keys, users) = scram::users(&USERS).await?;
+        let options = ClusterOptions { toml: format!("{SMALL}{users}"), ..ClusterOptions::default() };
         let cluster = Cluster::start_with(options).await?;
         let pair = HealthyPair::start(cluster.address(0), cluster.address(1)).await?;
         for (limit, of, edge) in TABLE {
@@ -347,17 +349,9 @@ async fn session_queue(cluster: &Cluster) -> Result<()> {
 
 /// Connects as a user, and returns the code.
 async fn as_user(cluster: &Cluster, who: &str, client_id: &str) -> Result<(Client, u8)> {
-    let says = |data: &str| [frame::text(0x15, METHOD), frame::text(0x16, data)].concat();
-    let connect = Connect { more_properties: says(who), ..Connect::kept(Version::V5, client_id) };
-    let mut client = Client::open(cluster.address(0), Version::V5, client_id).await?;
-    client.send(&connect.bytes()).await?;
-    client.receive_where("a challenge", |packet| matches!(packet, Packet::Auth { .. })).await?;
-    let answer = [&[0x18][..], &frame::properties(&says("response"))].concat();
-    client.send(&frame::packet(0xf0, &answer)).await?;
-    match client.receive().await? {
-        Packet::ConnAck { code, .. } => Ok((client, code)),
-        other => bail!("in place of CONNACK: {other}"),
-    }
+    let connect = Connect::kept(Version::V5, client_id);
+    let (client, _, code) = scram::log_in(cluster.address(0), connect, who, scram::PASSWORD).await?;
+    Ok((client, code))
 }
 
 /// Disconnects, and leaves a session.
@@ -369,10 +363,10 @@ async fn leave(mut client: Client) -> Result<()> {
 
 /// The queues of all sessions of a user count together; another user's session has its full queue.
 async fn user_queue(cluster: &Cluster) -> Result<()> {
-    let (topic, user) = (unique("queue"), unique("user"));
+    let topic = unique("queue");
     let ids = [unique("one"), unique("two")];
     for id in &ids {
-        let (mut client, _) = as_user(cluster, &user, id).await?;
+        let (mut client, _) = as_user(cluster, "queue", id).await?;
         client.subscribe(1, &[(&topic, 1)]).await?;
         leave(client).await?;
     }
@@ -392,7 +386,7 @@ async fn user_queue(cluster: &Cluster) -> Result<()> {
 }
 
 async fn user_retained(cluster: &Cluster) -> Result<()> {
-    let (mut client, _) = as_user(cluster, &unique("user"), &unique("keeper")).await?;
+    let (mut client, _) = as_user(cluster, "retained", &unique("keeper")).await?;
     let base = unique("retained");
     let mut codes = Vec::new();
     for (id, topic) in (1..).zip(["a", "b", "c", "a"]) {
@@ -403,27 +397,27 @@ async fn user_retained(cluster: &Cluster) -> Result<()> {
 }
 
 async fn user_sessions(cluster: &Cluster) -> Result<()> {
-    let user = unique("user");
+    let user = "sessions";
     for _ in 0..3 {
-        let (client, code) = as_user(cluster, &user, &unique("device")).await?;
+        let (client, code) = as_user(cluster, user, &unique("device")).await?;
         ensure!(code == 0, "refused with 0x{code:02x}");
         leave(client).await?;
     }
-    let (_, code) = as_user(cluster, &user, &unique("device")).await?;
+    let (_, code) = as_user(cluster, user, &unique("device")).await?;
     ensure!(code == QUOTA_EXCEEDED, "one more got 0x{code:02x}");
-    let (_, code) = as_user(cluster, &unique("user"), &unique("device")).await?;
+    let (_, code) = as_user(cluster, "another", &unique("device")).await?;
     ensure!(code == 0, "another user was refused with 0x{code:02x}");
     Ok(())
 }
 
 async fn user_connections(cluster: &Cluster) -> Result<()> {
-    let user = unique("user");
-    let (mut first, _) = as_user(cluster, &user, &unique("device")).await?;
-    let (second, _) = as_user(cluster, &user, &unique("device")).await?;
-    let (_, code) = as_user(cluster, &user, &unique("device")).await?;
+    let user = "connections";
+    let (mut first, _) = as_user(cluster, user, &unique("device")).await?;
+    let (second, _) = as_user(cluster, user, &unique("device")).await?;
+    let (_, code) = as_user(cluster, user, &unique("device")).await?;
     ensure!(code == QUOTA_EXCEEDED, "one more got 0x{code:02x}");
     leave(second).await?;
-    let (_, code) = as_user(cluster, &user, &unique("device")).await?;
+    let (_, code) = as_user(cluster, user, &unique("device")).await?;
     ensure!(code == 0, "refused with 0x{code:02x} after another had gone");
     first.ping().await
 }

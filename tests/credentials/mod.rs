@@ -6,7 +6,7 @@
 mod guessing;
 mod kinds;
 mod neighbours;
-mod scram;
+pub(crate) mod scram;
 mod tokens;
 mod transports;
 

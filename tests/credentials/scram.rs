@@ -1,54 +1,97 @@
 //! A client of SCRAM-SHA-256 written here, by RFC 5802 alone: both sides prove that they know the password.
 
 use std::net::SocketAddr;
+use std::path::Path;
 
 use anyhow::{Context, Result, bail, ensure};
 use quartet_tests::{Client, Connect, Packet, Version, frame, story, unique};
+use tempfile::TempDir;
 
-use crate::credentials::{Known, LIMIT, signing};
+use crate::credentials::{Known, LIMIT, passwd, signing};
 
-/// Authentication Method and Authentication Data.
-fn says(data: &str) -> Vec<u8> {
-    [&[0x15][..], &frame::field("SCRAM-SHA-256"), &[0x16], &frame::field(data)].concat()
+pub(crate) const METHOD: &str = "SCRAM-SHA-256";
+
+/// The password of all [`users`].
+pub(crate) const PASSWORD: &str = "secret";
+
+/// A directory with the keys of these users, and the configuration that names them.
+pub(crate) async fn users(names: &[&str]) -> Result<(TempDir, String)> {
+    let directory = tempfile::tempdir()?;
+    let file = directory.path().join("passwords");
+    let lines: String = names.iter().map(|name| format!("{name}:{PASSWORD}\n")).collect();
+    passwd(&[&file, Path::new("--batch"), Path::new("--scram")], &lines).await?;
+    Ok((directory, format!("[authentication.scram]\npath = {file:?}\n")))
 }
 
-/// The code of CONNACK for a user with a password; with it, what came was the server's own proof.
-async fn come_in(address: SocketAddr, user: &str, password: &str) -> Result<u8> {
-    let nonce = unique("nonce");
-    let bare = format!("n={user},r={nonce}");
-    let id = unique("scram");
-    let mut client = Client::open(address, Version::V5, &id).await?;
-    let connect =
-        Connect { more_properties: says(&format!("n,,{bare}")), ..Connect::clean(Version::V5, &id) };
-    client.send(&connect.bytes()).await?;
-    let challenge = match client.receive().await? {
-        packet @ Packet::Auth { code: 0x18, .. } => packet.text(0x16).context("a challenge without data")?,
-        Packet::ConnAck { code, .. } => return Ok(code),
-        other => bail!("expected a challenge, got {other}"),
-    };
-    let mut parts = challenge.split(',');
-    let both = parts.next().and_then(|part| part.strip_prefix("r=")).context("no nonce")?;
-    ensure!(both.starts_with(&nonce) && both.len() > nonce.len(), "{challenge}");
-    let salt = parts.next().and_then(|part| part.strip_prefix("s=")).context("no salt")?;
-    let iterations = parts.next().and_then(|part| part.strip_prefix("i=")).context("no iterations")?;
-    ensure!(iterations.parse::<u32>()? >= 4096, "{iterations} iterations");
+/// Authentication Method and Authentication Data.
+pub(crate) fn says(method: &str, data: &str) -> Vec<u8> {
+    [frame::text(0x15, method), frame::text(0x16, data)].concat()
+}
 
-    let last = format!("c=biws,r={both}");
-    let said = format!("{bare},{challenge},{last}");
-    let signed = signing(&["scram", password, salt, iterations, &said]).await?;
-    let (proof, server) = signed.split_once(' ').context("two words")?;
-    let auth = says(&format!("{last},p={proof}"));
-    client.send(&frame::packet(0xf0, &[&[0x18][..], &frame::properties(&auth)].concat())).await?;
-    match client.receive().await? {
-        packet @ Packet::ConnAck { code: 0, .. } => {
-            let proven = packet.text(0x16) == Some(format!("v={server}"));
-            ensure!(proven, "the server does not prove that it knows the password: {packet}");
-            client.ping().await?;
-            Ok(0)
-        }
-        Packet::ConnAck { code, .. } => Ok(code),
-        other => bail!("expected CONNACK, got {other}"),
+/// An AUTH packet.
+pub(crate) fn auth(reason: u8, data: &str) -> Vec<u8> {
+    frame::packet(0xf0, &[&[reason][..], &frame::properties(&says(METHOD, data))].concat())
+}
+
+/// The client's side of one exchange.
+pub(crate) struct Exchange {
+    nonce: String,
+    bare: String,
+}
+
+impl Exchange {
+    pub(crate) fn new(user: &str) -> Self {
+        let nonce = unique("nonce");
+        Self { bare: format!("n={user},r={nonce}"), nonce }
     }
+
+    /// The client's first message.
+    pub(crate) fn first(&self) -> String {
+        format!("n,,{}", self.bare)
+    }
+
+    /// Checks the challenge. Returns the AUTH that answers it, and the data with which the server must prove itself.
+    pub(crate) async fn answer(&self, packet: &Packet, password: &str) -> Result<(Vec<u8>, String)> {
+        let is_challenge = matches!(packet, Packet::Auth { code: 0x18, .. });
+        ensure!(
+            is_challenge && packet.text(0x15).as_deref() == Some(METHOD),
+            "expected a challenge, got {packet}"
+        );
+        let challenge = packet.text(0x16).context("a challenge without data")?;
+        let mut parts = challenge.split(',');
+        let both = parts.next().and_then(|part| part.strip_prefix("r=")).context("no nonce")?;
+        ensure!(both.starts_with(&self.nonce) && both.len() > self.nonce.len(), "{challenge}");
+        let salt = parts.next().and_then(|part| part.strip_prefix("s=")).context("no salt")?;
+        let iterations = parts.next().and_then(|part| part.strip_prefix("i=")).context("no iterations")?;
+        ensure!(iterations.parse::<u32>()? >= 4096, "{iterations} iterations");
+
+        let last = format!("c=biws,r={both}");
+        let said = format!("{},{challenge},{last}", self.bare);
+        let signed = signing(&["scram", password, salt, iterations, &said]).await?;
+        let (proof, server) = signed.split_once(' ').context("two words")?;
+        Ok((auth(0x18, &format!("{last},p={proof}")), format!("v={server}")))
+    }
+}
+
+/// Connects as a user: the client, Session Present, and the code of CONNACK. With code 0 the server has proved itself too.
+pub(crate) async fn log_in(
+    address: SocketAddr,
+    connect: Connect,
+    user: &str,
+    password: &str,
+) -> Result<(Client, bool, u8)> {
+    let exchange = Exchange::new(user);
+    let mut client = Client::open(address, Version::V5, &connect.client_id).await?;
+    client.send(&Connect { more_properties: says(METHOD, &exchange.first()), ..connect }.bytes()).await?;
+    let (answer, proof) = exchange.answer(&client.receive().await?, password).await?;
+    client.send(&answer).await?;
+    let packet = client.receive().await?;
+    let Packet::ConnAck { session_present, code, .. } = packet else {
+        bail!("expected CONNACK, got {packet}")
+    };
+    let proven = code != 0 || packet.text(0x16) == Some(proof);
+    ensure!(proven, "the server does not prove that it knows the password: {packet}");
+    Ok((client, session_present, code))
 }
 
 #[test]
@@ -63,8 +106,12 @@ fn both_sides_prove_the_password() -> Result<()> {
             ("nobody", "secret", 0x86),
             ("ann", "secret", 0x86),
         ] {
-            let answered = come_in(address, user, password).await?;
+            let connect = Connect::clean(Version::V5, unique("scram"));
+            let (mut client, _, answered) = log_in(address, connect, user, password).await?;
             ensure!(answered == code, "{user} with {password}: 0x{answered:02x} in place of 0x{code:02x}");
+            if code == 0 {
+                client.ping().await?;
+            }
         }
         Ok(())
     })

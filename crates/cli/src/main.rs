@@ -8,6 +8,7 @@ mod certificate;
 mod commands;
 mod dev;
 mod port_holder;
+mod test_aids;
 
 use std::io::{ErrorKind, Write};
 use std::process::ExitCode;

@@ -26,7 +26,6 @@ pub mod password_hash;
 mod rules;
 mod scram;
 pub mod scram_keys;
-mod test_mechanism;
 mod verified_passwords;
 mod wrong_passwords;
 
@@ -103,8 +102,7 @@ pub(crate) struct Authentication {
 }
 
 pub(crate) fn methods(config: &Config) -> Vec<Utf8String> {
-    let scram = config.scram.as_ref().and_then(|_| scram::method());
-    test_mechanism::from_environment().into_iter().map(|(method, _)| method).chain(scram).collect()
+    config.scram.iter().filter_map(|_| scram::method()).collect()
 }
 
 /// Checks whether a node could use the configuration.

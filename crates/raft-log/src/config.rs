@@ -3,6 +3,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use crate::TestSwitch;
+
 /// Directory and limits. The limits belong to this node and are not stored.
 #[derive(Clone, Debug)]
 pub struct Config {
@@ -22,8 +24,7 @@ pub struct Config {
     /// written again, so this is twice the maximum size of the log between two purges. After a crash RocksDB replays about as much: 1.9 s
     /// for 190 MiB. The disk needs twice as much space.
     pub memtable_bytes: usize,
-    /// For tests: each synced write of the log takes this much longer, as on a slow disk. From `QUARTET_TEST_SYNC_DELAY`, in
-    /// milliseconds.
+    /// For tests: each synced write of the log takes this much longer, as on a slow disk. From [`TestSwitch::SyncDelay`].
     pub sync_delay: Duration,
 }
 
@@ -31,6 +32,7 @@ impl Config {
     /// The defaults: any cluster, 32 MiB in memory, 64 MiB of queue, 4 MiB for each write, 256 MiB of memtable.
     #[must_use]
     pub fn new(dir: impl Into<PathBuf>) -> Self {
+        let sync_delay = TestSwitch::SyncDelay.value().and_then(|milliseconds| milliseconds.parse().ok());
         Self {
             dir: dir.into(),
             cluster_id: None,
@@ -38,12 +40,7 @@ impl Config {
             queue_bytes: 64 << 20,
             batch_bytes: 4 << 20,
             memtable_bytes: 256 << 20,
-            sync_delay: delay_from("QUARTET_TEST_SYNC_DELAY"),
+            sync_delay: Duration::from_millis(sync_delay.unwrap_or(0)),
         }
     }
-}
-
-fn delay_from(variable: &str) -> Duration {
-    let milliseconds = std::env::var(variable).ok().and_then(|value| value.parse().ok());
-    Duration::from_millis(milliseconds.unwrap_or(0))
 }

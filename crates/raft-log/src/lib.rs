@@ -50,6 +50,7 @@ mod shared;
 mod slow_syncs;
 mod statistics;
 mod tail;
+mod test_switch;
 mod type_config;
 mod writer;
 
@@ -67,6 +68,7 @@ pub use poisoned::{MAX_POISONED, Poisoned};
 pub use read_only::{Entries, ReadOnlyLog, ScannedEntry, open_read_only};
 pub use reader::LogReader;
 pub use statistics::Statistics;
+pub use test_switch::{TestSwitch, test_switches};
 pub use type_config::{
     CommittedLeaderId, Entry, EntryPayload, IOFlushed, LeaderId, LogId, Membership, StoredMembership,
     TypeConfig, Vote,

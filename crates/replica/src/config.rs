@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quartet_broker::Settings;
+use quartet_raft_log::TestSwitch;
 
 use crate::Error;
 use crate::peers::dial::{Dial, PlainDial};
@@ -50,13 +51,13 @@ pub struct Config {
     pub checkpoint_bytes: u64,
     /// Bytes of log kept behind the newest checkpoint. A node that missed less than that needs no snapshot.
     pub log_kept: u64,
-    /// For tests: each checkpoint is read back, and its digest and messages are checked. From `QUARTET_TEST_VERIFY_CHECKPOINTS`.
+    /// For tests: each checkpoint is read back, and its digest and messages are checked. From [`TestSwitch::VerifyCheckpoints`].
     pub verify_checkpoints: bool,
-    /// For tests: `apply` panics on a PUBLISH to this topic. From `QUARTET_TEST_PANIC_ON_TOPIC`.
+    /// For tests: `apply` panics on a PUBLISH to this topic. From [`TestSwitch::PanicOnTopic`].
     pub panic_on_topic: Option<String>,
-    /// For tests: this node does not apply a PUBLISH to this topic, so that its state diverges. From `QUARTET_TEST_DIVERGE_ON_TOPIC`.
+    /// For tests: this node does not apply a PUBLISH to this topic, so that its state diverges. From [`TestSwitch::DivergeOnTopic`].
     pub diverge_on_topic: Option<String>,
-    /// For tests: a PUBLISH to this topic counts as an internal fault. From `QUARTET_TEST_FAULT_ON_TOPIC`.
+    /// For tests: a PUBLISH to this topic counts as an internal fault. From [`TestSwitch::FaultOnTopic`].
     pub fault_on_topic: Option<String>,
 }
 
@@ -125,10 +126,10 @@ impl Config {
             timing: Timing::default(),
             checkpoint_bytes: 64 << 20,
             log_kept: 64 << 20,
-            verify_checkpoints: std::env::var_os("QUARTET_TEST_VERIFY_CHECKPOINTS").is_some(),
-            panic_on_topic: topic_from("QUARTET_TEST_PANIC_ON_TOPIC"),
-            diverge_on_topic: topic_from("QUARTET_TEST_DIVERGE_ON_TOPIC"),
-            fault_on_topic: topic_from("QUARTET_TEST_FAULT_ON_TOPIC"),
+            verify_checkpoints: TestSwitch::VerifyCheckpoints.value().is_some(),
+            panic_on_topic: TestSwitch::PanicOnTopic.value(),
+            diverge_on_topic: TestSwitch::DivergeOnTopic.value(),
+            fault_on_topic: TestSwitch::FaultOnTopic.value(),
         }
     }
 
@@ -177,10 +178,6 @@ impl Config {
         }
         Ok(())
     }
-}
-
-fn topic_from(variable: &str) -> Option<String> {
-    std::env::var(variable).ok().filter(|topic| !topic.is_empty())
 }
 
 /// From this behaviour of the replicated state on, every node accepts entries of any size.

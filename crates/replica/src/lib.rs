@@ -52,7 +52,9 @@ pub use peers::link::{CONNECTION_WINDOW, STREAM_WINDOW};
 pub use peers::server::{PeerService, PeerServiceServer};
 pub use proposing::access::AccessLoad;
 pub use proposing::window::ProposalPermit;
-pub use quartet_raft_log::{DURATION_BOUNDS, DurationCounts, DurationHistogram, Identity};
+pub use quartet_raft_log::{
+    DURATION_BOUNDS, DurationCounts, DurationHistogram, Identity, TestSwitch, test_switches,
+};
 pub use replica::Replica;
 pub use replica::serving::Serving;
 pub use replica::status::{MemberStatus, ReplicaSizes, ReplicaTimes, Role, Status};

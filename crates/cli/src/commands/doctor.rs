@@ -17,6 +17,7 @@ use clap::Args;
 use quartet_node::configuration::Overrides;
 
 use super::config_file;
+use crate::test_aids;
 use finding::{Finding, Severity};
 
 /// Check whether this machine is fit to run a node with this configuration
@@ -64,6 +65,10 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
         findings.extend(peers::check(config).await);
     }
     findings.extend(of_configuration);
+    findings.extend(
+        test_aids::switches()
+            .map(|found| Finding::new("environment", Severity::Poor, found, test_aids::REMEDY)),
+    );
     let mut out = anstream::stdout().lock();
     if arguments.json {
         let all: Vec<_> = findings.iter().map(Finding::json).collect();

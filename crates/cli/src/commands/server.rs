@@ -22,7 +22,7 @@ use tracing::{info, warn};
 
 use super::config_file::ConfigFile;
 use super::ownership;
-use crate::port_holder;
+use crate::{port_holder, test_aids};
 
 /// Run one node
 ///
@@ -69,6 +69,7 @@ const LAST_TASKS: Duration = Duration::from_secs(1);
 const LAST_WRITES: Duration = Duration::from_secs(4);
 
 pub(crate) fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
+    test_aids::refuse_weakened_build()?;
     let mut set = arguments.set;
     if arguments.insecure {
         set.push("node.insecure=true".to_owned());
@@ -84,6 +85,9 @@ pub(crate) fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
         ownership::check(&config.node.data_dir)?;
     }
     let set_level = logging::start(&config.log);
+    if let Some(switches) = test_aids::switches() {
+        warn!("{switches}; {}", test_aids::REMEDY);
+    }
     let reload = Arc::new(Reload::new(file, set, &config, set_level));
     let files = open_files::raise_limit();
     let wanted = u64::from(config.limits.maximum_connections);

@@ -13,7 +13,7 @@ use super::http::HttpCheck;
 use super::jwt::{JwtCheck, KeyFile};
 use super::password_file::{self, PasswordFile};
 use super::scram::{self, Scram};
-use super::{AuthFileError, CheckResult, Config, IdentitySource, LoginRequest, Mechanism, test_mechanism};
+use super::{AuthFileError, CheckResult, Config, IdentitySource, LoginRequest, Mechanism};
 use crate::metrics::authentication::DecidedBy;
 use crate::words;
 
@@ -61,7 +61,7 @@ impl AuthenticationRules {
                 Err(wrong) => faults.extend(wrong),
             }
         }
-        let mut mechanisms: BTreeMap<_, _> = test_mechanism::from_environment().into_iter().collect();
+        let mut mechanisms = BTreeMap::new();
         match config.scram.as_deref().map(|path| Scram::load(path, guard)).transpose() {
             Ok(Some(scram)) => {
                 let scram: Arc<dyn Mechanism> = Arc::new(scram);

@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use quartet_broker::{ClusterCommand, ReportDisk};
-use quartet_replica::Replica;
+use quartet_replica::{Replica, TestSwitch};
 
 use crate::edge::limits::check_interval::CheckInterval;
 use crate::metrics::Metrics;
@@ -31,7 +31,7 @@ pub(crate) struct DiskReserve {
     directory: PathBuf,
     /// In bytes; 0 disables the check.
     reserve: u64,
-    /// For tests: a file with the free space in bytes, from `QUARTET_TEST_DISK_ROOM`.
+    /// For tests: a file with the free space in bytes, from [`TestSwitch::DiskRoom`].
     instead: Option<PathBuf>,
     /// Whether the cluster is short of disk space, as of the entries applied here.
     cluster_short: AtomicBool,
@@ -41,7 +41,7 @@ pub(crate) struct DiskReserve {
 impl DiskReserve {
     /// Keeps `reserve` bytes free on the file system of `directory`.
     pub(crate) fn new(directory: PathBuf, reserve: u64, metrics: Arc<Metrics>) -> Self {
-        let instead = std::env::var_os("QUARTET_TEST_DISK_ROOM").map(PathBuf::from);
+        let instead = TestSwitch::DiskRoom.value().map(PathBuf::from);
         metrics.disk_reserve.set(reserve);
         Self { directory, reserve, instead, cluster_short: AtomicBool::new(false), metrics }
     }

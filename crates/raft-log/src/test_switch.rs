@@ -1,0 +1,45 @@
+//! The environment variables with which tests plant faults in a node.
+//!
+//! Tests run the program that is shipped, so the switches are in it. None may let anybody in, and a node reports each that is set. They are
+//! listed here because no crate that reads one is lower.
+
+/// A switch for tests. Only `LIST` gives it a name, so one that is not reported cannot be read either.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TestSwitch {
+    /// A file whose number of bytes counts as the free space of the disk.
+    DiskRoom,
+    /// A topic: this node does not apply a PUBLISH to it, so that its state diverges.
+    DivergeOnTopic,
+    /// A topic: a PUBLISH to it counts as an internal fault.
+    FaultOnTopic,
+    /// A topic: `apply` panics on a PUBLISH to it.
+    PanicOnTopic,
+    /// Milliseconds that each synced write of the log takes longer.
+    SyncDelay,
+    /// Any value: each checkpoint is read back and checked.
+    VerifyCheckpoints,
+}
+
+const LIST: &[(TestSwitch, &str)] = &[
+    (TestSwitch::DiskRoom, "QUARTET_TEST_DISK_ROOM"),
+    (TestSwitch::DivergeOnTopic, "QUARTET_TEST_DIVERGE_ON_TOPIC"),
+    (TestSwitch::FaultOnTopic, "QUARTET_TEST_FAULT_ON_TOPIC"),
+    (TestSwitch::PanicOnTopic, "QUARTET_TEST_PANIC_ON_TOPIC"),
+    (TestSwitch::SyncDelay, "QUARTET_TEST_SYNC_DELAY"),
+    (TestSwitch::VerifyCheckpoints, "QUARTET_TEST_VERIFY_CHECKPOINTS"),
+];
+
+impl TestSwitch {
+    /// Its value in this process. An empty variable is not set.
+    #[must_use]
+    pub fn value(self) -> Option<String> {
+        let (_, name) = LIST.iter().find(|(switch, _)| *switch == self)?;
+        std::env::var(name).ok().filter(|value| !value.is_empty())
+    }
+}
+
+/// The names of the switches for tests that are set in this process.
+#[must_use]
+pub fn test_switches() -> Vec<&'static str> {
+    LIST.iter().filter(|(switch, _)| switch.value().is_some()).map(|(_, name)| *name).collect()
+}
