@@ -69,6 +69,13 @@ impl Publish {
         !self.properties.payload_is_utf8() || str::from_utf8(&self.payload).is_ok()
     }
 
+    /// Decodes only the property block of a server's PUBLISH, with the length before it: the forwarded properties, and the Subscription
+    /// Identifiers. Bytes behind the block are ignored.
+    pub fn decode_properties(block: Bytes) -> Result<(PublishProperties, Vec<u32>), PacketProblem> {
+        let read = ReadProperties::read(DecoderRole::Client, &mut PacketReader::new(block))?;
+        Ok((read.forwarded, read.subscription_identifiers))
+    }
+
     // Inlined to save a copy of the packet, as in the decoder.
     #[inline(always)]
     pub(crate) fn decode(

@@ -108,11 +108,6 @@ impl TopicFilter {
         self.pattern().split('/')
     }
 
-    /// Whether the pattern has a `+` or `#`.
-    pub fn has_wildcard(&self) -> bool {
-        self.as_bytes().iter().any(|b| matches!(b, b'+' | b'#'))
-    }
-
     /// The text; see [`Utf8String::as_str`] for its cost.
     pub fn as_str(&self) -> &str {
         self.0.as_str()
@@ -194,6 +189,19 @@ pub fn matches(filter: &TopicFilter, topic: &Topic) -> bool {
         }
     }
     levels.next().is_none()
+}
+
+/// Whether the pattern `wide` matches every topic that the pattern `narrow` matches. Here a leading wildcard matches `$…` too.
+pub fn covers(wide: &str, narrow: &str) -> bool {
+    let (mut wide, mut narrow) = (wide.split('/'), narrow.split('/'));
+    loop {
+        match (wide.next(), narrow.next()) {
+            (Some("#"), _) | (None, None) => return true,
+            (Some("+"), Some(level)) if level != "#" => {}
+            (one, other) if one == other => {}
+            _ => return false,
+        }
+    }
 }
 
 impl TryFrom<&str> for TopicFilter {

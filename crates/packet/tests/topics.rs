@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use quartet_packet::{
-    FilterProblem, MAX_LEVELS, StringProblem, Topic, TopicFilter, TopicProblem, Utf8String, matches,
+    FilterProblem, MAX_LEVELS, StringProblem, Topic, TopicFilter, TopicProblem, Utf8String, covers, matches,
 };
 
 fn filter(text: &str) -> Result<TopicFilter, FilterProblem> {
@@ -103,6 +103,18 @@ fn what_matches_what() {
     for (text, topic, expected) in table {
         let topic = Topic::try_from(topic).unwrap();
         assert_eq!(matches(&filter(text).unwrap(), &topic), expected, "{text} {topic}");
+    }
+}
+
+#[test]
+fn what_covers_what() {
+    for (wide, narrow) in
+        [("#", "+/a"), ("#", "$SYS/#"), ("a/#", "a"), ("a/#", "a/+/#"), ("a/+", "a/"), ("+/b", "a/b")]
+    {
+        assert!(covers(wide, narrow) && covers(narrow, narrow) && !covers(narrow, wide), "{wide} {narrow}");
+    }
+    for (one, other) in [("a/+", "a"), ("a/+", "a/b/c"), ("a/+", "+/b"), ("a", "b")] {
+        assert!(!covers(one, other) && !covers(other, one), "{one} {other}");
     }
 }
 

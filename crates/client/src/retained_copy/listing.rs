@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
-use quartet_packet::{Publish, QoS, Topic, TopicFilter, matches};
+use quartet_packet::{Publish, QoS, Topic, TopicFilter, covers, matches};
 
 use super::peer::Peer;
 use super::{FRUITLESS_ROUNDS, PAUSE};
@@ -135,7 +135,8 @@ impl Listing<'_> {
         while !large.is_empty() {
             // This user may not be allowed to read more than is wanted.
             let wanted = self.filters;
-            let may_ask = |filter: &TopicFilter| wanted.iter().any(|wanted| covers(wanted, filter));
+            let may_ask =
+                |filter: &TopicFilter| wanted.iter().any(|wanted| covers(wanted.as_str(), filter.as_str()));
             let filter = |text: String| TopicFilter::try_from(text.as_str()).ok().filter(may_ask);
             let mut small = Vec::new();
             for branch in std::mem::take(&mut large) {
@@ -175,20 +176,6 @@ impl Listing<'_> {
         }
         branches
     }
-}
-
-/// Whether `wide` matches every topic that `narrow` matches.
-fn covers(wide: &TopicFilter, narrow: &TopicFilter) -> bool {
-    let mut narrow = narrow.as_str().split('/');
-    for level in wide.as_str().split('/') {
-        match (level, narrow.next()) {
-            ("#", _) => return true,
-            (_, None | Some("#")) => return false,
-            (level, Some(other)) if level != "+" && level != other => return false,
-            _ => {}
-        }
-    }
-    narrow.next().is_none()
 }
 
 /// The number of retained messages by `$SYS`, as Mosquitto and Quartet have it.

@@ -10,8 +10,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quartet_access::{Action, MAXIMUM_TEXT, RuleSubject};
+use quartet_packet::covers;
 
-use super::pattern::{covers, for_subject, overlap};
+use super::pattern::{for_subject, overlap};
 
 /// The group of the users who need no exception.
 pub(super) const GROUP: &str = "users";

@@ -24,19 +24,6 @@ pub(super) fn for_subject<'a>(filter: &'a str, subject: &RuleSubject) -> Cow<'a,
     }
 }
 
-/// Whether `outer` matches every topic of `inner`. Wildcards match `$…` too.
-pub(super) fn covers(outer: &str, inner: &str) -> bool {
-    let (mut outer, mut inner) = (outer.split('/'), inner.split('/'));
-    loop {
-        match (outer.next(), inner.next()) {
-            (Some("#"), _) | (None, None) => return true,
-            (Some("+"), Some(level)) if level != "#" => {}
-            (one, other) if one == other => {}
-            _ => return false,
-        }
-    }
-}
-
 /// A part of `denied` that has all its topics in `allowed`; `None` if there are none.
 ///
 /// Releases of EMQX differ in whether a leading wildcard matches `$…`. So it does in a denial, and does not in an allowance.

@@ -4,15 +4,14 @@ use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 use std::path::Path;
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 use quartet_broker::{
     ImportedDelivery, ImportedLink, ImportedSession, ImportedState, ImportedTraffic, LinkChange, Message,
     Subscription,
 };
 use quartet_link::LinkPlan;
 use quartet_packet::{
-    Decoder, DecoderRole, Packet, PacketId, Publish, QoS, SubscriptionOptions, Topic, TopicFilter,
-    Utf8String, Version, matches,
+    PacketId, Publish, PublishProperties, QoS, SubscriptionOptions, Topic, TopicFilter, Utf8String, matches,
 };
 
 use super::Import;
@@ -184,9 +183,7 @@ impl Contents {
                 packet_id: packet_id.ok().filter(|_| transfer.step == Step::Sent),
                 qos: QoS::from_u8(transfer.qos).ok_or(LeftOut::Invalid)?,
                 retain: transfer.retain,
-                subscription_identifiers: properties(&transfer.properties)
-                    .ok_or(LeftOut::Invalid)?
-                    .subscription_identifiers,
+                subscription_identifiers: properties(&transfer.properties).ok_or(LeftOut::Invalid)?.1,
             }),
         }
         Ok(())
@@ -280,28 +277,12 @@ fn message(stored: &StoredMessage, now: u64) -> Option<Message> {
         qos: QoS::from_u8(stored.qos)?,
         retain: stored.retain,
         message_expiry: (stored.expires_at != 0).then_some(left),
-        properties: properties(&stored.properties)?.properties,
+        properties: properties(&stored.properties)?.0,
         payload: stored.payload.clone(),
     })
 }
 
-/// Decodes stored properties, as those of a PUBLISH.
-fn properties(stored: &[u8]) -> Option<Publish> {
-    let stored = if stored.is_empty() { &[0] } else { stored };
-    let topic = b"\x00\x01t";
-    let mut packet = BytesMut::from(&[0x30][..]);
-    let mut length = topic.len() + stored.len();
-    while length >= 0x80 {
-        packet.put_u8(length as u8 | 0x80);
-        length >>= 7;
-    }
-    packet.put_u8(length as u8);
-    packet.put_slice(topic);
-    packet.put_slice(stored);
-    let mut decoder = Decoder::new(DecoderRole::Client);
-    decoder.set_version(Version::V5);
-    match decoder.decode(&mut packet) {
-        Ok(Some(Packet::Publish(publish))) => Some(publish),
-        _ => None,
-    }
+/// The forwarded properties and the Subscription Identifiers. Where there are none, not even their length is stored.
+fn properties(stored: &Bytes) -> Option<(PublishProperties, Vec<u32>)> {
+    if stored.is_empty() { Some(Default::default()) } else { Publish::decode_properties(stored.clone()).ok() }
 }
