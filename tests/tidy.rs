@@ -93,7 +93,8 @@ fn every_name_has_a_meaning() -> Result<()> {
 /// Dependencies point only down; what is not listed is not allowed.
 #[test]
 fn crates_depend_only_downwards() -> Result<()> {
-    let allowed: [(&str, &[&str]); 19] = [
+    let allowed: [(&str, &[&str]); 20] = [
+        ("units", &[]),
         ("packet", &[]),
         ("access", &["packet"]),
         ("broker", &["access", "packet"]),
@@ -105,7 +106,17 @@ fn crates_depend_only_downwards() -> Result<()> {
         ("replica", &["access", "broker", "packet", "raft-log"]),
         (
             "node",
-            &["access", "connection", "link", "link-runner", "replica", "websocket", "broker", "packet"],
+            &[
+                "access",
+                "connection",
+                "link",
+                "link-runner",
+                "replica",
+                "websocket",
+                "broker",
+                "packet",
+                "units",
+            ],
         ),
         ("admin", &[]),
         ("client", &["packet"]),
@@ -123,14 +134,15 @@ fn crates_depend_only_downwards() -> Result<()> {
                 "node",
                 "packet",
                 "replica",
+                "units",
             ],
         ),
         ("websocket", &[]),
-        ("chaos", &["client", "packet"]),
+        ("chaos", &["client", "packet", "units"]),
         ("sim", &["access", "connection", "broker", "hostile", "link", "packet"]),
         ("hostile", &["access", "connection", "broker", "packet", "websocket"]),
         ("tests", &[]),
-        ("bench", &["client", "packet"]),
+        ("bench", &["client", "packet", "units"]),
     ];
     let mut faults = Vec::new();
     let mut seen = BTreeSet::new();

@@ -121,7 +121,7 @@ impl Comparison {
 fn shown(name: &str, value: Option<f64>) -> String {
     match value {
         None => "-".to_owned(),
-        Some(value) if COUNTS.contains(&name) => crate::formatting::grouped(value as u64),
+        Some(value) if COUNTS.contains(&name) => quartet_units::grouped(value as u64),
         Some(value) => number(value),
     }
 }

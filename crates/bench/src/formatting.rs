@@ -1,6 +1,7 @@
 //! Readable numbers, and the colours of the output. `anstream` removes colours if the output is not a terminal.
 
 use anstyle::{AnsiColor, Style};
+use quartet_units::grouped;
 
 /// A better value.
 pub(crate) const GOOD: Style = AnsiColor::Green.on_default();
@@ -12,19 +13,6 @@ pub(crate) const WARNING: Style = AnsiColor::Yellow.on_default();
 pub(crate) const STRONG: Style = Style::new().bold();
 /// Less important text.
 pub(crate) const FAINT: Style = Style::new().dimmed();
-
-/// A number with thousands separators: `153,688`.
-pub(crate) fn grouped(number: u64) -> String {
-    let digits = number.to_string();
-    let mut out = String::new();
-    for (place, digit) in digits.chars().enumerate() {
-        if place > 0 && (digits.len() - place).is_multiple_of(3) {
-            out.push(',');
-        }
-        out.push(digit);
-    }
-    out
-}
 
 /// "1 pair", "2 pairs".
 pub(crate) fn counted(count: u32, one: &str) -> String {
@@ -48,7 +36,6 @@ mod tests {
 
     #[test]
     fn numbers() {
-        assert_eq!([0, 999, 1000, 1_234_567].map(grouped), ["0", "999", "1,000", "1,234,567"]);
         assert_eq!(
             [0.0, 0.41239, 4.1239, 41.239, 412.39, 41_239.0].map(number),
             ["0.000", "0.412", "4.12", "41.2", "412", "41,239"]

@@ -142,7 +142,7 @@ pub struct Options {
     pub protocol: Protocol,
 
     /// Keep alive in seconds; 0 turns it off. A Server Keep Alive takes precedence
-    #[arg(long, value_name = "SECONDS", default_value_t = 60)]
+    #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = quartet_units::parse_seconds::<u16>)]
     pub keep_alive: u16,
 
     /// User name
@@ -208,17 +208,7 @@ fn parse_protocol(text: &str) -> Result<Protocol, String> {
 }
 
 fn parse_duration(text: &str) -> Result<Duration, String> {
-    let split = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
-    let (number, unit) = text.split_at(split);
-    let milliseconds = match unit {
-        "ms" => 1,
-        "s" => 1000,
-        "min" => 60_000,
-        "h" => 3_600_000,
-        _ => return Err("expected a number and a unit: 500ms, 10s, 5min, 1h".to_owned()),
-    };
-    let number: u64 = number.parse().map_err(|_| "expected a number and a unit, as in 10s".to_owned())?;
-    let time = Duration::from_millis(number.saturating_mul(milliseconds));
+    let time = quartet_units::parse_duration(text)?;
     if time > Duration::from_hours(24) { Err("at most 24h".to_owned()) } else { Ok(time) }
 }
 

@@ -4,9 +4,10 @@ use std::io::{IsTerminal as _, Write as _};
 use std::rc::Rc;
 use std::time::Duration;
 
+use quartet_units::grouped;
 use tokio::time::{Instant, interval_at};
 
-use crate::formatting::{grouped, number};
+use crate::formatting::number;
 use crate::load_state::{LoadPhase, LoadState};
 use crate::options::{Options, Scenario};
 

@@ -3,10 +3,11 @@
 use std::fmt::{self, Display};
 use std::time::Duration;
 
+use quartet_units::grouped;
 use serde::{Deserialize, Serialize};
 
 use crate::fault::FaultCount;
-use crate::formatting::{BAD, FAINT, STRONG, WARNING, counted, grouped, number};
+use crate::formatting::{BAD, FAINT, STRONG, WARNING, counted, number};
 use crate::histogram::Histogram;
 use crate::load_state::LoadState;
 use crate::options::{Options, Protocol, Scenario};

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use clap::Args;
 use quartet_packet::{QoS, Version};
+use quartet_units::parse_duration;
 
 use crate::cluster::TargetCommands;
 use crate::{Plan, Scenario};
@@ -53,7 +54,7 @@ pub struct Arguments {
     pub scenario: Scenario,
 
     /// How long faults are injected: 500ms, 60s, 10m or 2h. Finishing takes additional time
-    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = span)]
+    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = parse_duration)]
     pub duration: Duration,
 
     /// End after this many faults, if that is before the end of --duration. With one seed, slow and fast
@@ -94,7 +95,7 @@ pub struct Arguments {
     pub size: usize,
 
     /// How long a connection lasts on average before its client cuts it at the next drawn step
-    #[arg(long, value_name = "TIME", default_value = "3s", value_parser = span)]
+    #[arg(long, value_name = "TIME", default_value = "3s", value_parser = parse_duration)]
     pub hop: Duration,
 
     /// Clients cut no connections. They go to another node only when theirs fails
@@ -102,11 +103,11 @@ pub struct Arguments {
     pub no_hop: bool,
 
     /// How long a node may take to serve again after its fault
-    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = span)]
+    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = parse_duration)]
     pub recovery: Duration,
 
     /// How long finishing may take. Handshakes that are open after that count as left in flight
-    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = span)]
+    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = parse_duration)]
     pub drain: Duration,
 
     /// Print the verdict, faults, gaps and latencies as JSON
@@ -162,38 +163,5 @@ fn version(text: &str) -> Result<Version, &'static str> {
         "5" | "5.0" | "mqttv5" => Ok(Version::V5),
         "311" | "3.1.1" | "mqttv311" => Ok(Version::V3_1_1),
         _ => Err("write 5 or 311"),
-    }
-}
-
-/// Parses a time such as `60s`.
-fn span(text: &str) -> Result<Duration, String> {
-    let end = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
-    let (number, unit) = text.split_at(end);
-    let milliseconds = match unit {
-        "ms" => 1,
-        "s" => 1_000,
-        "m" | "min" => 60_000,
-        "h" => 3_600_000,
-        _ => return Err("write a number and ms, s, m or h, as in 60s".to_owned()),
-    };
-    let number: u64 = number.parse().map_err(|_| "write a number and ms, s, m or h, as in 60s".to_owned())?;
-    number
-        .checked_mul(milliseconds)
-        .map(Duration::from_millis)
-        .ok_or_else(|| "this time is too long".to_owned())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn times_need_a_number_and_a_unit() {
-        assert_eq!(span("10m"), Ok(Duration::from_secs(600)));
-        assert_eq!(span("1500ms"), Ok(Duration::from_millis(1500)));
-        assert_eq!(span("2h"), Ok(Duration::from_secs(7200)));
-        for wrong in ["", "60", "s", "1.5s", "-1s", "99999999999999999999h", "9999999999999999h"] {
-            assert!(span(wrong).is_err(), "{wrong}");
-        }
     }
 }

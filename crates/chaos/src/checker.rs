@@ -23,7 +23,6 @@ mod verdict;
 
 pub use gaps::{Gap, Gaps, longest_within, of as gaps};
 pub use lost::missing;
-pub(crate) use verdict::grouped;
 pub use verdict::{Property, Verdict, Violation, Violations};
 
 use crate::history::{History, Observation};

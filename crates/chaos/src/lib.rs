@@ -15,7 +15,7 @@
 //! only cutting single links needs the processes of a [`cluster::LocalCluster`]. The tests run everything against a test
 //! double with planted bugs, and each bug must be found.
 //!
-//! This crate shares only `quartet-packet` with the broker, because a judge that shares code with the broker shares its
+//! This crate shares only packets and units with the broker, because a judge that shares code with the broker shares its
 //! mistakes. The tests in `tests/` have a second codec, which finds mistakes of the first one.
 //!
 //! Not tested: QoS 0, retained messages, wills and shared subscriptions; full disks; clocks that jump; loss of power

@@ -11,9 +11,9 @@ use std::time::Duration;
 
 use anstyle::{AnsiColor, Style};
 use parking_lot::Mutex;
+use quartet_units::grouped;
 use tokio::time::sleep;
 
-use crate::checker::grouped;
 use crate::history::{Fault, Micros};
 use crate::run_state::{RunPhase, RunState};
 

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use quartet_units::grouped;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::checker::{self, Gaps, grouped};
+use crate::checker::{self, Gaps};
 use crate::history::{Arrival, Fate, History, Micros};
 use crate::progress::seconds;
 use crate::samples::{self, Growth};

@@ -175,6 +175,32 @@ mod tests {
         Arguments::command().debug_assert();
     }
 
+    /// Every flag that is a time has the same spellings. Only those that count seconds take a number alone.
+    #[test]
+    fn all_commands_read_times_alike() {
+        let (mut commands, mut flags) = (vec![Arguments::command()], 0);
+        while let Some(command) = commands.pop() {
+            commands.extend(command.get_subcommands().cloned());
+            for flag in command.get_arguments() {
+                let Some([unit]) = flag.get_value_names() else { continue };
+                if !matches!(unit.as_str(), "TIME" | "SECONDS") {
+                    continue;
+                }
+                let alone = clap::Arg::new("time").value_parser(flag.get_value_parser().clone());
+                let reads =
+                    |time| clap::Command::new("").arg(&alone).try_get_matches_from(["", time]).is_ok();
+                let name = format!("{} {}", command.get_name(), flag.get_id());
+                for time in ["1m", "1min", "2 s", "2sec", "2000ms", "1 minute"] {
+                    assert!(reads(time), "{name}: {time}");
+                }
+                assert_eq!(reads("60"), unit == "SECONDS", "{name}");
+                assert_eq!(reads("0.5"), flag.get_id() == "repeat_delay", "{name}");
+                flags += 1;
+            }
+        }
+        assert!(flags >= 20, "only {flags} flags are times");
+    }
+
     #[test]
     fn wrong_usage_is_exit_code_2() {
         for line in [

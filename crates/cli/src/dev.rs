@@ -67,7 +67,7 @@ pub(crate) struct Arguments {
     dir: PathBuf,
 
     /// Start a node again this number of seconds after it ended
-    #[arg(long, value_name = "SECONDS")]
+    #[arg(long, value_name = "SECONDS", value_parser = quartet_units::parse_seconds::<u32>)]
     respawn_after: Option<u32>,
 }
 

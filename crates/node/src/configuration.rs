@@ -40,7 +40,6 @@ pub(crate) mod storage;
 mod syntax;
 mod sys;
 pub(crate) mod tokens;
-pub mod units;
 mod warnings;
 
 use std::path::Path;

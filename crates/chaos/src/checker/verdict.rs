@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use quartet_units::grouped;
 use serde::Serialize;
 
 use crate::history::{Micros, Observation};
@@ -135,17 +136,4 @@ impl fmt::Display for Property {
             Self::NotServing => "not serving again",
         })
     }
-}
-
-/// A number with thousands separators: 104,331.
-pub(crate) fn grouped(number: u64) -> String {
-    let digits = number.to_string();
-    let mut grouped = String::new();
-    for (index, digit) in digits.chars().enumerate() {
-        if index > 0 && (digits.len() - index).is_multiple_of(3) {
-            grouped.push(',');
-        }
-        grouped.push(digit);
-    }
-    grouped
 }

@@ -16,6 +16,7 @@ use bytes::Bytes;
 use clap::Args;
 use quartet_client::{Extras, Login, Options, PacketObserver, Password};
 use quartet_packet::{QoS, Topic, Utf8String, Version, Will};
+use quartet_units::parse_seconds;
 
 use super::dialect::{Dialect, Ending, wrong_usage};
 use super::style::WARNING;
@@ -67,7 +68,7 @@ pub(crate) struct ConnectFlags {
     property: Vec<String>,
 
     /// Keep alive in seconds; 0 turns it off
-    #[arg(short, long, value_name = "SECONDS", default_value_t = 60)]
+    #[arg(short, long, value_name = "SECONDS", default_value_t = 60, value_parser = parse_seconds::<u16>)]
     keepalive: u16,
 
     /// Topic of the will, a message that the broker publishes if the connection is lost
@@ -87,7 +88,7 @@ pub(crate) struct ConnectFlags {
     will_retain: bool,
 
     /// Seconds that the broker waits for this client to return before it publishes the will; MQTT 5.0 only
-    #[arg(long, value_name = "SECONDS", requires = "will_topic", default_value_t = 0)]
+    #[arg(long, value_name = "SECONDS", requires = "will_topic", default_value_t = 0, value_parser = parse_seconds::<u32>)]
     will_delay: u32,
 
     /// Print a line for each packet on standard output
@@ -231,7 +232,7 @@ fn parse_string(text: &str) -> Result<Utf8String, String> {
 fn parse_expiry(text: &str) -> Result<u32, &'static str> {
     match text {
         "-1" | "∞" => Ok(u32::MAX),
-        _ => text.parse().map_err(|_| "expected seconds from 0 to 4294967295, or -1 for ever"),
+        _ => parse_seconds(text).map_err(|_| "expected seconds from 0 to 4294967295, or -1 for ever"),
     }
 }
 

@@ -7,9 +7,9 @@ use std::process::ExitCode;
 
 use anyhow::{Context, bail};
 use clap::Args;
-use quartet_node::configuration::units::{Span, parse_span};
 use quartet_node::configuration::{Config, Overrides};
 use quartet_node::operation::http::client;
+use quartet_units::{Span, parse_span};
 
 use super::config_file::ConfigFile;
 

@@ -158,9 +158,13 @@ async fn repeat(payload: Bytes, times: u64, sender: mpsc::Sender<std::io::Result
     }
 }
 
+/// A number alone is seconds and may have a fraction, as in `mosquitto_pub`.
 fn parse_delay(text: &str) -> Result<Duration, &'static str> {
-    let seconds = text.parse().ok().filter(|seconds| (0.0..=f64::from(u32::MAX)).contains(seconds));
-    seconds.map(Duration::from_secs_f64).ok_or("expected seconds, such as 2 or 0.5")
+    let bare = text.parse().ok().and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
+    let delay = bare.or_else(|| quartet_units::parse_duration(text).ok());
+    delay
+        .filter(|delay| *delay <= Duration::from_secs(u32::MAX.into()))
+        .ok_or("expected seconds or a time, such as 2, 0.5 or 500ms")
 }
 
 fn read_lines(sender: &mpsc::Sender<std::io::Result<Bytes>>) {

@@ -82,7 +82,7 @@ pub(crate) struct Arguments {
     count: Option<u64>,
 
     /// End after this number of seconds; an error if -C is not reached by then
-    #[arg(short = 'W', long, value_name = "SECONDS")]
+    #[arg(short = 'W', long, value_name = "SECONDS", value_parser = quartet_units::parse_seconds::<u32>)]
     wait: Option<u32>,
 
     /// Print the topic before each payload

@@ -7,10 +7,10 @@ use anyhow::bail;
 use clap::Args;
 use futures::StreamExt;
 use futures::stream::select_all;
-use quartet_node::configuration::units::{Span, parse_span};
 use quartet_node::operation::admin::client;
 use quartet_node::operation::admin::members::ANSWER_TIMEOUT;
 use quartet_node::words;
+use quartet_units::{Span, parse_span};
 
 use super::calendar::time_of_day;
 use super::style::FAINT;

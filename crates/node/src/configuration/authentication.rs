@@ -1,13 +1,13 @@
 //! `[authentication]` and the sections below it: how clients prove who they are.
 
 use jsonwebtoken::Algorithm;
+use quartet_units::Span;
 
 use super::choice::Choice;
 use super::field::{Field, text};
 use super::key::Applies::{AtOnce, NextConnection};
 use super::layers::Value;
 use super::reader::ConfigReader;
-use super::units::Span;
 use crate::authentication::http::{self, Url, WhenDown};
 use crate::authentication::jwt::{self, KeyFile, TopicClaims};
 use crate::authentication::{Config, IdentitySource};

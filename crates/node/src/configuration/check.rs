@@ -2,8 +2,9 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
+use quartet_units::ByteSize;
+
 use super::reader::ConfigReader;
-use super::units::ByteSize;
 use super::{Config, cluster, http, limits, listener, node};
 use crate::authentication;
 

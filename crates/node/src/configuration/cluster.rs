@@ -4,12 +4,13 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use quartet_units::{ByteSize, Span};
+
 use super::field::{Field, text};
 use super::key::Applies::Restart;
 use super::layers::Value;
 use super::node::valid_name;
 use super::reader::ConfigReader;
-use super::units::{ByteSize, Span};
 use crate::edge::tls::ClusterFiles;
 
 /// One of the nodes that form the cluster, as every node's configuration lists them.

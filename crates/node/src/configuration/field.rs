@@ -3,8 +3,9 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use quartet_units::{ByteSize, Span, parse_size, parse_span};
+
 use super::layers::Value;
-use super::units::{ByteSize, Span, parse_size, parse_span};
 
 /// A kind of value.
 pub(crate) trait Field: Sized {

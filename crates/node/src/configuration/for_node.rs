@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quartet_connection::{AdmissionPolicy, PublishRate, ResponseInformation};
+use quartet_units::Span;
 
 use super::Config;
-use super::units::Span;
 use crate::authentication;
 use crate::edge::limits::{Limits, connects, memory};
 use crate::edge::listener::Listener;

@@ -1,11 +1,11 @@
 //! `[limits]`: limits for each client, and for all clients of this node together.
 
 use quartet_connection::{ExcessAction, MAX_OUTBOUND_ALIASES, ResponseInformation};
+use quartet_units::{ByteSize, Span};
 
 use super::choice::Choice;
 use super::key::Applies::{AtOnce, NextConnection, Restart};
 use super::reader::ConfigReader;
-use super::units::{ByteSize, Span};
 
 /// Limits of a node's clients.
 #[derive(Clone, Debug, PartialEq, Eq)]

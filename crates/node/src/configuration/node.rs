@@ -3,10 +3,11 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use quartet_units::Span;
+
 use super::key::Applies::{AtOnce, Restart};
 use super::reader::ConfigReader;
 use super::server_reference::ServerReference;
-use super::units::Span;
 
 /// Settings of the node itself.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -4,6 +4,7 @@
 //! `quartet settings` reads and changes them by the same code, so keys, units and rules are the same.
 
 use quartet_broker::{SETTINGS, Setting, SettingKind, Settings, release_with};
+use quartet_units::{ByteSize, Span};
 
 use super::field::{self, Field};
 use super::key::Applies::Formation;
@@ -12,7 +13,6 @@ use super::layers::{Layers, Origin, Value};
 use super::problem::{Error, Problem};
 use super::reader::ConfigReader;
 use super::section::KeyReader;
-use super::units::{ByteSize, Span};
 
 /// The section's name.
 const SECTION: &str = "settings";

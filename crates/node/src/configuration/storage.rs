@@ -1,8 +1,9 @@
 //! `[storage]`: the log, checkpoints and messages of this node.
 
+use quartet_units::ByteSize;
+
 use super::key::Applies::Restart;
 use super::reader::ConfigReader;
-use super::units::ByteSize;
 
 /// Settings of a node's storage.
 #[derive(Clone, Debug, PartialEq, Eq)]

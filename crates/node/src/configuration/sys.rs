@@ -1,8 +1,9 @@
 //! `[sys]`: the topics under `$SYS`.
 
+use quartet_units::Span;
+
 use super::key::Applies::Restart;
 use super::reader::ConfigReader;
-use super::units::Span;
 
 /// Settings of `$SYS`.
 #[derive(Clone, Debug, PartialEq, Eq)]

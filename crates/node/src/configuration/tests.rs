@@ -3,9 +3,9 @@
 use std::path::Path;
 use std::time::Duration;
 
+use quartet_units::ByteSize;
 use quartet_websocket::Origins;
 
-use super::units::ByteSize;
 use super::{Config, Overrides};
 
 const GOOD: &str = r#"[node]

@@ -4,8 +4,8 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use clap::Args;
-use quartet_node::configuration::units::{Span, parse_span};
 use quartet_node::operation::admin::client::Change;
+use quartet_units::{Span, parse_span};
 
 use super::change::{change_with_node, until_serves};
 use crate::commands::target::Target;

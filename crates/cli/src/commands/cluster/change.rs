@@ -4,11 +4,11 @@ use std::io::Write as _;
 use std::time::Duration;
 
 use anyhow::bail;
-use quartet_node::configuration::units::Span;
 use quartet_node::operation::admin::address::Address;
 use quartet_node::operation::admin::client::{self, Change};
 use quartet_node::operation::admin::members::Member;
 use quartet_node::operation::admin::wire::{ChangeReply, Role};
+use quartet_units::Span;
 use tokio::time::{Instant, sleep};
 
 use crate::commands::style::WARNING;

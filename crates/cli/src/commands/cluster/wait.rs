@@ -5,8 +5,8 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
-use quartet_node::configuration::units::{Span, parse_span};
 use quartet_node::operation::admin::members::{self, Member};
+use quartet_units::{Span, parse_span};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::commands::target::Target;

@@ -40,7 +40,7 @@ pub(super) struct Flags {
     replace: bool,
 
     /// A broker that sends nothing for so many seconds has sent all; raise it for a slow line
-    #[arg(long, value_name = "SECONDS", default_value_t = 2, value_parser = clap::value_parser!(u64).range(1..=600), help_heading = HEADING)]
+    #[arg(long, value_name = "SECONDS", default_value_t = 2, value_parser = parse_quiet, help_heading = HEADING)]
     quiet: u64,
 
     /// Like --cafile, for --to
@@ -113,4 +113,9 @@ fn options(flag: &str, url: &str, tls: &TlsFlags) -> anyhow::Result<Options> {
     url.login.password = url.login.password.or(password.map(Into::into));
     let client_id = Utf8String::try_from(format!("quartet-import-{:08x}", rand::random::<u32>()))?;
     Options::from_url(&url, tls, client_id).with_context(|| format!("--{flag}"))
+}
+
+fn parse_quiet(text: &str) -> Result<u64, String> {
+    let seconds = quartet_units::parse_seconds(text)?;
+    if (1..=600).contains(&seconds) { Ok(seconds) } else { Err("expected 1 to 600 seconds".to_owned()) }
 }

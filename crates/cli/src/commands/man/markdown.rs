@@ -15,6 +15,8 @@ Made by `quartet man --markdown docs` from the program itself; a test checks tha
 
 `quartet COMMAND --help` says more about a command, with examples. All commands take `-h` and `--help`; `pub` and `sub` only `--help`.
 
+A span of time is a whole number and `ms`, `s`, `min` (or `m`), `h` or `d`, as in the configuration. A flag of SECONDS also takes a number alone.
+
 Exit codes: 0, it is done, or the answer is yes; 1, it is not done, or the answer is no (standard error says why); 2, the command line is wrong.
 `quartet cluster status` ends with 0 if the cluster is healthy, 1 if it is degraded, and 2 if it acknowledges nothing. `quartet chaos` also ends with 2
 if it cannot run.

@@ -1,4 +1,4 @@
-//! Sizes and spans of time: `256 KiB`, `10s`.
+//! Sizes, spans of time and counts as text: `256 KiB`, `10s`, `153,688`. The configuration and every command read them here.
 //!
 //! A size without a unit is in bytes. A span of time needs its unit, since a bare `10` means seconds in one program and milliseconds in
 //! another. Only whole numbers are read: `1.5 MiB` is `1536 KiB`.
@@ -11,11 +11,13 @@ use std::time::Duration;
 pub struct ByteSize(pub u64);
 
 impl ByteSize {
-    pub(crate) const fn kib(count: u64) -> Self {
+    /// So many KiB.
+    pub const fn kib(count: u64) -> Self {
         Self(count << 10)
     }
 
-    pub(crate) const fn mib(count: u64) -> Self {
+    /// So many MiB.
+    pub const fn mib(count: u64) -> Self {
         Self(count << 20)
     }
 }
@@ -25,11 +27,13 @@ impl ByteSize {
 pub struct Span(pub Duration);
 
 impl Span {
-    pub(crate) const fn milliseconds(count: u64) -> Self {
+    /// So many milliseconds.
+    pub const fn milliseconds(count: u64) -> Self {
         Self(Duration::from_millis(count))
     }
 
-    pub(crate) const fn seconds(count: u64) -> Self {
+    /// So many seconds.
+    pub const fn seconds(count: u64) -> Self {
         Self(Duration::from_secs(count))
     }
 }
@@ -56,7 +60,7 @@ const SPANS: [(&[&str], u64); 5] = [
 ];
 
 /// Reads a size. The error says what is wrong.
-pub(crate) fn parse_size(text: &str) -> Result<ByteSize, String> {
+pub fn parse_size(text: &str) -> Result<ByteSize, String> {
     let (count, unit) = split(text)?;
     let factor = match unit {
         "" => 1,
@@ -83,6 +87,29 @@ pub fn parse_span(text: &str) -> Result<Span, String> {
         .checked_mul(*factor)
         .map(|milliseconds| Span(Duration::from_millis(milliseconds)))
         .ok_or_else(|| "the span does not fit 64 bits of milliseconds".to_owned())
+}
+
+/// Reads a flag that is a span of time. The error also says what to write.
+pub fn parse_duration(text: &str) -> Result<Duration, String> {
+    let remedy = "write a whole number and ms, s, min, h or d, as in 10s";
+    parse_span(text).map(|span| span.0).map_err(|wrong| format!("{wrong}; {remedy}"))
+}
+
+/// Reads a flag that counts whole seconds, as MQTT does. Here a number alone is seconds: `90`, `90s`, `2min`.
+pub fn parse_seconds<T: TryFrom<u64>>(text: &str) -> Result<T, String> {
+    let span = text.parse().map(Duration::from_secs).or_else(|_| parse_duration(text))?;
+    if span.subsec_nanos() != 0 {
+        return Err("only whole seconds are possible here".to_owned());
+    }
+    T::try_from(span.as_secs()).map_err(|_| "this time is too long".to_owned())
+}
+
+/// A number with thousands separators: `153,688`.
+pub fn grouped(number: u64) -> String {
+    match number / 1000 {
+        0 => number.to_string(),
+        thousands => format!("{},{:03}", grouped(thousands), number % 1000),
+    }
 }
 
 /// The number and its unit. `_` may group digits, as in TOML.
@@ -184,6 +211,31 @@ mod tests {
         ] {
             assert_eq!(parse_span(text), Err(wrong.to_owned()), "{text}");
         }
+    }
+
+    #[test]
+    fn times_need_a_number_and_a_unit() {
+        assert_eq!(parse_duration("10m"), Ok(Duration::from_secs(600)));
+        assert_eq!(parse_duration("1500ms"), Ok(Duration::from_millis(1500)));
+        assert_eq!(parse_duration("2h"), Ok(Duration::from_secs(7200)));
+        for wrong in ["", "60", "s", "1.5s", "-1s", "99999999999999999999h", "9999999999999999h"] {
+            assert!(parse_duration(wrong).is_err_and(|why| why.ends_with("as in 10s")), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn seconds_need_no_unit() {
+        for (text, seconds) in [("0", 0), ("+90", 90), ("65535", 65_535), ("2000ms", 2), ("2 min", 120)] {
+            assert_eq!(parse_seconds::<u16>(text), Ok(seconds), "{text}");
+        }
+        for wrong in ["", "-1", "0.5", "1500ms", "65536", "1d"] {
+            assert!(parse_seconds::<u16>(wrong).is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn thousands_are_grouped() {
+        assert_eq!([0, 999, 1000, 1_234_567].map(grouped), ["0", "999", "1,000", "1,234,567"]);
     }
 
     #[test]
