@@ -34,6 +34,7 @@ mod retained;
 mod server;
 mod session;
 mod settings;
+pub(crate) mod shell;
 pub(crate) mod style;
 mod subscribe;
 mod subscription;

@@ -7,6 +7,7 @@ mod balancer;
 mod certificate;
 mod commands;
 mod dev;
+mod new_file;
 mod port_holder;
 mod test_aids;
 

@@ -1,18 +1,15 @@
 //! Certificates and keys as files: `NAME.pem` and `NAME.key` in one directory. A key is never overwritten.
 
-use std::fs::{self, File, OpenOptions};
-use std::io::{ErrorKind, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
 use quartet_node::text_file;
 
+use crate::new_file::{self, PRIVATE};
+
 /// File mode of certificates, which anybody may read.
 const PUBLIC: u32 = 0o644;
-
-/// File mode of keys, which only their owner may read.
-pub(crate) const PRIVATE: u32 = 0o600;
 
 /// Largest file that is read, in bytes: a revocation list of half a million certificates.
 const LARGEST: u64 = 16 << 20;
@@ -54,8 +51,8 @@ impl CertificateFiles {
                 format!("{}: the directory cannot be made; choose another with --dir DIR", dir.display())
             })?;
         }
-        write_new(&self.key, key, PRIVATE)?;
-        write_new(&self.certificate, certificate, PUBLIC)
+        new_file::write(&self.key, key, PRIVATE).with_context(|| unwritable(&self.key))?;
+        new_file::write(&self.certificate, certificate, PUBLIC).with_context(|| unwritable(&self.certificate))
     }
 
     /// Replaces the certificate, completely or not at all, since a node may read it at any time.
@@ -66,24 +63,11 @@ impl CertificateFiles {
 
 /// Writes a public file, completely or not at all. It may exist already.
 pub(super) fn replace(path: &Path, text: &str) -> anyhow::Result<()> {
-    let unfinished = path.with_extension("unfinished");
-    fs::remove_file(&unfinished).or_else(|error| match error.kind() {
-        ErrorKind::NotFound => Ok(()),
-        _ => Err(error),
-    })?;
-    write_new(&unfinished, text, PUBLIC)?;
-    fs::rename(&unfinished, path).with_context(|| format!("{}: it cannot be replaced", path.display()))
+    new_file::replace(path, text, PUBLIC).with_context(|| unwritable(path))
 }
 
-fn write_new(path: &Path, text: &str, mode: u32) -> anyhow::Result<()> {
-    let file = OpenOptions::new().write(true).create_new(true).mode(mode).open(path);
-    let written = file.and_then(|mut file: File| {
-        file.write_all(text.as_bytes())?;
-        file.sync_all()
-    });
-    written.with_context(|| {
-        format!("{}: it cannot be written; choose another directory with --dir DIR", path.display())
-    })
+fn unwritable(path: &Path) -> String {
+    format!("{}: it cannot be written; choose another directory with --dir DIR", path.display())
 }
 
 /// Reads a PEM file; `None` if there is none.

@@ -10,6 +10,7 @@ use quartet_node::words;
 use super::plan::ClusterPlan;
 use super::supervisor::DevNode;
 use crate::commands::calendar;
+use crate::commands::shell::quoted;
 use crate::commands::style::{FAINT, STRONG, WARNING};
 
 pub(crate) fn print(
@@ -35,7 +36,7 @@ fn text(
     respawn_after: Option<Duration>,
     nodes: &[DevNode],
 ) -> Result<String, std::fmt::Error> {
-    let dir = quoted(&dir.display().to_string());
+    let dir = quoted(dir);
     let program = program();
     let port = plan.port;
     let count = words::count(plan.nodes.into(), "node");
@@ -103,26 +104,4 @@ fn console(node: &DevNode) -> Option<String> {
         node.http?,
         token.map(|token| format!("#token={token}")).unwrap_or_default()
     ))
-}
-
-/// A path, quoted for a shell if necessary.
-fn quoted(path: &str) -> String {
-    let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '/' | '.' | '-' | '_' | '+' | ':' | '@');
-    if !path.is_empty() && path.chars().all(plain) {
-        path.to_owned()
-    } else {
-        format!("'{}'", path.replace('\'', "'\\''"))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn paths_survive_a_shell() {
-        assert_eq!(quoted("./quartet-dev"), "./quartet-dev");
-        assert_eq!(quoted("my dir"), "'my dir'");
-        assert_eq!(quoted("it's"), "'it'\\''s'");
-    }
 }

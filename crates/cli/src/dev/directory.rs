@@ -12,13 +12,13 @@
 
 use std::fmt::Write as _;
 use std::fs::{self, File, OpenOptions, TryLockError};
-use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt;
+use std::io;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
 
 use super::plan::ClusterPlan;
+use crate::new_file::{self, PRIVATE};
 
 /// The default directory, in plain sight and easy to remove.
 pub(crate) const DEFAULT: &str = "quartet-dev";
@@ -26,9 +26,8 @@ pub(crate) const DEFAULT: &str = "quartet-dev";
 /// A log longer than this is renamed at the next start, in bytes.
 const LONGEST_LOG: u64 = 64 << 20;
 
-/// Modes of new files, before the umask.
+/// The mode of files without secrets, before the umask.
 const SHARED: u32 = 0o666;
-const PRIVATE: u32 = 0o600;
 
 /// The directory of a local cluster, and the paths in it.
 #[derive(Clone, Debug)]
@@ -123,16 +122,20 @@ impl ClusterDirectory {
     pub(crate) fn prepare(&self, plan: ClusterPlan) -> anyhow::Result<()> {
         let ClusterPlan { nodes, port } = plan;
         let about = "# Made by `quartet dev`: size and port of this cluster. Do not change them: its data depends on them.";
-        write_new(
+        write_if_missing(
             &self.root.join("dev.toml"),
             &format!("{about}\nnodes = {nodes}\nport = {port}\n"),
             SHARED,
         )?;
-        write_new(&self.root.join("tokens"), &format!("dev {:032x}\n", rand::random::<u128>()), PRIVATE)?;
+        write_if_missing(
+            &self.root.join("tokens"),
+            &format!("dev {:032x}\n", rand::random::<u128>()),
+            PRIVATE,
+        )?;
         for number in 1..=nodes {
             let directory = self.node(number);
             fs::create_dir_all(&directory).with_context(|| directory.display().to_string())?;
-            write_new(&self.configuration(number), &configuration(plan, number)?, SHARED)?;
+            write_if_missing(&self.configuration(number), &configuration(plan, number)?, SHARED)?;
             rename_long_log(&self.log(number))?;
         }
         Ok(())
@@ -159,19 +162,11 @@ fn read_end(path: &Path) -> io::Result<String> {
 }
 
 /// Writes a file, completely or not at all, unless it exists.
-fn write_new(path: &Path, text: &str, mode: u32) -> anyhow::Result<()> {
+fn write_if_missing(path: &Path, text: &str, mode: u32) -> anyhow::Result<()> {
     if path.exists() {
         return Ok(());
     }
-    let unfinished = path.with_extension("unfinished");
-    OpenOptions::new()
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(mode)
-        .open(&unfinished)
-        .and_then(|mut file| file.write_all(text.as_bytes()))
-        .and_then(|()| fs::rename(&unfinished, path))
+    new_file::replace(path, text, mode)
         .with_context(|| format!("{}: it cannot be written; is the disk full?", path.display()))
 }
 

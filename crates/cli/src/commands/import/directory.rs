@@ -5,9 +5,9 @@
 //!   with hosts: DIR/node-1/ … each the same with its certificate; state.backup in the first; DIR/certs/ has their authority
 //! ```
 
-use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::fs::{self, DirBuilder, File};
 use std::io::{BufWriter, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
@@ -17,8 +17,8 @@ use quartet_node::edge::tls::holder::HolderRole;
 use quartet_replica::BackupContents;
 
 use crate::certificate::authority::{Authority, Holder};
-use crate::certificate::files::PRIVATE;
 use crate::commands::backup;
+use crate::new_file::{self, PRIVATE};
 use crate::port_holder;
 
 pub(super) const CONFIGURATION: &str = "quartet.toml";
@@ -134,8 +134,7 @@ pub(super) fn write_file(path: &Path, bytes: &[u8]) -> anyhow::Result<()> {
 /// Only the owner may read it: most of these files hold secrets or messages.
 fn create(path: &Path) -> anyhow::Result<File> {
     let made = DirBuilder::new().recursive(true).mode(0o700).create(path.parent().unwrap_or(Path::new("")));
-    made.and_then(|()| OpenOptions::new().write(true).create_new(true).mode(PRIVATE).open(path))
-        .with_context(|| unwritable(path))
+    made.and_then(|()| new_file::create(path, PRIVATE)).with_context(|| unwritable(path))
 }
 
 fn unwritable(path: &Path) -> String {

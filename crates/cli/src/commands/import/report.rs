@@ -8,6 +8,7 @@ use quartet_node::words::count;
 use serde_json::{Value, json};
 
 use super::directory::{CONFIGURATION, STATE, Written};
+use crate::commands::shell::quoted;
 use crate::commands::style::{BAD, GOOD, STRONG, WARNING};
 use crate::commands::table::escaped;
 use crate::commands::{backup, terminal};
@@ -120,13 +121,4 @@ fn next_steps(out: &mut String, written: &Written) -> fmt::Result {
     }
     writeln!(out, "  quartet cluster wait{flag}")?;
     written.links.iter().try_for_each(|link| writeln!(out, "  quartet link resume {link}{flag}"))
-}
-
-/// A path as one word of a shell.
-fn quoted(path: &Path) -> String {
-    let text = path.to_string_lossy();
-    match text.chars().all(|letter| letter.is_alphanumeric() || "/._-".contains(letter)) {
-        true => text.into_owned(),
-        false => format!("'{}'", escaped(&text).replace('\'', r"'\''")),
-    }
 }

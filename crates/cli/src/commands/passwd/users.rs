@@ -1,14 +1,16 @@
 //! The text of a password file. A change replaces one user's line; all other lines, comments too, stay as they are.
 
-use std::fs::{self, OpenOptions};
+use std::fs;
 use std::io::{self, ErrorKind, Write};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt, fchown};
+use std::os::unix::fs::{MetadataExt, fchown};
 use std::path::{Path, PathBuf};
 
 use anyhow::{anyhow, ensure};
 use quartet_node::authentication::password_file::LARGEST;
 use quartet_node::text_file;
 use quartet_packet::Utf8String;
+
+use crate::new_file::{self, PRIVATE};
 
 /// A password file, as text.
 #[derive(Debug, Default)]
@@ -124,7 +126,7 @@ fn follow_links(path: &Path) -> PathBuf {
 
 /// Writes the new file, with owner, group and mode of the one that it replaces.
 fn write_new(text: &str, unfinished: &Path, path: &Path) -> io::Result<()> {
-    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(unfinished)?;
+    let mut file = new_file::create(unfinished, PRIVATE)?;
     file.write_all(text.as_bytes())?;
     if let Ok(old) = fs::metadata(path) {
         let new = file.metadata()?;
