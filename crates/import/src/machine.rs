@@ -14,11 +14,11 @@ pub trait Machine {
     /// It cannot be read, or is larger.
     fn bytes(&self, path: &Path, most: u64) -> Result<Vec<u8>, String>;
 
-    /// The text of such a file, however it was saved.
+    /// The text in the bytes of the file at `path`, however it was saved.
     ///
     /// # Errors
-    /// It cannot be read, is larger, or is no text.
-    fn text(&self, path: &Path, most: u64) -> Result<String, String>;
+    /// They are no text.
+    fn text(&self, path: &Path, bytes: Vec<u8>) -> Result<String, String>;
 
     /// The files in a directory.
     ///

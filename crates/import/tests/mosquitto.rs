@@ -2,6 +2,7 @@
 
 #[cfg(test)]
 mod tests {
+    use std::cell::RefCell;
     use std::collections::BTreeMap;
     use std::net::IpAddr;
     use std::path::{Path, PathBuf};
@@ -9,7 +10,8 @@ mod tests {
     use quartet_broker::{LinkChange, Settings, Timestamp, invariants};
     use quartet_import::{Installation, Machine, Node, Outcome, mosquitto};
 
-    struct Files(BTreeMap<PathBuf, Vec<u8>>);
+    /// The files, and the paths that were read.
+    struct Files(BTreeMap<PathBuf, Vec<u8>>, RefCell<Vec<PathBuf>>);
 
     impl Machine for Files {
         fn exists(&self, path: &Path) -> bool {
@@ -17,11 +19,12 @@ mod tests {
         }
 
         fn bytes(&self, path: &Path, _: u64) -> Result<Vec<u8>, String> {
+            self.1.borrow_mut().push(path.to_owned());
             self.0.get(path).cloned().ok_or_else(|| format!("{}: there is no such file", path.display()))
         }
 
-        fn text(&self, path: &Path, most: u64) -> Result<String, String> {
-            Ok(String::from_utf8_lossy(&self.bytes(path, most)?).into_owned())
+        fn text(&self, _: &Path, bytes: Vec<u8>) -> Result<String, String> {
+            Ok(String::from_utf8_lossy(&bytes).into_owned())
         }
 
         fn files(&self, directory: &Path) -> Result<Vec<PathBuf>, String> {
@@ -54,7 +57,13 @@ mod tests {
             ("/etc/m/pem", b"a certificate"),
         ];
         let files = usual.iter().chain(more).map(|(path, bytes)| (path.into(), bytes.to_vec()));
-        mosquitto::read(Path::new("/etc/m/m.conf"), None, &Files(files.collect()))
+        let files = Files(files.collect(), RefCell::default());
+        let installation = mosquitto::read(Path::new("/etc/m/m.conf"), None, &files);
+        for shared in ["/etc/m/passwd", "/etc/m/acl"] {
+            let reads = files.1.borrow().iter().filter(|path| *path == shared).count();
+            assert!(reads <= 1, "{shared} was read {reads} times");
+        }
+        installation
     }
 
     fn read(conf: &str) -> Installation {

@@ -126,7 +126,7 @@ pub(super) fn read(file: &Path, import: &Import<'_>) -> Result<Vec<Line>, String
 }
 
 fn of_file(file: &Path, import: &Import<'_>) -> Result<Vec<Line>, String> {
-    let text = import.machine.text(file, LARGEST)?;
+    let text = import.machine.text(file, import.machine.bytes(file, LARGEST)?)?;
     let lines = (1..).zip(text.lines().map(str::trim));
     let lines = lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#')).map(|(number, line)| {
         let (option, value) = line.split_once(char::is_whitespace).unwrap_or((line, ""));

@@ -1,21 +1,25 @@
 //! Who may connect and what they may do. Quartet has one password file and one access list for all listeners.
 
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 
+use super::Import;
 use super::lines::{Line, Section};
 use super::options::Sections;
-use super::{Import, LARGEST_FILE};
 use crate::Outcome;
 
 const PLUGINS: [&str; 4] = ["plugin", "auth_plugin", "global_plugin", "plugin_load"];
 
 const DENY_ALL: &[u8] = b"default deny\n";
 
+/// The path and the bytes of a file that all listeners share.
+type SharedFile = (PathBuf, Vec<u8>);
+
 /// The rules that all listeners share.
 #[derive(Debug, Default)]
 pub(super) struct Security {
-    passwords: Option<Vec<u8>>,
-    access_list: Option<Vec<u8>>,
+    passwords: Option<SharedFile>,
+    access_list: Option<SharedFile>,
     /// Mosquitto had a guard that Quartet lacks, so nobody is let in without credentials.
     closes_anonymous: bool,
     /// The names in the password file.
@@ -33,24 +37,24 @@ impl Security {
     ) -> Result<Self, String> {
         let mut security = Self::default();
         if let Some(line) = rules.iter().find_map(|rules| rules.get("password_file")) {
-            let (bytes, entries) = entries(line, import)?;
+            let ((path, bytes), entries) = entries(line, import)?;
             let names = entries.iter().filter_map(|entry| entry.split_once(':'));
             security.users = names.map(|(name, _)| name.trim().to_owned()).collect();
             match entries.is_empty() {
                 true => import.installation.set_no_passwords(),
                 false => import.installation.set_passwords(bytes.clone()),
             };
-            security.passwords = Some(bytes);
+            security.passwords = Some((path, bytes));
         }
         if let Some(line) = rules.iter().find_map(|rules| rules.get("acl_file")) {
-            let (bytes, entries) = entries(line, import)?;
+            let ((path, bytes), entries) = entries(line, import)?;
             // In Mosquitto a list without rules allows nothing.
             import.installation.set_access_list(if entries.is_empty() {
                 DENY_ALL.to_vec()
             } else {
                 bytes.clone()
             });
-            security.access_list = Some(bytes);
+            security.access_list = Some((path, bytes));
         }
         for line in sections.all_but_bridges() {
             if PLUGINS.contains(&line.option.as_str()) {
@@ -90,8 +94,9 @@ impl Security {
         ];
         for (option, shared, key) in files {
             let Some(line) = rules.get(option) else { continue };
-            let (path, bytes) = import.file(line)?;
-            if Some(&bytes) != shared.as_ref() {
+            let Some((shared_path, shared_bytes)) = shared else { return Ok(Some(line)) };
+            let path = import.find(&line.value);
+            if path != *shared_path && import.file(line)?.1 != *shared_bytes {
                 return Ok(Some(line));
             }
             line.say(Outcome::Same, format!("{key} is a copy of {}", path.display()));
@@ -133,10 +138,10 @@ impl Security {
     }
 }
 
-/// The bytes of the file that a line names, and its lines that are not comments.
-fn entries(line: &Line, import: &Import<'_>) -> Result<(Vec<u8>, Vec<String>), String> {
+/// The file that a line names, and its lines that are not comments.
+fn entries(line: &Line, import: &Import<'_>) -> Result<(SharedFile, Vec<String>), String> {
     let (path, bytes) = import.file(line)?;
-    let text = import.machine.text(&path, LARGEST_FILE).map_err(|why| line.fault(&why))?;
+    let text = import.machine.text(&path, bytes.clone()).map_err(|why| line.fault(&why))?;
     let entries = text.lines().map(str::trim).filter(|entry| !entry.is_empty() && !entry.starts_with('#'));
-    Ok((bytes, entries.map(str::to_owned).collect()))
+    Ok(((path, bytes), entries.map(str::to_owned).collect()))
 }

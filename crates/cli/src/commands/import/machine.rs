@@ -50,8 +50,8 @@ impl Machine for ThisMachine {
         }
     }
 
-    fn text(&self, path: &Path, most: u64) -> Result<String, String> {
-        text_file::text(self.bytes(path, most)?).map_err(|fault| fault.at(path))
+    fn text(&self, path: &Path, bytes: Vec<u8>) -> Result<String, String> {
+        text_file::text(bytes).map_err(|fault| fault.at(path))
     }
 
     fn files(&self, directory: &Path) -> Result<Vec<PathBuf>, String> {
