@@ -81,7 +81,7 @@ fn every_message_that_a_stall_delays_counts_its_delay() {
 fn planted_bugs_are_found() {
     for (bug, find) in [
         (PlantedBug::Lose, (|m| (m.lost > 0, m.doubled + m.disordered)) as fn(&quartet_bench::Messages) -> _),
-        (PlantedBug::BrokerDouble, |m| (m.doubled > 0, m.lost + m.disordered)),
+        (PlantedBug::DeliverTwice, |m| (m.doubled > 0, m.lost + m.disordered)),
         (PlantedBug::Swap, |m| (m.disordered > 0, m.doubled)),
     ] {
         for qos in ["0", "1", "2"] {

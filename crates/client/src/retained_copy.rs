@@ -40,8 +40,6 @@ pub struct CopyOptions {
 /// The result of a copy, in messages.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CopyReport {
-    /// Found at the source, and still there when it was their turn.
-    pub found: usize,
     /// The number that the source itself gives for all its topics.
     pub announced: Option<usize>,
     /// The target has them now.
@@ -54,6 +52,13 @@ pub struct CopyReport {
     pub missing: usize,
     /// The topic of one of those, and why.
     pub first_missing: Option<String>,
+}
+
+impl CopyReport {
+    /// Found at the source, and still there when it was their turn.
+    pub fn found(&self) -> usize {
+        self.copied + self.present + self.differing + self.missing
+    }
 }
 
 /// Copies. `notify` gets lines for the person at the terminal.
@@ -110,7 +115,6 @@ pub async fn run(
     });
     report.missing = wanted.len();
     report.first_missing = unexplained.map(|unexplained| refusal.unwrap_or(unexplained));
-    report.found = report.copied + report.present + report.differing + report.missing;
     Ok(report)
 }
 

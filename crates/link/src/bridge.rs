@@ -57,7 +57,7 @@ pub struct Bridge {
     plan: MqttPlan,
     connack: ConnAck,
     /// Nothing is published before SUBACK and UNSUBACK, so that no identifier is used twice.
-    awaits_suback: bool,
+    changes_subscriptions: bool,
     /// Records that wait for a place in the broker's window. The session's window bounds them.
     waiting: VecDeque<Record>,
     /// The answer that each open handshake waits for. `PubRel` comes from the session.
@@ -79,7 +79,7 @@ impl Bridge {
     #[must_use]
     pub fn new(plan: MqttPlan, connack: ConnAck, unreleased: Vec<PacketId>, free: PacketId) -> Self {
         let mut bridge = Self {
-            awaits_suback: true,
+            changes_subscriptions: true,
             plan,
             connack,
             waiting: VecDeque::new(),
@@ -122,7 +122,7 @@ impl Bridge {
     /// Whether the broker has granted the link's subscriptions.
     #[must_use]
     pub fn is_subscribed(&self) -> bool {
-        !self.awaits_suback
+        !self.changes_subscriptions
     }
 
     /// Handles an event of the session.
@@ -159,7 +159,7 @@ impl Bridge {
                 // Only now, so that no message is lost in between.
                 self.unsubscribe(suback.packet_id);
             }
-            Packet::UnsubAck(_) => self.awaits_suback = false,
+            Packet::UnsubAck(_) => self.changes_subscriptions = false,
             Packet::PingResp(_) => {}
             Packet::Disconnect(disconnect) => {
                 return Err(format!("it has disconnected the link: {:?}", disconnect.reason));
@@ -176,7 +176,7 @@ impl Bridge {
             None if self.plan.version.is_v5() => usize::MAX,
             None => WINDOW_BEFORE_V5,
         };
-        while !self.awaits_suback
+        while !self.changes_subscriptions
             && self.full.is_none()
             && self.open.len() < window
             && let Some(record) = self.waiting.pop_front()
@@ -342,8 +342,8 @@ impl Bridge {
 
     /// Ends the subscriptions of earlier definitions.
     fn unsubscribe(&mut self, packet_id: PacketId) {
-        self.awaits_suback = !self.plan.retired.is_empty();
-        self.output.packets.extend(self.awaits_suback.then(|| {
+        self.changes_subscriptions = !self.plan.retired.is_empty();
+        self.output.packets.extend(self.changes_subscriptions.then(|| {
             Packet::Unsubscribe(Unsubscribe {
                 packet_id,
                 filters: self.plan.retired.iter().cloned().map(Ok).collect(),

@@ -21,7 +21,7 @@ pub(crate) enum PlantedBug {
     /// Acknowledges every tenth message and does not deliver it.
     Lose,
     /// Delivers every tenth message twice.
-    BrokerDouble,
+    DeliverTwice,
     /// Holds every tenth message back until the next one is delivered.
     Swap,
     /// Answers every third CONNECT with "server unavailable".
@@ -172,7 +172,7 @@ impl State {
         let tenth = self.publishes.is_multiple_of(10);
         match bug {
             PlantedBug::Lose if tenth => {}
-            PlantedBug::BrokerDouble if tenth => {
+            PlantedBug::DeliverTwice if tenth => {
                 self.deliver(publish.clone());
                 self.deliver(publish);
             }

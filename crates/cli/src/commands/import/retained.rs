@@ -73,7 +73,8 @@ pub(super) async fn run(flags: Flags, json: bool) -> anyhow::Result<ExitCode> {
     };
     let mut notify = |line: &str| drop(writeln!(anstream::stderr(), "{}", escaped(line)));
     let report = retained_copy::run(&source, &target, &copy, &mut notify).await?;
-    let CopyReport { found, announced, copied, present, differing, missing, first_missing } = report;
+    let found = report.found();
+    let CopyReport { announced, copied, present, differing, missing, first_missing } = report;
     let mut out = anstream::stdout();
     if json {
         let counts = json!({
