@@ -2,6 +2,8 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use jiff::Timestamp;
+use jiff::civil::{self, Date};
 use quartet_node::words;
 
 /// Milliseconds of a day.
@@ -9,8 +11,8 @@ const DAY: u64 = 86_400_000;
 
 /// `2026-12-18 14:02:05.123`.
 pub(crate) fn date_and_time(milliseconds: u64) -> String {
-    let (year, month, day) = date(milliseconds / DAY);
-    format!("{year:04}-{month:02}-{day:02} {}", time_of_day(milliseconds))
+    let time = i64::try_from(milliseconds).ok().and_then(|time| Timestamp::from_millisecond(time).ok());
+    time.unwrap_or(Timestamp::MAX).strftime("%F %T%.3f").to_string()
 }
 
 /// `14:02:05.123`.
@@ -44,11 +46,10 @@ pub(crate) fn parse(text: &str, now: u64) -> Option<u64> {
 }
 
 fn parse_date(text: &str) -> Option<u64> {
-    let mut parts = text.split('-').map(|part| part.parse::<u64>().ok());
-    let (year, month, day) = (parts.next()??, parts.next()??, parts.next()??);
-    let is_date = parts.next().is_none() && (1970..10_000).contains(&year) && month <= 12 && day <= 31;
-    let days = is_date.then(|| days(year, month, day)).filter(|days| date(*days) == (year, month, day));
-    days.map(|days| days * DAY)
+    let mut parts = text.splitn(3, '-');
+    let date =
+        Date::new(parts.next()?.parse().ok()?, parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
+    u64::try_from(date.ok()?.duration_since(civil::date(1970, 1, 1)).as_millis()).ok()
 }
 
 fn parse_time(text: &str) -> Option<u64> {
@@ -62,26 +63,6 @@ fn parse_time(text: &str) -> Option<u64> {
     let is_time = parts.next().is_none() && (1..=3).contains(&fraction.len());
     let milliseconds = number(&format!("{fraction:0<3}"), 1000).filter(|_| is_time)?;
     Some(((hours * 60 + minutes) * 60 + number(seconds, 60)?) * 1000 + milliseconds)
-}
-
-/// Days from 1970 to a date of the Gregorian calendar. A year begins in March here, so that the leap day is its last day.
-fn days(year: u64, month: u64, day: u64) -> u64 {
-    let (year, month) = if month > 2 { (year, month - 3) } else { (year - 1, month + 9) };
-    let before = year * 365 + year / 4 - year / 100 + year / 400;
-    (before + (month * 153 + 2) / 5 + day).saturating_sub(719_469)
-}
-
-/// The inverse of [`days`].
-fn date(days: u64) -> (u64, u64, u64) {
-    // Days since 1 March of the year 0; an era is 400 years.
-    let days = days + 719_468;
-    let (era, of_era) = (days / 146_097, days % 146_097);
-    let year = (of_era - of_era / 1460 + of_era / 36_524 - of_era / 146_096) / 365;
-    let of_year = of_era - (365 * year + year / 4 - year / 100);
-    let month = (5 * of_year + 2) / 153;
-    let day = of_year - (153 * month + 2) / 5 + 1;
-    let year = era * 400 + year;
-    if month < 10 { (year, month + 3, day) } else { (year + 1, month - 9, day) }
 }
 
 #[cfg(test)]
@@ -101,8 +82,7 @@ mod tests {
             assert_eq!(parse(text, 0), Some(at));
         }
         for day in 0..60_000 {
-            let (year, month, of_month) = date(day);
-            assert_eq!(days(year, month, of_month), day);
+            assert_eq!(parse(&date_and_time(day * DAY), 0), Some(day * DAY));
         }
     }
 

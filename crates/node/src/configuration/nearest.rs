@@ -3,6 +3,8 @@
 //! The distance counts inserted, removed, changed and swapped letters (optimal string alignment). Upper case, `-` and `_` do not count,
 //! since they are the most common slips.
 
+use strsim::osa_distance as distance;
+
 /// The candidate nearest to `written`, if one is near: at most a third of the letters differ, or two, or one name contains the other.
 pub(crate) fn nearest<'a>(written: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let written = plain(written);
@@ -11,40 +13,17 @@ pub(crate) fn nearest<'a>(written: &str, candidates: impl IntoIterator<Item = &'
         .filter_map(|candidate| {
             let name = plain(candidate);
             let distance = distance(&written, &name);
-            let limit = (name.len().max(written.len()) / 3).max(2);
-            let contained = written.len() >= 4
-                && name.len() >= 4
-                && (contains(&name, &written) || contains(&written, &name));
+            let (own, other) = (written.chars().count(), name.chars().count());
+            let limit = (own.max(other) / 3).max(2);
+            let contained = own.min(other) >= 4 && (name.contains(&written) || written.contains(&name));
             (distance <= limit || contained).then_some((distance, candidate))
         })
         .min_by_key(|(distance, _)| *distance)
         .map(|(_, candidate)| candidate)
 }
 
-fn plain(name: &str) -> Vec<char> {
+fn plain(name: &str) -> String {
     name.chars().filter(|c| *c != '-' && *c != '_').flat_map(char::to_lowercase).collect()
-}
-
-fn contains(whole: &[char], part: &[char]) -> bool {
-    whole.windows(part.len()).any(|window| window == part)
-}
-
-fn distance(a: &[char], b: &[char]) -> usize {
-    let mut before_last = vec![0; b.len() + 1];
-    let mut last: Vec<usize> = (0..=b.len()).collect();
-    let mut row = last.clone();
-    for i in 1..=a.len() {
-        row[0] = i;
-        for j in 1..=b.len() {
-            let change = last[j - 1] + usize::from(a[i - 1] != b[j - 1]);
-            row[j] = change.min(last[j] + 1).min(row[j - 1] + 1);
-            if i > 1 && j > 1 && a[i - 1] == b[j - 2] && a[i - 2] == b[j - 1] {
-                row[j] = row[j].min(before_last[j - 2] + 1);
-            }
-        }
-        (before_last, last, row) = (last, row, before_last);
-    }
-    last[b.len()]
 }
 
 #[cfg(test)]
