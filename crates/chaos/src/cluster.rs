@@ -16,4 +16,6 @@ mod targets;
 
 pub use links::{LinkState, Links};
 pub use local::LocalCluster;
+pub use owner::has_socket;
+pub use process::{send_signal, server_command};
 pub use targets::{TargetBrokers, TargetCommands};

@@ -67,7 +67,7 @@ fn request(local: SocketAddrV4, remote: SocketAddrV4) -> Vec<u8> {
 }
 
 /// Whether a process has a socket open.
-pub(super) fn has_socket(pid: u32, inode: u64) -> bool {
+pub fn has_socket(pid: u32, inode: u64) -> bool {
     let wanted = format!("socket:[{inode}]");
     let Ok(open) = fs::read_dir(format!("/proc/{pid}/fd")) else { return false };
     let is_wanted = |file: fs::DirEntry| {

@@ -1,11 +1,11 @@
-//! One `quartet server` process of a local cluster.
+//! One `quartet server` process of a local cluster. `quartet dev` starts and signals its nodes in the same way.
 //!
 //! It ends with this program even if that is killed: its standard input is a pipe from here, and it stops when the pipe
-//! closes. It has a separate process group, so that Ctrl-C reaches only this program, which then still prints the verdict.
+//! closes. It has a separate process group, so that Ctrl-C reaches only this program, which then stops the nodes in order.
 //! A process that is suspended at that moment stays until an operator resumes it.
 
 use std::fs::{self, OpenOptions};
-use std::os::unix::process::CommandExt;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
@@ -43,18 +43,10 @@ pub(super) struct Process {
 impl Process {
     pub(super) fn start(number: usize, program: &Program) -> Result<Self, Error> {
         let file = |cause| Error::File { path: program.log.clone(), cause };
-        let log = OpenOptions::new().create(true).append(true).open(&program.log).map_err(file)?;
-        let mut command = std::process::Command::new(&program.path);
-        command
-            .arg("server")
-            .arg("--config")
-            .arg(&program.configuration)
-            .arg("--until-stdin-closes")
-            .stdin(Stdio::piped())
-            .stdout(log.try_clone().map_err(file)?)
-            .stderr(log)
-            .process_group(0);
-        let started = Command::from(command).kill_on_drop(true).spawn();
+        let started = server_command(&program.path, &program.configuration, &program.log)
+            .map_err(file)?
+            .kill_on_drop(true)
+            .spawn();
         let failed = |said: String| Error::Node { node: number, said };
         let child = started.map_err(|error| failed(format!("{}: {error}", program.path.display())))?;
         let pid = child.id().ok_or_else(|| failed("it ended at once".to_owned()))?;
@@ -86,11 +78,8 @@ impl Process {
 
     /// Sends a signal.
     pub(super) fn signal(&self, signal: Signal) -> Result<(), Error> {
-        let sent = i32::try_from(self.pid).map(|pid| kill(Pid::from_raw(pid), signal));
-        match sent {
-            Ok(Ok(())) => Ok(()),
-            _ => Err(self.failed(format!("{signal} cannot be sent: its process is gone"))),
-        }
+        let gone = || self.failed(format!("{signal} cannot be sent: its process is gone"));
+        send_signal(self.pid, signal).then_some(()).ok_or_else(gone)
     }
 
     /// The exit status if it has ended by itself.
@@ -101,6 +90,23 @@ impl Process {
     fn failed(&self, said: String) -> Error {
         Error::Node { node: self.number, said }
     }
+}
+
+/// The command that runs a node and appends its output to `log`.
+///
+/// # Errors
+/// The log cannot be written.
+pub fn server_command(program: &Path, configuration: &Path, log: &Path) -> io::Result<Command> {
+    let log = OpenOptions::new().create(true).append(true).open(log)?;
+    let mut command = Command::new(program);
+    command.args(["server", "--config"]).arg(configuration).arg("--until-stdin-closes");
+    command.stdin(Stdio::piped()).stdout(log.try_clone()?).stderr(log).process_group(0);
+    Ok(command)
+}
+
+/// Sends a signal, or with `None` only asks. `false` if the process does not exist.
+pub fn send_signal(pid: u32, signal: impl Into<Option<Signal>>) -> bool {
+    i32::try_from(pid).is_ok_and(|pid| kill(Pid::from_raw(pid), signal).is_ok())
 }
 
 /// Resident memory of a process in bytes.

@@ -1,21 +1,14 @@
 //! The process of a node that `quartet dev` has started.
-//!
-//! The process ends with its parent, even if the parent is killed: its standard input is a pipe, and it stops when the other end closes. It
-//! has its own process group, so that Ctrl-C reaches only the parent, which then stops the nodes in order.
 
-use std::fs::OpenOptions;
-use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
-use std::process::{ExitStatus, Stdio};
+use std::process::ExitStatus;
 
 use anyhow::Context;
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use nix::sys::signal::Signal;
+use quartet_chaos::cluster::{send_signal, server_command};
 use tokio::process::ChildStdin;
 use tokio::sync::mpsc;
-
-/// The hidden flag with which `quartet server` stops when its standard input closes.
-pub(crate) const UNTIL_STDIN_CLOSES: &str = "--until-stdin-closes";
 
 /// A running node process.
 #[derive(Debug)]
@@ -44,22 +37,8 @@ impl Child {
         ended: mpsc::Sender<ChildExit>,
     ) -> anyhow::Result<Self> {
         let program = std::env::current_exe().context("the path of this program")?;
-        let log_file = OpenOptions::new()
-            .create(true)
-            .append(true)
-            .open(log)
-            .with_context(|| format!("{}: it cannot be written", log.display()))?;
-        let mut command = std::process::Command::new(&program);
-        command
-            .arg("server")
-            .arg("--config")
-            .arg(configuration)
-            .arg(UNTIL_STDIN_CLOSES)
-            .stdin(Stdio::piped())
-            .stdout(log_file.try_clone().context("the log")?)
-            .stderr(log_file)
-            .process_group(0);
-        let mut child = tokio::process::Command::from(command)
+        let mut child = server_command(&program, configuration, log)
+            .with_context(|| format!("{}: it cannot be written", log.display()))?
             .spawn()
             .with_context(|| format!("{} cannot be started", program.display()))?;
         let pid = child.id().context("the node ended at once")?;
@@ -76,13 +55,8 @@ impl Child {
     }
 }
 
-/// Sends a signal to a process. `false` if the process does not exist.
-pub(crate) fn signal(pid: u32, signal: Signal) -> bool {
-    i32::try_from(pid).is_ok_and(|pid| kill(Pid::from_raw(pid), signal).is_ok())
-}
-
 pub(crate) fn exists(pid: u32) -> bool {
-    i32::try_from(pid).is_ok_and(|pid| kill(Pid::from_raw(pid), None).is_ok())
+    send_signal(pid, None)
 }
 
 /// How a process ended, in words.

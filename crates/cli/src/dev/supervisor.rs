@@ -10,6 +10,7 @@ use std::time::Duration;
 use anyhow::Context;
 use futures::future::join_all;
 use nix::sys::signal::Signal;
+use quartet_chaos::cluster::send_signal;
 use quartet_node::configuration::Config;
 use quartet_node::operation::admin::address::Address;
 use quartet_node::operation::admin::client;
@@ -200,7 +201,7 @@ impl Supervisor {
             _ = terminate.recv() => {}
         }
         for child in self.nodes.iter().filter_map(|node| node.child.as_ref()) {
-            child::signal(child.pid, Signal::SIGKILL);
+            send_signal(child.pid, Signal::SIGKILL);
         }
         self.print("killed; nothing that was acknowledged is lost")
     }
@@ -273,9 +274,9 @@ impl Supervisor {
             quartet_node::words::count(all.len() as u64, "node")
         ))?;
         for pid in &all {
-            child::signal(*pid, Signal::SIGTERM);
+            send_signal(*pid, Signal::SIGTERM);
             // A process that was stopped (SIGSTOP) handles the signal only when it continues.
-            child::signal(*pid, Signal::SIGCONT);
+            send_signal(*pid, Signal::SIGCONT);
         }
         let gone = async {
             while all.iter().any(|pid| child::exists(*pid)) {
@@ -288,7 +289,7 @@ impl Supervisor {
         };
         if timeout(STOP, gone).await.is_err() {
             for pid in all.iter().filter(|pid| child::exists(**pid)) {
-                child::signal(*pid, Signal::SIGKILL);
+                send_signal(*pid, Signal::SIGKILL);
             }
             self.print(&format!("some nodes did not stop within {} s and were killed", STOP.as_secs()))?;
         }
