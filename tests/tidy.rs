@@ -93,7 +93,8 @@ fn every_name_has_a_meaning() -> Result<()> {
 /// Dependencies point only down; what is not listed is not allowed.
 #[test]
 fn crates_depend_only_downwards() -> Result<()> {
-    let allowed: [(&str, &[&str]); 20] = [
+    let allowed: [(&str, &[&str]); 21] = [
+        ("egress", &[]),
         ("units", &[]),
         ("packet", &[]),
         ("access", &["packet"]),
@@ -102,7 +103,7 @@ fn crates_depend_only_downwards() -> Result<()> {
         ("raft-log", &[]),
         ("import", &["access", "broker", "link", "packet"]),
         ("link", &["broker", "packet"]),
-        ("link-runner", &["broker", "link", "packet"]),
+        ("link-runner", &["broker", "link", "packet", "egress"]),
         ("replica", &["access", "broker", "packet", "raft-log"]),
         (
             "node",
@@ -116,10 +117,11 @@ fn crates_depend_only_downwards() -> Result<()> {
                 "broker",
                 "packet",
                 "units",
+                "egress",
             ],
         ),
         ("admin", &[]),
-        ("client", &["packet"]),
+        ("client", &["packet", "egress"]),
         (
             "cli",
             &[
@@ -135,6 +137,7 @@ fn crates_depend_only_downwards() -> Result<()> {
                 "packet",
                 "replica",
                 "units",
+                "egress",
             ],
         ),
         ("websocket", &[]),

@@ -5,24 +5,19 @@ use std::time::{Duration, SystemTime};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use http_body_util::{BodyExt, Full, Limited};
-use hyper::client::conn::http1::{self, SendRequest};
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderName, HeaderValue, RETRY_AFTER, USER_AGENT};
 use hyper::http::response::Parts;
 use hyper::{HeaderMap, Request};
-use hyper_util::rt::TokioIo;
+use quartet_egress::http::{HttpConnection, read_body};
 use quartet_link::message_json::MessageJson;
 use quartet_link::{HttpPlan, Record};
 use serde_json::json;
-use tokio_util::task::AbortOnDropHandle;
 
 use crate::Runner;
 use crate::batches::BatchTarget;
 use crate::failure::{CONNECT_TIMEOUT, Failure, explained, within};
 use crate::socket::Dialer;
 
-/// Most bytes that are read of an answer, only to use the connection again. They are never shown: they may repeat a secret.
-const LONGEST_ANSWER: usize = 64 << 10;
 /// The longest `Retry-After`, so that a wrong one does not stop the link for days.
 const LONGEST_RETRY_AFTER: Duration = Duration::from_secs(3600);
 
@@ -33,18 +28,13 @@ pub(crate) struct HttpTarget<'a> {
     connection: HttpConnection,
 }
 
-struct HttpConnection {
-    sender: SendRequest<Full<Bytes>>,
-    _task: AbortOnDropHandle<hyper::Result<()>>,
-}
-
 impl<'a> HttpTarget<'a> {
     pub(crate) async fn open(runner: &'a Runner, plan: &HttpPlan) -> Result<Self, Failure> {
         let (dialer, headers) = (Dialer::new(runner)?, headers(runner, plan)?);
         Ok(Self { connection: connect(runner, &dialer).await?, runner, dialer, headers })
     }
 
-    fn request(&self, records: &[Record]) -> Result<Request<Full<Bytes>>, Failure> {
+    fn request(&self, records: &[Record]) -> Result<Request<Bytes>, Failure> {
         let Runner { name, stream, plan, .. } = self.runner;
         let message = |record: &Record| {
             let mut message = json!(MessageJson::from(&*record.message));
@@ -59,7 +49,7 @@ impl<'a> HttpTarget<'a> {
         let mark = if plan.url.query.is_empty() { "" } else { "?" };
         let mut request = Request::post(format!("/{}{mark}{}", plan.url.path, plan.url.query))
             .header("idempotency-key", format!("{stream}:{first}-{last}"))
-            .body(Full::from(body.to_string()))
+            .body(Bytes::from(body.to_string()))
             .map_err(|error| explained(&error))?;
         request.headers_mut().extend(self.headers.clone());
         Ok(request)
@@ -74,12 +64,13 @@ impl BatchTarget for HttpTarget<'_> {
     async fn write(&mut self, records: &[Record]) -> Result<Vec<String>, Failure> {
         let request = self.request(records)?;
         // Servers close connections that are idle.
-        if self.connection.sender.ready().await.is_err() {
+        if !self.connection.is_ready().await {
             self.connection = connect(self.runner, &self.dialer).await?;
         }
-        let response = self.connection.sender.send_request(request).await;
+        let response = self.connection.send(request).await;
         let (head, body) = response.map_err(|error| explained(&error))?.into_parts();
-        Limited::new(body, LONGEST_ANSWER).collect().await.ok();
+        // Read only to use the connection again. It is never shown: it may repeat a secret.
+        read_body(body).await.ok();
         judge(&head).map(|()| Vec::new())
     }
 
@@ -90,9 +81,7 @@ impl BatchTarget for HttpTarget<'_> {
 
 async fn connect(runner: &Runner, dialer: &Dialer) -> Result<HttpConnection, Failure> {
     let socket = within(CONNECT_TIMEOUT, dialer.connect(&runner.plan.url.hosts[0])).await?;
-    let (sender, connection) =
-        http1::handshake(TokioIo::new(socket)).await.map_err(|error| explained(&error))?;
-    Ok(HttpConnection { sender, _task: AbortOnDropHandle::new(tokio::spawn(connection)) })
+    HttpConnection::new(socket).await.map_err(|error| explained(&error))
 }
 
 fn headers(runner: &Runner, plan: &HttpPlan) -> Result<HeaderMap, String> {

@@ -5,11 +5,14 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::Path;
 use std::process::ExitCode;
 
-use anyhow::{Context, bail};
+use anyhow::{Context, anyhow, bail};
 use clap::Args;
+use hyper::header::HOST;
+use hyper::{Request, StatusCode};
+use quartet_egress::http::{HttpConnection, read_body};
 use quartet_node::configuration::{Config, Overrides};
-use quartet_node::operation::http::client;
 use quartet_units::{Span, parse_span};
+use tokio::net::TcpStream;
 
 use super::config_file::ConfigFile;
 
@@ -48,15 +51,25 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
         None => configured(&arguments.config.path()?)?.to_string(),
     };
     let path = if arguments.live { "/livez" } else { "/readyz" };
-    let answer = tokio::time::timeout(arguments.timeout.0, client::get(&address, path)).await;
-    let answer =
+    let answer = tokio::time::timeout(arguments.timeout.0, get(&address, path)).await;
+    let (status, body) =
         answer.with_context(|| format!("{address} does not answer within {}", arguments.timeout))??;
-    if answer.status.is_success() {
-        write!(anstream::stdout(), "{}", answer.body)?;
+    if status.is_success() {
+        write!(anstream::stdout(), "{body}")?;
         return Ok(ExitCode::SUCCESS);
     }
-    write!(anstream::stderr(), "{}", answer.body)?;
+    write!(anstream::stderr(), "{body}")?;
     Ok(ExitCode::FAILURE)
+}
+
+async fn get(address: &str, path: &str) -> anyhow::Result<(StatusCode, String)> {
+    let socket = TcpStream::connect(address).await.with_context(|| format!("{address} does not answer"))?;
+    let foreign = || format!("{address} does not answer as a quartet node does");
+    let mut connection = HttpConnection::new(socket).await.with_context(foreign)?;
+    let request = Request::get(path).header(HOST, address).body(bytes::Bytes::new())?;
+    let (head, body) = connection.send(request).await.with_context(foreign)?.into_parts();
+    let body = read_body(body).await.map_err(|error| anyhow!("{}: {error}", foreign()))?;
+    Ok((head.status, String::from_utf8_lossy(&body).into_owned()))
 }
 
 /// The HTTP address of a node with this configuration, as seen from its machine.

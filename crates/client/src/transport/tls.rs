@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::{fmt, fs, io};
 
 use clap::{Args, ValueEnum};
+use quartet_egress::tls;
 use rustls::client::Resumption;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
@@ -80,20 +81,19 @@ impl TlsFlags {
 
     /// Reads the files. Without any flag the authorities are those of the system.
     pub fn load(&self) -> Result<Tls, TlsError> {
-        let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
         let uses_system = self.tls_use_os_certs || (self.cafile.is_none() && self.capath.is_none());
         let system = if uses_system { rustls_native_certs::load_native_certs().certs } else { Vec::new() };
-        let verifier =
-            Verifier::new(self.authorities()?, system, !self.insecure, &provider).ok_or_else(|| {
-                TlsError("no authority for TLS was found; name its certificate with --cafile".to_owned())
-            })?;
+        let verifier = Verifier::new(self.authorities()?, system, !self.insecure).ok_or_else(|| {
+            TlsError("no authority for TLS was found; name its certificate with --cafile".to_owned())
+        })?;
         let versions = match self.tls_version {
             Some(TlsVersion::V1_3) => &[&rustls::version::TLS13][..],
             Some(TlsVersion::V1_2) | None => rustls::DEFAULT_VERSIONS,
         };
-        let builder = ClientConfig::builder_with_provider(provider).with_protocol_versions(versions);
-        let builder = builder.map_err(|error| TlsError(error.to_string()))?;
-        let builder = builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier));
+        let builder = tls::builder(versions).map_err(|error| TlsError(error.to_string()))?;
+        let builder = builder
+            .dangerous()
+            .with_custom_certificate_verifier(tls::verifier(move |server| verifier.check(server)));
         let mut config = match (&self.cert, &self.key) {
             (None, None) => builder.with_no_client_auth(),
             (Some(cert), Some(key)) => {
@@ -172,10 +172,7 @@ fn is_hash_name(name: &str) -> bool {
 
 fn certificates(flag: &str, path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let text = fs::read(path).map_err(|error| file_error(flag, path, error))?;
-    let all = CertificateDer::pem_slice_iter(&text).collect::<Result<Vec<_>, _>>();
-    all.ok()
-        .filter(|all| !all.is_empty())
-        .ok_or_else(|| file_error(flag, path, "it has no certificate in PEM"))
+    tls::certificates(&text).ok_or_else(|| file_error(flag, path, "it has no certificate in PEM"))
 }
 
 fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {

@@ -3,14 +3,10 @@
 //! Two kinds of certificate are common on private brokers. Mosquitto's clients take them, and rustls alone does not: a self-signed one
 //! that is its own authority, and one that names its host only as the common name. Both are taken only from authorities that the user named.
 
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use rustls::crypto::{
-    CryptoProvider, WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature,
-};
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use quartet_egress::tls::Presented;
+use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::ParsedCertificate;
-use rustls::{DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use rustls::{Error, RootCertStore};
 use x509_parser::certificate::X509Certificate;
 
 #[derive(Debug)]
@@ -21,7 +17,6 @@ pub(super) struct Verifier {
     roots: RootCertStore,
     uses_system: bool,
     checks_host: bool,
-    algorithms: WebPkiSupportedAlgorithms,
 }
 
 impl Verifier {
@@ -30,12 +25,26 @@ impl Verifier {
         named: Vec<CertificateDer<'static>>,
         system: Vec<CertificateDer<'static>>,
         checks_host: bool,
-        provider: &CryptoProvider,
     ) -> Option<Self> {
-        let (uses_system, algorithms) = (!system.is_empty(), provider.signature_verification_algorithms);
+        let uses_system = !system.is_empty();
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(named.iter().cloned().chain(system));
-        (!roots.is_empty()).then_some(Self { named, roots, uses_system, checks_host, algorithms })
+        (!roots.is_empty()).then_some(Self { named, roots, uses_system, checks_host })
+    }
+
+    pub(super) fn check(&self, server: &Presented<'_>) -> Result<(), Error> {
+        // Also a named certificate must be one that the library can read.
+        ParsedCertificate::try_from(server.certificate)?;
+        if !self.is_named(server.certificate, server.now) {
+            server.check_authority(&self.roots)?;
+        }
+        if self.checks_host
+            && let Err(error) = server.check_host()
+            && !self.has_common_name(server.certificate, server.between, &server.host.to_str())
+        {
+            return Err(error);
+        }
+        Ok(())
     }
 
     /// Whether the user named this very certificate, and it is valid now.
@@ -69,55 +78,4 @@ impl Verifier {
 
 fn parse(certificate: &[u8]) -> Option<X509Certificate<'_>> {
     x509_parser::parse_x509_certificate(certificate).ok().map(|(_, parsed)| parsed)
-}
-
-impl ServerCertVerifier for Verifier {
-    fn verify_server_cert(
-        &self,
-        certificate: &CertificateDer<'_>,
-        between: &[CertificateDer<'_>],
-        host: &ServerName<'_>,
-        _ocsp: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
-        let parsed = ParsedCertificate::try_from(certificate)?;
-        if !self.is_named(certificate, now) {
-            verify_server_cert_signed_by_trust_anchor(
-                &parsed,
-                &self.roots,
-                between,
-                now,
-                self.algorithms.all,
-            )?;
-        }
-        if self.checks_host
-            && let Err(error) = verify_server_name(&parsed, host)
-            && !self.has_common_name(certificate, between, &host.to_str())
-        {
-            return Err(error);
-        }
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12_signature(message, certificate, signature, &self.algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(message, certificate, signature, &self.algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.algorithms.supported_schemes()
-    }
 }

@@ -19,15 +19,12 @@ use std::time::{Duration, Instant};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use http_body_util::{BodyExt, Full, Limited};
-use hyper::client::conn::http1;
 use hyper::header::{ACCEPT, CONNECTION, CONTENT_TYPE, HOST};
 use hyper::{Request, StatusCode, Uri};
-use hyper_util::rt::TokioIo;
+use quartet_egress::http::{HttpConnection, read_body};
 use quartet_packet::ReasonCode;
 use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
-use tokio_util::task::AbortOnDropHandle;
 
 use super::guard::LoginAttempt;
 use super::{CheckResult, LoginRequest};
@@ -36,9 +33,6 @@ use cache::AnswerCache;
 
 /// The most requests at once: more would not help a slow server. Waiting for a place is a part of the time-out.
 const MOST_REQUESTS: usize = 64;
-
-/// The longest answer in bytes: a list of topics.
-const LONGEST_ANSWER: usize = 64 << 10;
 
 /// The server, and how to use it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -133,22 +127,20 @@ impl HttpCheck {
         let host = url.host().unwrap_or_default().trim_matches(['[', ']']);
         let socket = TcpStream::connect((host, url.port_u16().unwrap_or(80))).await;
         let socket = socket.map_err(|error| error.to_string())?;
-        let (mut sender, connection) =
-            http1::handshake(TokioIo::new(socket)).await.map_err(|error| error.to_string())?;
-        let _connection = AbortOnDropHandle::new(tokio::spawn(connection));
+        let mut connection = HttpConnection::new(socket).await.map_err(|error| error.to_string())?;
         let request = Request::post(url.path_and_query().map_or("/", |path| path.as_str()))
             .header(HOST, url.authority().map_or("", |authority| authority.as_str()))
             .header(CONTENT_TYPE, "application/json")
             .header(ACCEPT, "application/json")
             .header(CONNECTION, "close")
-            .body(Full::new(body(login)))
+            .body(body(login))
             .map_err(|error| error.to_string())?;
-        let response = sender.send_request(request).await.map_err(|error| error.to_string())?;
+        let response = connection.send(request).await.map_err(|error| error.to_string())?;
         let status = response.status();
         match status {
             StatusCode::OK | StatusCode::NO_CONTENT => {
-                let body = Limited::new(response.into_body(), LONGEST_ANSWER).collect().await;
-                let body = body.map_err(|error| format!("its answer: {error}"))?.to_bytes();
+                let body =
+                    read_body(response.into_body()).await.map_err(|error| format!("its answer: {error}"))?;
                 answer::yes(login, &body)
             }
             StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Ok(HttpAnswer::No),

@@ -13,7 +13,6 @@
 //! All cryptography is done by aws-lc-rs: TLS, certificates, tokens, digests. So there is one library to follow for advisories. Every TLS
 //! configuration names it, so a dependency cannot replace it. Only Argon2 comes from another crate.
 
-mod any_host;
 mod certificates;
 mod client_name;
 mod cluster_files;

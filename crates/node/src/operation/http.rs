@@ -14,7 +14,6 @@
 
 mod answer;
 pub(crate) mod api;
-pub mod client;
 mod console;
 
 use std::convert::Infallible;

@@ -1,10 +1,10 @@
 //! Reads a certificate, its key and its authorities, and checks that they match.
 
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
+use quartet_egress::tls::{self, PROVIDER};
 use rustls::client::{ClientConfig, Resumption};
-use rustls::crypto::CryptoProvider;
-use rustls::crypto::aws_lc_rs::{Ticketer, default_provider};
+use rustls::crypto::aws_lc_rs::Ticketer;
 use rustls::pki_types::CertificateDer;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, ServerConfig, VerifierBuilderError, WebPkiClientVerifier};
@@ -13,7 +13,6 @@ use rustls::{Error, RootCertStore};
 use x509_parser::parse_x509_certificate;
 use x509_parser::time::ASN1Time;
 
-use super::any_host::AnyHostVerifier;
 use super::file_error::{FileProblem, TlsFileError};
 use super::revocation::Revocation;
 use super::validity::Validity;
@@ -21,9 +20,6 @@ use super::verifier::RecordingVerifier;
 use super::{ClientCertificate, Config, Purpose, pem};
 use crate::edge::tls::defect::{CertificateDefect, CertificateUse};
 use crate::edge::tls::holder::HolderNames;
-
-/// The cryptography provider of all TLS configurations.
-pub(super) static PROVIDER: LazyLock<Arc<CryptoProvider>> = LazyLock::new(|| Arc::new(default_provider()));
 
 /// The content of an identity's files.
 pub(super) struct KeyMaterial {
@@ -134,13 +130,15 @@ impl KeyMaterial {
     }
 
     pub(super) fn client(&self, config: &Config) -> Result<ClientConfig, Error> {
-        let mut client = ClientConfig::builder_with_provider(Arc::clone(&PROVIDER))
-            .with_safe_default_protocol_versions()?
+        let mut client = tls::builder(rustls::DEFAULT_VERSIONS)?
             .with_root_certificates(Arc::clone(&self.authorities))
             .with_client_cert_resolver(Arc::new(SingleCertAndKey::from(Arc::clone(&self.key))));
         if config.purpose != Purpose::Hosts {
-            let verifier = AnyHostVerifier::new(Arc::clone(&self.authorities), &PROVIDER);
-            client.dangerous().set_certificate_verifier(Arc::new(verifier));
+            // The caller checks the node's name in the certificate, in place of a host name.
+            let authorities = Arc::clone(&self.authorities);
+            client
+                .dangerous()
+                .set_certificate_verifier(tls::verifier(move |server| server.check_authority(&authorities)));
             // As in the server configuration.
             client.resumption = Resumption::disabled();
         }

@@ -5,13 +5,13 @@
 
 use std::fmt;
 
+use quartet_egress::tls::PROVIDER;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer};
 use x509_parser::prelude::{CertificateRevocationList, FromDer, X509Certificate};
 use x509_parser::time::ASN1Time;
 use x509_parser::x509::X509Version;
 
-use super::credentials::PROVIDER;
 use super::file_error::{FileProblem, TlsFileError};
 use super::validity::Validity;
 use super::{PemFile, pem};

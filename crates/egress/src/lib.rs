@@ -1,0 +1,4 @@
+//! What all our clients of other servers share. Each caller keeps its own policy: whom it trusts, how long it waits, what an answer means.
+
+pub mod http;
+pub mod tls;

@@ -1,0 +1,108 @@
+//! The client's side of TLS: its cryptography, and checks of a server's certificate that differ from the library's.
+
+use std::fmt;
+use std::sync::{Arc, LazyLock};
+
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
+use rustls::crypto::{CryptoProvider, aws_lc_rs, verify_tls12_signature, verify_tls13_signature};
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::ParsedCertificate;
+use rustls::{
+    ClientConfig, ConfigBuilder, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
+    SupportedProtocolVersion, WantsVerifier,
+};
+
+/// The cryptography of all TLS configurations.
+pub static PROVIDER: LazyLock<Arc<CryptoProvider>> =
+    LazyLock::new(|| Arc::new(aws_lc_rs::default_provider()));
+
+/// Begins a client's configuration.
+pub fn builder(
+    versions: &[&'static SupportedProtocolVersion],
+) -> Result<ConfigBuilder<ClientConfig, WantsVerifier>, Error> {
+    ClientConfig::builder_with_provider(Arc::clone(&PROVIDER)).with_protocol_versions(versions)
+}
+
+/// The certificates in a PEM text; `None` if it is damaged or has none.
+pub fn certificates(pem: &[u8]) -> Option<Vec<CertificateDer<'static>>> {
+    CertificateDer::pem_slice_iter(pem).collect::<Result<Vec<_>, _>>().ok().filter(|all| !all.is_empty())
+}
+
+/// What a server presents in the handshake.
+#[derive(Debug)]
+pub struct Presented<'a> {
+    /// Its own certificate.
+    pub certificate: &'a CertificateDer<'a>,
+    /// The certificates between that and an authority.
+    pub between: &'a [CertificateDer<'a>],
+    /// The name by which it was called.
+    pub host: &'a ServerName<'a>,
+    /// The time of the handshake.
+    pub now: UnixTime,
+}
+
+impl Presented<'_> {
+    /// All the usual checks, except for the host name.
+    pub fn check_authority(&self, authorities: &RootCertStore) -> Result<(), Error> {
+        let (parsed, algorithms) =
+            (ParsedCertificate::try_from(self.certificate)?, PROVIDER.signature_verification_algorithms.all);
+        verify_server_cert_signed_by_trust_anchor(&parsed, authorities, self.between, self.now, algorithms)
+    }
+
+    /// Checks that the certificate names the host.
+    pub fn check_host(&self) -> Result<(), Error> {
+        verify_server_name(&ParsedCertificate::try_from(self.certificate)?, self.host)
+    }
+}
+
+/// A verifier that accepts the certificates that `check` accepts. The server must always prove that it has the key.
+pub fn verifier(
+    check: impl Fn(&Presented<'_>) -> Result<(), Error> + Send + Sync + 'static,
+) -> Arc<dyn ServerCertVerifier> {
+    Arc::new(Verifier(check))
+}
+
+struct Verifier<F>(F);
+
+impl<F> fmt::Debug for Verifier<F> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Verifier")
+    }
+}
+
+impl<F: Fn(&Presented<'_>) -> Result<(), Error> + Send + Sync> ServerCertVerifier for Verifier<F> {
+    fn verify_server_cert(
+        &self,
+        certificate: &CertificateDer<'_>,
+        between: &[CertificateDer<'_>],
+        host: &ServerName<'_>,
+        _ocsp: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        (self.0)(&Presented { certificate, between, host, now }).map(|()| ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        verify_tls12_signature(message, certificate, signature, &PROVIDER.signature_verification_algorithms)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        verify_tls13_signature(message, certificate, signature, &PROVIDER.signature_verification_algorithms)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        PROVIDER.signature_verification_algorithms.supported_schemes()
+    }
+}
