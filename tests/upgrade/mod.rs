@@ -6,9 +6,11 @@
 //!   node-3   old ──────────────────────────► new ───┴──────────────► old: stops ────► new ──────────────►
 //! ```
 //!
-//! The last release is the one that `last-release` names; `setup.sh` builds it.
+//! The last release is the one that `last-release` names; `setup.sh` builds it. `stored` has the data of all releases.
 
+mod handshakes;
 mod packets;
+mod stored;
 mod traveller;
 
 use std::path::PathBuf;
@@ -17,27 +19,31 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use nix::sys::signal::Signal;
 use quartet_tests::{
-    Cluster, ClusterOptions, Connect, Expected, History, Load, Publisher, Reader, Version, eventually, http,
-    package, quartet, story, tell, unique,
+    Cluster, ClusterOptions, Connect, Expected, History, LIMIT, Load, Publisher, Reader, SOON, Version,
+    eventually, package, story, tell, unique, until,
 };
 use tokio::time::Instant;
 use traveller::Traveller;
 
-const LIMIT: Duration = Duration::from_secs(300);
-
-/// How long a node may take to end in order, or a cluster to get somewhere, on a machine that runs other tests.
-const SOON: Duration = Duration::from_secs(60);
+/// The behaviours of the last release and of this one.
+const LAST: u64 = 3;
+const NEWEST: u64 = 4;
 
 /// Its version and its binary.
 fn last_release() -> Result<(String, PathBuf)> {
     let named = std::fs::read_to_string(package().join("upgrade/last-release"))?;
-    let version = named.split_whitespace().next().context("`last-release` names no version")?.to_owned();
+    let version = named.split_whitespace().next().context("`last-release` names no version")?;
+    Ok((version.to_owned(), release(version)?))
+}
+
+/// The binary of a release.
+fn release(version: &str) -> Result<PathBuf> {
     let cache = std::env::var_os("QUARTET_RELEASES").map(PathBuf::from);
     let home = || std::env::var_os("HOME").map(|home| PathBuf::from(home).join(".cache/quartet/releases"));
     let binary = cache.or_else(home).context("neither QUARTET_RELEASES nor HOME is set")?;
-    let binary = binary.join(&version).join("quartet");
+    let binary = binary.join(version).join("quartet");
     ensure!(binary.is_file(), "{} is not there: tests/upgrade/setup.sh builds it", binary.display());
-    Ok((version, binary))
+    Ok(binary)
 }
 
 /// Stops a node in order.
@@ -61,11 +67,11 @@ const FORGETFUL: &str = "[storage]\ncheckpoint_after = \"64 KiB\"\nlog_kept = \"
 /// Waits until the leader's log lacks what a node does that has just stopped; under load.
 async fn forgotten(cluster: &Cluster) -> Result<()> {
     let leader = cluster.leader().await?;
-    let mut passed = cluster.status_number(leader, "applied").await?;
+    let mut passed = cluster.status_number(leader, "applied").await? as f64;
     // The log is purged after each checkpoint, so the first one's is when the second is there.
     for _ in 0..2 {
         passed = eventually("another checkpoint is made", SOON, || async {
-            let checkpoint = metric(cluster, leader, "quartet_checkpoint_index").await?;
+            let checkpoint = cluster.metric(leader, "quartet_checkpoint_index").await?;
             Ok((checkpoint > passed).then_some(checkpoint))
         })
         .await?;
@@ -73,17 +79,38 @@ async fn forgotten(cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
-async fn metric(cluster: &Cluster, node: usize, name: &str) -> Result<u64> {
-    let metrics = http::get(cluster.http_address(node), "/metrics").await?.body;
-    let value = metrics.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
-    value.with_context(|| format!("node {} has no {name}", node + 1))?.parse().context("it is no number")
-}
-
 /// The behaviour in force, as all nodes that run say.
 async fn behaviour(cluster: &Cluster) -> Result<Vec<u64>> {
     let status = cluster.status_from(0).await?;
     let said = status.iter().map(|node| node.all["behaviour"].as_u64());
     said.collect::<Option<_>>().context("a node says nothing of its behaviour")
+}
+
+/// Puts the newest behaviour in force.
+async fn upgrade(cluster: &Cluster) -> Result<()> {
+    cluster.command(&["upgrade"]).await?.expect_code(0)?;
+    upgraded(cluster).await
+}
+
+async fn upgraded(cluster: &Cluster) -> Result<()> {
+    until("all nodes have the newest behaviour", || async {
+        Ok(behaviour(cluster).await? == vec![NEWEST; cluster.size()])
+    })
+    .await
+}
+
+/// Changes a setting; every node has to read the command.
+async fn set_sessions(cluster: &Cluster, most: usize) -> Result<()> {
+    let assignment = format!("maximum_sessions={most}");
+    cluster.run(0, &["settings", "set", &assignment]).await?.expect_code(0)?;
+    has_sessions(cluster, most).await
+}
+
+/// This limit is in force, and all nodes follow the log.
+async fn has_sessions(cluster: &Cluster, most: usize) -> Result<()> {
+    let shown = cluster.run(0, &["settings", "show", "maximum_sessions", "--json"]).await?;
+    ensure!(shown.stdout.contains(&format!("\"{most}\"")), "it is not {most}: {shown:?}");
+    cluster.healthy().await
 }
 
 #[test]
@@ -123,47 +150,32 @@ fn a_cluster_is_upgraded_under_load_and_goes_back_while_it_can() -> Result<()> {
             forgotten(&cluster).await?;
             start(&mut cluster, node, binary.cloned())?;
             cluster.node_serves(node).await?;
-            let sent = metric(&cluster, node, "quartet_snapshots_installed_total").await?;
-            ensure!(sent > 0, "node {} was not sent the state", node + 1);
+            let sent = cluster.metric(node, "quartet_snapshots_installed_total").await?;
+            ensure!(sent > 0.0, "node {} was not sent the state", node + 1);
             cluster.healthy().await?;
             // Through the node that has just changed, and one that has not.
             traveller.visit(cluster.address(node)).await?;
             traveller.visit(cluster.address((node + 1) % 3)).await?;
+            set_sessions(&cluster, 5000 + 10 * node + usize::from(binary.is_some())).await?;
             if node < 2 {
                 let refused = cluster.command(&["upgrade"]).await?.expect_code(1)?;
                 let who = format!("node-3 runs {version}");
                 ensure!(refused.stderr.contains(&who), "nobody is named: {refused:?}");
             }
         }
-        ensure!(behaviour(&cluster).await? == [2, 2, 2], "a newer behaviour is in force by itself");
-        // What 0.3.0 brings is refused while a node may still go back.
-        let peer = cluster.peer_address(0).to_string();
-        let nowhere = format!("mqtt://{}:1", cluster.address(0).ip());
-        let refuse = || quartet(["settings", "set", "when_queue_full=refuse", "--address", &peer]);
-        let refused = refuse().await?.expect_code(1)?;
-        ensure!(refused.stderr.contains("quartet cluster upgrade"), "nobody says why: {refused:?}");
-        let link =
-            || quartet(["link", "add", "late", "--filter", "late", "--to", &nowhere, "--address", &peer]);
-        let refused = link().await?.expect_code(1)?;
-        ensure!(refused.stderr.contains("links wait for behaviour 3"), "nobody says why: {refused:?}");
-
-        let upgraded = cluster.command(&["upgrade"]).await?.expect_code(0)?;
-        tell(format!("    {}", upgraded.stdout.trim()));
-        eventually("all nodes have it", SOON, || async {
-            Ok((behaviour(&cluster).await? == [3, 3, 3]).then_some(()))
-        })
-        .await?;
+        ensure!(behaviour(&cluster).await? == [LAST; 3], "a newer behaviour is in force by itself");
+        upgrade(&cluster).await?;
         let took = begun.elapsed();
-        refuse().await?.expect_code(0)?;
-        link().await?.expect_code(0)?;
+        set_sessions(&cluster, 6000).await?;
 
         // The last release stops by itself and says what to do, and the others go on.
         stop(&mut cluster, 2).await?;
         start(&mut cluster, 2, Some(old))?;
         let status = cluster.node(2).ended(SOON).await?;
-        let advice =
-            "this cluster has behaviour 3 and this release knows 2: install the release that its peers run";
-        ensure!(!status.success() && cluster.log(2)?.contains(advice), "{version} runs on, or says nothing");
+        let advice = format!(
+            "this cluster has behaviour {NEWEST} and this release knows {LAST}: install the release that its peers run"
+        );
+        ensure!(!status.success() && cluster.log(2)?.contains(&advice), "{version} runs on, or says nothing");
         let term = cluster.status_number(0, "term").await?;
         for load in &mut loads {
             let count = load.count() + 500;
@@ -207,7 +219,8 @@ fn a_mixed_cluster_forms_and_the_leader_upgrades_it() -> Result<()> {
     story(LIMIT, async {
         const AFTER: Duration = Duration::from_secs(3);
         let (_, old) = last_release()?;
-        let mut cluster = Cluster::prepare(&ClusterOptions::default())?;
+        let toml = format!("{}[settings]\nmaximum_sessions = 1111\n", packets::NARROW);
+        let mut cluster = Cluster::prepare(&ClusterOptions { toml, ..ClusterOptions::default() })?;
         let after = ("QUARTET__CLUSTER__UPGRADE_AFTER".to_owned(), format!("{}s", AFTER.as_secs()));
         for node in [0, 2] {
             cluster.node(node).set_environment(vec![after.clone()]);
@@ -216,17 +229,16 @@ fn a_mixed_cluster_forms_and_the_leader_upgrades_it() -> Result<()> {
             start(&mut cluster, node, binary)?;
         }
         cluster.serves().await?;
-        ensure!(behaviour(&cluster).await? == [2, 2, 2], "one of them does not know more");
+        ensure!(behaviour(&cluster).await? == [LAST; 3], "one of them does not know more");
+        has_sessions(&cluster, 1111).await?;
+        packets::large_packets_pass(cluster.address(0), cluster.address(1)).await?;
         cluster.node(1).set_environment(vec![after]);
         stop(&mut cluster, 1).await?;
         start(&mut cluster, 1, None)?;
         let begun = Instant::now();
         cluster.healthy().await?;
-        eventually("the leader puts it in force", SOON, || async {
-            Ok((behaviour(&cluster).await? == [3, 3, 3]).then_some(()))
-        })
-        .await?;
+        upgraded(&cluster).await?;
         ensure!(begun.elapsed() > AFTER, "only {:?} were left to go back", begun.elapsed());
-        Ok(())
+        has_sessions(&cluster, 1111).await
     })
 }

@@ -1,0 +1,145 @@
+//! Sessions with a handshake open at every step, which one release begins and a later one finishes.
+//!
+//! The clients keep no state between the two: it is written here. A change of [`Handshakes::begin`] needs new stored data.
+//!
+//! | message | publisher's identifier and step | subscriber's identifier and step |
+//! | --- | --- | --- |
+//! | `done` | 11, complete | 1, complete |
+//! | `released` | 12, PUBREL sent | 2, PUBREC sent |
+//! | `received` | 13, PUBREC read | 3, not answered |
+//! | `sent` | 14, PUBREC not read | 4, not answered |
+//! | `once`, QoS 1 | complete | 5, not answered |
+//! | `queued-1`, `queued-2` | complete | queued |
+//! | `will` | connected at the end | |
+//! | `lost` | 18, never arrived | |
+
+use std::net::SocketAddr;
+
+use anyhow::{Result, ensure};
+use quartet_tests::{AckKind, Client, Connect, Version, Will, frame};
+
+/// A session that outlasts any age of the stored data.
+pub(super) fn for_ever(version: Version, client_id: &str) -> Connect {
+    Connect { session_expiry: Some(u32::MAX), ..Connect::kept(version, client_id) }
+}
+
+/// A publisher, a subscriber, and a member of a shared subscription.
+pub(super) struct Handshakes {
+    /// Their topic, and the start of their client ids.
+    name: String,
+    version: Version,
+}
+
+impl Handshakes {
+    pub(super) fn new(part: &str, version: Version) -> Self {
+        Self { name: format!("{part}-{}", version.short()), version }
+    }
+
+    fn connect(&self, role: &str) -> Connect {
+        for_ever(self.version, &format!("{}-{role}", self.name))
+    }
+
+    async fn resume(&self, role: &str, address: SocketAddr) -> Result<Client> {
+        let client = Client::connect(address, &self.connect(role)).await?;
+        ensure!(client.session_present(), "the session of {}-{role} is gone", self.name);
+        Ok(client)
+    }
+
+    /// A PUBLISH at QoS 2, up to its PUBREC.
+    async fn send(&self, from: &mut Client, payload: &str, id: u16, dup: bool) -> Result<()> {
+        from.send(&frame::publish(self.version, &self.name, payload, 2, Some(id), dup)).await?;
+        ensure!(from.receive_ack(AckKind::PubRec, id).await? == 0, "{payload} is refused");
+        Ok(())
+    }
+
+    /// Takes the next message; `again` has its identifier if it was sent before.
+    async fn take(to: &mut Client, payload: &str, qos: u8, again: Option<u16>) -> Result<()> {
+        let got = to.take().await?;
+        if got.payload == payload.as_bytes() && got.qos == qos && got.id.filter(|_| got.dup) == again {
+            return Ok(());
+        }
+        Err(to.fault(format!("expected {payload} at QoS {qos}, sent before as {again:?}; got {got}")))
+    }
+
+    /// Returns the publisher, which has to stay connected.
+    pub(super) async fn begin(&self, address: SocketAddr) -> Result<Client> {
+        let (topic, shared) = (&self.name, format!("shared/{}", self.name));
+        let mut member = Client::connect(address, &self.connect("member")).await?;
+        member.subscribe(1, &[(&format!("$share/group/{shared}"), 2)]).await?;
+        leave(member).await?;
+        let mut to = Client::connect(address, &self.connect("to")).await?;
+        to.subscribe(1, &[(&format!("{topic}/#"), 2)]).await?;
+        let will = Some(Will::new(topic, "will", 1));
+        let mut from = Client::connect(address, &Connect { will, ..self.connect("from") }).await?;
+        from.publish(topic, "done", 2, 11).await?;
+        from.publish(topic, "released", 2, 12).await?;
+        self.send(&mut from, "received", 13, false).await?;
+        self.send(&mut from, "sent", 14, false).await?;
+        from.publish(topic, "once", 1, 15).await?;
+        for id in 1..=5 {
+            let publish = to.receive_publish().await?;
+            ensure!(publish.id == Some(id), "{publish} has not the identifier {id}");
+            if id <= 2 {
+                to.send(&frame::pubrec(id)).await?;
+                to.receive_ack(AckKind::PubRel, id).await?;
+            }
+        }
+        to.send(&frame::pubcomp(1)).await?;
+        leave(to).await?;
+        from.publish(topic, "queued-1", 1, 16).await?;
+        from.publish(topic, "queued-2", 2, 17).await?;
+        from.publish(&shared, "waiting", 2, 19).await?;
+        Ok(from)
+    }
+
+    /// Every client goes on from its step. Each message comes once, in order.
+    pub(super) async fn finish(&self, address: SocketAddr) -> Result<()> {
+        let mut from = self.resume("from", address).await?;
+        self.send(&mut from, "sent", 14, true).await?;
+        self.send(&mut from, "lost", 18, true).await?;
+        for id in [12, 13, 14, 18] {
+            from.send(&frame::pubrel(id)).await?;
+            let code = from.receive_ack(AckKind::PubComp, id).await?;
+            // 5.0 says that the first PUBREL has freed the identifier.
+            let expected = if id == 12 && self.version.is_v5() { 0x92 } else { 0 };
+            ensure!(code == expected, "PUBREL {id} of {} is answered with {code:#04x}", self.name);
+        }
+        leave(from).await?;
+
+        let mut to = self.resume("to", address).await?;
+        to.receive_ack(AckKind::PubRel, 2).await?;
+        to.send(&frame::pubcomp(2)).await?;
+        for (payload, qos, id) in [("received", 2, 3), ("sent", 2, 4), ("once", 1, 5)] {
+            Self::take(&mut to, payload, qos, Some(id)).await?;
+        }
+        for (payload, qos) in [("queued-1", 1), ("queued-2", 2), ("will", 1), ("lost", 2)] {
+            Self::take(&mut to, payload, qos, None).await?;
+        }
+        to.silence().await?;
+        leave(to).await?;
+
+        let mut member = self.resume("member", address).await?;
+        Self::take(&mut member, "waiting", 2, None).await?;
+        member.silence().await?;
+        leave(member).await
+    }
+
+    /// After [`finish`](Self::finish): nothing comes again, the identifiers are free, and the subscriptions hold.
+    pub(super) async fn go_on(&self, address: SocketAddr) -> Result<()> {
+        let mut from = self.resume("from", address).await?;
+        for (role, topic, id) in
+            [("to", self.name.clone(), 13), ("member", format!("shared/{}", self.name), 14)]
+        {
+            let mut client = self.resume(role, address).await?;
+            from.publish(&topic, "next", 2, id).await?;
+            Self::take(&mut client, "next", 2, None).await?;
+            client.silence().await?;
+        }
+        Ok(())
+    }
+}
+
+pub(super) async fn leave(mut client: Client) -> Result<()> {
+    client.send(&frame::disconnect()).await?;
+    client.closed().await.map(drop)
+}

@@ -1,0 +1,289 @@
+//! What each release stored opens whole: a data directory and a backup, written by that release itself.
+//!
+//! ```text
+//!   clients and operators ─► checkpoint ─► more of the same ─► backup ─► kill -9 ─► stored/VERSION.tar.gz
+//! ```
+//!
+//! With `QUARTET_RECORD=1` the test of a data directory first writes its archive anew, with the program that
+//! `setup.sh VERSION COMMIT` has built. The node is opened at another address than it had, as after a move.
+
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, Result, ensure};
+use flate2::Compression;
+use flate2::read::GzDecoder;
+use flate2::write::GzEncoder;
+use quartet_tests::{
+    AckKind, BOTH, Client, Cluster, ClusterOptions, Connect, LIMIT, SOON, Version, eventually, frame,
+    package, quartet, story,
+};
+use serde_json::Value;
+
+use super::handshakes::Handshakes;
+use super::{FORGETFUL, NEWEST, behaviour, packets, release, start, upgrade};
+
+/// Where the state is when the node is killed.
+const PARTS: [&str; 2] = ["checkpoint", "tail"];
+
+/// Changed in the checkpoint, in the tail, and by this release before and after its own checkpoint.
+const SETTINGS: [(&str, &str); 4] = [
+    ("maximum_sessions", "4321"),
+    ("maximum_subscriptions", "77"),
+    ("maximum_inflight", "99"),
+    ("when_queue_full", "refuse"),
+];
+
+fn rules(part: &str) -> String {
+    format!("default allow\ndeny everyone publish secret/{part}\n")
+}
+
+fn all_handshakes() -> impl Iterator<Item = Handshakes> {
+    PARTS.into_iter().flat_map(|part| BOTH.map(|version| Handshakes::new(part, version)))
+}
+
+/// A node alone, not started.
+fn prepare() -> Result<Cluster> {
+    let toml = format!("{}{FORGETFUL}", packets::NARROW);
+    Cluster::prepare(&ClusterOptions { nodes: 1, toml, ..ClusterOptions::default() })
+}
+
+/// Runs a command of this release; its output.
+async fn run(cluster: &Cluster, words: &[&str]) -> Result<String> {
+    Ok(cluster.run(0, words).await?.expect_code(0)?.stdout)
+}
+
+/// Fills the log until a checkpoint has all that happened before; its index.
+async fn checkpoint(cluster: &Cluster) -> Result<f64> {
+    let mut filler = Client::connect(cluster.address(0), &Connect::clean(Version::V5, "filler")).await?;
+    let mut passed = cluster.metric(0, "quartet_checkpoint_index").await?;
+    // The first may have begun earlier.
+    for id in 1..=2 {
+        filler.publish("nobody", vec![0; 65 << 10], 1, id).await?;
+        passed = eventually("a checkpoint is made", SOON, || async {
+            Ok(Some(cluster.metric(0, "quartet_checkpoint_index").await?).filter(|index| *index > passed))
+        })
+        .await?;
+    }
+    Ok(passed)
+}
+
+struct Release {
+    version: &'static str,
+    behaviour: u64,
+}
+
+impl Release {
+    fn archive(&self) -> PathBuf {
+        package().join(format!("upgrade/stored/{}.tar.gz", self.version))
+    }
+
+    async fn record(&self) -> Result<()> {
+        let (program, mut cluster) = (release(self.version)?, prepare()?);
+        start(&mut cluster, 0, Some(program.clone()))?;
+        cluster.serves().await?;
+        let (address, peer, directory) = (cluster.address(0), cluster.any_peer()?, cluster.node_directory(0));
+        let run = async |words: &str| {
+            let mut command = tokio::process::Command::new(&program);
+            command.args(words.split(' ')).args(["--address", &peer]).current_dir(&directory);
+            let output = command.output().await?;
+            ensure!(output.status.success(), "{words}: {output:?}");
+            Ok(())
+        };
+        if self.behaviour >= 3 {
+            run(&format!("link add out --filter kept/# --to mqtt://{}:1", address.ip())).await?;
+            run("link pause out").await?;
+        } else {
+            packets::leave_refused_topics(address).await?;
+        }
+        let (mut connected, mut index) = (Vec::new(), None);
+        for (part, (key, value)) in PARTS.into_iter().zip(SETTINGS) {
+            run(&format!("settings set {key}={value}")).await?;
+            fs::write(directory.join("acl"), rules(part))?;
+            run("acl load acl").await?;
+            let mut keeper = Client::connect(address, &Connect::clean(Version::V5, "keeper")).await?;
+            let (topic, unit) = (format!("kept/{part}"), frame::pair("unit", "bar"));
+            keeper
+                .send(&frame::publish_with(Version::V5, topic, part, 1, Some(1), false, true, &unit))
+                .await?;
+            keeper.receive_ack(AckKind::PubAck, 1).await?;
+            for version in BOTH {
+                connected.push(Handshakes::new(part, version).begin(address).await?);
+            }
+            if index.is_none() {
+                index = Some(checkpoint(&cluster).await?);
+            }
+        }
+        ensure!(index == Some(cluster.metric(0, "quartet_checkpoint_index").await?), "the log has no tail");
+        let mut archive =
+            tar::Builder::new(GzEncoder::new(File::create(self.archive())?, Compression::best()));
+        archive.mode(tar::HeaderMode::Deterministic);
+        if self.behaviour >= 2 {
+            run("backup create backup").await?;
+            archive.append_path_with_name(directory.join("backup"), "backup")?;
+        }
+        cluster.kill(0)?;
+        append(&mut archive, &directory, Path::new("data"))?;
+        archive.into_inner()?.finish()?;
+        Ok(())
+    }
+
+    /// A node with the archive in its directory, not started.
+    fn unpack(&self) -> Result<Cluster> {
+        let cluster = prepare()?;
+        tar::Archive::new(GzDecoder::new(File::open(self.archive())?)).unpack(cluster.node_directory(0))?;
+        Ok(cluster)
+    }
+
+    /// Starts the node, which has the old behaviour and all that was stored.
+    async fn open(&self, cluster: &mut Cluster) -> Result<()> {
+        cluster.restart(0)?;
+        cluster.serves().await?;
+        cluster.healthy().await?;
+        ensure!(behaviour(cluster).await? == [self.behaviour], "a newer behaviour is in force by itself");
+        self.check(cluster, 2).await
+    }
+
+    /// Checks all but the sessions; `changed` of [`SETTINGS`] are in force.
+    async fn check(&self, cluster: &Cluster, changed: usize) -> Result<()> {
+        let all: Value = serde_json::from_str(&run(cluster, &["settings", "--json"]).await?)?;
+        let all = all["settings"].as_array().context("no settings")?;
+        // A cluster keeps the policies with which it was formed.
+        let denied = ("when_publish_denied", if self.behaviour < 3 { "close" } else { "acknowledge" });
+        for (key, value) in SETTINGS[..changed].iter().chain([&denied, &("work_per_entry", "256")]) {
+            let now = all.iter().find(|one| one["key"] == *key).and_then(|one| one["value"].as_str());
+            ensure!(now.map(|now| now.trim_matches('"')) == Some(value), "{key} is {now:?}, not {value}");
+        }
+
+        let list = run(cluster, &["acl", "show"]).await?;
+        ensure!(list.contains(&rules("tail")), "the access list is {list}");
+        let mut client = Client::connect(cluster.address(0), &Connect::clean(Version::V5, "checker")).await?;
+        client.send(&frame::publish(Version::V5, "secret/tail", "x", 1, Some(1), false)).await?;
+        ensure!(client.receive_ack(AckKind::PubAck, 1).await? == 0x87, "the access list does not hold");
+
+        for part in PARTS {
+            client.subscribe(2, &[(&format!("kept/{part}"), 1)]).await?;
+            let kept = client.take().await?;
+            let is_whole = kept.retain && kept.payload == part.as_bytes() && kept.properties.len() == 1;
+            ensure!(is_whole, "{kept} was retained for {part}");
+        }
+
+        if self.behaviour >= 3 {
+            let link: Value = serde_json::from_str(&run(cluster, &["link", "show", "out", "--json"]).await?)?;
+            let is_whole = link["waiting_messages"] == 2 && link["definition"]["filters"][0] == "kept/#";
+            ensure!(is_whole && link["state"] == "paused", "the link is {link}");
+        }
+        Ok(())
+    }
+
+    /// Puts the newest behaviour in force, kills the node with settings in its checkpoint and in its log, and checks again.
+    async fn upgrade_and_restart(&self, cluster: &mut Cluster) -> Result<()> {
+        upgrade(cluster).await?;
+        let [.., first, second] = SETTINGS.map(|(key, value)| format!("{key}={value}"));
+        run(cluster, &["settings", "set", &first]).await?;
+        checkpoint(cluster).await?;
+        run(cluster, &["settings", "set", &second]).await?;
+        cluster.kill(0)?;
+        cluster.restart(0)?;
+        cluster.serves().await?;
+        ensure!(behaviour(cluster).await? == [NEWEST], "the behaviour went back");
+        self.check(cluster, SETTINGS.len()).await
+    }
+
+    /// Handshakes end under the old behaviour.
+    fn data_opens(&self) -> Result<()> {
+        story(LIMIT, async {
+            if std::env::var_os("QUARTET_RECORD").is_some() {
+                self.record().await?;
+            }
+            let mut cluster = self.unpack()?;
+            self.open(&mut cluster).await?;
+            for handshakes in all_handshakes() {
+                handshakes.finish(cluster.address(0)).await?;
+            }
+            let nowhere = format!("mqtt://{}:1", cluster.address(0).ip());
+            let link = ["link", "add", "late", "--filter", "late", "--to", &nowhere];
+            if self.behaviour < 3 {
+                let refused = cluster.run(0, &["settings", "set", "when_queue_full=refuse"]).await?;
+                let refused = refused.expect_code(1)?;
+                ensure!(refused.stderr.contains("quartet cluster upgrade"), "nobody says why: {refused:?}");
+                let refused = cluster.run(0, &link).await?.expect_code(1)?;
+                ensure!(
+                    refused.stderr.contains("links wait for behaviour 3"),
+                    "nobody says why: {refused:?}"
+                );
+                packets::refused_topics_are_held_back(&cluster).await?;
+                packets::large_packets_wait(cluster.address(0)).await?;
+            }
+
+            self.upgrade_and_restart(&mut cluster).await?;
+            for handshakes in all_handshakes() {
+                handshakes.go_on(cluster.address(0)).await?;
+            }
+            cluster.run(0, &link).await?.expect_code(0)?;
+            packets::large_packets_pass(cluster.address(0), cluster.address(0)).await
+        })
+    }
+
+    /// Handshakes stay open until the newest behaviour is in force.
+    fn backup_opens(&self) -> Result<()> {
+        story(LIMIT, async {
+            let mut cluster = self.unpack()?;
+            fs::remove_dir_all(cluster.data_directory(0))?;
+            let [file, config] = ["backup", "quartet.toml"]
+                .map(|name| cluster.node_directory(0).join(name).display().to_string());
+            quartet(["backup", "restore", &file, "--config", &config]).await?.expect_code(0)?;
+            self.open(&mut cluster).await?;
+            self.upgrade_and_restart(&mut cluster).await?;
+            for handshakes in all_handshakes() {
+                handshakes.finish(cluster.address(0)).await?;
+                handshakes.go_on(cluster.address(0)).await?;
+            }
+            Ok(())
+        })
+    }
+}
+
+/// Appends a directory without RocksDB's own logs, which only describe the machine.
+fn append(archive: &mut tar::Builder<GzEncoder<File>>, root: &Path, path: &Path) -> Result<()> {
+    archive.append_path_with_name(root.join(path), path)?;
+    if root.join(path).is_dir() {
+        for entry in fs::read_dir(root.join(path))? {
+            let name = entry?.file_name();
+            if !name.to_string_lossy().starts_with("LOG") {
+                append(archive, root, &path.join(name))?;
+            }
+        }
+    }
+    Ok(())
+}
+
+const FIRST: Release = Release { version: "0.1.0", behaviour: 1 };
+const SECOND: Release = Release { version: "0.2.0", behaviour: 2 };
+const THIRD: Release = Release { version: "0.3.0", behaviour: 3 };
+
+/// That release made no backups.
+#[test]
+fn the_data_of_0_1_0_opens() -> Result<()> {
+    FIRST.data_opens()
+}
+
+#[test]
+fn the_data_of_0_2_0_opens() -> Result<()> {
+    SECOND.data_opens()
+}
+
+#[test]
+fn the_backup_of_0_2_0_opens() -> Result<()> {
+    SECOND.backup_opens()
+}
+
+#[test]
+fn the_data_of_0_3_0_opens() -> Result<()> {
+    THIRD.data_opens()
+}
+
+#[test]
+fn the_backup_of_0_3_0_opens() -> Result<()> {
+    THIRD.backup_opens()
+}
