@@ -24,7 +24,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use quartet_tests::{
     AckKind, Client, Cluster, ClusterOptions, Connect, Event, HealthyPair, LIMIT, Packet, Subscriber,
-    Version, Will, decode, descriptors, frame, resident, size, story, tell, unique, until,
+    Version, Will, decode, frame, resident, size, story, tell, unique, until,
 };
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -57,7 +57,7 @@ fn floods_meet_their_limits() -> Result<()> {
         let cluster = Cluster::start_with(options).await?;
         let pair = HealthyPair::start(cluster.address(0), cluster.address(1)).await?;
         let before = resident(cluster.pid(0)?)?;
-        let opened = descriptors(cluster.pid(0)?)?;
+        let opened = cluster.descriptors(0)?;
 
         retained(&cluster).await.context("retained topics")?;
         offline_queue(&cluster).await.context("a queue for a client that is away")?;
@@ -74,7 +74,9 @@ fn floods_meet_their_limits() -> Result<()> {
         ensure!(grown < MOST_GROWTH, "memory grew by {} MiB", grown >> 20);
         until("the sockets are closed", || async {
             // The two sessions of the pair are gone too.
-            Ok(descriptors(cluster.pid(0)?)? <= opened + 2)
+            let open = cluster.descriptors(0)?;
+            ensure!(open <= opened + 2, "{open} descriptors after {opened}");
+            Ok(true)
         })
         .await?;
         for node in 0..cluster.size() {

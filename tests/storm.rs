@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use quartet_hostile::hostile_packet;
-use quartet_tests::{Cluster, HealthyPair, descriptors, resident, size, story, tell, until};
+use quartet_tests::{Cluster, HealthyPair, resident, size, story, tell, until};
 use rand::rngs::SmallRng;
 use rand::{Rng, RngExt, SeedableRng};
 use tokio::io::AsyncWriteExt as _;
@@ -47,7 +47,7 @@ fn hostile_packets_disturb_nobody() -> Result<()> {
         let cluster = Cluster::start_with(options).await?;
         let addresses: Vec<SocketAddr> = (0..cluster.size()).map(|node| cluster.address(node)).collect();
         let sizes = |cluster: &Cluster| -> Result<Vec<(u64, usize)>> {
-            let one = |node| Ok((resident(cluster.pid(node)?)?, descriptors(cluster.pid(node)?)?));
+            let one = |node| Ok((resident(cluster.pid(node)?)?, cluster.descriptors(node)?));
             (0..cluster.size()).map(one).collect()
         };
         let before = sizes(&cluster)?;

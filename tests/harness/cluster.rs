@@ -10,6 +10,7 @@ use nix::sys::signal::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 
+use crate::process_size::descriptors;
 use crate::story::{keep_fault, keep_last_words};
 use crate::{
     Certificates, Client, Connect, Finished, Loopback, NodeProcess, SOON, Version, eventually, http, quartet,
@@ -343,6 +344,21 @@ impl Cluster {
     /// It does not run.
     pub fn pid(&self, node: usize) -> Result<u32> {
         self.nodes[node].pid()
+    }
+
+    /// How many descriptors a node has open, without those that it may have for its peers: it opens them at their first
+    /// use, such as an election.
+    ///
+    /// # Errors
+    ///
+    /// It does not run.
+    pub fn descriptors(&self, node: usize) -> Result<usize> {
+        /// Control, log, snapshots and proposals, in both directions.
+        const FOR_EACH_PEER: usize = 8;
+        let ports: Vec<u16> = (0..self.size()).map(|node| self.peer_address(node).port()).collect();
+        let (all, of_peers) = descriptors(self.pid(node)?, &ports)?;
+        // The listener is among them.
+        Ok(all - of_peers.min(1 + FOR_EACH_PEER * (self.size() - 1)))
     }
 
     /// `kill -9` of one node.

@@ -66,7 +66,7 @@ pub use machines::Machines;
 pub use node_process::NodeProcess;
 pub use package::package;
 pub use packet::{AckKind, Packet, Property, PropertyValue, Publish};
-pub use process_size::{descriptors, resident};
+pub use process_size::resident;
 pub use publisher::{Publisher, Step};
 pub use quartet::{Finished, quartet, quartet_binary};
 pub use read::decode;

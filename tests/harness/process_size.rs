@@ -14,11 +14,16 @@ pub fn resident(pid: u32) -> Result<u64> {
     Ok(kibibytes * 1024)
 }
 
-/// How many descriptors it has open.
-///
-/// # Errors
-///
-/// It does not run.
-pub fn descriptors(pid: u32) -> Result<usize> {
-    Ok(std::fs::read_dir(format!("/proc/{pid}/fd")).context("a process's descriptors")?.count())
+/// How many descriptors it has open, and how many of them are TCP sockets from or to one of these ports.
+pub(crate) fn descriptors(pid: u32, ports: &[u16]) -> Result<(usize, usize)> {
+    let open = std::fs::read_dir(format!("/proc/{pid}/fd")).context("a process's descriptors")?;
+    let open: Vec<_> = open.flatten().filter_map(|entry| entry.path().read_link().ok()).collect();
+    let has_port = |address: &str| ports.iter().any(|port| address.ends_with(&format!(":{port:04X}")));
+    let is_such = |row: &&str| match row.split_whitespace().collect::<Vec<_>>()[..] {
+        [_, local, remote, _, _, _, _, _, _, inode, ..] => {
+            (has_port(local) || has_port(remote)) && open.contains(&format!("socket:[{inode}]").into())
+        }
+        _ => false,
+    };
+    Ok((open.len(), std::fs::read_to_string(format!("/proc/{pid}/net/tcp"))?.lines().filter(is_such).count()))
 }
