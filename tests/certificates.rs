@@ -178,7 +178,11 @@ async fn no_other_node(cluster: &mut Cluster, own: &Certificates, foreign: &Cert
     fs::write(&file, good.replace("join = true", &format!("seeds = [\"node-4={at}\"]")))?;
     cluster.restart(3)?;
     cluster.node_serves(3).await?;
-    add(cluster).await?.says(&["it belongs to another cluster"])?;
+    // The command waits for one second only.
+    until("node-4 answers", || async {
+        add(cluster).await?.says(&["it belongs to another cluster"]).map(|()| true)
+    })
+    .await?;
     cluster.kill(3)?;
 
     // A process with the name and certificate of node-2, and the disk of node-3, is not accepted as node-3.

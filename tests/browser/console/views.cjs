@@ -209,7 +209,8 @@ run({
     await tab.sees("This node does not answer");
     restart(1);
     await tab.page.locator("main", { hasNotText: "does not answer", hasText: "healthy" }).waitFor();
-    await quartet("cluster transfer-leader node-1");
+    // The leader refuses until it has heard from the node again.
+    await eventually(() => quartet("cluster transfer-leader node-1").then(() => true, () => false));
     await tab.page.goto(`${origin(2)}/console/#members`);
     await tab.press("Make leader: node-2");
     await tab.confirm("Make leader");
