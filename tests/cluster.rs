@@ -2,6 +2,7 @@
 
 mod access;
 mod access_file;
+mod answers;
 mod attack;
 mod authentication;
 mod backup;

@@ -4,12 +4,14 @@
 use std::fs;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use quartet_tests::{
     AckKind, Client, Cluster, ClusterOptions, Connect, Expected, History, Load, Publisher, Reader, Version,
     eventually, frame, http, quartet, story, unique,
 };
 use serde_json::Value;
+
+use crate::answers::description::Description;
 
 const LIMIT: Duration = Duration::from_secs(240);
 
@@ -35,44 +37,12 @@ async fn can_remove(cluster: &Cluster) -> Result<()> {
     .await
 }
 
-/// GET of a path. The answer has every key that the description requires.
-async fn described(cluster: &Cluster, description: &Value, route: &str, path: &str) -> Result<Value> {
+/// GET of a path. The answer is as the description says.
+async fn described(cluster: &Cluster, path: &str) -> Result<Value> {
     let told = ask(cluster, 0, "GET", path).await?;
     ensure!(told.status == 200, "{path}: {told:?}");
-    let value: Value = serde_json::from_str(&told.body)?;
-    let content = &description["paths"][route]["get"]["responses"]["200"]["content"]["application/json"];
-    let schema = content["schema"]["$ref"].as_str().with_context(|| format!("{route} is not described"))?;
-    let schema = schema.strip_prefix('#').and_then(|pointer| description.pointer(pointer));
-    conforms(schema.context("a schema that is not there")?, &value)
-        .with_context(|| format!("{path}: {value}"))?;
-    Ok(value)
-}
-
-fn conforms(schema: &Value, value: &Value) -> Result<()> {
-    let Some(properties) = schema["properties"].as_object() else { return Ok(()) };
-    let object = value.as_object().context("not an object")?;
-    for key in schema["required"].as_array().into_iter().flatten().filter_map(Value::as_str) {
-        ensure!(object.contains_key(key), "{key} is missing");
-    }
-    for (key, value) in object {
-        let property = properties.get(key).with_context(|| format!("{key} is not described"))?;
-        let is = match value {
-            Value::Null => property["nullable"] == true,
-            Value::Bool(_) => property["type"] == "boolean",
-            Value::Number(_) => property["type"] == "integer",
-            Value::String(_) => property["type"] == "string",
-            Value::Array(items) => {
-                items.iter().try_for_each(|item| conforms(&property["items"], item))?;
-                property["type"] == "array"
-            }
-            Value::Object(_) => {
-                conforms(property, value)?;
-                property["type"] == "object" || property["$ref"].is_string()
-            }
-        };
-        ensure!(is, "{key} is {value}, described as {property}");
-    }
-    Ok(())
+    Description::of(cluster.http_address(0)).await?.check("GET", path, "200", &told.body)?;
+    Ok(serde_json::from_str(&told.body)?)
 }
 
 #[test]
@@ -102,36 +72,32 @@ fn the_api_matches_its_description() -> Result<()> {
         client.send(&frame::publish_with(Version::V5, "kept/x", "y", 2, Some(7), false, true, &[])).await?;
         client.receive_ack(AckKind::PubRec, 7).await?;
 
-        let description: Value =
-            serde_json::from_str(&http::get(cluster.http_address(0), "/openapi.json").await?.body)?;
-        let node = described(&cluster, &description, "/api/v1/node", "/api/v1/node").await?;
+        let node = described(&cluster, "/api/v1/node").await?;
         ensure!(node["members"].as_array().is_some_and(|members| members.len() == 3), "{node}");
-        let nodes = described(&cluster, &description, "/api/v1/nodes", "/api/v1/nodes").await?;
+        let nodes = described(&cluster, "/api/v1/nodes").await?;
         ensure!(nodes["health"] == "healthy" && nodes["nodes"][2]["name"] == "node-3", "{nodes}");
-        let route = "/api/v1/sessions/{client_id}";
         let at = format!("/api/v1/sessions/{path}");
         eventually("node 1 has applied the handshake", SOON, || async {
-            let session = described(&cluster, &description, route, &at).await?;
+            let session = described(&cluster, &at).await?;
             Ok((session["handshakes"][0]["step"] == "awaiting-pubrel").then_some(()))
         })
         .await?;
         for route in ["/api/v1/sessions", "/api/v1/clients"] {
-            let page = described(&cluster, &description, route, route).await?;
+            let page = described(&cluster, route).await?;
             let listed = page["sessions"].as_array().into_iter().flatten();
             let found = listed.into_iter().find(|session| session["client_id"] == name.as_str());
             ensure!(found.is_some_and(|found| found["node"] == "node-2"), "{route}: {page}");
         }
         let route = "/api/v1/subscriptions";
         for (query, found) in [("", true), ("?topic=a/b", true), ("?topic=b", false)] {
-            let page = described(&cluster, &description, route, &format!("{route}{query}")).await?;
+            let page = described(&cluster, &format!("{route}{query}")).await?;
             let listed = page["subscriptions"].as_array().into_iter().flatten();
             let own = listed.into_iter().find(|one| one["client_id"] == name.as_str());
             let (filter, node) =
                 own.map_or((&Value::Null, &Value::Null), |own| (&own["filter"], &own["node"]));
             ensure!(own.is_some() == found && (!found || (filter == "a/#" && node == "node-2")), "{page}");
         }
-        let route = "/api/v1/retained";
-        let page = described(&cluster, &description, route, "/api/v1/retained?filter=kept/%2B").await?;
+        let page = described(&cluster, "/api/v1/retained?filter=kept/%2B").await?;
         ensure!(page["messages"][0]["topic"] == "kept/x", "{page}");
         for path in [
             "connections",
@@ -142,7 +108,7 @@ fn the_api_matches_its_description() -> Result<()> {
             "sign-in",
         ] {
             let path = format!("/api/v1/{path}");
-            described(&cluster, &description, path.split('?').next().unwrap_or_default(), &path).await?;
+            described(&cluster, &path).await?;
             let head = ask(&cluster, 0, "HEAD", &path).await?;
             ensure!(head.status == 200 && head.body.is_empty(), "{head:?}");
         }

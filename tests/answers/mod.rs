@@ -1,0 +1,136 @@
+//! The answers that operators get, held by golden files that were recorded from release 0.3.0.
+//!
+//! A file is also its own script. A line at the margin is a step, and the indented lines below it are its answer:
+//!
+//! ```text
+//!   METHOD PATH [BODY]   a request to /api/v1 of node-1, with the token of a writer
+//!   $ WORDS              a command
+//!   ! ACTION             see `Plant::act`
+//! ```
+//! `QUARTET_BLESS=1` writes the answers anew. Only additions may differ then.
+
+pub(crate) mod description;
+mod plant;
+
+use std::fs;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use quartet_tests::{LIMIT, SOON, package, quartet_binary, story};
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
+
+use plant::{Plant, last_release};
+
+/// Fields whose values differ between two runs, or two releases. Their types count.
+const VOLATILE: &str = "applied behaviour boot cluster_id committed digest index lag last_log leader_id loaded messages_received \
+    messages_sent newest_behaviour node_id process_id release serial since stream term time version at";
+
+#[test]
+fn the_api_answers_as_recorded() -> Result<()> {
+    story(LIMIT, async { follow("http.txt", None, quartet_binary()?).await })
+}
+
+#[test]
+fn commands_answer_as_recorded() -> Result<()> {
+    story(LIMIT, async { follow("commands.txt", None, quartet_binary()?).await })
+}
+
+#[test]
+fn commands_of_the_last_release_get_these_answers() -> Result<()> {
+    story(LIMIT, async { follow("commands.txt", None, last_release()?).await })
+}
+
+#[test]
+fn nodes_of_the_last_release_give_these_answers() -> Result<()> {
+    story(LIMIT, async { follow("commands.txt", Some(last_release()?), quartet_binary()?).await })
+}
+
+/// Takes the steps of a file, with these programs for the nodes and for commands.
+async fn follow(file: &str, nodes: Option<PathBuf>, commands: PathBuf) -> Result<()> {
+    let is_older = commands != quartet_binary()?;
+    let blesses = std::env::var_os("QUARTET_BLESS").is_some() && nodes.is_none() && !is_older;
+    let path = package().join("answers").join(file);
+    let (mut plant, golden) = (Plant::start(nodes, commands).await?, fs::read_to_string(&path)?);
+    let (mut lines, mut recorded) = (golden.lines().peekable(), String::new());
+    while let Some(step) = lines.next() {
+        let below = std::iter::from_fn(|| lines.next_if(|line| line.starts_with(' ')));
+        let expected: String = below.map(|line| format!("{line}\n")).collect();
+        // A node may apply a change a moment after the one that has answered, so a step that only reads is repeated.
+        let reads =
+            step.starts_with("GET") || step.split(' ').any(|word| ["list", "show", "status"].contains(&word));
+        if reads && blesses {
+            sleep(Duration::from_millis(500)).await;
+        }
+        let until = Instant::now() + SOON;
+        let answer = loop {
+            let answer: String = plant.take(step).await?.lines().map(|line| format!("  {line}\n")).collect();
+            // A command checks the backup that it gets, and cannot do that for a behaviour that is newer than itself.
+            let is_too_new =
+                is_older && step.starts_with("$ backup") && answer.contains("this release knows");
+            if blesses || is_too_new || answer == expected {
+                break answer;
+            }
+            ensure!(
+                reads && Instant::now() < until,
+                "{file}: {step}\nrecorded:\n{expected}answered:\n{answer}"
+            );
+            sleep(Duration::from_millis(100)).await;
+        };
+        recorded += &format!("{step}\n{answer}");
+    }
+    if blesses {
+        fs::write(path, recorded)?;
+    }
+    Ok(())
+}
+
+/// An answer without what differs between runs: JSON on one line, or text without its numbers.
+fn steady(text: &str) -> String {
+    match serde_json::from_str(text) {
+        Ok(mut value) => {
+            steady_json("", &mut value);
+            value.to_string()
+        }
+        Err(_) => {
+            let is_number = |word: &str| word.starts_with(|first: char| first.is_ascii_digit());
+            let line = |line: &str| {
+                Vec::from_iter(line.split_whitespace().map(|word| if is_number(word) { "#" } else { word }))
+                    .join(" ")
+            };
+            Vec::from_iter(text.lines().map(line)).join("\n")
+        }
+    }
+}
+
+fn steady_json(key: &str, value: &mut Value) {
+    let is_volatile = VOLATILE.split(' ').any(|known| known == key) || key.contains("_milliseconds");
+    match value {
+        Value::Object(fields) => {
+            // Only nodes under test have them.
+            fields.remove("test_switches");
+            // A link's runner starts and stops by itself. The size of a backup depends on its release.
+            let own = match (fields.get("definition"), fields.get("made_milliseconds")) {
+                (Some(_), _) if fields["state"] == "paused" => "node last_error last_error_milliseconds_ago",
+                (Some(_), _) => "node last_error last_error_milliseconds_ago state",
+                (_, Some(_)) => "bytes",
+                (None, None) => "",
+            };
+            for (_, value) in fields.iter_mut().filter(|(key, _)| own.split(' ').any(|known| known == *key)) {
+                *value = json!("*");
+            }
+            fields.iter_mut().for_each(|(key, value)| steady_json(key, value));
+        }
+        // New settings are no change of the API.
+        Value::Array(items) if key == "settings" => {
+            items.retain(|one| one["key"] == "maximum_sessions" || one["key"] == "maximum_session_expiry");
+        }
+        Value::Array(items) => items.iter_mut().for_each(|item| steady_json(key, item)),
+        Value::Number(_) if is_volatile => *value = json!(0),
+        Value::String(_) if is_volatile => *value = json!("*"),
+        // The port of a client.
+        Value::String(text) if key == "address" && text.starts_with("127.") => *value = json!("*"),
+        _ => {}
+    }
+}
