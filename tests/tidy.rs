@@ -109,6 +109,7 @@ fn crates_depend_only_downwards() -> Result<()> {
             "node",
             &[
                 "access",
+                "admin",
                 "connection",
                 "link",
                 "link-runner",
@@ -126,6 +127,7 @@ fn crates_depend_only_downwards() -> Result<()> {
             "cli",
             &[
                 "access",
+                "admin",
                 "bench",
                 "broker",
                 "chaos",

@@ -9,6 +9,7 @@
 //! ```
 //! `QUARTET_BLESS=1` writes the answers anew. Only additions may differ then.
 
+mod calls;
 pub(crate) mod description;
 mod plant;
 

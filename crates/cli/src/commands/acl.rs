@@ -8,22 +8,18 @@ mod test;
 
 use std::path::Path;
 use std::process::ExitCode;
-use std::time::Duration;
 
 use anyhow::{Context, bail};
 use clap::Subcommand;
 use quartet_access::AccessList;
+use quartet_admin::access::{self, GetAccessList, ReplaceAccessList};
+use quartet_admin::members::Member;
+use quartet_admin::nodes::Node;
 use quartet_node::configuration::access_file;
-use quartet_node::operation::admin::client;
-use quartet_node::operation::admin::members::{ANSWER_TIMEOUT, Member};
-use quartet_node::operation::admin::wire::{AccessListReply, NodeStatusReply};
 use quartet_node::words;
 use quartet_replica::Serving;
 
 use super::target::Target;
-
-/// How long a node may take to load a list. The node itself gives up after 10 s.
-const LOAD_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Show, test and change the access list, which says who may publish and receive what.
 #[derive(Debug, Subcommand)]
@@ -45,19 +41,19 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
 
 /// Whether a node can load a list: it serves, or it only waits for a first list.
 fn can_load(member: &Member) -> bool {
-    let waits = |status: &NodeStatusReply| status.not_serving_reason == Serving::AccessList.reason();
+    let waits = |status: &Node| status.not_serving_reason == Serving::AccessList.reason();
     member.serving() || member.status.as_ref().is_ok_and(waits)
 }
 
 /// The node that has applied most, of those that can load a list, and the list in force there.
-async fn in_force(target: &Target) -> anyhow::Result<(Member, AccessListReply, AccessList)> {
+async fn in_force(target: &Target) -> anyhow::Result<(Member, access::AccessList, AccessList)> {
     let members = target.members().await?;
     let faults: Vec<String> = members.iter().filter_map(Member::fault).collect();
-    let applied = |member: &Member| member.status.as_ref().map_or(0, |status| status.applied_index);
+    let applied = |member: &Member| member.status.as_ref().map_or(0, |status| status.applied);
     let Some(member) = members.into_iter().filter(can_load).max_by_key(applied) else {
         bail!("no node serves: {}", faults.join("; "));
     };
-    let reply = client::access_list(&member.address, ANSWER_TIMEOUT).await;
+    let reply = member.address.ask(GetAccessList {}).await;
     let reply = reply.with_context(|| format!("the access list cannot be read from {}", member.name))?;
     let list = AccessList::restore(&reply.text).map_err(|problems| {
         anyhow::anyhow!(
@@ -67,6 +63,13 @@ async fn in_force(target: &Target) -> anyhow::Result<(Member, AccessListReply, A
         )
     })?;
     Ok((member, reply, list))
+}
+
+/// Puts a list in the place of `old`, and returns the entry from which it is in force.
+async fn replace(member: &Member, old: &access::AccessList, text: &str) -> anyhow::Result<u64> {
+    let request = ReplaceAccessList { text: text.to_owned(), replaces: old.loaded };
+    let new = member.address.in_cluster(&old.cluster_id).ask(request).await;
+    Ok(new.with_context(|| member.name.clone())?.loaded)
 }
 
 fn count_rules(list: &AccessList) -> String {

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use anyhow::Context;
 use futures::future::BoxFuture;
+use quartet_admin::Address;
+use quartet_admin::sessions::FindSession;
 use quartet_chaos::{Arguments, QuartetBinary, SessionInspector, SessionRemains};
 use quartet_node::edge::limits::open_files;
-use quartet_node::operation::admin::address::Address;
-use quartet_node::operation::admin::client;
 
 /// How long a node may take to answer. It may still be catching up after a fault.
 const ANSWER: Duration = Duration::from_secs(5);
@@ -23,10 +23,11 @@ impl SessionInspector for AdminService {
         client_id: &'a str,
     ) -> BoxFuture<'a, Result<Option<SessionRemains>, String>> {
         Box::pin(async move {
-            let reply = client::session(&Address::plain(node.to_string()), client_id, ANSWER).await;
-            let session = reply.map_err(|error| error.to_string())?.session;
+            let request = FindSession { client_id: client_id.to_owned() };
+            let reply = Address::plain(node.to_string()).ask_within(request, ANSWER).await;
+            let session = reply.map_err(|error| error.to_string())?.state;
             Ok(session.map(|session| SessionRemains {
-                queued: session.queue.map_or(0, |queue| queue.messages),
+                queued: session.queue.messages,
                 handshakes: session.handshakes.len() as u64 + session.handshakes_left_out,
             }))
         })

@@ -1,6 +1,7 @@
 //! `quartet cluster …`: the state of a cluster, and changes of its members.
 
 mod add;
+mod behaviour;
 pub(crate) mod change;
 mod recover;
 mod remove;

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use anyhow::bail;
 use clap::Args;
-use quartet_node::operation::admin::client;
-use quartet_node::operation::admin::members::ANSWER_TIMEOUT;
+use quartet_admin::Error;
+use quartet_admin::nodes::{Drain, GetNode};
 use quartet_node::words;
 use tokio::time::{Instant, sleep};
 
@@ -51,8 +51,8 @@ const MARGIN: Duration = Duration::from_secs(5);
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let (name, address) = arguments.target.one(arguments.node.as_deref()).await?;
     let failed = |error| anyhow::anyhow!("{name} {error}");
-    let before = client::node_status(&address, ANSWER_TIMEOUT).await.map_err(failed)?;
-    let reply = client::drain(&address, ANSWER_TIMEOUT).await.map_err(failed)?;
+    let before = address.ask(GetNode {}).await.map_err(failed)?;
+    let reply = address.ask(Drain {}).await.map_err(failed)?;
     let mut out = anstream::stdout();
     let clients = words::count(reply.connections, "client");
     if arguments.no_wait {
@@ -63,10 +63,10 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let until = Instant::now() + most + MARGIN;
     while Instant::now() < until {
         sleep(PAUSE).await;
-        let stopped = match client::node_status(&address, ANSWER_TIMEOUT).await {
+        let stopped = match address.ask(GetNode {}).await {
             // Another program may have started it again already.
             Ok(status) => status.uptime_milliseconds < before.uptime_milliseconds,
-            Err(client::Error::Refused(_)) => true,
+            Err(Error::Refused(_)) => true,
             Err(_) => false,
         };
         if stopped {

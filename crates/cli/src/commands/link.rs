@@ -8,10 +8,10 @@ use std::process::ExitCode;
 
 use anyhow::{Context, anyhow, ensure};
 use clap::{Args, Subcommand};
-use quartet_node::operation::admin::client::{Error, links};
-use quartet_node::operation::admin::json;
-use quartet_node::operation::admin::members::{self, Member};
-use quartet_node::operation::admin::wire::{ChangeLinkReply, Link, LinkAction};
+use quartet_admin::links::{ChangeLink, ChangedLink, Link, LinkAction, Links, LinksHere};
+use quartet_admin::members::{self, Member};
+use quartet_admin::{Error, everywhere};
+use serde_json::json;
 
 use crate::commands::target::Target;
 
@@ -91,7 +91,11 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Add(arguments) => add::run(*arguments).await?,
         Command::List(flags) => {
             let links = all(&flags.target.members().await?).await?;
-            if flags.json { json::links(&links).to_string() } else { describe::list(&links) }
+            if flags.json {
+                json!(Links { links, ..Links::default() }).to_string()
+            } else {
+                describe::list(&links)
+            }
         }
         Command::Show(link) => {
             let found = link.find(&link.flags.target.members().await?).await?;
@@ -111,10 +115,10 @@ async fn all(members: &[Member]) -> anyhow::Result<Vec<Link>> {
     if lacks_links(member) {
         return Ok(Vec::new());
     }
-    let reply = links::of_node(&member.address).await.map_err(|error| anyhow!("{} {error}", member.name))?;
+    let reply = member.ask(LinksHere {}).await?;
     let answering = members.iter().filter(|member| member.status.is_ok());
     let nodes: Vec<_> = answering.map(|member| (member.name.clone(), member.address.clone())).collect();
-    Ok(links::complete(reply.links, &nodes).await)
+    Ok(everywhere::links(&nodes, reply.links).await)
 }
 
 /// Whether a node runs a release from before links.
@@ -133,7 +137,7 @@ impl NamedLink {
         action: LinkAction,
         definition: String,
         force: bool,
-    ) -> anyhow::Result<ChangeLinkReply> {
+    ) -> anyhow::Result<ChangedLink> {
         let member = self.flags.target.newest().await?;
         let behaviour = quartet_broker::LINKS_SINCE;
         ensure!(
@@ -141,20 +145,19 @@ impl NamedLink {
             "links wait for behaviour {behaviour}: {} runs an older release; upgrade every member",
             member.name
         );
-        links::change(&member.address, &self.name, action, definition, force).await.map_err(|error| {
-            match error {
-                Error::Absent(why) | Error::Declined(why) => anyhow!(why),
-                _ => anyhow!("{} {error}", member.name),
-            }
+        let request = ChangeLink { name: self.name.clone(), action: action.into(), definition, force };
+        member.address.ask(request).await.map_err(|error| match error {
+            Error::Absent(why) | Error::Declined(why) => anyhow!(why),
+            _ => anyhow!("{} {error}", member.name),
         })
     }
 
     async fn act(&self, action: LinkAction, force: bool, result: &str) -> anyhow::Result<String> {
-        let link = self.change(action, String::new(), force).await?.link.unwrap_or_default();
+        let link = self.change(action, String::new(), force).await?.link;
         Ok(self.text(&link, format!("the link {} {result}", self.name)))
     }
 
     fn text(&self, link: &Link, for_people: String) -> String {
-        if self.flags.json { json::link(link).to_string() } else { for_people }
+        if self.flags.json { json!(link).to_string() } else { for_people }
     }
 }

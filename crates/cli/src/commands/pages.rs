@@ -2,61 +2,37 @@
 
 use std::io::Write;
 
-use quartet_node::operation::admin::client::Error;
-use quartet_node::operation::admin::client::connections::ConnectionPage;
-use quartet_node::operation::admin::members::Member;
-use quartet_node::operation::admin::wire::{
-    RemoveRetainedReply, RetainedReply, SessionsReply, SubscriptionsReply,
-};
-use serde_json::Value;
+use serde::Serialize;
+use serde_json::{Value, json};
 
 use super::table::Table;
 
-pub(super) trait Page {
-    /// Where the next page begins; `None` for the last page.
-    fn next(&self) -> Option<String>;
-}
-
-macro_rules! pages {
-    ($($reply:ty),*) => {
-        $(impl Page for $reply {
-            fn next(&self) -> Option<String> {
-                self.next.clone()
-            }
-        })*
-    };
-}
-
-pages!(ConnectionPage, SessionsReply, RetainedReply, SubscriptionsReply, RemoveRetainedReply);
-
-/// Requests all pages of a list, and passes each to `take`.
-pub(super) async fn each<P: Page>(
-    member: &Member,
-    ask: impl AsyncFn(String) -> Result<P, Error>,
-    mut take: impl FnMut(P) -> anyhow::Result<()>,
+/// Requests all pages of a list, and passes each to `take`, also as JSON. `ask` gets the `next` of the page before.
+pub(super) async fn each<P: Serialize>(
+    ask: impl AsyncFn(String) -> anyhow::Result<P>,
+    mut take: impl FnMut(P, &Value) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
     let mut from = Some(String::new());
     while let Some(at) = from {
-        let page = ask(at).await.map_err(|error| anyhow::anyhow!("{} {error}", member.name))?;
-        from = page.next();
-        take(page)?;
+        let page = ask(at).await?;
+        let json = json!(page);
+        from = json["next"].as_str().map(str::to_owned);
+        take(page, &json)?;
     }
     Ok(())
 }
 
 /// Prints a list: a table for each page, without empty ones after the first; for programs an object for each page.
-pub(super) async fn print<P: Page>(
-    member: &Member,
-    ask: impl AsyncFn(String) -> Result<P, Error>,
-    as_json: Option<fn(&P) -> Value>,
+pub(super) async fn print<P: Serialize>(
+    ask: impl AsyncFn(String) -> anyhow::Result<P>,
+    as_json: bool,
     table: fn(&P) -> Table,
 ) -> anyhow::Result<()> {
     let mut first = true;
-    each(member, ask, |page| {
+    each(ask, |page, json| {
         let mut out = anstream::stdout().lock();
-        if let Some(json) = as_json {
-            writeln!(out, "{}", json(&page))?;
-            return Ok(());
+        if as_json {
+            return Ok(writeln!(out, "{json}")?);
         }
         let table = table(&page);
         if first || !table.is_empty() {

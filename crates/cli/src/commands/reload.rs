@@ -2,13 +2,12 @@
 
 use std::io::Write;
 use std::process::ExitCode;
-use std::time::Duration;
 
 use clap::Args;
+use quartet_admin::nodes::{ConfigChange, Reload, TakesEffect};
 use quartet_node::configuration::changes::Change;
 use quartet_node::configuration::reference::Applies;
-use quartet_node::operation::admin::wire::{ConfigChange, TakesEffect};
-use quartet_node::operation::admin::{client, json};
+use serde_json::json;
 
 use super::target::Target;
 
@@ -38,16 +37,12 @@ pub(crate) struct Arguments {
     json: bool,
 }
 
-/// How long the node may take: it also reads certificates and password files.
-const RELOAD_TIMEOUT: Duration = Duration::from_secs(15);
-
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let (name, address) = arguments.target.one(arguments.node.as_deref()).await?;
-    let reply = client::reload(&address, RELOAD_TIMEOUT).await;
-    let reply = reply.map_err(|error| anyhow::anyhow!("{name} {error}"))?;
+    let reply = address.ask(Reload {}).await.map_err(|error| anyhow::anyhow!("{name} {error}"))?;
     let mut out = anstream::stdout().lock();
     if arguments.json {
-        writeln!(out, "{:#}", json::reload(&reply))?;
+        writeln!(out, "{:#}", json!(reply))?;
         return Ok(ExitCode::SUCCESS);
     }
     if reply.changes.is_empty() {
@@ -65,11 +60,11 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
 /// A change, in the words of the node's log.
 fn line(change: ConfigChange) -> String {
     let applies = match change.takes_effect() {
-        TakesEffect::AtOnce => Applies::AtOnce,
-        TakesEffect::NextConnection => Applies::NextConnection,
-        TakesEffect::Restart => Applies::Restart,
+        TakesEffect::Done => Applies::AtOnce,
+        TakesEffect::DoneForNewConnections => Applies::NextConnection,
+        TakesEffect::NeedsRestart => Applies::Restart,
         TakesEffect::ClusterSetting => Applies::Formation,
-        TakesEffect::Unspecified => {
+        TakesEffect::Unknown => {
             return format!("{}: the node's log says when it takes effect", change.path);
         }
     };

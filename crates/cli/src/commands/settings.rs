@@ -5,13 +5,10 @@ use std::process::ExitCode;
 
 use anyhow::{Context, ensure};
 use clap::{Args, Subcommand};
-use quartet_node::operation::admin::address::Address;
-use quartet_node::operation::admin::client;
-use quartet_node::operation::admin::members::ANSWER_TIMEOUT;
-use quartet_node::operation::admin::wire::{Setting, SettingsReply};
+use quartet_admin::settings::{ChangeSettings, GetSettings, Setting, Settings};
 use serde_json::{Value, json};
 
-use super::cluster::change::{ANSWER, ask_leader};
+use super::cluster::change::ask_leader;
 use super::style::{FAINT, PLAIN, STRONG};
 use super::table::{Align, Cell, Table};
 use super::target::Target;
@@ -88,16 +85,13 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
         arguments.command.unwrap_or(SettingsCommand::Show { keys: Vec::new(), show: arguments.show });
     let (reply, json, text) = match command {
         SettingsCommand::Set { assignments, show: ShowArguments { target, json } } => {
-            let ask = async |address: &Address, cluster_id: &str| {
-                client::change_settings(address, cluster_id, &assignments, ANSWER).await
-            };
-            let reply = ask_leader(&target, ask).await?;
+            let reply = ask_leader(&target, ChangeSettings { assignments }).await?;
             let text = changes(&reply);
             (reply, json, text)
         }
         SettingsCommand::Show { keys, show: ShowArguments { target, json } } => {
             let member = target.newest().await?;
-            let reply = client::settings(&member.address, ANSWER_TIMEOUT).await;
+            let reply = member.address.ask(GetSettings {}).await;
             let mut reply =
                 reply.with_context(|| format!("the settings cannot be read from {}", member.name))?;
             for key in &keys {
@@ -122,7 +116,7 @@ fn value(toml: Option<&String>) -> &str {
 }
 
 /// A table of all settings. Those that differ from their default are in bold.
-fn table(reply: &SettingsReply) -> Table {
+fn table(reply: &Settings) -> Table {
     let columns = [("setting", Align::Left), ("value", Align::Right), ("default", Align::Right)];
     let mut table = Table::new(&[&columns[..], &[("what it is for", Align::Left)]].concat());
     for setting in &reply.settings {
@@ -138,7 +132,7 @@ fn table(reply: &SettingsReply) -> Table {
 }
 
 /// A line for each change.
-fn changes(reply: &SettingsReply) -> String {
+fn changes(reply: &Settings) -> String {
     let changed = reply.settings.iter().filter(|setting| setting.changed);
     let line = |setting: &Setting| {
         let (before, now) = (value(setting.before.as_ref()), value(setting.value.as_ref()));
@@ -152,7 +146,7 @@ fn changes(reply: &SettingsReply) -> String {
     }
 }
 
-fn to_json(reply: &SettingsReply) -> Value {
+fn to_json(reply: &Settings) -> Value {
     let settings = reply.settings.iter().map(|setting| {
         let Setting { key, value, default, text, changed, before } = setting;
         let mut object = json!({ "key": key, "value": value, "default": default, "text": text });
@@ -181,7 +175,7 @@ mod tests {
 
     #[test]
     fn changes_are_printed() {
-        let reply = |settings| SettingsReply { settings, ..SettingsReply::default() };
+        let reply = |settings| Settings { settings, ..Settings::default() };
         let some = reply(vec![
             setting("a", Some("\"1 min\""), Some(None)),
             setting("b", Some("5"), None),

@@ -4,10 +4,11 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow, bail};
 use clap::Args;
+use quartet_admin::Address;
+use quartet_admin::members::{self, Member};
 use quartet_node::configuration::{Config, Overrides};
 use quartet_node::edge::tls;
-use quartet_node::operation::admin::address::Address;
-use quartet_node::operation::admin::members::{self, Member};
+use quartet_node::operation::admin::address;
 
 use super::config_file::{self, INSTALLED};
 use crate::dev::directory::{self, ClusterDirectory};
@@ -89,7 +90,7 @@ impl Target {
         let files = match (address, config, dir) {
             (Some(address), ..) => {
                 let address = match self.tls()? {
-                    Some(files) => Address::certified(address, &files)?,
+                    Some(files) => address::certified(address, &files)?,
                     None => Address::plain(address),
                 };
                 return Ok(vec![(None, address)]);
@@ -176,8 +177,8 @@ impl Target {
     fn configured(&self, file: &Path, over: Overrides) -> anyhow::Result<(Option<String>, Address)> {
         let config = Config::load(file, over)?;
         let address = match (&config.cluster.certificates, self.tls()?) {
-            (Some(_), Some(files)) => Address::certified(config.cluster.address.to_string(), &files)?,
-            (Some(_), None) | (None, _) => Address::of(&config).map_err(|error| match error.forbidden_file() {
+            (Some(_), Some(files)) => address::certified(config.cluster.address.to_string(), &files)?,
+            (Some(_), None) | (None, _) => address::of(&config).map_err(|error| match error.forbidden_file() {
                 Some(path) => anyhow!(
                     "{}: user {} may not read it, and the command logs in with the node's certificate; run it as the node's user \
                      (sudo -u quartet), or give your own --certificate, --key and --authority",

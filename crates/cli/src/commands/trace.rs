@@ -7,8 +7,7 @@ use anyhow::bail;
 use clap::Args;
 use futures::StreamExt;
 use futures::stream::select_all;
-use quartet_node::operation::admin::client;
-use quartet_node::operation::admin::members::ANSWER_TIMEOUT;
+use quartet_admin::sessions::TraceHere;
 use quartet_node::words;
 use quartet_units::{Span, parse_span};
 
@@ -45,9 +44,9 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let members = arguments.target.members().await?;
     let mut streams = Vec::new();
     for member in &members {
-        match client::trace(&member.address, &arguments.client_id, ANSWER_TIMEOUT).await {
+        match member.ask(TraceHere { client_id: arguments.client_id.clone() }).await {
             Ok(lines) => streams.push(lines.map(|line| (member.name.clone(), line)).boxed()),
-            Err(error) => writeln!(anstream::stderr(), "{} {error}", member.name)?,
+            Err(error) => writeln!(anstream::stderr(), "{error}")?,
         }
     }
     if streams.is_empty() {

@@ -10,12 +10,12 @@ use std::time::Duration;
 use anyhow::Context;
 use futures::future::join_all;
 use nix::sys::signal::Signal;
+use quartet_admin::members::{Health, Member};
+use quartet_admin::nodes::{GetNode, Node, Role};
+use quartet_admin::{Address, Error};
 use quartet_chaos::cluster::send_signal;
 use quartet_node::configuration::Config;
-use quartet_node::operation::admin::address::Address;
-use quartet_node::operation::admin::client;
-use quartet_node::operation::admin::members::{Health, Member};
-use quartet_node::operation::admin::wire::{NodeStatusReply, Role};
+use quartet_node::operation::admin::address;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
@@ -79,7 +79,7 @@ impl DevNode {
             cluster: config.cluster.address,
             http: config.http.address,
             tokens: config.http.tokens.clone(),
-            admin_address: Address::of(config)?,
+            admin_address: address::of(config)?,
             configuration: directory.configuration(number),
             log: directory.log(number),
             directory: directory.clone(),
@@ -115,7 +115,7 @@ impl DevNode {
     }
 
     /// Handles the answer of the node to a check, or its absence.
-    fn handle_answer(&mut self, answer: &Result<NodeStatusReply, client::Error>) {
+    fn handle_answer(&mut self, answer: &Result<Node, Error>) {
         match answer {
             Ok(status) => {
                 self.answered = true;
@@ -156,7 +156,7 @@ pub(crate) struct Supervisor {
 }
 
 /// The answers of the nodes to one check, in their order.
-type Answers = Vec<Result<NodeStatusReply, client::Error>>;
+type Answers = Vec<Result<Node, Error>>;
 
 impl Supervisor {
     pub(crate) fn new(
@@ -264,7 +264,7 @@ impl Supervisor {
     async fn stop(&mut self) -> anyhow::Result<()> {
         let processes = join_all(self.nodes.iter().map(async |node| {
             let child = node.child.as_ref().map(|child| child.pid);
-            let status = client::node_status(&node.admin_address, ANSWER).await.ok();
+            let status = node.admin_address.ask_within(GetNode {}, ANSWER).await.ok();
             let answers = status.filter(|status| status.name == node.name).map(|status| status.process_id);
             [child, answers.filter(|pid| Some(*pid) != child)]
         }));
@@ -306,7 +306,7 @@ impl Supervisor {
 }
 
 async fn ask_all(nodes: &[DevNode]) -> Answers {
-    join_all(nodes.iter().map(async |node| client::node_status(&node.admin_address, ANSWER).await)).await
+    join_all(nodes.iter().map(async |node| node.admin_address.ask_within(GetNode {}, ANSWER).await)).await
 }
 
 /// The leader of the highest term. A former leader may not know of its successor yet.

@@ -21,7 +21,7 @@ use std::future::pending;
 use std::net::{SocketAddr, TcpListener};
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, LazyLock, OnceLock};
 use std::thread;
 use std::time::Duration;
 
@@ -30,6 +30,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Request, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
+use quartet_admin::exchanges::BACKUP;
 use tokio::net::TcpStream;
 use tokio::sync::{Notify, Semaphore, oneshot};
 use tokio::task::yield_now;
@@ -42,7 +43,7 @@ use crate::edge::limits::half_open::{HalfOpenSocket, HalfOpenSockets};
 use crate::edge::limits::open_files;
 use crate::edge::listener::tcp::{self, ListenError};
 use crate::edge::tls::TlsIdentity;
-use crate::operation::admin::Service;
+use crate::operation::admin::{Service, TABLE};
 use crate::operation::handle::Handle;
 use crate::operation::probes::Probes;
 use answer::Answer;
@@ -78,7 +79,7 @@ const TLS_HANDSHAKE: u8 = 0x16;
 const NAME: &str = "HTTP address";
 
 /// The description of the API for programs.
-const OPENAPI: &str = include_str!("http/openapi.json");
+static OPENAPI: LazyLock<String> = LazyLock::new(|| format!("{:#}\n", TABLE.openapi()));
 
 /// The sources of the answers.
 pub(crate) struct Sources {
@@ -191,7 +192,7 @@ async fn serve(socket: TcpStream, peer: SocketAddr, place: HalfOpenSocket, sourc
             }
             let (sources, made) = (Arc::clone(&sources), Arc::clone(&progress));
             async move {
-                made.store(request.uri().path() == api::BACKUP, Ordering::Relaxed);
+                made.store(request.uri().path() == BACKUP, Ordering::Relaxed);
                 let answer = answer(&sources, peer, request).await;
                 made.store(answer.is_stream(), Ordering::Relaxed);
                 Ok::<_, Infallible>(answer.into_response(made))
@@ -286,7 +287,7 @@ async fn answer(sources: &Sources, peer: HttpPeer, request: Request<Incoming>) -
             Some(node) => Answer::metrics(node.metrics_text(&node.replica.status())),
             None => Answer::not_yet(),
         },
-        "/openapi.json" => Answer::description(OPENAPI),
+        "/openapi.json" => Answer::description(&OPENAPI),
         path if path.starts_with("/api/") => match sources.api.get() {
             Some(api) => api.answer(peer, request).await,
             None if sources.node.get().is_none() => {

@@ -13,6 +13,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
+use quartet_admin::Address;
 
 use crate::authentication::{self, AuthenticationRules};
 use crate::clients::context::ClientContext;
@@ -20,7 +21,7 @@ use crate::configuration::changes::{Change, changes};
 use crate::configuration::reference::Applies;
 use crate::configuration::{Config, Error, Overrides};
 use crate::edge::tls::{self, Certificates, Renewal};
-use crate::operation::admin::address::Address;
+use crate::operation::admin::address;
 use crate::operation::logging::SetLevel;
 
 /// The configuration of a running node.
@@ -64,7 +65,7 @@ impl Reload {
     /// # Errors
     /// The first fault of its certificates.
     pub(crate) fn address(&self) -> Result<Address, tls::TlsFileError> {
-        Address::of(&self.started)
+        address::of(&self.started)
     }
 
     /// Reads the configuration again, and logs and returns every change, by path.

@@ -3,9 +3,7 @@
 use std::io::Write;
 use std::process::ExitCode;
 
-use anyhow::Context;
 use clap::Args;
-use quartet_node::operation::admin::client;
 
 use crate::commands::style::WARNING;
 use crate::commands::target::Target;
@@ -30,12 +28,10 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
         writeln!(out, "there is no access list")?;
         return Ok(ExitCode::SUCCESS);
     }
-    let cleared = client::load_access_list(&member.address, &reply, "", super::LOAD_TIMEOUT).await;
-    let cleared = cleared.with_context(|| member.name.clone())?;
+    let entry = super::replace(&member, &reply, "").await?;
     writeln!(
         out,
-        "{WARNING}there is no access list from entry {} on: clients may publish and receive everything{WARNING:#}",
-        cleared.loaded_index
+        "{WARNING}there is no access list from entry {entry} on: clients may publish and receive everything{WARNING:#}"
     )?;
     Ok(ExitCode::SUCCESS)
 }

@@ -4,9 +4,7 @@ use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use anyhow::Context;
 use clap::Args;
-use quartet_node::operation::admin::client;
 
 use super::difference::difference;
 use crate::commands::target::Target;
@@ -50,8 +48,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
         writeln!(out, "{rules}; nothing is loaded")?;
         return Ok(ExitCode::SUCCESS);
     }
-    let loaded = client::load_access_list(&member.address, &reply, list.text(), super::LOAD_TIMEOUT).await;
-    let loaded = loaded.with_context(|| member.name.clone())?;
-    writeln!(out, "{rules}, in force from entry {}", loaded.loaded_index)?;
+    let entry = super::replace(&member, &reply, list.text()).await?;
+    writeln!(out, "{rules}, in force from entry {entry}")?;
     Ok(ExitCode::SUCCESS)
 }

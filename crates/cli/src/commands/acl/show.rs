@@ -24,7 +24,7 @@ pub(crate) struct Arguments {
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let (member, reply, list) = super::in_force(&arguments.target).await?;
     let about = match list.is_loaded() {
-        true => format!("{}, in force from entry {}", super::count_rules(&list), reply.loaded_index),
+        true => format!("{}, in force from entry {}", super::count_rules(&list), reply.loaded),
         false => "there is no access list: clients may publish and receive everything".to_owned(),
     };
     writeln!(anstream::stderr(), "{FAINT}{}: {about}{FAINT:#}", member.name)?;

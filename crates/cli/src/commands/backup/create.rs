@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use clap::Args;
-use quartet_node::operation::admin::client;
-use quartet_node::operation::admin::members::{ANSWER_TIMEOUT, Member};
-use quartet_node::operation::admin::wire::Role;
+use futures::TryStreamExt;
+use quartet_admin::members::Member;
+use quartet_admin::nodes::{Backup, Role};
 use quartet_replica::{BackupContents, BackupExaminer};
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -96,11 +96,10 @@ fn choose_node(members: &[Member]) -> anyhow::Result<&Member> {
 /// Copies a backup from a node, and checks every row.
 async fn fetch(node: &Member, mut to: impl Write) -> anyhow::Result<BackupContents> {
     let name = &node.name;
-    let parts = client::backup(&node.address, ANSWER_TIMEOUT).await;
-    let mut parts = parts.map_err(|error| anyhow::anyhow!("{name} {error}"))?;
+    let mut parts = node.ask(Backup {}).await?;
     let (mut examiner, mut progress) = (BackupExaminer::default(), ProgressBar::new("backing up", 0));
     loop {
-        let part = tokio::time::timeout(PART_TIMEOUT, parts.message()).await;
+        let part = tokio::time::timeout(PART_TIMEOUT, parts.try_next()).await;
         let part = part.with_context(|| format!("{name} has stopped sending the backup"))?;
         let part =
             part.map_err(|status| anyhow::anyhow!("{name} has given up the backup: {}", status.message()))?;

@@ -4,10 +4,9 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use clap::Args;
-use quartet_node::operation::admin::client::connections::{self, ConnectionPage};
-use quartet_node::operation::admin::members::newest_of;
-use quartet_node::operation::admin::wire::ConnectionsRequest;
-use quartet_node::operation::admin::{json, request};
+use quartet_admin::everywhere;
+use quartet_admin::members::newest_of;
+use quartet_admin::sessions::{Connections, ConnectionsHere};
 
 use crate::commands::pages;
 use crate::commands::table::{Align, Cell, Table};
@@ -41,21 +40,26 @@ pub(crate) struct Arguments {
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let members = arguments.target.members().await?;
+    newest_of(&members)?;
     let nodes: Vec<_> = members.iter().map(|member| (member.name.clone(), member.address.clone())).collect();
     let ask = async |from| {
-        let request =
-            ConnectionsRequest { from, address: arguments.text.clone(), slow: arguments.slow, ..request() };
-        let page = connections::of_nodes(&nodes, request).await;
+        let request = ConnectionsHere {
+            from,
+            address: arguments.text.clone(),
+            slow: arguments.slow,
+            ..Default::default()
+        };
+        let page = everywhere::connections(&nodes, request).await;
         for name in &page.silent_nodes {
             writeln!(anstream::stderr(), "{name} does not answer: its connections are missing").ok();
         }
         Ok(page)
     };
-    pages::print(newest_of(&members)?, ask, arguments.json.then_some(json::connections), table).await?;
+    pages::print(ask, arguments.json, table).await?;
     Ok(ExitCode::SUCCESS)
 }
 
-fn table(page: &ConnectionPage) -> Table {
+fn table(page: &Connections) -> Table {
     let mut table = Table::new(&[
         ("client", Align::Left),
         ("address", Align::Left),
@@ -69,7 +73,7 @@ fn table(page: &ConnectionPage) -> Table {
         table.row(vec![
             Cell::plain(&one.client_id),
             Cell::plain(&one.address),
-            Cell::plain(&one.node_name),
+            Cell::plain(&one.node),
             Cell::plain(if one.blocked { "full" } else { "ok" }),
             Cell::plain(one.unsent_packets),
             Cell::plain(one.dropped),

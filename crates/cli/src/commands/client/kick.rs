@@ -5,8 +5,8 @@ use std::process::ExitCode;
 
 use anyhow::bail;
 use clap::Args;
-use quartet_node::operation::admin::members::{self, ANSWER_TIMEOUT};
-use quartet_node::operation::admin::{client, kick};
+use quartet_admin::sessions::KickHere;
+use quartet_admin::{everywhere, members};
 
 use crate::commands::target::Target;
 
@@ -32,17 +32,15 @@ pub(crate) struct Arguments {
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let Arguments { client_id, target } = arguments;
     let members = target.members().await?;
-    let member = members::newest_of(&members)?;
-    let reply = client::kick(&member.address, &client_id, ANSWER_TIMEOUT).await;
-    let reply = reply.map_err(|error| anyhow::anyhow!("{} {error}", member.name))?;
+    let reply = members::newest_of(&members)?.ask(KickHere { client_id: client_id.clone() }).await?;
     let nodes: Vec<_> = members.iter().map(|member| (member.name.clone(), member.address.clone())).collect();
-    let reply = kick::elsewhere(reply, &client_id, &nodes, ANSWER_TIMEOUT).await?;
+    let reply = everywhere::kick(&nodes, &client_id, reply).await?;
     if reply.closed {
-        writeln!(anstream::stdout(), "{client_id:?} is disconnected from {}", reply.node_name)?;
+        writeln!(anstream::stdout(), "{client_id:?} is disconnected from {}", reply.node())?;
         return Ok(ExitCode::SUCCESS);
     }
-    if reply.node_name.is_empty() {
+    if reply.node.is_none() {
         bail!("{client_id:?} is not connected");
     }
-    bail!("{client_id:?} has connected to {} in the meantime; try again", reply.node_name)
+    bail!("{client_id:?} has connected to {} in the meantime; try again", reply.node())
 }

@@ -5,9 +5,8 @@ use std::process::ExitCode;
 
 use anyhow::ensure;
 use clap::{Args, ValueEnum};
-use quartet_node::operation::admin::members::{ANSWER_TIMEOUT, Member};
-use quartet_node::operation::admin::wire::{Order, SessionsReply, SessionsRequest};
-use quartet_node::operation::admin::{client, json, request};
+use quartet_admin::members::Member;
+use quartet_admin::sessions::{ListSessions, Order, Sessions};
 use quartet_node::words;
 
 use crate::commands::pages;
@@ -69,43 +68,30 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     // An older node would ignore both, and list all.
     let is_older = member.status.as_ref().is_ok_and(|status| status.newest_behaviour < 3);
     ensure!(!(selects && is_older), "--search and --sort need 0.3.0 on {}; upgrade it first", member.name);
-    let wanted = SessionsRequest {
+    let wanted = ListSessions {
         connected: !arguments.all,
         search: arguments.search.unwrap_or_default(),
-        ..request()
+        ..ListSessions::default()
     };
     let ask = async |from| match arguments.sort {
         Some(sort) => ranking(&member, wanted.clone(), sort).await,
-        None => {
-            client::sessions(&member.address, SessionsRequest { from, ..wanted.clone() }, ANSWER_TIMEOUT)
-                .await
-        }
+        None => member.ask(ListSessions { from, ..wanted.clone() }).await,
     };
-    pages::print(
-        &member,
-        ask,
-        arguments.json.then_some(json::sessions),
-        if selects { selection_table } else { table },
-    )
-    .await?;
+    pages::print(ask, arguments.json, if selects { selection_table } else { table }).await?;
     Ok(ExitCode::SUCCESS)
 }
 
 /// Merges the rankings of all pages.
-async fn ranking(
-    member: &Member,
-    mut request: SessionsRequest,
-    sort: Sort,
-) -> Result<SessionsReply, client::Error> {
-    request.most = RANKED.into();
-    request.set_order(match sort {
+async fn ranking(member: &Member, mut request: ListSessions, sort: Sort) -> anyhow::Result<Sessions> {
+    request.limit = RANKED.into();
+    request.set_sort(match sort {
         Sort::Queued => Order::Queued,
         Sort::Bytes => Order::Bytes,
         Sort::Dropped => Order::Dropped,
     });
     let mut before = Vec::new();
     loop {
-        let mut page = client::sessions(&member.address, request.clone(), ANSWER_TIMEOUT).await?;
+        let mut page = member.ask(request.clone()).await?;
         page.sessions.append(&mut before);
         page.sessions.sort_by_key(|session| match sort {
             Sort::Queued => Reverse(session.queued_messages),
@@ -119,7 +105,7 @@ async fn ranking(
 }
 
 /// With the columns by which sessions are searched and sorted.
-fn selection_table(page: &SessionsReply) -> Table {
+fn selection_table(page: &Sessions) -> Table {
     let mut table = Table::new(&[
         ("client", Align::Left),
         ("user", Align::Left),
@@ -133,8 +119,8 @@ fn selection_table(page: &SessionsReply) -> Table {
     for session in &page.sessions {
         table.row(vec![
             name(&session.client_id),
-            name(&session.user),
-            name(&session.node_name),
+            name(session.user()),
+            name(session.node()),
             Cell::plain(session.queued_messages),
             Cell::plain(words::bytes(session.queued_bytes)),
             Cell::plain(session.overflowed),
@@ -143,7 +129,7 @@ fn selection_table(page: &SessionsReply) -> Table {
     table
 }
 
-fn table(page: &SessionsReply) -> Table {
+fn table(page: &Sessions) -> Table {
     let mut table = Table::new(&[
         ("client", Align::Left),
         ("node", Align::Left),
@@ -154,10 +140,9 @@ fn table(page: &SessionsReply) -> Table {
     ])
     .dropping(&["open handshakes", "subscriptions", "ends in", "node"]);
     for session in &page.sessions {
-        let node = if session.node_name.is_empty() { "-" } else { &session.node_name };
         table.row(vec![
             Cell::plain(&session.client_id),
-            Cell::plain(node),
+            Cell::plain(session.node.as_deref().unwrap_or("-")),
             Cell::plain(session.subscriptions),
             Cell::plain(session.queued_messages),
             Cell::plain(session.inflight.saturating_add(session.unreleased)),

@@ -4,7 +4,7 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use clap::Args;
-use quartet_node::operation::admin::client::Change;
+use quartet_admin::membership::NewMember;
 use quartet_units::{Span, parse_span};
 
 use super::change::{change_with_node, until_serves};
@@ -47,8 +47,8 @@ pub(crate) struct Arguments {
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let Arguments { name, at, learner, timeout, target } = arguments;
-    let change = Change::Add { name: name.clone(), address: at, stays_learner: learner };
-    let reply = change_with_node(&target, &change, timeout).await?;
+    let change = NewMember { name: name.clone(), address: at, learner };
+    let reply = change_with_node(&target, change, timeout).await?;
     let mut out = anstream::stdout();
     writeln!(out, "{name} is a member (node id {}) and catches up", reply.node_id)?;
     until_serves(&target, &name, !learner, timeout).await?;

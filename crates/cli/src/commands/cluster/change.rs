@@ -4,10 +4,10 @@ use std::io::Write as _;
 use std::time::Duration;
 
 use anyhow::bail;
-use quartet_node::operation::admin::address::Address;
-use quartet_node::operation::admin::client::{self, Change};
-use quartet_node::operation::admin::members::Member;
-use quartet_node::operation::admin::wire::{ChangeReply, Role};
+use quartet_admin::members::Member;
+use quartet_admin::membership::MembersChanged;
+use quartet_admin::nodes::Role;
+use quartet_admin::{Error, Operation};
 use quartet_units::Span;
 use tokio::time::{Instant, sleep};
 
@@ -17,17 +17,15 @@ use crate::commands::target::Target;
 /// How long to look for a leader: enough for some elections.
 const FIND_LEADER: Duration = Duration::from_secs(20);
 
-/// How long the leader may take: two commits, each of which it gives up after 10 s, and the formatting of a disk.
-pub(crate) const ANSWER: Duration = Duration::from_secs(25);
-
 /// Pause between two attempts.
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// Asks the leader to change the members.
-pub(super) async fn change_members(target: &Target, change: &Change) -> anyhow::Result<ChangeReply> {
-    let ask =
-        async |address: &Address, cluster_id: &str| client::change(address, cluster_id, change, ANSWER).await;
-    let reply = ask_leader(target, ask).await?;
+pub(super) async fn change_members(
+    target: &Target,
+    change: impl Operation<Answer = MembersChanged> + Clone,
+) -> anyhow::Result<MembersChanged> {
+    let reply = ask_leader(target, change).await?;
     warn(&reply.warnings);
     Ok(reply)
 }
@@ -36,14 +34,14 @@ pub(super) async fn change_members(target: &Target, change: &Change) -> anyhow::
 /// name may resolve some seconds later.
 pub(super) async fn change_with_node(
     target: &Target,
-    change: &Change,
+    change: impl Operation<Answer = MembersChanged> + Clone,
     timeout: Span,
-) -> anyhow::Result<ChangeReply> {
+) -> anyhow::Result<MembersChanged> {
     let until = Instant::now() + timeout.0;
     let mut reported = false;
     loop {
-        let error = match change_members(target, change).await {
-            Err(error) if matches!(error.downcast_ref(), Some(client::Error::Absent(_))) => error,
+        let error = match change_members(target, change.clone()).await {
+            Err(error) if matches!(error.downcast_ref(), Some(Error::Absent(_))) => error,
             answered => return answered,
         };
         if Instant::now() + PAUSE >= until {
@@ -58,20 +56,20 @@ pub(super) async fn change_with_node(
     }
 }
 
-/// Puts a question to the leader, with its address and cluster id. Without a leader it tries again.
-pub(crate) async fn ask_leader<T>(
+/// Has the leader carry out an operation. Without a leader it tries again.
+pub(crate) async fn ask_leader<O: Operation + Clone>(
     target: &Target,
-    question: impl AsyncFn(&Address, &str) -> Result<T, client::Error>,
-) -> anyhow::Result<T> {
+    request: O,
+) -> anyhow::Result<O::Answer> {
     let until = Instant::now() + FIND_LEADER;
     let mut last = "no node is the leader".to_owned();
     loop {
         let members = target.members().await?;
         if let Some((leader, cluster_id)) = leader(&members) {
-            match question(&leader.address, &cluster_id).await {
+            match leader.address.in_cluster(&cluster_id).ask(request.clone()).await {
                 Ok(reply) => return Ok(reply),
-                Err(client::Error::Declined(why)) => bail!("{why}"),
-                Err(absent @ client::Error::Absent(_)) => return Err(absent.into()),
+                Err(Error::Declined(why)) => bail!("{why}"),
+                Err(absent @ Error::Absent(_)) => return Err(absent.into()),
                 // The request can be repeated: a change that is requested twice is made once.
                 Err(error) => last = format!("{} {error}", leader.name),
             }

@@ -4,7 +4,7 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use clap::Args;
-use quartet_node::operation::admin::client::Change;
+use quartet_admin::membership::{RemoveMember, TransferLeader};
 
 use super::change::{change_members, leader};
 use crate::commands::target::Target;
@@ -42,10 +42,10 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let members = target.members().await?;
     let voters = members.iter().filter(|member| member.voter).count();
     if voters > 1 && leader(&members).is_some_and(|(leader, _)| leader.name == name) {
-        change_members(&target, &Change::Transfer { name: String::new() }).await?;
+        change_members(&target, TransferLeader { name: String::new() }).await?;
         writeln!(out, "{name} has handed over the leadership")?;
     }
-    let reply = change_members(&target, &Change::Remove { name: name.clone(), force }).await?;
+    let reply = change_members(&target, RemoveMember { name: name.clone(), force }).await?;
     writeln!(out, "{name} (node id {}) is removed", reply.node_id)?;
     Ok(ExitCode::SUCCESS)
 }

@@ -4,7 +4,7 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use clap::Args;
-use quartet_node::operation::admin::client::Change;
+use quartet_admin::membership::ReplaceMember;
 use quartet_units::{Span, parse_span};
 
 use super::change::{change_with_node, until_serves};
@@ -48,8 +48,8 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let Arguments { name, at, force, timeout, target } = arguments;
     let before = target.members().await?;
     let voter = before.iter().any(|member| member.name == name && member.voter);
-    let change = Change::Replace { name: name.clone(), address: at.unwrap_or_default(), force };
-    let reply = change_with_node(&target, &change, timeout).await?;
+    let change = ReplaceMember { name: name.clone(), address: at.unwrap_or_default(), force };
+    let reply = change_with_node(&target, change, timeout).await?;
     let mut out = anstream::stdout();
     writeln!(out, "{name} is node id {} now and catches up", reply.node_id)?;
     until_serves(&target, &name, voter, timeout).await?;

@@ -1,11 +1,10 @@
 //! Sample members for unit tests.
 
-use quartet_node::operation::admin::address::Address;
-use quartet_node::operation::admin::client::Error;
-use quartet_node::operation::admin::members::Member;
-use quartet_node::operation::admin::wire::{NodeStatusReply, Role};
+use quartet_admin::members::Member;
+use quartet_admin::nodes::{Node, Role};
+use quartet_admin::{Address, Error};
 
-fn sample(number: u64, answer: impl FnOnce(&str, String) -> Result<NodeStatusReply, Error>) -> Member {
+fn sample(number: u64, answer: impl FnOnce(&str, String) -> Result<Node, Error>) -> Member {
     let (name, at) = (format!("node-{number}"), format!("127.0.0.1:{}", 2883 + number));
     let status = answer(&name, at.clone());
     Member { name, address: Address::plain(at), voter: true, status }
@@ -14,12 +13,11 @@ fn sample(number: u64, answer: impl FnOnce(&str, String) -> Result<NodeStatusRep
 /// `node-<number>` in this role, which serves.
 pub(super) fn member(number: u64, role: Role) -> Member {
     sample(number, |name, _| {
-        let mut status =
-            NodeStatusReply { name: name.to_owned(), node_id: number, term: 3, ..Default::default() };
+        let mut status = Node { name: name.to_owned(), node_id: number, term: 3, ..Default::default() };
         status.set_role(role);
-        (status.leader_id, status.committed_index, status.applied_index) = (2, 1200, 1200 - number);
+        (status.leader_id, status.committed, status.applied) = (2, 1200, 1200 - number);
         (status.serving, status.connections, status.sessions) = (true, 10 * number, 64);
-        (status.software_version, status.uptime_milliseconds) = ("0.1.0".into(), 3_660_000 * number);
+        (status.version, status.uptime_milliseconds) = ("0.1.0".into(), 3_660_000 * number);
         Ok(status)
     })
 }

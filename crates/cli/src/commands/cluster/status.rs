@@ -1,16 +1,17 @@
 //! `quartet cluster status`.
 
+use std::collections::BTreeMap;
 use std::io::Write;
 use std::process::ExitCode;
 
 use clap::Args;
-use quartet_node::operation::admin::json::role as role_name;
-use quartet_node::operation::admin::members::{
-    Behaviour, Health, Member, advice, committed, overview, verdict,
-};
-use quartet_node::operation::admin::wire::{Digests, NodeStatusReply, Role, Verdict};
+use quartet_admin::members::{Health, Member, advice, committed, overview, verdict};
+use quartet_admin::name_of;
+use quartet_admin::nodes::{Digests, Node, Role, Verdict};
 use quartet_node::words;
+use serde_json::json;
 
+use super::behaviour::Behaviour;
 use crate::commands::style::{self, FAINT, WARNING};
 use crate::commands::table::{Align, Cell, Table};
 use crate::commands::target::Target;
@@ -51,7 +52,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let health = Health::of(&members);
     let mut out = anstream::stdout().lock();
     if arguments.json {
-        writeln!(out, "{:#}", overview(&members, &health))?;
+        writeln!(out, "{:#}", json!(overview(&members, &health)))?;
     } else {
         write!(out, "{}", table(&members).explaining(LEGEND))?;
         for member in &members {
@@ -69,7 +70,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
                 "{FAINT}(the version of the rules that all nodes follow; an upgrade raises it){FAINT:#}"
             )?;
         }
-        for line in advice(&members, &health) {
+        for line in test_switches(&members).into_iter().chain(advice(&members, &health)) {
             writeln!(out, "{WARNING}{line}{WARNING:#}")?;
         }
         if health == Health::Unreachable {
@@ -88,20 +89,32 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
 /// A line about the access list, from the node that has applied most.
 fn access_list(members: &[Member]) -> Option<String> {
     let known = members.iter().filter_map(|member| member.status.as_ref().ok());
-    let newest = known.filter(|status| status.serving).max_by_key(|status| status.applied_index)?;
+    let newest = known.filter(|status| status.serving).max_by_key(|status| status.applied)?;
     Some(match newest.access_rules {
         Some(rules) => format!("access list: {}", words::count(rules.into(), "rule")),
         None => "no access list: clients may publish and receive everything (quartet acl load)".to_owned(),
     })
 }
 
+/// A line about the nodes that run with switches for tests.
+fn test_switches(members: &[Member]) -> Option<String> {
+    let mut nodes = BTreeMap::<&str, Vec<&str>>::new();
+    for status in members.iter().flat_map(|member| &member.status) {
+        status.test_switches.iter().for_each(|switch| nodes.entry(switch).or_default().push(&status.name));
+    }
+    let each: Vec<_> =
+        nodes.iter().map(|(switch, names)| format!("{switch} on {}", names.join(", "))).collect();
+    (!each.is_empty())
+        .then(|| format!("switches for tests are set: {}; unset them in production", each.join("; ")))
+}
+
 /// Whether the digest of a node's state agrees with the majority's.
-fn state(status: &NodeStatusReply, verdict: Option<&Digests>) -> Cell {
+fn state(status: &Node, verdict: Option<&Digests>) -> Cell {
     match verdict.map(|digests| (digests.verdict(), digests.differing.contains(&status.node_id))) {
         Some((Verdict::Agreed, _) | (Verdict::Minority, false)) => Cell::plain("agrees"),
         Some((Verdict::Minority, true)) => Cell::styled("differs", style::BAD),
         Some((Verdict::Split, _)) => Cell::styled("split", style::BAD),
-        Some((Verdict::Unspecified, _)) | None => Cell::plain("-"),
+        Some((Verdict::None, _)) | None => Cell::plain("-"),
     }
 }
 
@@ -138,15 +151,15 @@ fn table(members: &[Member]) -> Table {
                 };
                 vec![
                     Cell::plain(&member.name),
-                    Cell::styled(role_name(role), role_style),
+                    Cell::styled(name_of(role), role_style),
                     serves,
                     Cell::plain(status.term),
-                    Cell::plain(status.applied_index),
-                    Cell::plain(committed.saturating_sub(status.applied_index)),
+                    Cell::plain(status.applied),
+                    Cell::plain(committed.saturating_sub(status.applied)),
                     state(status, verdict.as_ref()),
                     Cell::plain(status.connections),
                     Cell::plain(status.sessions),
-                    Cell::plain(&status.software_version),
+                    Cell::plain(&status.version),
                     Cell::plain(words::span(status.uptime_milliseconds)),
                 ]
             }
@@ -174,6 +187,22 @@ mod tests {
     }
 
     #[test]
+    fn nodes_with_test_switches_are_named() {
+        let mut members = [member(1, Role::Leader), member(2, Role::Follower), member(3, Role::Follower)];
+        assert_eq!(test_switches(&members), None);
+        for (member, switches) in members.iter_mut().zip([&["A"][..], &["A", "B"]]) {
+            member
+                .status
+                .as_mut()
+                .expect("it answers")
+                .test_switches
+                .extend(switches.iter().map(ToString::to_string));
+        }
+        let line = "switches for tests are set: A on node-1, node-2; B on node-2; unset them in production";
+        assert_eq!(test_switches(&members).as_deref(), Some(line));
+    }
+
+    #[test]
     fn a_state_that_differs_is_marked() {
         let mut members = [member(1, Role::Follower), member(2, Role::Leader)];
         let mut says = |at: usize, index, verdict: Verdict, differing| {
@@ -186,7 +215,7 @@ mod tests {
         let text = anstream::adapter::strip_str(&table(&members).to_string()).to_string();
         let states: Vec<&str> = text.lines().filter_map(|line| line.split_whitespace().nth(6)).collect();
         assert_eq!(states, ["state", "differs", "agrees"]);
-        let json = overview(&members, &Health::of(&members));
+        let json = json!(overview(&members, &Health::of(&members)));
         assert_eq!(json["digests"]["verdict"], "minority");
         assert_eq!(json["digests"]["differing"][0], 1);
     }

@@ -4,7 +4,7 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use clap::Args;
-use quartet_node::operation::admin::client::Change;
+use quartet_admin::membership::TransferLeader;
 
 use super::change::change_members;
 use crate::commands::target::Target;
@@ -32,7 +32,7 @@ pub(crate) struct Arguments {
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let Arguments { name, target } = arguments;
-    let reply = change_members(&target, &Change::Transfer { name: name.unwrap_or_default() }).await?;
+    let reply = change_members(&target, TransferLeader { name: name.unwrap_or_default() }).await?;
     let members = target.members().await?;
     let leads = members
         .iter()

@@ -5,11 +5,10 @@ use std::process::ExitCode;
 
 use anyhow::bail;
 use clap::Args;
-use quartet_node::operation::admin::address::Address;
-use quartet_node::operation::admin::client;
-use quartet_node::operation::admin::members::Behaviour;
+use quartet_admin::membership::Upgrade;
 
-use super::change::{ANSWER, ask_leader};
+use super::behaviour::Behaviour;
+use super::change::ask_leader;
 use crate::commands::target::Target;
 
 /// Turn on what is new in the release that all nodes run
@@ -43,8 +42,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
             old.join(", ")
         );
     }
-    let ask = async |address: &Address, cluster_id: &str| client::upgrade(address, cluster_id, ANSWER).await;
-    let reply = ask_leader(&target, ask).await?;
+    let reply = ask_leader(&target, Upgrade {}).await?;
     let already = if reply.changed { "" } else { " already" };
     writeln!(anstream::stdout(), "behaviour {} is in force{already}", reply.behaviour)?;
     Ok(ExitCode::SUCCESS)

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
-use quartet_node::operation::admin::members::{self, Member};
+use quartet_admin::members::{self, Member};
 use quartet_units::{Span, parse_span};
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -75,7 +75,7 @@ fn unready(members: &[Member]) -> String {
 mod tests {
     use super::*;
     use crate::commands::cluster::sample::{down, member};
-    use quartet_node::operation::admin::wire::Role;
+    use quartet_admin::nodes::Role;
 
     #[test]
     fn nodes_that_do_not_serve_are_named_with_the_reason() {

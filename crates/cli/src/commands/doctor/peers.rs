@@ -1,11 +1,11 @@
 //! Checks whether the other seeds are found by name, and whether the right nodes answer there.
 
 use futures::future::join_all;
+use quartet_admin::nodes::GetNode;
+use quartet_admin::{ANSWER_TIMEOUT, Address, Error};
 use quartet_node::configuration::Config;
 use quartet_node::configuration::cluster::Seed;
-use quartet_node::operation::admin::address::Address;
-use quartet_node::operation::admin::client::{self, Error};
-use quartet_node::operation::admin::members::ANSWER_TIMEOUT;
+use quartet_node::operation::admin::address;
 use tokio::net::lookup_host;
 use tokio::time::timeout;
 
@@ -14,7 +14,7 @@ use super::finding::{Finding, Severity};
 /// Checks all of them at once.
 pub(super) async fn check(config: &Config) -> Vec<Finding> {
     // A fault of this node's certificate has been reported by another check.
-    let own = Address::of(config).ok();
+    let own = address::of(config).ok();
     let others = config.cluster.seeds.iter().filter(|seed| seed.name != config.node.name);
     join_all(others.map(|seed| one(seed, own.as_ref()))).await
 }
@@ -36,7 +36,7 @@ async fn one(seed: &Seed, own: Option<&Address>) -> Finding {
         let found = format!("{address} cannot be asked without this node's certificate");
         return Finding::new(what, Severity::Unknown, found, "");
     };
-    match client::node_status(&own.beside(address.clone()), ANSWER_TIMEOUT).await {
+    match own.beside(address.clone()).ask(GetNode {}).await {
         Ok(status) if status.name == *name => Finding::good(what, format!("answers at {address}")),
         Ok(status) => {
             let found = format!("{} answers at {address}", status.name);

@@ -3,11 +3,10 @@
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 
+use quartet_admin::nodes::GetNode;
 use quartet_node::configuration::Config;
 use quartet_node::edge::listener::tcp;
-use quartet_node::operation::admin::address::Address;
-use quartet_node::operation::admin::client;
-use quartet_node::operation::admin::members::ANSWER_TIMEOUT;
+use quartet_node::operation::admin::address;
 
 use super::finding::{Finding, Severity};
 use crate::port_holder;
@@ -30,8 +29,8 @@ pub(super) async fn check(config: &Config) -> Vec<Finding> {
 
 /// Whether this node is running already, and so has its ports.
 async fn is_running(config: &Config) -> bool {
-    let Ok(own) = Address::of(config) else { return false };
-    let status = client::node_status(&own, ANSWER_TIMEOUT).await;
+    let Ok(own) = address::of(config) else { return false };
+    let status = own.ask(GetNode {}).await;
     status.is_ok_and(|status| status.name == config.node.name)
 }
 

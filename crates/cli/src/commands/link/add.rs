@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::anyhow;
 use clap::Args;
+use quartet_admin::links::{LinkAction, LinkState};
 use quartet_link::{LinkDefinition, LinkPlan};
-use quartet_node::operation::admin::wire::{LinkAction, LinkState};
 
 use super::NamedLink;
 
@@ -132,19 +132,17 @@ pub(super) async fn run(arguments: Arguments) -> anyhow::Result<String> {
     let reply = named
         .change(if arguments.replace { LinkAction::Replace } else { LinkAction::Add }, definition, false)
         .await?;
-    let (mut link, began, members) =
-        (reply.link.unwrap_or_default(), Instant::now(), named.flags.target.members().await?);
-    while matches!(link.state(), LinkState::Starting | LinkState::Unspecified)
-        && began.elapsed() < FIRST_ATTEMPT
+    let (mut link, began, members) = (reply.link, Instant::now(), named.flags.target.members().await?);
+    while matches!(link.state(), LinkState::Starting | LinkState::Unknown) && began.elapsed() < FIRST_ATTEMPT
     {
         tokio::time::sleep(POLL).await;
         link = named.find(&members).await.unwrap_or(link);
     }
     let state = match link.state() {
-        LinkState::Running => format!("and runs on {}", link.node_name),
+        LinkState::Running => format!("and runs on {}", link.node()),
         LinkState::Failing => format!("and keeps its messages while it tries again:\n{}", link.last_error()),
         LinkState::Paused => "and is paused".to_owned(),
-        LinkState::Starting | LinkState::Unspecified => {
+        LinkState::Starting | LinkState::Unknown => {
             "and has not reached its target yet; see quartet link list".to_owned()
         }
     };

@@ -1,7 +1,7 @@
 //! Links as text for people.
 
-use quartet_node::operation::admin::json::link_state;
-use quartet_node::operation::admin::wire::Link;
+use quartet_admin::links::Link;
+use quartet_admin::name_of;
 use quartet_node::words;
 use serde_json::{Map, Value};
 
@@ -27,7 +27,7 @@ pub(super) fn list(links: &[Link]) -> String {
     for link in links {
         table.row(vec![
             Cell::plain(&link.name),
-            Cell::plain(link_state(link.state())),
+            Cell::plain(name_of(link.state())),
             Cell::plain(node(link)),
             Cell::plain(link.position),
             Cell::plain(link.waiting_messages),
@@ -55,7 +55,7 @@ pub(super) fn details(link: &Link) -> String {
     );
     let facts = [
         ("stream", link.stream.clone()),
-        ("state", link_state(link.state()).to_owned()),
+        ("state", name_of(link.state())),
         ("node", node(link).to_owned()),
         ("position", link.position.to_string()),
         (
@@ -85,7 +85,7 @@ fn plain(value: &Value) -> String {
 }
 
 fn node(link: &Link) -> &str {
-    if link.node_name.is_empty() { "-" } else { &link.node_name }
+    link.node.as_deref().unwrap_or("-")
 }
 
 fn oldest(link: &Link) -> String {

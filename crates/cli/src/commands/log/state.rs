@@ -2,9 +2,9 @@
 
 use std::fmt::Write as _;
 
+use quartet_admin::sessions::{Session, SessionState};
 use quartet_broker::{ClusterCommand, Command, LogIndex, NodeId, Statistics, Timestamp};
-use quartet_node::operation::admin::wire::Session;
-use quartet_node::operation::admin::{self, json as admin_json};
+use quartet_node::operation::admin;
 use quartet_node::words;
 use quartet_replica::{DiskInspector, LoggedContent, MemberStatus, Replay};
 use serde_json::{Value, json};
@@ -32,7 +32,7 @@ pub(super) struct ReplayedState {
     statistics: Statistics,
     members: Vec<MemberStatus>,
     /// The client id that was asked for, and its session.
-    session: Option<(String, Option<Session>)>,
+    session: Option<(String, Option<SessionState>)>,
 }
 
 impl ReplayedState {
@@ -133,7 +133,7 @@ impl ReplayedState {
         let session = self
             .session
             .as_ref()
-            .map(|(_, session)| session.as_ref().map(|session| admin_json::session(self.index.0, session)));
+            .map(|(_, session)| session.clone().map(|state| Session { applied: self.index.0, state }));
         json!({
             "kind": "state", "index": self.index.0, "term": self.term, "time": self.time.0,
             "committed": !self.is_open, "behaviour": self.behaviour, "digest": digest(self.digest),

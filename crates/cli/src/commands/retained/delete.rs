@@ -5,9 +5,8 @@ use std::process::ExitCode;
 
 use anyhow::bail;
 use clap::Args;
-use quartet_node::operation::admin::client::{self, removal};
-use quartet_node::operation::admin::members::{ANSWER_TIMEOUT, Member};
-use quartet_node::operation::admin::wire::RetainedReply;
+use quartet_admin::members::Member;
+use quartet_admin::retained::{ListRetained, RemoveRetained};
 use quartet_node::words;
 
 use crate::commands::pages;
@@ -50,8 +49,8 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
         }
     }
     let mut removed = 0;
-    let remove = async |from| removal::remove_retained(&member.address, &filter, from).await;
-    let done = pages::each(&member, remove, |page| {
+    let remove = async |from| member.ask(RemoveRetained { filter: filter.clone(), from, limit: 0 }).await;
+    let done = pages::each(remove, |page, _| {
         removed += page.removed;
         Ok(())
     });
@@ -75,12 +74,12 @@ fn messages(count: u64) -> String {
 /// The number of messages that match now.
 async fn count(member: &Member, filter: &str) -> anyhow::Result<u64> {
     let mut found = 0;
-    let ask = async |from| client::retained(&member.address, filter, from, ANSWER_TIMEOUT).await;
-    let count = |page: RetainedReply| {
+    let ask = async |from| member.ask(ListRetained { filter: filter.to_owned(), from, limit: 0 }).await;
+    pages::each(ask, |page, _| {
         found += u64::try_from(page.messages.len())?;
         Ok(())
-    };
-    pages::each(member, ask, count).await?;
+    })
+    .await?;
     Ok(found)
 }
 

@@ -3,9 +3,7 @@
 use std::process::ExitCode;
 
 use clap::Args;
-use quartet_node::operation::admin::members::ANSWER_TIMEOUT;
-use quartet_node::operation::admin::wire::RetainedReply;
-use quartet_node::operation::admin::{client, json};
+use quartet_admin::retained::{ListRetained, Retained};
 use quartet_node::words;
 
 use crate::commands::pages;
@@ -36,12 +34,13 @@ pub(crate) struct Arguments {
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let member = arguments.target.newest().await?;
-    let ask = async |from| client::retained(&member.address, &arguments.filter, from, ANSWER_TIMEOUT).await;
-    pages::print(&member, ask, arguments.json.then_some(json::retained), table).await?;
+    let ask =
+        async |from| member.ask(ListRetained { filter: arguments.filter.clone(), from, limit: 0 }).await;
+    pages::print(ask, arguments.json, table).await?;
     Ok(ExitCode::SUCCESS)
 }
 
-fn table(page: &RetainedReply) -> Table {
+fn table(page: &Retained) -> Table {
     let columns =
         [("topic", Align::Left), ("QoS", Align::Right), ("size", Align::Right), ("expires in", Align::Right)];
     let mut table = Table::new(&columns).dropping(&["QoS", "expires in"]);

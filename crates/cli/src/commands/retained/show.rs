@@ -5,9 +5,10 @@ use std::process::ExitCode;
 
 use anyhow::{anyhow, ensure};
 use clap::Args;
+use quartet_admin::Error;
+use quartet_admin::retained::GetRetained;
 use quartet_link::message_json::MessageJson;
-use quartet_node::operation::admin::members::ANSWER_TIMEOUT;
-use quartet_node::operation::admin::{client, json};
+use serde_json::json;
 
 use crate::commands::table::escaped;
 use crate::commands::target::Target;
@@ -38,9 +39,9 @@ pub(crate) struct Arguments {
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let member = arguments.target.newest().await?;
-    let reply = client::read_retained(&member.address, arguments.topic, ANSWER_TIMEOUT).await;
+    let reply = member.address.ask(GetRetained { topic: arguments.topic }).await;
     let reply = reply.map_err(|error| match error {
-        client::Error::Absent(why) => anyhow!("{why}; see quartet retained list"),
+        Error::Absent(why) => anyhow!("{why}; see quartet retained list"),
         _ => anyhow!("{} {error}", member.name),
     })?;
     let payload =
@@ -52,7 +53,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     );
     let mut out = std::io::stdout().lock();
     if arguments.json {
-        writeln!(out, "{}", json::retained_message(&reply))?;
+        writeln!(out, "{}", json!(reply))?;
     } else if out.is_terminal() {
         String::from_utf8_lossy(&payload).lines().try_for_each(|line| writeln!(out, "{}", escaped(line)))?;
     } else {

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use anyhow::bail;
 use clap::Args;
-use quartet_node::operation::admin::client::removal;
+use quartet_admin::sessions::EndSession;
 
 use crate::commands::target::Target;
 
@@ -32,10 +32,7 @@ pub(crate) struct Arguments {
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let Arguments { client_id, target } = arguments;
-    let member = target.newest().await?;
-    let reply = removal::end_session(&member.address, &client_id).await;
-    let reply = reply.map_err(|error| anyhow::anyhow!("{} {error}", member.name))?;
-    if !reply.ended {
+    if !target.newest().await?.ask(EndSession { client_id: client_id.clone() }).await?.ended {
         bail!("there is no session {client_id:?}");
     }
     writeln!(anstream::stdout(), "the session {client_id:?} has ended")?;

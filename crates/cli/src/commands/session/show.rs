@@ -6,10 +6,9 @@ use std::process::ExitCode;
 
 use anyhow::{Context, bail};
 use clap::Args;
-use quartet_node::operation::admin::members::ANSWER_TIMEOUT;
-use quartet_node::operation::admin::wire::{Session, Share, Step, Will};
-use quartet_node::operation::admin::{client, json};
+use quartet_admin::sessions::{FindSession, Session, SessionState, Share, Step, Will};
 use quartet_node::words;
+use serde_json::json;
 
 use crate::commands::style::{FAINT, STRONG, WARNING};
 use crate::commands::table::{Align, Cell, Table, escaped};
@@ -42,22 +41,24 @@ pub(crate) struct Arguments {
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let member = arguments.target.newest().await?;
     let client_id = &arguments.client_id;
-    let reply = client::session(&member.address, client_id, ANSWER_TIMEOUT)
+    let reply = member
+        .address
+        .ask(FindSession { client_id: client_id.clone() })
         .await
         .with_context(|| format!("session {client_id:?} cannot be read from {}", member.name))?;
-    let Some(session) = &reply.session else {
+    let Some(state) = reply.state else {
         bail!(
             "there is no session {client_id:?}: it never existed, or it ended (clean start, expiry); {} has applied entry {} of the cluster's \
              log; see quartet session list",
             member.name,
-            reply.applied_index
+            reply.applied
         );
     };
     let mut out = anstream::stdout().lock();
     if arguments.json {
-        writeln!(out, "{:#}", json::session(reply.applied_index, session))?;
+        writeln!(out, "{:#}", json!(Session { applied: reply.applied, state }))?;
     } else {
-        out.write_all(text(session)?.as_bytes())?;
+        out.write_all(text(&state)?.as_bytes())?;
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -74,7 +75,7 @@ fn version(level: u32) -> &'static str {
 /// The direction in which the message of a handshake goes.
 fn direction(step: Step) -> &'static str {
     match step {
-        Step::Unspecified => "?",
+        Step::Unknown => "?",
         Step::AwaitingPubrel => "← client",
         Step::AwaitingPuback | Step::AwaitingPubrec | Step::AwaitingPubcomp => "→ client",
     }
@@ -83,7 +84,7 @@ fn direction(step: Step) -> &'static str {
 /// The step of a handshake, in words.
 fn step(step: Step) -> &'static str {
     match step {
-        Step::Unspecified => {
+        Step::Unknown => {
             "in a step that this version of quartet does not know; use the version that the nodes run"
         }
         Step::AwaitingPubrel => "QoS 2  PUBREC sent, awaiting PUBREL",
@@ -93,7 +94,7 @@ fn step(step: Step) -> &'static str {
     }
 }
 
-fn expiry(session: &Session) -> String {
+fn expiry(session: &SessionState) -> String {
     match (session.session_expiry, session.expires_in_milliseconds) {
         (_, Some(left)) => format!("ends in {} unless the client returns", words::span(left)),
         (u32::MAX, None) => "never expires".to_owned(),
@@ -113,7 +114,7 @@ fn will_due(will: &Will) -> String {
 }
 
 /// The session as text.
-pub(crate) fn text(session: &Session) -> Result<String, std::fmt::Error> {
+pub(crate) fn text(session: &SessionState) -> Result<String, std::fmt::Error> {
     let mut text = String::new();
     writeln!(
         text,
@@ -126,11 +127,11 @@ pub(crate) fn text(session: &Session) -> Result<String, std::fmt::Error> {
         Some(connection) => writeln!(
             text,
             "connected   to {} (boot {}, connection {}), since log index {}",
-            connection.node_name, connection.boot, connection.serial, connection.since_index
+            connection.node, connection.boot, connection.serial, connection.since
         )?,
         None => writeln!(text, "connected   {WARNING}no{WARNING:#}")?,
     }
-    let queue = session.queue.unwrap_or_default();
+    let queue = &session.queue;
     write!(
         text,
         "queue       {} waiting, {}",
@@ -151,7 +152,7 @@ pub(crate) fn text(session: &Session) -> Result<String, std::fmt::Error> {
     Ok(text)
 }
 
-fn subscriptions(text: &mut String, session: &Session) -> std::fmt::Result {
+fn subscriptions(text: &mut String, session: &SessionState) -> std::fmt::Result {
     if session.subscriptions.is_empty() {
         return writeln!(text, "\nno subscriptions");
     }
@@ -190,7 +191,7 @@ fn share(share: &Share) -> String {
     }
 }
 
-fn handshakes(text: &mut String, session: &Session) -> std::fmt::Result {
+fn handshakes(text: &mut String, session: &SessionState) -> std::fmt::Result {
     if session.handshakes.is_empty() {
         return writeln!(text, "\nno open handshakes");
     }
@@ -216,19 +217,19 @@ fn left_out(text: &mut String, count: u64) -> std::fmt::Result {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quartet_node::operation::admin::wire::{Connection, Handshake, Queue, Subscription};
+    use quartet_admin::sessions::{Connection, Handshake, Queue, Subscription};
 
-    fn session() -> Session {
-        Session {
-            user: String::new(),
+    fn session() -> SessionState {
+        SessionState {
+            user: None,
             client_id: "alice".into(),
             protocol_level: 5,
             connection: Some(Connection {
                 node_id: 2,
                 boot: 4,
                 serial: 17,
-                node_name: "node-2".into(),
-                since_index: 815,
+                node: "node-2".into(),
+                since: 815,
             }),
             session_expiry: 86_400,
             expires_in_milliseconds: None,
@@ -240,7 +241,7 @@ mod tests {
                 identifier: 7,
                 share: None,
             }],
-            queue: Some(Queue { messages: 3, bytes: 2048, overflowed: 0 }),
+            queue: Queue { messages: 3, bytes: 2048, overflowed: 0 },
             handshakes: vec![
                 Handshake { packet_id: 7, step: Step::AwaitingPubrel.into() },
                 Handshake { packet_id: 12, step: Step::AwaitingPubcomp.into() },
@@ -257,7 +258,7 @@ mod tests {
         }
     }
 
-    fn plain(session: &Session) -> String {
+    fn plain(session: &SessionState) -> String {
         anstream::adapter::strip_str(&text(session).expect("text")).to_string()
     }
 
@@ -281,12 +282,12 @@ mod tests {
 
     #[test]
     fn an_idle_session_is_described() {
-        let quiet = Session {
+        let quiet = SessionState {
             connection: None,
             expires_in_milliseconds: Some(90_000),
             subscriptions: Vec::new(),
             handshakes: Vec::new(),
-            queue: Some(Queue { messages: 1, bytes: 5, overflowed: 9 }),
+            queue: Queue { messages: 1, bytes: 5, overflowed: 9 },
             will: session().will.map(|will| Will { due_in_milliseconds: Some(9_000), ..will }),
             ..session()
         };
@@ -310,14 +311,14 @@ mod tests {
         let mut session = session();
         session.subscriptions[0].share = Some(share(4));
         assert!(plain(&session).contains("1 message waiting, 12 B; 4 not enqueued, it was full"));
-        let value = json::session(0, &session);
+        let value = json!(session);
         assert_eq!(value["subscriptions"][0]["share"]["members"], 3);
     }
 
     #[test]
     fn json_keeps_its_words() {
         let session = session();
-        let value = json::session(900, &session);
+        let value = json!(session);
         assert_eq!(value["handshakes"][0]["direction"], "from-client");
         assert_eq!(value["handshakes"][1]["step"], "awaiting-pubcomp");
         assert_eq!(value["connection"]["node"], "node-2");

@@ -3,9 +3,7 @@
 use std::process::ExitCode;
 
 use clap::Args;
-use quartet_node::operation::admin::members::ANSWER_TIMEOUT;
-use quartet_node::operation::admin::wire::SubscriptionsReply;
-use quartet_node::operation::admin::{client, json};
+use quartet_admin::sessions::{ListSubscriptions, Subscriptions};
 
 use crate::commands::pages;
 use crate::commands::table::{Align, Cell, Table};
@@ -44,44 +42,39 @@ pub(crate) struct Arguments {
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let member = arguments.target.newest().await?;
     let ask =
-        async |from| client::subscriptions(&member.address, &arguments.topic, from, ANSWER_TIMEOUT).await;
-    pages::print(
-        &member,
-        ask,
-        arguments.json.then_some(json::subscriptions),
-        if arguments.access { access_table } else { table },
-    )
-    .await?;
+        async |from| member.ask(ListSubscriptions { topic: arguments.topic.clone(), from, limit: 0 }).await;
+    pages::print(ask, arguments.json, if arguments.access { access_table } else { table }).await?;
     Ok(ExitCode::SUCCESS)
 }
 
-fn access_table(page: &SubscriptionsReply) -> Table {
+fn access_table(page: &Subscriptions) -> Table {
     let mut table = Table::new(&[("client", Align::Left), ("filter", Align::Left), ("access", Align::Left)]);
     for one in &page.subscriptions {
-        let Some(subscription) = &one.subscription else { continue };
         let access = match &one.access {
             Some(access) => {
                 format!("{} {}", if access.allowed { "allowed" } else { "denied" }, access.reason)
             }
             None => "unknown".to_owned(),
         };
-        table.row(vec![Cell::plain(&one.client_id), Cell::plain(&subscription.filter), Cell::plain(access)]);
+        table.row(vec![
+            Cell::plain(&one.client_id),
+            Cell::plain(&one.subscription.filter),
+            Cell::plain(access),
+        ]);
     }
     table
 }
 
-fn table(page: &SubscriptionsReply) -> Table {
+fn table(page: &Subscriptions) -> Table {
     let columns =
         [("client", Align::Left), ("node", Align::Left), ("QoS", Align::Right), ("filter", Align::Left)];
     let mut table = Table::new(&columns).dropping(&["node", "QoS"]);
     for one in &page.subscriptions {
-        let Some(subscription) = &one.subscription else { continue };
-        let node = if one.node_name.is_empty() { "-" } else { &one.node_name };
         table.row(vec![
             Cell::plain(&one.client_id),
-            Cell::plain(node),
-            Cell::plain(subscription.qos),
-            Cell::plain(&subscription.filter),
+            Cell::plain(one.node.as_deref().unwrap_or("-")),
+            Cell::plain(one.subscription.qos),
+            Cell::plain(&one.subscription.filter),
         ]);
     }
     table

@@ -1,29 +1,73 @@
-//! The calls about the access list.
+//! Reads, tests and loads the access list.
 
-use quartet_broker::LogIndex;
-use quartet_replica::{AccessLoad, Replica};
+use quartet_access::{Problem, Subject};
+use quartet_admin::Perform;
+use quartet_admin::access::{
+    AccessChanges, AccessList, Action, Decision, GetAccessList, LoadAccessList, NewAccessList,
+    ReplaceAccessList, TestAccess,
+};
+use quartet_broker::{AccessState, LogIndex};
+use quartet_replica::AccessLoad;
+use tonic::Status;
 
-use super::refused::refused;
-use super::wire::{AccessListReply, LoadAccessListRequest};
+use super::scan::in_turn;
+use super::service::{Service, refused, topic_filter, topic_name};
 
-/// The list in force.
-pub(super) fn in_force(replica: &Replica) -> AccessListReply {
-    let access = replica.access().borrow().clone();
-    let text = access.list.text().to_owned();
-    AccessListReply { text, loaded_index: access.loaded_at.0, ..AccessListReply::default() }
+fn in_force(service: &Service) -> AccessState {
+    service.replica().access().borrow().clone()
 }
 
-/// Loads another list.
-///
-/// # Errors
-/// FAILED_PRECONDITION with one line.
-pub(super) async fn load(
-    replica: &Replica,
-    request: LoadAccessListRequest,
-) -> Result<AccessListReply, tonic::Status> {
-    let LoadAccessListRequest { text, replaces_index, .. } = request;
-    let load = AccessLoad { text: text.into(), replaces: LogIndex(replaces_index), from_file: false };
-    replica.load_access(load).await.map_err(refused)?;
-    tracing::info!("another access list is in force: {:?}", replica.access().borrow().list);
-    Ok(in_force(replica))
+impl Perform<GetAccessList> for Service {
+    async fn perform(&self, _: GetAccessList) -> Result<AccessList, Status> {
+        let AccessState { list, loaded_at, .. } = in_force(self);
+        let (text, rules) = (list.text().to_owned(), list.len() as u64);
+        Ok(AccessList { cluster_id: self.cluster_id(), text, loaded: loaded_at.0, rules })
+    }
+}
+
+impl Perform<TestAccess> for Service {
+    async fn perform(&self, request: TestAccess) -> Result<Decision, Status> {
+        let TestAccess { user, client_id, action, topic } = &request;
+        let (list, subject) = (in_force(self).list, Subject { user, client_id });
+        let decision = match action {
+            Action::Publish => list.decide(subject, quartet_access::Action::Publish, &topic_name(topic)?),
+            Action::Receive => list.decide(subject, quartet_access::Action::Receive, &topic_name(topic)?),
+            Action::Subscribe => list.decide_filter(subject, &topic_filter(topic)?),
+        };
+        Ok(Decision { allowed: decision.allowed, reason: list.reason(decision) })
+    }
+}
+
+impl Perform<LoadAccessList> for Service {
+    async fn perform(&self, request: LoadAccessList) -> Result<AccessChanges, Status> {
+        let NewAccessList { text, replaces } = request.body;
+        let AccessState { list: old, loaded_at, .. } = in_force(self);
+        if replaces.is_some_and(|seen| seen != loaded_at.0) {
+            return Err(refused(
+                "another list was loaded in the meantime; read it, and make your change to it",
+            ));
+        }
+        let compare =
+            move || quartet_access::AccessList::parse_typed(&text).map(|list| (old.changes_to(&list), list));
+        let line =
+            |problem: &Problem| format!("line {}, column {}: {}", problem.line, problem.column, problem.text);
+        let (changes, list) = in_turn(compare).await?.map_err(|problems| {
+            Status::invalid_argument(problems.iter().map(line).collect::<Vec<_>>().join("\n"))
+        })?;
+        if !request.dry_run {
+            self.perform(ReplaceAccessList { text: list.text().to_owned(), replaces: loaded_at.0 }).await?;
+        }
+        let (added, removed) = changes.keys().cloned().partition(|rule| changes[rule] > 0);
+        Ok(AccessChanges { added, removed, rules: list.len() as u64 })
+    }
+}
+
+impl Perform<ReplaceAccessList> for Service {
+    async fn perform(&self, request: ReplaceAccessList) -> Result<AccessList, Status> {
+        let load =
+            AccessLoad { text: request.text.into(), replaces: LogIndex(request.replaces), from_file: false };
+        self.replica().load_access(load).await.map_err(refused)?;
+        tracing::info!("another access list is in force: {:?}", in_force(self).list);
+        self.perform(GetAccessList {}).await
+    }
 }

@@ -1,65 +1,48 @@
-//! The address of a node for operators.
+//! Addresses of nodes for operators, from a configuration or from the files of a certificate.
 
-use std::fmt;
+use futures::future::BoxFuture;
+use quartet_admin::{Address, Dial, Error};
+use tonic::transport::{self, Channel, Endpoint};
 
 use crate::configuration::Config;
-use crate::edge::grpc::connector::ClientTls;
-use crate::edge::tls::{TlsConfigs, TlsFileError};
+use crate::edge::grpc::connector::{ClientTls, Connector, WrongNode};
+use crate::edge::tls::{self, TlsConfigs, TlsFileError};
 
-/// A node's `host:port`, and the certificate to show there if it speaks TLS.
-#[derive(Clone)]
-pub struct Address {
-    at: String,
-    shown: Option<ClientTls>,
+/// A node that speaks TLS, with the certificate in these files.
+///
+/// # Errors
+/// The first fault of the files.
+pub fn certified(at: impl Into<String>, files: &tls::Config) -> Result<Address, TlsFileError> {
+    Ok(Address::plain(at).with_tls(Connector::to_any(ClientTls::Once(TlsConfigs::read(files)?.client))))
 }
 
-impl Address {
-    /// A node that speaks plain TCP.
-    pub fn plain(at: impl Into<String>) -> Self {
-        Self { at: at.into(), shown: None }
+/// The node with this configuration, with its own certificate.
+///
+/// # Errors
+/// The first fault of its files.
+pub fn of(config: &Config) -> Result<Address, TlsFileError> {
+    let at = config.cluster.address.to_string();
+    match &config.cluster.certificates {
+        Some(certificates) => certified(at, &certificates.of_operator()),
+        None => Ok(Address::plain(at)),
+    }
+}
+
+impl Dial for Connector {
+    fn connect(&self, endpoint: Endpoint) -> BoxFuture<'static, Result<Channel, transport::Error>> {
+        let connector = self.clone();
+        Box::pin(async move { endpoint.connect_with_connector(connector).await })
     }
 
-    /// A node that speaks TLS, with the certificate in these files.
-    ///
-    /// # Errors
-    /// The first fault of the files.
-    pub fn certified(at: impl Into<String>, files: &crate::edge::tls::Config) -> Result<Self, TlsFileError> {
-        let client = TlsConfigs::read(files)?.client;
-        Ok(Self { at: at.into(), shown: Some(ClientTls::Once(client)) })
-    }
-
-    /// The node with this configuration, with its own certificate.
-    ///
-    /// # Errors
-    /// The first fault of its files.
-    pub fn of(config: &Config) -> Result<Self, TlsFileError> {
-        let at = config.cluster.address.to_string();
-        match &config.cluster.certificates {
-            Some(certificates) => Self::certified(at, &certificates.of_operator()),
-            None => Ok(Self::plain(at)),
+    fn explain(&self, address: &str, cause: &(dyn std::error::Error + 'static)) -> Error {
+        use rustls::{Error as Tls, InvalidMessage::InvalidContentType};
+        let (at, why) = (address.to_owned(), cause.to_string());
+        match cause.downcast_ref::<Tls>() {
+            Some(Tls::InvalidMessage(InvalidContentType)) => Error::NoTls(at),
+            Some(Tls::AlertReceived(alert)) => Error::CertificateRefused(at, format!("{alert:?}")),
+            Some(Tls::InvalidCertificate(_)) => Error::Untrusted(at, why),
+            None if cause.is::<WrongNode>() => Error::Untrusted(at, why),
+            Some(_) | None => Error::Foreign(at, why),
         }
-    }
-
-    /// Another node of the same cluster, with the same certificate.
-    pub fn beside(&self, at: String) -> Self {
-        Self { at, shown: self.shown.clone() }
-    }
-
-    /// The certificate to show there; `None` for plain TCP.
-    pub(super) fn shown(&self) -> Option<&ClientTls> {
-        self.shown.as_ref()
-    }
-}
-
-impl fmt::Display for Address {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.at)
-    }
-}
-
-impl fmt::Debug for Address {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let tls = if self.shown.is_some() { " (TLS)" } else { "" };
-        write!(f, "{}{tls}", self.at)
     }
 }

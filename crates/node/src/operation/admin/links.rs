@@ -1,10 +1,12 @@
-//! The calls that show and change links.
+//! Shows and changes links.
 
-use std::time::Duration;
-
+use quartet_admin::links::{
+    ChangeLink, ChangedLink, GetLink, Link, LinkAction, LinkState, Links, LinksHere, ListLinks, PauseLink,
+    PutLink, RemoveLink, ResumeLink,
+};
+use quartet_admin::{Perform, everywhere};
 use quartet_broker::{
-    Broker, ChangeLink, ClusterCommand, LINKS_SINCE, LinkChange, LinkView, MAXIMUM_LINKS, link_client_id,
-    release_with,
+    Broker, ClusterCommand, LINKS_SINCE, LinkChange, LinkView, MAXIMUM_LINKS, link_client_id, release_with,
 };
 use quartet_link::{LinkDefinition, LinkPlan};
 use quartet_link_runner::RunnerState;
@@ -12,26 +14,79 @@ use quartet_packet::Utf8String;
 use quartet_replica::Replica;
 use tonic::Status;
 
-use super::refused::refused;
-use super::status::node_name;
-use super::wire::{ChangeLinkReply, ChangeLinkRequest, Link, LinkAction, LinkState, LinksReply};
+use super::service::{Service, refused};
+use super::status::{milliseconds, node_name};
 use crate::clients::internal_connection::ANSWER_TIMEOUT;
 use crate::links::stream_name;
 use crate::metrics::links::LinkReport;
 use crate::operation::handle::Handle;
 use crate::words;
 
+impl Perform<LinksHere> for Service {
+    async fn perform(&self, _: LinksHere) -> Result<Links, Status> {
+        Ok(Links {
+            cluster_id: self.cluster_id(),
+            applied: self.replica().status().applied.0,
+            links: list(&self.handle),
+        })
+    }
+}
+
+impl Perform<ListLinks> for Service {
+    async fn perform(&self, _: ListLinks) -> Result<Links, Status> {
+        Ok(Links { links: everywhere::links(&self.nodes()?, list(&self.handle)).await, ..Links::default() })
+    }
+}
+
+impl Perform<GetLink> for Service {
+    async fn perform(&self, request: GetLink) -> Result<Link, Status> {
+        let found =
+            self.perform(ListLinks {}).await?.links.into_iter().find(|link| link.name == request.name);
+        found.ok_or_else(|| Status::not_found("there is no such link"))
+    }
+}
+
+impl Perform<PutLink> for Service {
+    async fn perform(&self, PutLink { name, body }: PutLink) -> Result<ChangedLink, Status> {
+        change(&self.handle, ChangeLink { definition: body, ..ChangeLink::new(name, LinkAction::Replace) })
+            .await
+    }
+}
+
+impl Perform<RemoveLink> for Service {
+    async fn perform(&self, RemoveLink { name, force }: RemoveLink) -> Result<ChangedLink, Status> {
+        change(&self.handle, ChangeLink { force, ..ChangeLink::new(name, LinkAction::Remove) }).await
+    }
+}
+
+impl Perform<PauseLink> for Service {
+    async fn perform(&self, request: PauseLink) -> Result<ChangedLink, Status> {
+        change(&self.handle, ChangeLink::new(request.name, LinkAction::Pause)).await
+    }
+}
+
+impl Perform<ResumeLink> for Service {
+    async fn perform(&self, request: ResumeLink) -> Result<ChangedLink, Status> {
+        change(&self.handle, ChangeLink::new(request.name, LinkAction::Resume)).await
+    }
+}
+
+impl Perform<ChangeLink> for Service {
+    async fn perform(&self, request: ChangeLink) -> Result<ChangedLink, Status> {
+        change(&self.handle, request).await
+    }
+}
+
 /// All links, as this node knows them.
-pub(super) fn list(handle: &Handle) -> LinksReply {
+fn list(handle: &Handle) -> Vec<Link> {
     let status = handle.replica.status();
-    let milliseconds = |span: Duration| u64::try_from(span.as_millis()).unwrap_or(u64::MAX);
     let link = |LinkReport { view, oldest, progress }| {
         let state = match (progress.as_ref().map(|progress| progress.state), view.runner) {
             _ if view.link.paused => LinkState::Paused,
             (Some(RunnerState::Connecting), _) | (None, None) => LinkState::Starting,
             (Some(RunnerState::Running), _) => LinkState::Running,
             (Some(RunnerState::Failing), _) => LinkState::Failing,
-            (None, Some(_)) => LinkState::Unspecified,
+            (None, Some(_)) => LinkState::Unknown,
         };
         let progress = progress.unwrap_or_default();
         let (last_error, at) = progress.last_error.unzip();
@@ -40,10 +95,7 @@ pub(super) fn list(handle: &Handle) -> LinksReply {
             definition: view.link.definition.to_string(),
             stream: stream_name(status.cluster_id, &view),
             state: state.into(),
-            node_name: view
-                .runner
-                .map(|runner| node_name(&status.members, runner.node.0))
-                .unwrap_or_default(),
+            node: view.runner.map(|runner| node_name(&status.members, runner.node.0)),
             position: view.position(),
             waiting_messages: view.queued + view.inflight,
             waiting_bytes: view.waiting_bytes,
@@ -55,8 +107,7 @@ pub(super) fn list(handle: &Handle) -> LinksReply {
             last_error_milliseconds_ago: at.map(|at| milliseconds(at.elapsed())),
         }
     };
-    let links = handle.links.reports(&handle.replica).into_iter().map(link).collect();
-    LinksReply { applied_index: status.applied.0, links, ..LinksReply::default() }
+    handle.links.reports(&handle.replica).into_iter().map(link).collect()
 }
 
 /// Refuses what belongs to the behaviour of links, until that is in force.
@@ -71,7 +122,7 @@ pub(super) fn check_behaviour(replica: &Replica, what: &str) -> Result<(), Statu
 }
 
 /// Changes a link, and waits until that is applied here. Repeating a request changes nothing.
-pub(super) async fn change(handle: &Handle, request: ChangeLinkRequest) -> Result<ChangeLinkReply, Status> {
+async fn change(handle: &Handle, request: ChangeLink) -> Result<ChangedLink, Status> {
     let (replica, name) = (&handle.replica, request.name.as_str());
     if !handle.context.serves() {
         return Err(refused("this node has no leader or lags behind; see quartet cluster status"));
@@ -79,7 +130,7 @@ pub(super) async fn change(handle: &Handle, request: ChangeLinkRequest) -> Resul
     check_behaviour(replica, "links")?;
     let (read_at, before) = replica.read(|broker| (broker.index(), broker.link(name)));
     let change = match (request.action(), &before) {
-        (LinkAction::Unspecified, _) => {
+        (LinkAction::Unknown, _) => {
             return Err(Status::invalid_argument("this node does not know this action"));
         }
         (LinkAction::Add | LinkAction::Replace, _) => define(replica, &request, before.as_ref())?,
@@ -96,11 +147,15 @@ pub(super) async fn change(handle: &Handle, request: ChangeLinkRequest) -> Resul
         }
         (LinkAction::Remove, _) => LinkChange::Remove,
     };
-    let find = || list(handle).links.into_iter().find(|link| link.name == name);
+    let find = || list(handle).into_iter().find(|link| link.name == name);
     let last_seen = find();
     if !is_done(&change, before.as_ref()) {
         let text = Utf8String::try_from(name).map_err(refused)?;
-        let command = ClusterCommand::ChangeLink(ChangeLink { name: text, read_at, change: change.clone() });
+        let command = ClusterCommand::ChangeLink(quartet_broker::ChangeLink {
+            name: text,
+            read_at,
+            change: change.clone(),
+        });
         let seen = before.as_ref().map(|view| view.link.changed_at);
         let is_decided = |broker: &Broker| broker.link(name).map(|view| view.link.changed_at) != seen;
         let decided = tokio::time::timeout(ANSWER_TIMEOUT, replica.propose_until(&command, is_decided)).await;
@@ -116,7 +171,7 @@ pub(super) async fn change(handle: &Handle, request: ChangeLinkRequest) -> Resul
         }
         tracing::info!(link = name, action = ?request.action(), "an operator has changed a link");
     }
-    Ok(ChangeLinkReply { link: find().or(last_seen), added: before.is_none(), ..ChangeLinkReply::default() })
+    Ok(ChangedLink { link: find().or(last_seen).unwrap_or_default(), added: before.is_none() })
 }
 
 fn is_done(change: &LinkChange, view: Option<&LinkView>) -> bool {
@@ -128,11 +183,7 @@ fn is_done(change: &LinkChange, view: Option<&LinkView>) -> bool {
     }
 }
 
-fn define(
-    replica: &Replica,
-    request: &ChangeLinkRequest,
-    before: Option<&LinkView>,
-) -> Result<LinkChange, Status> {
+fn define(replica: &Replica, request: &ChangeLink, before: Option<&LinkView>) -> Result<LinkChange, Status> {
     let name = request.name.as_str();
     let read = |text: &str| LinkPlan::new(name, LinkDefinition::from_json(text)?);
     let mut plan = read(&request.definition).map_err(Status::invalid_argument)?;

@@ -1,161 +1,88 @@
-//! The status of all members of a cluster. Each member is asked for its own status.
-//!
-//! The command line does so, and a node that gets a request for all members over HTTP.
+//! Changes of the members and of the behaviour, and stops in order.
 
-mod advice;
-mod behaviour;
-mod health;
-pub mod overview;
+use quartet_admin::membership::{
+    AddMember, MembersChanged, NewMember, RemoveMember, ReplaceMember, TransferLeader, Upgrade, Upgraded,
+};
+use quartet_admin::nodes::{Drain, DrainMember, Draining};
+use quartet_admin::{Forward, Perform};
+use quartet_replica::{Error, MembershipChange, UpgradeOutcome};
+use tonic::Status;
 
-use std::time::Duration;
+use super::cluster::failed;
+use super::service::{Service, refused};
+use super::status::milliseconds;
 
-use anyhow::bail;
-use futures::future::join_all;
-
-use super::address::Address;
-use super::client;
-use super::wire::{NodeStatusReply, Role};
-
-pub use advice::advice;
-pub use behaviour::Behaviour;
-pub use health::Health;
-pub use overview::{committed, overview, verdict};
-
-/// Longest time for a node to answer. It answers from memory.
-pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// A member and its status.
-#[derive(Clone, Debug)]
-pub struct Member {
-    /// Its name, or its address if the name is unknown.
-    pub name: String,
-    /// Its address for operators.
-    pub address: Address,
-    /// Whether it has a vote, as far as any node says.
-    pub voter: bool,
-    /// Its status, or why there is none.
-    pub status: Result<NodeStatusReply, client::Error>,
-}
-
-impl Member {
-    /// Its role, if it answers.
-    pub fn role(&self) -> Option<Role> {
-        self.status.as_ref().ok().map(NodeStatusReply::role)
-    }
-
-    /// Whether it answers and serves clients.
-    pub fn serving(&self) -> bool {
-        self.status.as_ref().is_ok_and(|status| status.serving)
-    }
-
-    /// The fault of a member that does not serve clients.
-    pub fn fault(&self) -> Option<String> {
-        match &self.status {
-            Err(_) => Some(format!("{} does not answer", self.name)),
-            Ok(status) if status.serving => None,
-            Ok(status) => Some(format!("{} does not serve ({})", self.name, status.not_serving_reason)),
-        }
+impl Perform<AddMember> for Service {
+    async fn perform(&self, request: AddMember) -> Result<MembersChanged, Status> {
+        self.at_leader(request.body).await
     }
 }
 
-/// The member with the highest applied index, of those that answer: it has everything that the others have.
-pub fn newest_of(members: &[Member]) -> anyhow::Result<&Member> {
-    let answers = members
-        .iter()
-        .filter_map(|member| member.status.as_ref().ok().map(|status| (status.applied_index, member)));
-    if let Some((_, member)) = answers.max_by_key(|(applied, _)| *applied) {
-        return Ok(member);
+impl Perform<NewMember> for Service {
+    async fn perform(&self, request: NewMember) -> Result<MembersChanged, Status> {
+        changed(self.replica().add_member(&request.name, &request.address, request.learner).await)
     }
-    let faults = members
-        .iter()
-        .filter_map(|member| member.status.as_ref().err().map(|error| format!("{} {error}", member.name)));
-    bail!("no node answers: {}", faults.collect::<Vec<_>>().join("; "))
 }
 
-/// Asks these nodes, and further members that they name.
-pub async fn ask(first: &[(Option<String>, Address)]) -> Vec<Member> {
-    let mut members =
-        ask_each(first.iter().map(|(name, address)| (name.clone(), address.clone(), true))).await;
-    let mut others: Vec<(Option<String>, Address, bool)> = Vec::new();
-    let answers = members.iter().filter_map(|member| Some((member, member.status.as_ref().ok()?)));
-    let named: Vec<_> = answers
-        .flat_map(|(member, status)| {
-            status.members.iter().map(|known| (member.address.clone(), known.clone()))
+impl Perform<RemoveMember> for Service {
+    async fn perform(&self, request: RemoveMember) -> Result<MembersChanged, Status> {
+        changed(self.replica().remove_member(&request.name, request.force).await)
+    }
+}
+
+impl Perform<ReplaceMember> for Service {
+    async fn perform(&self, request: ReplaceMember) -> Result<MembersChanged, Status> {
+        let address = Some(request.address.as_str()).filter(|address| !address.is_empty());
+        changed(self.replica().replace_member(&request.name, address, request.force).await)
+    }
+}
+
+impl Perform<TransferLeader> for Service {
+    async fn perform(&self, request: TransferLeader) -> Result<MembersChanged, Status> {
+        let name = Some(request.name.as_str()).filter(|name| !name.is_empty());
+        let leader = self.replica().transfer_leadership_to(name).await.map_err(not_changed)?;
+        Ok(MembersChanged { node_id: leader.0, warnings: Vec::new() })
+    }
+}
+
+impl Perform<Upgrade> for Service {
+    async fn perform(&self, _: Upgrade) -> Result<Upgraded, Status> {
+        let UpgradeOutcome { behaviour, changed } = self.replica().upgrade().await.map_err(not_changed)?;
+        Ok(Upgraded { behaviour: behaviour.into(), changed })
+    }
+}
+
+impl Perform<Drain> for Service {
+    async fn perform(&self, _: Drain) -> Result<Draining, Status> {
+        let reloadable = self.handle.context.reloadable();
+        tracing::info!("an operator asks this node to drain and stop");
+        self.handle.life.ask_to_end();
+        Ok(Draining {
+            wait_milliseconds: milliseconds(reloadable.drain_wait),
+            timeout_milliseconds: milliseconds(reloadable.shutdown_timeout),
+            connections: self.handle.metrics.connections(),
         })
-        .collect();
-    if !named.is_empty() {
-        // A node that no member lists is no member: it was removed, or never added.
-        for member in &mut members {
-            member.voter &= named.iter().any(|(_, known)| known.name == member.name);
-        }
     }
-    for (asked, known) in named {
-        if let Some(member) = members.iter_mut().find(|member| member.name == known.name) {
-            member.voter = known.voter;
-        } else if !others.iter().any(|(name, ..)| name.as_ref() == Some(&known.name)) {
-            others.push((Some(known.name), asked.beside(known.address), known.voter));
-        }
-    }
-    members.extend(ask_each(others).await);
-    members.sort_by(|a, b| a.name.cmp(&b.name));
-    members
 }
 
-async fn ask_each(nodes: impl IntoIterator<Item = (Option<String>, Address, bool)>) -> Vec<Member> {
-    join_all(nodes.into_iter().map(async |(name, address, voter)| {
-        let status = client::node_status(&address, ANSWER_TIMEOUT).await;
-        let said = status.as_ref().ok().map(|status| status.name.clone());
-        Member { name: said.or(name).unwrap_or_else(|| address.to_string()), address, voter, status }
-    }))
-    .await
+impl Perform<DrainMember> for Service {
+    async fn perform(&self, request: DrainMember) -> Result<Draining, Status> {
+        let member = self.nodes()?.into_iter().find(|(name, _)| *name == request.name);
+        let (name, address) = member.ok_or_else(|| Status::not_found("there is no such member"))?;
+        address.ask(Drain {}).await.map_err(|error| failed(&name, error))
+    }
 }
 
-#[cfg(test)]
-pub(crate) mod tests {
-    //! Members for tests.
+fn changed(change: Result<MembershipChange, Error>) -> Result<MembersChanged, Status> {
+    let MembershipChange { node, warnings } = change.map_err(not_changed)?;
+    Ok(MembersChanged { node_id: node.0, warnings })
+}
 
-    use super::*;
-
-    /// `node-<number>` in this role, serving.
-    pub(crate) fn member(number: u64, role: Role) -> Member {
-        let status = NodeStatusReply {
-            cluster_id: "c0ffee".into(),
-            node_id: number,
-            name: format!("node-{number}"),
-            role: role.into(),
-            term: 3,
-            leader_id: 2,
-            last_log_index: 1200,
-            committed_index: 1200,
-            applied_index: 1200 - number,
-            serving: role != Role::Forming,
-            connections: 10 * number,
-            sessions: 64,
-            software_version: "0.1.0".into(),
-            uptime_milliseconds: 1000 * 60 * 61 * number,
-            process_id: 100,
-            ..NodeStatusReply::default()
-        };
-        Member {
-            name: status.name.clone(),
-            address: Address::plain(address(number)),
-            voter: true,
-            status: Ok(status),
-        }
-    }
-
-    /// `node-<number>`, which does not answer.
-    pub(crate) fn down(number: u64) -> Member {
-        let status = Err(client::Error::Refused(address(number)));
-        Member {
-            name: format!("node-{number}"),
-            address: Address::plain(address(number)),
-            voter: true,
-            status,
-        }
-    }
-
-    fn address(number: u64) -> String {
-        format!("127.0.0.1:{}", 2883 + number)
+/// Why a change was refused. By the code the client knows whether to ask another node.
+fn not_changed(error: Error) -> Status {
+    match error {
+        Error::NotLeader { .. } => Status::aborted(error.to_string()),
+        Error::Absent { .. } => Status::not_found(error.to_string()),
+        _ => refused(error),
     }
 }

@@ -14,7 +14,7 @@ const LONGEST: Duration = Duration::from_secs(1);
 static TURN: Semaphore = Semaphore::const_new(1);
 
 /// Runs `work` in its turn, on a thread that may block.
-pub(crate) async fn in_turn<T: Send + 'static>(
+pub(super) async fn in_turn<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Status> {
     let turn = TURN.acquire().await;

@@ -1,22 +1,23 @@
 //! One session in detail.
 
-use quartet_broker::{Inflight, SessionView, Timestamp};
+use quartet_admin::sessions::{Connection, Handshake, Queue, SessionState, Share, Step, Subscription, Will};
+use quartet_broker::{GroupView, Inflight, Principal, SessionView, Timestamp};
+use quartet_packet::TopicFilter;
 use quartet_replica::MemberStatus;
 
 use super::status::node_name;
-use super::wire::{Connection, Handshake, Queue, Session, Step, Subscription, Will};
 
-/// Most handshakes, and most subscriptions, in one reply: more than anybody reads, and far less than a gRPC message may have.
+/// Most handshakes, and most subscriptions, in one answer: more than anybody reads, and far less than a gRPC message may have.
 const MAXIMUM_LISTED: usize = 10_000;
 
 /// A session for operators. `now` is the replicated time.
-pub fn session(view: &SessionView, now: Timestamp, members: &[MemberStatus]) -> Session {
+pub fn session(view: &SessionView, now: Timestamp, members: &[MemberStatus]) -> SessionState {
     let connection = view.connection.map(|connection| Connection {
         node_id: connection.node.0,
         boot: connection.boot.0,
         serial: connection.serial,
-        node_name: node_name(members, connection.node.0),
-        since_index: view.last_connect.0,
+        node: node_name(members, connection.node.0),
+        since: view.last_connect.0,
     });
     let inbound = view.unreleased.iter().map(|id| handshake(id.get(), Step::AwaitingPubrel));
     let outbound = view.inflight.iter().map(|(id, message)| {
@@ -30,22 +31,22 @@ pub fn session(view: &SessionView, now: Timestamp, members: &[MemberStatus]) -> 
         )
     });
     let handshakes = view.unreleased.len() + view.inflight.len();
-    let subscriptions = view.subscriptions.iter().map(|(filter, subscription)| {
-        Subscription::of(filter, subscription, view.groups.iter().find(|group| group.filter == *filter))
+    let subscriptions = view.subscriptions.iter().map(|(filter, one)| {
+        subscription(filter, one, view.groups.iter().find(|group| group.filter == *filter))
     });
-    Session {
+    SessionState {
         client_id: view.client_id.as_str().to_owned(),
-        user: view.principal.0.as_str().to_owned(),
+        user: user(&view.principal),
         protocol_level: view.version.level().into(),
         connection,
         session_expiry: view.session_expiry,
         expires_in_milliseconds: view.expires_at.map(|at| at.0.saturating_sub(now.0)),
         subscriptions: subscriptions.take(MAXIMUM_LISTED).collect(),
-        queue: Some(Queue {
+        queue: Queue {
             messages: view.queued_messages,
             bytes: view.queued_bytes,
             overflowed: view.overflowed,
-        }),
+        },
         handshakes: inbound.chain(outbound).take(MAXIMUM_LISTED).collect(),
         handshakes_left_out: left_out(handshakes),
         subscriptions_left_out: left_out(view.subscriptions.len()),
@@ -57,6 +58,32 @@ pub fn session(view: &SessionView, now: Timestamp, members: &[MemberStatus]) -> 
             due_in_milliseconds: will.due_at.map(|at| at.0.saturating_sub(now.0)),
         }),
     }
+}
+
+/// One subscription, with its group if it is shared.
+pub(super) fn subscription(
+    filter: &TopicFilter,
+    one: &quartet_broker::Subscription,
+    group: Option<&GroupView>,
+) -> Subscription {
+    Subscription {
+        filter: filter.as_str().to_owned(),
+        qos: one.options.qos.value().into(),
+        no_local: one.options.no_local,
+        retain_as_published: one.options.retain_as_published,
+        identifier: one.identifier.map_or(0, Into::into),
+        share: group.map(|group| Share {
+            members: group.members,
+            messages: group.waiting_messages,
+            bytes: group.waiting_bytes,
+            overflowed: group.overflowed,
+        }),
+    }
+}
+
+/// `None` for an anonymous client.
+pub(super) fn user(principal: &Principal) -> Option<String> {
+    Some(principal.0.as_str().to_owned()).filter(|name| !name.is_empty())
 }
 
 fn handshake(packet_id: u16, step: Step) -> Handshake {
@@ -172,7 +199,7 @@ mod tests {
         let view = broker.session("alice").expect("there");
         let session = session(&view, broker.time(), &members());
         let connection = session.connection.expect("connected");
-        assert_eq!((connection.node_name.as_str(), connection.since_index), ("node-2", 3));
+        assert_eq!((connection.node.as_str(), connection.since), ("node-2", 3));
         let handshakes: Vec<_> = session.handshakes.iter().map(|one| (one.packet_id, one.step())).collect();
         assert_eq!(
             handshakes,

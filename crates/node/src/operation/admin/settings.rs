@@ -5,12 +5,14 @@
 
 use std::time::Duration;
 
+use quartet_admin::Perform;
+use quartet_admin::settings::{self as answers, ChangeSettings, GetSettings, Setting};
 use quartet_broker::{Broker, ClusterCommand, Configure, Settings};
 use quartet_replica::{Replica, Role};
 use tokio::time::{Instant, timeout};
+use tonic::Status;
 
-use super::refused::refused;
-use super::wire::{Setting, SettingsReply};
+use super::service::{Service, refused};
 use crate::configuration::settings;
 
 /// The time after which a change is proposed again: it may be lost with the leader that took it.
@@ -22,8 +24,22 @@ const MAXIMUM_WAIT: Duration = Duration::from_secs(10);
 /// How often the applied settings are compared with the wanted ones.
 const POLL: Duration = Duration::from_millis(10);
 
+impl Perform<GetSettings> for Service {
+    async fn perform(&self, _: GetSettings) -> Result<answers::Settings, Status> {
+        let now = read(self.replica()).await;
+        Ok(answers::Settings { cluster_id: self.cluster_id(), settings: listed(&now, &now) })
+    }
+}
+
+impl Perform<ChangeSettings> for Service {
+    async fn perform(&self, request: ChangeSettings) -> Result<answers::Settings, Status> {
+        let (now, before) = change(self.replica(), &self.changes, &request.assignments).await?;
+        Ok(answers::Settings { cluster_id: self.cluster_id(), settings: listed(&now, &before) })
+    }
+}
+
 /// The settings as they are, and as they were before a change.
-pub(super) fn reply(now: &Settings, before: &Settings) -> SettingsReply {
+fn listed(now: &Settings, before: &Settings) -> Vec<Setting> {
     // All three have the same keys in the same order.
     let (before, default) = (settings::keys(before), settings::keys(&Settings::of_new_clusters()));
     let toml = |value: Option<(String, _)>| value.map(|(toml, _)| toml);
@@ -40,11 +56,11 @@ pub(super) fn reply(now: &Settings, before: &Settings) -> SettingsReply {
                 changed,
             }
         });
-    SettingsReply { settings: settings.collect(), ..SettingsReply::default() }
+    settings.collect()
 }
 
 /// The settings in force.
-pub(super) async fn read(replica: &Replica) -> Settings {
+async fn read(replica: &Replica) -> Settings {
     replica.inspect(|broker| broker.settings().clone()).await
 }
 
@@ -52,14 +68,14 @@ pub(super) async fn read(replica: &Replica) -> Settings {
 ///
 /// # Errors
 /// ABORTED if this node does not lead, FAILED_PRECONDITION with the faults of the request, one a line.
-pub(super) async fn change(
+async fn change(
     replica: &Replica,
     alone: &tokio::sync::Mutex<()>,
     assignments: &[String],
-) -> Result<(Settings, Settings), tonic::Status> {
+) -> Result<(Settings, Settings), Status> {
     let _alone = alone.lock().await;
     if replica.status().role != Role::Leader {
-        return Err(tonic::Status::aborted("this node does not lead"));
+        return Err(Status::aborted("this node does not lead"));
     }
     let before = read(replica).await;
     let wanted = settings::changed(&before, assignments).map_err(refused)?;
@@ -71,7 +87,7 @@ pub(super) async fn change(
             MAXIMUM_WAIT.as_secs()
         )));
     }
-    for setting in reply(&wanted, &before).settings.into_iter().filter(|setting| setting.changed) {
+    for setting in listed(&wanted, &before).into_iter().filter(|setting| setting.changed) {
         tracing::info!("settings: {} = {}", setting.key, setting.value.as_deref().unwrap_or("never"));
     }
     Ok((wanted, before))

@@ -1,26 +1,50 @@
-//! The status of this node.
+//! The status of this node and of all.
 
 use std::time::Duration;
 
+use quartet_admin::Perform;
+use quartet_admin::members::{self, Health};
+use quartet_admin::nodes::{
+    self, Digests, GetMetrics, GetNode, KnownMember, ListNodes, Metrics, Node, Nodes, Verdict,
+};
 use quartet_broker::{Broker, DigestVerdict};
-use quartet_replica::{MemberStatus, Role, Status};
+use quartet_replica::{MemberStatus, Role};
+use tonic::Status;
 
-use super::wire::{self, Digests, Member, NodeStatusReply, Verdict};
+use super::Service;
 use crate::operation::handle::Handle;
 
-/// The reply about this node.
-pub(super) fn node(handle: &Handle) -> NodeStatusReply {
+impl Perform<GetNode> for Service {
+    async fn perform(&self, _: GetNode) -> Result<Node, Status> {
+        Ok(node(&self.handle, self.cluster_id()))
+    }
+}
+
+impl Perform<ListNodes> for Service {
+    async fn perform(&self, _: ListNodes) -> Result<Nodes, Status> {
+        let members = members::ask(&[(Some(self.replica().status().name), self.address()?)]).await;
+        Ok(members::overview(&members, &Health::of(&members)))
+    }
+}
+
+impl Perform<GetMetrics> for Service {
+    async fn perform(&self, _: GetMetrics) -> Result<Metrics, Status> {
+        Ok(Metrics { text: self.handle.metrics_text(&self.replica().status()) })
+    }
+}
+
+fn node(handle: &Handle, cluster_id: String) -> Node {
     let status = handle.replica.status();
     let role = match status.role {
-        Role::Forming => wire::Role::Forming,
-        Role::Learner => wire::Role::Learner,
-        Role::Follower => wire::Role::Follower,
-        Role::Candidate => wire::Role::Candidate,
-        Role::Leader => wire::Role::Leader,
-        Role::Stopped => wire::Role::Stopped,
+        Role::Forming => nodes::Role::Forming,
+        Role::Learner => nodes::Role::Learner,
+        Role::Follower => nodes::Role::Follower,
+        Role::Candidate => nodes::Role::Candidate,
+        Role::Leader => nodes::Role::Leader,
+        Role::Stopped => nodes::Role::Stopped,
     };
     let serving = status.serving.is_yes();
-    let members = status.members.iter().map(|member| Member {
+    let members = status.members.iter().map(|member| KnownMember {
         node_id: member.node.0,
         name: member.name.clone(),
         address: member.peer_address.clone(),
@@ -32,15 +56,16 @@ pub(super) fn node(handle: &Handle) -> NodeStatusReply {
     let per_second = |loads: [u64; 3]| loads.map(|load| (load / 600_000) as f64 / 100.0).to_vec();
     let [received_per_second, sent_per_second] =
         handle.replica.read(Broker::message_loads).map(|both| both.map(per_second)).unwrap_or_default();
-    NodeStatusReply {
+    Node {
+        cluster_id,
         node_id: status.node.map_or(0, |node| node.0),
         name: status.name.clone(),
         role: role.into(),
         term: status.term,
         leader_id: status.leader.map_or(0, |node| node.0),
-        last_log_index: status.last_log.0,
-        committed_index: status.committed.0,
-        applied_index: status.applied.0,
+        last_log: status.last_log.0,
+        committed: status.committed.0,
+        applied: status.applied.0,
         serving,
         not_serving_reason: if serving { String::new() } else { status.serving.reason().to_owned() },
         connections: handle.metrics.connections(),
@@ -49,7 +74,7 @@ pub(super) fn node(handle: &Handle) -> NodeStatusReply {
         queued_messages: status.statistics.queued_messages,
         overflowed_messages: status.statistics.counters.overflowed,
         poisoned_commands: status.statistics.counters.poisoned,
-        software_version: env!("CARGO_PKG_VERSION").to_owned(),
+        version: env!("CARGO_PKG_VERSION").to_owned(),
         uptime_milliseconds: milliseconds(handle.started.elapsed()),
         process_id: std::process::id(),
         boot: status.origin.map_or(0, |origin| origin.boot.0),
@@ -64,11 +89,11 @@ pub(super) fn node(handle: &Handle) -> NodeStatusReply {
         messages_sent: traffic.publishes_sent,
         received_per_second,
         sent_per_second,
-        ..NodeStatusReply::default()
+        test_switches: quartet_replica::test_switches().into_iter().map(str::to_owned).collect(),
     }
 }
 
-fn digests(status: &Status) -> Digests {
+fn digests(status: &quartet_replica::Status) -> Digests {
     let Some((index, verdict)) = &status.voted else { return Digests::default() };
     let (verdict, differing) = match verdict {
         DigestVerdict::Agreed(_) => (Verdict::Agreed, Vec::new()),
@@ -76,7 +101,7 @@ fn digests(status: &Status) -> Digests {
             (Verdict::Minority, differing.iter().map(|node| node.0).collect())
         }
         DigestVerdict::Split => (Verdict::Split, Vec::new()),
-        DigestVerdict::Waiting => (Verdict::Unspecified, Vec::new()),
+        DigestVerdict::Waiting => (Verdict::None, Vec::new()),
     };
     Digests { index: index.0, verdict: verdict.into(), differing }
 }

@@ -1,62 +1,54 @@
-//! The call that follows the packets of one client.
+//! Follows the packets of one client.
 
 use std::time::Duration;
 
 use futures::StreamExt;
 use futures::future::join_all;
 use futures::stream::{self, BoxStream};
-use tonic::Streaming;
+use quartet_admin::exchanges::TraceLine;
+use quartet_admin::sessions::{TraceHere, TracedPacket};
+use quartet_admin::{Address, Error, Parts, Perform};
+use tonic::Status;
 
-use super::address::Address;
 use super::cluster::failed;
-use super::members::ANSWER_TIMEOUT;
-use super::refused::refused;
-use super::wire::TraceLine;
-use super::{Service, client};
+use super::service::{Service, refused};
 use crate::clients::trace::TraceEvent;
-use crate::operation::handle::Handle;
 
 /// Pause before a node is asked again whose trace has ended.
 const ASK_AGAIN: Duration = Duration::from_secs(1);
 
-/// A line for each packet, until the operator ends the call.
-pub(super) type Lines = BoxStream<'static, Result<TraceLine, tonic::Status>>;
-
-/// Begins a trace.
-///
-/// # Errors
-/// FAILED_PRECONDITION: no more traces are allowed at the same time.
-pub(super) fn begin(handle: &Handle, client_id: String) -> Result<Lines, tonic::Status> {
-    let trace = handle.context.traces.begin(client_id);
-    let trace =
-        trace.ok_or_else(|| refused("too many clients are traced already; end another quartet trace"))?;
-    let lines = stream::unfold(trace, async |mut trace| {
-        let TraceEvent { at, text, left_out } = trace.next().await?;
-        Some((Ok(TraceLine { at, text, left_out }), trace))
-    });
-    Ok(lines.boxed())
+impl Perform<TraceHere> for Service {
+    async fn perform(&self, request: TraceHere) -> Result<Parts<TracedPacket>, Status> {
+        let trace = self.handle.context.traces.begin(request.client_id);
+        let trace =
+            trace.ok_or_else(|| refused("too many clients are traced already; end another quartet trace"))?;
+        let packets = stream::unfold(trace, async |mut trace| {
+            let TraceEvent { at, text, left_out } = trace.next().await?;
+            Some((Ok(TracedPacket { at, text, left_out }), trace))
+        });
+        Ok(packets.boxed())
+    }
 }
 
 impl Service {
-    /// The lines of all members, each with the name of its node.
+    /// The lines of all members.
     ///
     /// # Errors
     /// A node refuses another trace.
     pub(crate) async fn trace_everywhere(
         &self,
-        client_id: &str,
-    ) -> Result<BoxStream<'static, (String, TraceLine)>, tonic::Status> {
-        let nodes = self.nodes()?;
-        let asked: Vec<_> =
-            nodes.iter().map(|(_, address)| client::trace(address, client_id, ANSWER_TIMEOUT)).collect();
+        client_id: String,
+    ) -> Result<BoxStream<'static, TraceLine>, Status> {
+        let (nodes, request) = (self.nodes()?, TraceHere { client_id });
+        let asked: Vec<_> = nodes.iter().map(|(_, address)| address.ask(request.clone())).collect();
         let mut streams = Vec::new();
-        for (begun, (name, address)) in join_all(asked).await.into_iter().zip(nodes) {
-            if let Err(error @ client::Error::Declined(_)) = begun {
-                return Err(failed(&name, error));
+        for (begun, (node, address)) in join_all(asked).await.into_iter().zip(nodes) {
+            if let Err(error @ Error::Declined(_)) = begun {
+                return Err(failed(&node, error));
             }
-            let trace = RemoteTrace { address, client_id: client_id.to_owned(), lines: begun.ok() };
-            streams
-                .push(stream::unfold(trace, RemoteTrace::next).map(move |line| (name.clone(), line)).boxed());
+            let trace = RemoteTrace { address, request: request.clone(), packets: begun.ok() };
+            let line = move |packet| TraceLine { node: node.clone(), packet };
+            streams.push(stream::unfold(trace, RemoteTrace::next).map(line).boxed());
         }
         Ok(stream::select_all(streams).boxed())
     }
@@ -65,20 +57,20 @@ impl Service {
 /// The trace on one node, across its restarts.
 struct RemoteTrace {
     address: Address,
-    client_id: String,
-    lines: Option<Streaming<TraceLine>>,
+    request: TraceHere,
+    packets: Option<Parts<TracedPacket>>,
 }
 
 impl RemoteTrace {
-    async fn next(mut self) -> Option<(TraceLine, Self)> {
+    async fn next(mut self) -> Option<(TracedPacket, Self)> {
         loop {
-            if let Some(lines) = &mut self.lines
-                && let Ok(Some(line)) = lines.message().await
+            if let Some(packets) = &mut self.packets
+                && let Some(Ok(packet)) = packets.next().await
             {
-                return Some((line, self));
+                return Some((packet, self));
             }
             tokio::time::sleep(ASK_AGAIN).await;
-            self.lines = client::trace(&self.address, &self.client_id, ANSWER_TIMEOUT).await.ok();
+            self.packets = self.address.ask(self.request.clone()).await.ok();
         }
     }
 }

@@ -1,17 +1,14 @@
-//! The API: the admin service (`admin/service.rs`) over HTTP, in JSON.
+//! The API: the table of operations (crate `admin`) over HTTP, in JSON.
 //!
 //! ```text
-//!   this machine, or TLS? ─► a token or its cookie? ─► a route? ─► the role for it? ─► the admin service ─► JSON
-//!          403                       401             400, 404, 405       403              409, 500, 502
+//!   this machine, or TLS? ─► a token or its cookie? ─► a route? ─► the role for it? ─► its handler ─► JSON
+//!          403                       401             400, 404, 405       403           409, 500, 502
 //! ```
 //! It checks each request, since the port may be open to all machines for probes and metrics. Web pages of other origins cannot use it:
 //! there is no CORS, no browser sends the `Authorization` header by itself, and their cookies do not count (`sign_in.rs`).
 
-mod access;
 mod body;
-mod operations;
 mod publish;
-mod routes;
 mod sign_in;
 mod streams;
 
@@ -19,15 +16,17 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use hyper::body::Incoming;
-use hyper::{Request, StatusCode};
-use tonic::Code;
+use hyper::header::ALLOW;
+use hyper::{Method, Request, StatusCode};
+use quartet_admin::exchanges::Exchange;
+use quartet_admin::routing::{Miss, Parameters};
+use quartet_admin::{Entry, Who, Work};
+use tonic::{Code, Status};
 
-use super::answer::{Answer, reads};
+use super::answer::Answer;
 use crate::configuration::for_node::ApiConfig;
 use crate::configuration::tokens::{Operator, SETTING};
-use crate::operation::admin::Service;
-pub(super) use routes::BACKUP;
-use routes::Operation;
+use crate::operation::admin::{Service, TABLE};
 use sign_in::{Credential, SignIns};
 use streams::Streams;
 
@@ -78,16 +77,12 @@ impl Api {
             Answer::error(StatusCode::SERVICE_UNAVAILABLE, "the tokens cannot be read")
         })?;
         let operator = operator.ok_or_else(Answer::unauthorized)?;
-        let parsed = routes::parse(&request)?;
-        // A backup counts as a change: it has everything that clients have published.
-        let changes = !reads(request.method()) || parsed.operation == Operation::Backup;
-        if changes
-            && operator.reads_only
-            && !matches!(parsed.operation, Operation::SignIn | Operation::SignOut)
-        {
+        let (Entry { about, work }, parameters) =
+            TABLE.route(request.method(), request.uri()).map_err(missed)?;
+        if about.who == Who::Writer && operator.reads_only {
             return Err(Answer::error(StatusCode::FORBIDDEN, "this token only reads; see http.api.tokens"));
         }
-        if (changes && parsed.operation != Operation::Publish) || parsed.operation == Operation::Mqtt {
+        if about.logged {
             tracing::info!(
                 who = operator.name,
                 "{} {}",
@@ -95,8 +90,52 @@ impl Api {
                 request.uri().to_string().escape_debug()
             );
         }
-        let answer = self.perform(parsed, Requester { peer, credential, operator }, request).await;
+        let answer = self.perform(work, parameters, Requester { peer, credential, operator }, request).await;
         answer.map_err(|status| Answer::error(code(status.code()), status.message()))
+    }
+
+    async fn perform(
+        &self,
+        work: &Work<Service>,
+        mut parameters: Parameters,
+        requester: Requester,
+        http: Request<Incoming>,
+    ) -> Result<Answer, Status> {
+        match work {
+            Work::Handler { http: perform, .. } => {
+                if parameters.takes_body() {
+                    parameters.body = body::text(http).await?;
+                }
+                let (status, answer) = perform(&self.admin, parameters).await?;
+                Ok(Answer::json(status, &answer))
+            }
+            Work::Exchange(Exchange::Backup | Exchange::Trace) if http.method() == Method::HEAD => {
+                Ok(Answer::empty(StatusCode::OK))
+            }
+            Work::Exchange(Exchange::Backup) => self.streams.backup().await,
+            Work::Exchange(Exchange::Trace) => self.streams.trace(requester, parameters.request()?).await,
+            Work::Exchange(Exchange::Mqtt) => self.streams.mqtt(requester, http),
+            Work::Exchange(Exchange::Publish) => {
+                publish::answer(&self.admin, &requester.operator.name, http).await
+            }
+            Work::Exchange(Exchange::Operator) => Ok(sign_in::describe(&requester.operator)),
+            Work::Exchange(Exchange::SignIn) => Ok(sign_in::begin(&requester, http.headers())),
+            Work::Exchange(Exchange::SignOut) => Ok(self.sign_ins.end(requester)),
+        }
+    }
+}
+
+/// The answer to a request without an operation.
+fn missed(miss: Miss) -> Answer {
+    match miss {
+        Miss::Path => Answer::error(StatusCode::NOT_FOUND, "there is no such path; see /openapi.json"),
+        Miss::Method(others) => {
+            Answer::error(StatusCode::METHOD_NOT_ALLOWED, &format!("write {}", others.join(" or ")))
+                .with(ALLOW, others.join(", "))
+        }
+        Miss::Encoding => {
+            Answer::error(StatusCode::BAD_REQUEST, "the characters written with % are not UTF-8")
+        }
     }
 }
 
@@ -111,7 +150,7 @@ fn refusal(config: &ApiConfig, peer: HttpPeer, uses_cookie: bool) -> Option<&'st
     }
 }
 
-/// The HTTP status for an error of the admin service.
+/// The HTTP status for an error of a handler.
 fn code(code: Code) -> StatusCode {
     match code {
         Code::InvalidArgument => StatusCode::BAD_REQUEST,

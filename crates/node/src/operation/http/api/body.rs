@@ -3,7 +3,6 @@
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use hyper::Request;
 use hyper::body::Incoming;
-use serde::de::DeserializeOwned;
 
 /// Most bytes of a request's body. Each connection may hold one, and it becomes a part of one log entry.
 const MAXIMUM_BODY: usize = 1 << 20;
@@ -18,10 +17,4 @@ pub(super) async fn text(request: Request<Incoming>) -> Result<String, tonic::St
     })?;
     crate::text_file::text(body.to_bytes().into())
         .map_err(|fault| tonic::Status::invalid_argument(format!("the body: {fault}")))
-}
-
-/// The body of a request, read as JSON.
-pub(super) async fn json<T: DeserializeOwned>(request: Request<Incoming>) -> Result<T, tonic::Status> {
-    serde_json::from_str(&text(request).await?)
-        .map_err(|error| tonic::Status::invalid_argument(format!("the body: {error}; see /openapi.json")))
 }

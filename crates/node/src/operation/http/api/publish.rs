@@ -3,6 +3,7 @@
 use hyper::body::Incoming;
 use hyper::header::HeaderValue;
 use hyper::{Request, StatusCode};
+use quartet_admin::exchanges::Published;
 use quartet_broker::PublishOutcome;
 use quartet_link::message_json::MessageJson;
 use serde_json::json;
@@ -24,8 +25,10 @@ pub(super) async fn answer(
         .map_err(|error| format!("the body is no message: {error}"));
     let message = read.and_then(MessageJson::into_message).map_err(Status::invalid_argument)?;
     Ok(match admin.publish(operator, key.as_ref().map(HeaderValue::as_bytes), message).await? {
-        Some(PublishOutcome::Published) => Answer::json(StatusCode::OK, &json!({ "repeated": false })),
-        Some(PublishOutcome::Repeated) => Answer::json(StatusCode::OK, &json!({ "repeated": true })),
+        Some(PublishOutcome::Published) => {
+            Answer::json(StatusCode::OK, &json!(Published { repeated: false }))
+        }
+        Some(PublishOutcome::Repeated) => Answer::json(StatusCode::OK, &json!(Published { repeated: true })),
         Some(PublishOutcome::KeyInUse) => Answer::error(
             StatusCode::UNPROCESSABLE_ENTITY,
             "another message was published with this key; give each its own",

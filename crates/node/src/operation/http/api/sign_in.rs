@@ -13,6 +13,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hyper::header::{AUTHORIZATION, AsHeaderName, COOKIE, HOST, ORIGIN, SET_COOKIE};
 use hyper::{HeaderMap, StatusCode};
 use parking_lot::Mutex;
+use quartet_admin::exchanges;
 use serde_json::json;
 
 use super::Requester;
@@ -108,7 +109,10 @@ pub(super) fn begin(requester: &Requester, headers: &HeaderMap) -> Answer {
 
 pub(super) fn describe(operator: &Operator) -> Answer {
     let role = if operator.reads_only { "read" } else { "write" };
-    Answer::json(StatusCode::OK, &json!({ "name": operator.name, "role": role }))
+    Answer::json(
+        StatusCode::OK,
+        &json!(exchanges::Operator { name: operator.name.clone(), role: role.to_owned() }),
+    )
 }
 
 fn cookie(operator: &Operator, now: u64) -> String {

@@ -8,6 +8,9 @@ use futures::stream::{self, StreamExt};
 use hyper::body::Incoming;
 use hyper::{Request, StatusCode};
 use hyper_util::rt::TokioIo;
+use quartet_admin::Perform;
+use quartet_admin::exchanges::TraceClient;
+use quartet_admin::nodes::Backup;
 use quartet_websocket::{Origins, UpgradeRules, answer_upgrade};
 use serde_json::json;
 use tokio::io::copy;
@@ -18,8 +21,7 @@ use tonic::Status;
 use super::Requester;
 use super::sign_in::SignIns;
 use crate::clients::connection_task::operator;
-use crate::operation::admin::wire::admin_server::Admin;
-use crate::operation::admin::{Service, request};
+use crate::operation::admin::Service;
 use crate::operation::http::answer::Answer;
 
 /// Most traces and WebSockets at once: a quarter of the port's connections, so that probes always find one.
@@ -46,24 +48,23 @@ impl Streams {
 
     /// Answers once the first part is there. Until then the request can still be refused with a reason.
     pub(super) async fn backup(&self) -> Result<Answer, Status> {
-        let mut parts = self.admin.backup(tonic::Request::new(request())).await?.into_inner();
+        let mut parts = self.admin.perform(Backup {}).await?;
         let first = parts.next().await.transpose()?;
         let all = stream::iter(first.map(Ok)).chain(parts);
-        Ok(Answer::stream(
-            "application/octet-stream",
-            all.map(|part| part.map(|part| part.content.into())).boxed(),
-        ))
+        Ok(Answer::stream("application/octet-stream", all.map(|part| part.map(|part| part.content)).boxed()))
     }
 
     /// A line of JSON for each packet of a client.
-    pub(super) async fn trace(&self, requester: Requester, client_id: &str) -> Result<Answer, Status> {
+    pub(super) async fn trace(
+        &self,
+        requester: Requester,
+        TraceClient { client_id }: TraceClient,
+    ) -> Result<Answer, Status> {
         if client_id.is_empty() {
             return Err(Status::invalid_argument("client_id is missing"));
         }
         let allowed = self.while_allowed(requester)?;
-        let lines = self.admin.trace_everywhere(client_id).await?.map(|(node, line)| {
-            json!({ "at": line.at, "node": node, "text": line.text, "left_out": line.left_out }).to_string()
-        });
+        let lines = self.admin.trace_everywhere(client_id).await?.map(|line| json!(line).to_string());
         let pauses = stream::once(async {}).chain(stream::repeat(CHECK_INTERVAL).then(sleep));
         let all = stream::select(lines, pauses.map(|()| String::new())).take_until(allowed);
         Ok(Answer::stream("application/x-ndjson", all.map(|line| Ok(Bytes::from(line + "\n"))).boxed()))

@@ -1,7 +1,7 @@
 //! What an operator should know and do about a cluster that is not well.
 
 use super::{Health, Member, verdict};
-use crate::operation::admin::wire::{Role, Verdict};
+use crate::nodes::{Role, Verdict};
 
 /// One line for each matter; none for a cluster that is well.
 pub fn advice(members: &[Member], health: &Health) -> Vec<String> {
@@ -44,7 +44,7 @@ fn warnings(members: &[Member]) -> Vec<String> {
         let named = known().flat_map(|status| &status.members).find(|member| member.node_id == *node);
         named.map_or_else(|| format!("node id {node}"), |member| member.name.clone())
     };
-    let short = known().max_by_key(|status| status.applied_index).map(|status| &status.short_of_disk);
+    let short = known().max_by_key(|status| status.applied).map(|status| &status.short_of_disk);
     if let Some(short) = short.filter(|short| !short.is_empty()) {
         let names: Vec<String> = short.iter().map(name).collect();
         warnings.push(format!(

@@ -1,20 +1,19 @@
 //! The behaviour of the replicated state in force, and why a newer one is not in force yet.
 
+use quartet_admin::members::Member;
+use quartet_admin::nodes::Node;
 use quartet_broker::release_with;
-
-use super::Member;
-use crate::operation::admin::wire::NodeStatusReply;
-use crate::words;
+use quartet_node::words;
 
 /// The behaviour as all nodes report it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Behaviour {
+pub(super) struct Behaviour {
     /// The newest that any node has in force.
-    pub in_force: u32,
+    pub(super) in_force: u32,
     /// The newest that any node knows.
-    pub newest: u32,
+    pub(super) newest: u32,
     /// The nodes that do not know the newest one: `node-3 runs 0.1.0`.
-    pub old: Vec<String>,
+    pub(super) old: Vec<String>,
     /// The nodes that do not answer.
     silent: Vec<String>,
     /// Milliseconds until the leader puts the newest one in force.
@@ -22,18 +21,18 @@ pub struct Behaviour {
 }
 
 /// The newest behaviour that a node knows. 0.1.0 knows 1, and does not report it.
-fn known(status: &NodeStatusReply) -> u32 {
+fn known(status: &Node) -> u32 {
     status.newest_behaviour.max(1)
 }
 
 impl Behaviour {
     /// `None` while no node answers.
-    pub fn of(members: &[Member]) -> Option<Self> {
+    pub(super) fn of(members: &[Member]) -> Option<Self> {
         let answers = || members.iter().filter_map(|member| member.status.as_ref().ok());
         let newest = answers().map(known).max()?;
         let old = members.iter().filter_map(|member| {
             let status = member.status.as_ref().ok().filter(|status| known(status) < newest)?;
-            Some(format!("{} runs {}", member.name, status.software_version))
+            Some(format!("{} runs {}", member.name, status.version))
         });
         let silent = members.iter().filter(|member| member.status.is_err());
         Some(Self {
@@ -46,7 +45,7 @@ impl Behaviour {
     }
 
     /// The line of `cluster status`.
-    pub fn sentence(&self) -> String {
+    pub(super) fn sentence(&self) -> String {
         let Self { in_force, newest, old, silent, within } = self;
         let release = u16::try_from(*in_force).ok().and_then(release_with);
         let since = release.map_or_else(String::new, |release| format!(", known since {release}"));
@@ -74,9 +73,9 @@ impl Behaviour {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{down, member};
+    use super::super::sample::{down, member};
     use super::*;
-    use crate::operation::admin::wire::Role;
+    use quartet_admin::nodes::Role;
 
     fn knowing(number: u64, role: Role, newest: u32) -> Member {
         let mut member = member(number, role);

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use super::Member;
-use crate::operation::admin::wire::Role;
+use crate::nodes::Role;
 
 /// The health of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]

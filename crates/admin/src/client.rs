@@ -1,0 +1,218 @@
+//! Asks a node to carry out an operation, within the time that its row allows.
+
+use std::error::Error as Cause;
+use std::sync::Arc;
+use std::time::Duration;
+use std::{fmt, io};
+
+use bytes::Bytes;
+use futures::StreamExt;
+use futures::future::BoxFuture;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tonic::client::Grpc;
+use tonic::transport::{self, Channel, Endpoint};
+use tonic::{Code, Request, Status};
+
+use crate::grpc::{SERVICE, Unchanged, with_header};
+use crate::row::{Parts, Row};
+use crate::table::Operation;
+
+/// Largest answer that is read, in bytes. A node cuts a session with very many subscriptions and handshakes below that.
+const MAXIMUM_ANSWER: usize = 16 << 20;
+
+/// Why a node gave no answer. The texts follow the node's name: "node-2 …".
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Error {
+    /// Nothing listens there.
+    #[error("does not answer on {0}: connection refused (is its process running?)")]
+    Refused(String),
+    /// It listens and does not answer in time.
+    #[error("does not answer on {0} within {1:?} (stopped, or too busy?)")]
+    Silent(String, Duration),
+    /// Something else listens there, or another version of us.
+    #[error("does not answer on {0} as a quartet node does: {1}")]
+    Foreign(String, String),
+    /// It speaks TLS, and the request came without.
+    #[error(
+        "speaks TLS on {0}: show it a certificate with --certificate, --key and --authority (quartet cert operator NAME \
+         makes one), or take a node's with --config FILE"
+    )]
+    Tls(String),
+    /// The request came with TLS, and it speaks none.
+    #[error("speaks no TLS on {0}: ask it without --certificate, --key and --authority")]
+    NoTls(String),
+    /// Its certificate was refused.
+    #[error(
+        "has a certificate on {0} that is refused: {1}; is --authority the one that signed for this cluster's nodes?"
+    )]
+    Untrusted(String, String),
+    /// It refuses the certificate of the request.
+    #[error(
+        "refuses our certificate on {0}: {1}; quartet cert show FILE tells who signed it and until when it holds"
+    )]
+    CertificateRefused(String, String),
+    /// It answers, but does not lead.
+    #[error("does not lead")]
+    NotLeader,
+    /// It finds no node at the address of a new member. The text says so.
+    #[error("{0}")]
+    Absent(String),
+    /// It refuses. The text says why.
+    #[error("refuses: {0}")]
+    Declined(String),
+    /// Its release is older than the operation.
+    #[error("does not know this command: it needs {} on that node; upgrade it first", env!("CARGO_PKG_VERSION"))]
+    Older,
+    /// The address is wrong.
+    #[error("cannot be asked: {0:?} is no host:port")]
+    Address(String),
+}
+
+/// Connects to nodes that speak TLS, with a certificate.
+pub trait Dial: Send + Sync {
+    /// Opens a connection.
+    fn connect(&self, endpoint: Endpoint) -> BoxFuture<'static, Result<Channel, transport::Error>>;
+
+    /// The error for a connection to `address` that failed in TLS, or in the check of the node's certificate.
+    fn explain(&self, address: &str, cause: &(dyn Cause + 'static)) -> Error;
+}
+
+/// A node's `host:port`, and the certificate to show there if it speaks TLS.
+#[derive(Clone)]
+pub struct Address {
+    at: String,
+    tls: Option<Arc<dyn Dial>>,
+    cluster_id: String,
+}
+
+impl Address {
+    /// A node that speaks plain TCP.
+    pub fn plain(at: impl Into<String>) -> Self {
+        Self { at: at.into(), tls: None, cluster_id: String::new() }
+    }
+
+    /// The same node with TLS.
+    pub fn with_tls(self, dial: impl Dial + 'static) -> Self {
+        Self { tls: Some(Arc::new(dial)), ..self }
+    }
+
+    /// Another node of the same cluster, with the same certificate.
+    pub fn beside(&self, at: String) -> Self {
+        Self { at, ..self.clone() }
+    }
+
+    /// The same node, which has to refuse requests unless it belongs to this cluster.
+    pub fn in_cluster(&self, cluster_id: &str) -> Self {
+        Self { cluster_id: cluster_id.to_owned(), ..self.clone() }
+    }
+
+    /// Has the node carry out an operation.
+    ///
+    /// # Errors
+    /// Why there is no answer.
+    pub async fn ask<O: Operation>(&self, request: O) -> Result<O::Answer, Error> {
+        self.ask_within(request, O::row().about.within).await
+    }
+
+    /// The same with another time limit. For an answer in parts it ends where they begin.
+    ///
+    /// # Errors
+    /// Why there is no answer.
+    pub async fn ask_within<O: Operation>(&self, request: O, within: Duration) -> Result<O::Answer, Error> {
+        let Row { about, wire, .. } = O::row();
+        let message = with_header(&self.cluster_id, &(wire.write_request)(&request));
+        let answer = async {
+            let parts = call(self.connect(within).await?, &about.name, message).await;
+            let answer = async { (wire.read_answer)(parts?).await };
+            answer.await.map_err(|status| self.refusal(&status, wire.is_json, within))
+        };
+        match tokio::time::timeout(within, answer).await {
+            // An error of HTTP/2 does not say that the answer was TLS.
+            Ok(Err(Error::Refused(_) | Error::Foreign(..)))
+                if self.tls.is_none() && speaks_tls(&self.at, within).await =>
+            {
+                Err(Error::Tls(self.at.clone()))
+            }
+            Ok(answer) => answer,
+            Err(_) => Err(Error::Silent(self.at.clone(), within)),
+        }
+    }
+
+    async fn connect(&self, within: Duration) -> Result<Channel, Error> {
+        let endpoint =
+            Endpoint::from_shared(format!("http://{self}")).map_err(|_| Error::Address(self.at.clone()))?;
+        let channel = match &self.tls {
+            None => endpoint.connect_timeout(within).connect().await,
+            Some(tls) => tls.connect(endpoint.connect_timeout(within)).await,
+        };
+        channel.map_err(|error| self.unreachable(within, &error))
+    }
+
+    /// The error of a connection that failed. Its cause is an `io::Error` under two layers of transport.
+    fn unreachable(&self, within: Duration, error: &(dyn Cause + 'static)) -> Error {
+        let (at, io) = (self.at.clone(), error.downcast_ref::<io::Error>());
+        match (
+            io.map(io::Error::kind),
+            io.and_then(io::Error::get_ref).zip(self.tls.as_ref()),
+            error.source(),
+        ) {
+            (Some(io::ErrorKind::ConnectionRefused), ..) => Error::Refused(at),
+            (Some(io::ErrorKind::TimedOut), ..) => Error::Silent(at, within),
+            (_, Some((cause, tls)), _) => tls.explain(&at, cause),
+            (_, None, Some(cause)) => self.unreachable(within, cause),
+            (_, None, None) => Error::Foreign(at, error.to_string()),
+        }
+    }
+
+    fn refusal(&self, status: &Status, is_json: bool, within: Duration) -> Error {
+        let (at, why) = (self.at.clone(), status.message().to_owned());
+        match status.code() {
+            Code::DeadlineExceeded | Code::Cancelled => Error::Silent(at, within),
+            // The node itself says so, of another one.
+            Code::Unavailable if is_json && status.source().is_none() => Error::Declined(why),
+            Code::Unavailable => Error::Refused(at),
+            Code::Aborted => Error::NotLeader,
+            Code::NotFound => Error::Absent(why),
+            Code::InvalidArgument | Code::FailedPrecondition | Code::PermissionDenied => Error::Declined(why),
+            Code::OutOfRange | Code::ResourceExhausted if is_json => Error::Declined(why),
+            Code::Unimplemented if is_json => Error::Older,
+            _ => Error::Foreign(at, why),
+        }
+    }
+}
+
+async fn call(channel: Channel, name: &str, message: Bytes) -> Result<Parts<Bytes>, Status> {
+    let mut client = Grpc::new(channel).max_decoding_message_size(MAXIMUM_ANSWER);
+    client.ready().await.map_err(|error| Status::unknown(error.to_string()))?;
+    let path = format!("/{SERVICE}/{name}").parse().expect("the names of the table are words");
+    Ok(client.server_streaming(Request::new(message), path, Unchanged).await?.into_inner().boxed())
+}
+
+impl fmt::Display for Address {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.at)
+    }
+}
+
+impl fmt::Debug for Address {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}{}", self.at, if self.tls.is_some() { " (TLS)" } else { "" })
+    }
+}
+
+/// The first bytes of an HTTP/2 connection (RFC 9113, 3.4).
+const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+
+/// The first byte of an alert, which is the answer of TLS to other protocols (RFC 8446, 5.1).
+const ALERT: u8 = 0x15;
+
+/// Whether the server there speaks TLS.
+async fn speaks_tls(address: &str, within: Duration) -> bool {
+    let ask = async {
+        let mut socket = TcpStream::connect(address).await?;
+        socket.write_all(PREFACE).await?;
+        socket.read_u8().await
+    };
+    matches!(tokio::time::timeout(within, ask).await, Ok(Ok(ALERT)))
+}

@@ -1,0 +1,83 @@
+//! Descriptions of the JSON that the crate `link` reads and writes. Here it passes as text (`Embedded`).
+
+#![expect(dead_code, reason = "only their schemas are used")]
+
+use schemars::JsonSchema;
+
+/// The options of `quartet link add`
+#[derive(JsonSchema)]
+pub(crate) struct LinkDefinition {
+    to: String,
+    #[schemars(default)]
+    filters: Vec<String>,
+    #[schemars(default)]
+    columns: Vec<String>,
+    #[schemars(default)]
+    remote_filters: Vec<String>,
+    #[schemars(default, extend("readOnly" = true))]
+    retired_filters: Vec<String>,
+    #[schemars(default)]
+    header_secrets: Vec<String>,
+    batch: Option<u16>,
+    table: Option<String>,
+    kafka_topic: Option<String>,
+    kafka_key: Option<String>,
+    local_prefix: Option<String>,
+    remote_prefix: Option<String>,
+    client_id: Option<String>,
+    password_secret: Option<String>,
+    authority_secret: Option<String>,
+    certificate_secret: Option<String>,
+    key_secret: Option<String>,
+}
+
+/// It has either `payload` or `payload_base64`
+#[derive(JsonSchema)]
+pub(crate) struct Message {
+    topic: String,
+    payload: Option<String>,
+    payload_base64: Option<String>,
+    #[schemars(extend("default" = 2, "enum" = [0, 1, 2]))]
+    qos: Option<u8>,
+    #[schemars(default)]
+    retain: bool,
+    #[schemars(default)]
+    properties: Properties,
+}
+
+#[derive(Default, JsonSchema)]
+struct Properties {
+    content_type: Option<String>,
+    payload_is_utf8: Option<bool>,
+    message_expiry: Option<u32>,
+    response_topic: Option<String>,
+    correlation_data_base64: Option<String>,
+    /// Pairs of a name and a value
+    #[schemars(default)]
+    user: Vec<[String; 2]>,
+}
+
+#[cfg(test)]
+mod tests {
+    use quartet_link::message_json::{MessageJson, PropertiesJson};
+    use serde::de::DeserializeOwned;
+
+    use super::*;
+    use crate::openapi::Shape;
+
+    /// The error for an unknown field lists the known ones.
+    fn assert_describes<Described: JsonSchema, Read: DeserializeOwned>() {
+        let error = serde_json::from_str::<Read>(r#"{"?":0}"#).err().expect("refused").to_string();
+        let mut read = Vec::from_iter(error.split('`').skip(3).step_by(2));
+        read.sort_unstable();
+        let schema = Shape::of::<Described>().whole();
+        assert_eq!(Vec::from_iter(schema["properties"].as_object().expect("fields").keys()), read);
+    }
+
+    #[test]
+    fn they_have_the_fields_that_are_read() {
+        assert_describes::<LinkDefinition, quartet_link::LinkDefinition>();
+        assert_describes::<Message, MessageJson>();
+        assert_describes::<Properties, PropertiesJson>();
+    }
+}

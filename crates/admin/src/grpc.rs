@@ -1,0 +1,201 @@
+//! Operations as gRPC calls, on the node's port for peers.
+//!
+//! ```text
+//!   request   1 version   2 cluster id   3… the fields of the request, or 3 its JSON
+//!   answer    1 version                  2… the fields of the answer, or 3 its JSON
+//! ```
+//! Two protobuf messages in a row are read as one. So the header is written and read here, and no type has its fields. An answer in parts
+//! has no header. To the server and the client every answer is a stream of bytes, mostly of one message; on the wire that is a plain call.
+
+use bytes::{Buf, BufMut, Bytes};
+use futures::future::{BoxFuture, ready};
+use futures::stream::{self, StreamExt};
+use prost::Message;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Map, Value, json};
+use tonic::Status;
+use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
+
+use crate::row::Parts;
+
+/// The name of the service.
+pub const SERVICE: &str = "quartet.admin.v1.Admin";
+
+/// The version of requests and answers.
+const VERSION: u32 = 1;
+
+#[derive(Message)]
+struct Header {
+    #[prost(uint32, tag = 1)]
+    version: u32,
+    /// Empty: any cluster, since an operator may know only an address.
+    #[prost(string, tag = 2)]
+    cluster_id: String,
+}
+
+#[derive(Message)]
+struct Json {
+    #[prost(string, tag = 3)]
+    text: String,
+}
+
+/// Puts the header before a message.
+pub(crate) fn with_header(cluster_id: &str, message: &[u8]) -> Bytes {
+    [&Header { version: VERSION, cluster_id: cluster_id.to_owned() }.encode_to_vec(), message].concat().into()
+}
+
+/// Refuses a request of an unknown version, or for another cluster.
+///
+/// # Errors
+/// UNIMPLEMENTED for the first, FAILED_PRECONDITION for the second.
+pub fn check_header(request: Bytes, own_cluster: &str) -> Result<(), Status> {
+    match read(request)? {
+        Header { version, .. } if version != VERSION => Err(Status::unimplemented(format!(
+            "this node speaks version {VERSION} of the admin protocol, and the request has version {version}; use a quartet of \
+             the same release"
+        ))),
+        Header { cluster_id: asked, .. } if !asked.is_empty() && asked != own_cluster => {
+            Err(Status::failed_precondition(format!(
+                "this node belongs to cluster {own_cluster}, and the request is for cluster {asked}"
+            )))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// The parameters of a request in JSON, for the log. As over HTTP its body is left out, which may hold secrets.
+pub fn parameters(request: Bytes) -> Option<Value> {
+    let mut fields: Map<String, Value> = read_json(request).ok()?;
+    fields.remove("body");
+    Some(fields.into())
+}
+
+/// How a request `Q` and its answer `A` become bytes.
+pub(crate) struct Wire<Q, A> {
+    pub(crate) is_json: bool,
+    pub(crate) write_request: fn(&Q) -> Vec<u8>,
+    pub(crate) read_request: fn(Bytes) -> Result<Q, Status>,
+    pub(crate) write_answer: fn(A) -> Parts<Bytes>,
+    pub(crate) read_answer: fn(Parts<Bytes>) -> BoxFuture<'static, Result<A, Status>>,
+}
+
+impl<Q: Serialize + DeserializeOwned, A: Serialize + DeserializeOwned + Send + 'static> Wire<Q, A> {
+    pub(crate) fn json() -> Self {
+        Self {
+            is_json: true,
+            write_request: write_json,
+            read_request: read_json,
+            write_answer: |answer| one(&write_json(&answer)),
+            read_answer: |parts| Box::pin(async { read_json(first(parts).await?) }),
+        }
+    }
+}
+
+impl<Q: Message + Default, A: Message + Default + 'static> Wire<Q, A> {
+    pub(crate) fn protobuf() -> Self {
+        Self {
+            is_json: false,
+            write_request: Q::encode_to_vec,
+            read_request: read,
+            write_answer: |answer| one(&answer.encode_to_vec()),
+            read_answer: |parts| Box::pin(async { read(first(parts).await?) }),
+        }
+    }
+}
+
+impl<Q: Message + Default, A: Message + Default + 'static> Wire<Q, Parts<A>> {
+    pub(crate) fn parts() -> Self {
+        Self {
+            is_json: false,
+            write_request: Q::encode_to_vec,
+            read_request: read,
+            write_answer: |parts| parts.map(|part| Ok(part?.encode_to_vec().into())).boxed(),
+            read_answer: |parts| Box::pin(ready(Ok(parts.map(|part| read(part?)).boxed()))),
+        }
+    }
+}
+
+fn one(answer: &[u8]) -> Parts<Bytes> {
+    stream::iter([Ok(with_header("", answer))]).boxed()
+}
+
+async fn first(mut parts: Parts<Bytes>) -> Result<Bytes, Status> {
+    parts.next().await.unwrap_or_else(|| Err(Status::internal("the answer is empty")))
+}
+
+fn read<T: Message + Default>(message: Bytes) -> Result<T, Status> {
+    T::decode(message).map_err(|error| Status::internal(error.to_string()))
+}
+
+fn write_json<T: Serialize>(value: &T) -> Vec<u8> {
+    Json { text: json!(value).to_string() }.encode_to_vec()
+}
+
+fn read_json<T: DeserializeOwned>(message: Bytes) -> Result<T, Status> {
+    serde_json::from_str(&read::<Json>(message)?.text).map_err(|error| {
+        Status::invalid_argument(format!(
+            "a message cannot be read: {error}; use a quartet of the node's release"
+        ))
+    })
+}
+
+/// Lets tonic pass messages as they are.
+#[derive(Clone, Copy, Debug)]
+pub struct Unchanged;
+
+impl Codec for Unchanged {
+    type Encode = Bytes;
+    type Decode = Bytes;
+    type Encoder = Self;
+    type Decoder = Self;
+
+    fn encoder(&mut self) -> Self {
+        Self
+    }
+
+    fn decoder(&mut self) -> Self {
+        Self
+    }
+}
+
+impl Encoder for Unchanged {
+    type Item = Bytes;
+    type Error = Status;
+
+    fn encode(&mut self, message: Bytes, to: &mut EncodeBuf<'_>) -> Result<(), Status> {
+        to.put(message);
+        Ok(())
+    }
+}
+
+impl Decoder for Unchanged {
+    type Item = Bytes;
+    type Error = Status;
+
+    fn decode(&mut self, from: &mut DecodeBuf<'_>) -> Result<Option<Bytes>, Status> {
+        Ok(Some(from.copy_to_bytes(from.remaining())))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tonic::Code;
+
+    use super::*;
+
+    #[test]
+    fn a_request_is_for_this_version_and_cluster() {
+        let code = |request| check_header(request, "c0ffee").err().map(|status| status.code());
+        assert_eq!(with_header("ab", &[0x18, 7])[..], [0x08, 1, 0x12, 2, b'a', b'b', 0x18, 7]);
+        assert_eq!([code(with_header("", &[])), code(with_header("c0ffee", &[]))], [None, None]);
+        assert_eq!(code(with_header("beef", &[])), Some(Code::FailedPrecondition));
+        assert_eq!(code(Bytes::from_static(&[0x08, 2])), Some(Code::Unimplemented));
+    }
+
+    #[test]
+    fn the_log_gets_no_body() {
+        let request = with_header("", &write_json(&json!({ "name": "ann", "body": { "password": "x" } })));
+        assert_eq!(parameters(request), Some(json!({ "name": "ann" })));
+    }
+}

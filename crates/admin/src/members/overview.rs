@@ -1,0 +1,95 @@
+//! The status of a whole cluster, put together from all nodes.
+
+use super::{Health, Member, advice};
+use crate::nodes::{Digests, Figures, ListedNode, Node, Nodes, Role};
+
+/// The answer of `quartet cluster status --json` and of the API.
+pub fn overview(members: &[Member], health: &Health) -> Nodes {
+    let known = || members.iter().flat_map(|member| &member.status);
+    let committed = committed(members);
+    let listed = |member: &Member| ListedNode {
+        name: member.name.clone(),
+        address: member.address.to_string(),
+        voter: member.voter,
+        answers: member.status.is_ok(),
+        role: member.role().unwrap_or(Role::Down),
+        serving: member.serving(),
+        error: member.status.as_ref().err().map(ToString::to_string),
+        figures: member.status.clone().ok().map(|status| figures(status, committed)),
+    };
+    // Nodes of 0.2.0 report no rates.
+    let rated = known().filter(|status| !status.sent_per_second.is_empty());
+    let newest = rated.max_by_key(|status| status.applied).cloned().unwrap_or_default();
+    Nodes {
+        cluster_id: known().next().map(|status| status.cluster_id.clone()),
+        health: health.name().to_owned(),
+        sentence: health.sentence(),
+        behaviour: known().map(|status| status.behaviour.max(1)).max(),
+        upgrade_in_milliseconds: known().find_map(|status| status.upgrade_in_milliseconds),
+        access_rules: known().find_map(|status| status.access_rules),
+        digests: verdict(members).unwrap_or_default(),
+        nodes: members.iter().map(listed).collect(),
+        advice: advice(members, health),
+        received_per_second: newest.received_per_second,
+        sent_per_second: newest.sent_per_second,
+    }
+}
+
+fn figures(status: Node, committed: u64) -> Figures {
+    Figures {
+        node_id: status.node_id,
+        boot: status.boot,
+        process_id: status.process_id,
+        term: status.term,
+        leader_id: status.leader_id,
+        not_serving_reason: status.not_serving_reason,
+        last_log: status.last_log,
+        committed: status.committed,
+        applied: status.applied,
+        connections: status.connections,
+        sessions: status.sessions,
+        subscriptions: status.subscriptions,
+        queued_messages: status.queued_messages,
+        overflowed_messages: status.overflowed_messages,
+        poisoned_commands: status.poisoned_commands,
+        messages_received: status.messages_received,
+        messages_sent: status.messages_sent,
+        version: status.version,
+        uptime_milliseconds: status.uptime_milliseconds,
+        test_switches: status.test_switches,
+        lag: committed.saturating_sub(status.applied),
+        // 0.1.0 knows behaviour 1, and reports none.
+        behaviour: status.behaviour.max(1),
+        newest_behaviour: status.newest_behaviour.max(1),
+    }
+}
+
+/// The highest commit index that any node knows. The lag of a node is its distance to it.
+pub fn committed(members: &[Member]) -> u64 {
+    members.iter().filter_map(|member| member.status.as_ref().ok()).map(|s| s.committed).max().unwrap_or(0)
+}
+
+/// The newest result of the votes on digests of the state.
+pub fn verdict(members: &[Member]) -> Option<Digests> {
+    let known = members.iter().filter_map(|member| member.status.as_ref().ok()?.digests.clone());
+    known.filter(|digests| digests.index > 0).max_by_key(|digests| digests.index)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::tests::{down, member};
+    use super::*;
+
+    #[test]
+    fn json_has_what_programs_ask_for() {
+        let members = [member(1, Role::Leader), down(2)];
+        let value = serde_json::json!(overview(&members, &Health::of(&members)));
+        assert_eq!(value["health"], "no-quorum");
+        assert_eq!(value["nodes"][0]["role"], "leader");
+        assert_eq!(value["nodes"][0]["lag"], 1);
+        assert_eq!(value["nodes"][1]["answers"], false);
+        assert!(
+            value["nodes"][1]["error"].as_str().is_some_and(|error| error.contains("connection refused"))
+        );
+    }
+}

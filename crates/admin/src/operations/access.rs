@@ -1,0 +1,96 @@
+//! The access list.
+
+use super::prelude::*;
+
+operations! {
+    GetAccessList => AccessList: route(GET, "/access", Reader).protobuf("AccessList");
+    LoadAccessList => AccessChanges: route(PUT, "/access", Writer).refuses(409);
+    TestAccess => Decision: route(GET, "/access/decision", Reader);
+    ReplaceAccessList => AccessList: call("LoadAccessList", Writer);
+}
+
+/// The access list in force
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+pub struct GetAccessList {}
+
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+pub struct AccessList {
+    #[prost(string, tag = 2)]
+    #[serde(skip)]
+    pub cluster_id: String,
+    /// Empty: there is no list, and every client may do everything
+    #[prost(string, tag = 3)]
+    pub text: String,
+    /// The log index from which it is in force; 0: there never was a list
+    #[prost(uint64, tag = 4)]
+    pub loaded: u64,
+    #[prost(uint64, tag = 5)]
+    pub rules: u64,
+}
+
+/// Load another access list for the cluster
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct LoadAccessList {
+    /// Only say what would change
+    #[serde(default)]
+    pub dry_run: bool,
+    pub body: NewAccessList,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewAccessList {
+    pub text: String,
+    /// `loaded` of the list that must still be in force
+    pub replaces: Option<u64>,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct AccessChanges {
+    pub added: Vec<String>,
+    pub removed: Vec<String>,
+    pub rules: u64,
+}
+
+/// Put a list in the place of the one in force. Any node accepts this, and answers once the list is in force there
+#[derive(Clone, PartialEq, Message)]
+pub struct ReplaceAccessList {
+    /// Empty: no list
+    #[prost(string, tag = 3)]
+    pub text: String,
+    /// `loaded` of the list that must still be in force
+    #[prost(uint64, tag = 4)]
+    pub replaces: u64,
+}
+
+/// Whether the access list allows an action, and by which rule
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct TestAccess {
+    /// Empty: anonymous
+    #[serde(default)]
+    pub user: String,
+    /// The client id
+    #[serde(default)]
+    pub client_id: String,
+    /// What it does
+    pub action: Action,
+    /// For subscribe a topic filter
+    pub topic: String,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum Action {
+    Publish,
+    Receive,
+    Subscribe,
+}
+
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+pub struct Decision {
+    #[prost(bool, tag = 1)]
+    pub allowed: bool,
+    #[prost(string, tag = 2)]
+    pub reason: String,
+}

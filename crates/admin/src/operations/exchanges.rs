@@ -1,0 +1,103 @@
+//! Routes that the HTTP server answers by itself, since they use the headers, the cookie or the connection of a request.
+
+use serde_json::json;
+
+use super::prelude::*;
+use super::sessions::TracedPacket;
+use crate::described::Message as MessageJson;
+use crate::row::About;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Exchange {
+    Backup,
+    Trace,
+    Mqtt,
+    Publish,
+    Operator,
+    SignIn,
+    SignOut,
+}
+
+/// The path of backups: the only answer that may take long to begin.
+pub const BACKUP: &str = "/api/v1/backup";
+
+pub(crate) fn rows() -> [(Exchange, About); 7] {
+    let key = json!({ "parameters": [{ "name": "Idempotency-Key", "in": "header", "schema": { "type": "string" } }] });
+    let only_token = json!({ "security": [{ "token": [] }] });
+    // A backup counts as a change: it has everything that clients have published.
+    let backup =
+        route::<CreateBackup, File>(GET, "/backup", Writer).content("application/octet-stream").refuses(409);
+    let trace = route::<TraceClient, TraceLine>(GET, "/trace", Reader).content("application/x-ndjson");
+    let mqtt =
+        route::<ConnectMqtt, ()>(GET, "/mqtt", Reader).gives(101, "The WebSocket is open").logged(true);
+    let publish = route::<Publish, Published>(POST, "/publish", Writer).describing(key).logged(false);
+    [
+        (Exchange::Backup, backup.about),
+        (Exchange::Trace, trace.about),
+        (Exchange::Mqtt, mqtt.about),
+        (Exchange::Publish, publish.about),
+        (Exchange::Operator, route::<GetOperator, Operator>(GET, "/sign-in", Reader).about),
+        (Exchange::SignIn, route::<SignIn, Operator>(POST, "/sign-in", Reader).describing(only_token).about),
+        (Exchange::SignOut, route::<SignOut, Operator>(DELETE, "/sign-in", Reader).about),
+    ]
+}
+
+/// Make a backup of the cluster. A node makes one at a time. `quartet backup show` says whether the file is complete
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+struct CreateBackup {}
+
+/// The file
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(extend("format" = "binary"))]
+struct File(String);
+
+/// The packets of one client on all nodes, from now on: a line of JSON for each, and an empty line every 5 s
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct TraceClient {
+    /// It need not be connected
+    pub client_id: String,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct TraceLine {
+    pub node: String,
+    #[serde(flatten)]
+    pub packet: TracedPacket,
+}
+
+/// MQTT over WebSocket, as the user console:NAME. CONNECT has an empty client id. The session ends with the connection, and has no will
+/// and no shared subscription
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+struct ConnectMqtt {}
+
+/// Publish a message, once for each idempotency key. After 429, 503 or no answer, repeat the request at any node
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+struct Publish {
+    #[serde(with = "Embedded::<MessageJson>")]
+    body: String,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct Published {
+    /// The message had been published with this key before
+    pub repeated: bool,
+}
+
+/// The operator of this token or cookie
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+struct GetOperator {}
+
+/// Get a cookie for a token. It holds for 12 hours
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+struct SignIn {}
+
+/// Sign out
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+struct SignOut {}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct Operator {
+    pub name: String,
+    #[schemars(extend("enum" = ["write", "read"]))]
+    pub role: String,
+}

@@ -1,0 +1,176 @@
+//! Links.
+
+use serde::Serializer;
+
+use super::prelude::*;
+use crate::described::LinkDefinition;
+
+operations! {
+    ListLinks => Links: route(GET, "/links", Reader).within(ALL_TIMEOUT);
+    GetLink => Link: route(GET, "/links/{name}", Reader).within(ALL_TIMEOUT).refuses(404);
+    PutLink => ChangedLink: route(PUT, "/links/{name}", Writer).gives_if(201, "The link is new", |link: &ChangedLink| link.added);
+    RemoveLink => ChangedLink: route(DELETE, "/links/{name}", Writer);
+    PauseLink => ChangedLink: route(POST, "/links/{name}/pause", Writer);
+    ResumeLink => ChangedLink: route(POST, "/links/{name}/resume", Writer);
+    LinksHere => Links: call("Links", Reader);
+    ChangeLink => ChangedLink: call("ChangeLink", Writer);
+}
+
+/// All links
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ListLinks {}
+
+/// All links as this node has applied them, with the progress of those that it runs
+#[derive(Clone, PartialEq, Message)]
+pub struct LinksHere {}
+
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+pub struct Links {
+    #[prost(string, tag = 2)]
+    #[serde(skip)]
+    pub cluster_id: String,
+    #[prost(uint64, tag = 3)]
+    #[serde(skip)]
+    pub applied: u64,
+    /// By name
+    #[prost(message, repeated, tag = 4)]
+    pub links: Vec<Link>,
+}
+
+/// One link
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct GetLink {
+    pub name: String,
+}
+
+/// The link
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+pub struct Link {
+    #[prost(string, tag = 1)]
+    pub name: String,
+    #[prost(string, tag = 2)]
+    #[serde(with = "Embedded::<LinkDefinition>")]
+    pub definition: String,
+    /// The name of its positions at the target
+    #[prost(string, tag = 3)]
+    pub stream: String,
+    #[prost(enumeration = "LinkState", tag = 4)]
+    #[serde(with = "Named::<LinkState>")]
+    pub state: i32,
+    /// The node that runs it
+    #[prost(string, optional, tag = 5)]
+    pub node: Option<String>,
+    /// Messages that the target has acknowledged
+    #[prost(uint64, tag = 6)]
+    pub position: u64,
+    #[prost(uint64, tag = 7)]
+    pub waiting_messages: u64,
+    #[prost(uint64, tag = 8)]
+    pub waiting_bytes: u64,
+    /// The age of the oldest waiting message
+    #[prost(uint64, optional, tag = 9)]
+    pub oldest_milliseconds: Option<u64>,
+    /// Messages that its full queue did not take
+    #[prost(uint64, tag = 10)]
+    pub dropped: u64,
+    #[prost(double, tag = 11)]
+    #[serde(serialize_with = "tenths")]
+    pub messages_per_second: f64,
+    /// Messages that the target has refused since this node took the link
+    #[prost(uint64, tag = 12)]
+    pub refused: u64,
+    #[prost(string, optional, tag = 13)]
+    pub last_error: Option<String>,
+    #[prost(uint64, optional, tag = 14)]
+    pub last_error_milliseconds_ago: Option<u64>,
+}
+
+fn tenths<S: Serializer>(number: &f64, to: S) -> Result<S::Ok, S::Error> {
+    to.serialize_f64((number * 10.0).round() / 10.0)
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+#[schemars(inline)]
+pub enum LinkState {
+    // It runs on another node.
+    Unknown = 0,
+    Paused = 1,
+    // No node has taken it yet, or its node makes the first attempt.
+    Starting = 2,
+    Running = 3,
+    Failing = 4,
+}
+
+/// Add a link, or replace its definition
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct PutLink {
+    pub name: String,
+    #[serde(with = "Embedded::<LinkDefinition>")]
+    pub body: String,
+}
+
+/// Remove a link
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct RemoveLink {
+    pub name: String,
+    /// Although messages wait; they are dropped
+    #[serde(default)]
+    pub force: bool,
+}
+
+/// Stop a link. Its messages wait
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct PauseLink {
+    pub name: String,
+}
+
+/// Let a paused link continue
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ResumeLink {
+    pub name: String,
+}
+
+/// Add, change or remove a link. Any node accepts this, and answers once it has applied the change
+#[derive(Clone, PartialEq, Message)]
+pub struct ChangeLink {
+    #[prost(string, tag = 3)]
+    pub name: String,
+    #[prost(enumeration = "LinkAction", tag = 4)]
+    pub action: i32,
+    /// JSON, to add or replace
+    #[prost(string, tag = 5)]
+    pub definition: String,
+    /// To remove although messages wait
+    #[prost(bool, tag = 6)]
+    pub force: bool,
+}
+
+impl ChangeLink {
+    pub fn new(name: String, action: LinkAction) -> Self {
+        Self { name, action: action.into(), ..Self::default() }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
+pub enum LinkAction {
+    Unknown = 0,
+    /// Refused if the link exists with another definition
+    Add = 1,
+    /// Adds the link, or replaces its definition
+    Replace = 2,
+    Pause = 3,
+    Resume = 4,
+    Remove = 5,
+}
+
+// The link after the change, or before its removal.
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+#[serde(transparent)]
+pub struct ChangedLink {
+    #[prost(message, required, tag = 2)]
+    pub link: Link,
+    #[prost(bool, tag = 3)]
+    #[serde(skip)]
+    pub added: bool,
+}

@@ -1,0 +1,88 @@
+//! Changes of the members, and of the behaviour that they follow.
+
+use super::prelude::*;
+
+operations! {
+    AddMember => MembersChanged: route(POST, "/members", Writer).within(LEADER_TIMEOUT);
+    RemoveMember => MembersChanged: route(DELETE, "/members/{name}", Writer).protobuf("RemoveMember").at_leader();
+    ReplaceMember => MembersChanged: route(POST, "/members/{name}/replace", Writer).protobuf("ReplaceMember").at_leader();
+    TransferLeader => MembersChanged: route(POST, "/members/{name}/lead", Writer).protobuf("TransferLeader").at_leader();
+    NewMember => MembersChanged: call("AddMember", Writer).at_leader();
+    Upgrade => Upgraded: call("Upgrade", Writer).at_leader();
+}
+
+/// Add a node that waits with an empty disk
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct AddMember {
+    pub body: NewMember,
+}
+
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewMember {
+    #[prost(string, tag = 3)]
+    pub name: String,
+    /// Its cluster address: HOST:PORT
+    #[prost(string, tag = 4)]
+    pub address: String,
+    /// It never gets a vote
+    #[prost(bool, tag = 5)]
+    #[serde(default)]
+    pub learner: bool,
+}
+
+/// Remove a member for good
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+pub struct RemoveMember {
+    #[prost(string, tag = 3)]
+    pub name: String,
+    /// Even if the remaining voters could commit nothing. HTTP cannot ask for that
+    #[prost(bool, tag = 4)]
+    #[serde(skip)]
+    pub force: bool,
+}
+
+/// Give the state to a member that has lost its disk
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+pub struct ReplaceMember {
+    #[prost(string, tag = 3)]
+    pub name: String,
+    /// Its cluster address, if that has changed
+    #[prost(string, tag = 4)]
+    #[serde(default)]
+    pub address: String,
+    #[prost(bool, tag = 5)]
+    #[serde(skip)]
+    pub force: bool,
+}
+
+/// Make a member the leader
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+pub struct TransferLeader {
+    // Empty: the voter with the longest log.
+    #[prost(string, tag = 3)]
+    pub name: String,
+}
+
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+pub struct MembersChanged {
+    /// The Raft id of the added or removed member, or of the new leader
+    #[prost(uint64, tag = 2)]
+    #[serde(skip)]
+    pub node_id: u64,
+    #[prost(string, repeated, tag = 3)]
+    pub warnings: Vec<String>,
+}
+
+/// Put the newest behaviour in force that every member knows
+#[derive(Clone, PartialEq, Message)]
+pub struct Upgrade {}
+
+#[derive(Clone, PartialEq, Message)]
+pub struct Upgraded {
+    /// The one in force now
+    #[prost(uint32, tag = 2)]
+    pub behaviour: u32,
+    #[prost(bool, tag = 3)]
+    pub changed: bool,
+}

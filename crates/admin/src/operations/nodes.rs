@@ -1,0 +1,336 @@
+//! Nodes: their status, backups, reloads and stops.
+
+use bytes::Bytes;
+
+use super::prelude::*;
+
+operations! {
+    GetNode => Node: route(GET, "/node", Reader).protobuf("NodeStatus");
+    ListNodes => Nodes: route(GET, "/nodes", Reader).within(ALL_TIMEOUT);
+    Reload => Reloaded: route(POST, "/reload", Writer).protobuf("Reload").refuses(409);
+    Drain => Draining: route(POST, "/drain", Writer).protobuf("Drain").within(ANSWER_TIMEOUT).gives(202, "The stop has begun");
+    DrainMember => Draining: route(POST, "/members/{name}/drain", Writer).gives(202, "The stop has begun");
+    GetMetrics => Metrics: call("Metrics", Reader);
+    Backup => Parts<BackupPart>: stream("Backup", Writer);
+}
+
+/// The status of this node, and the members that it knows
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+pub struct GetNode {}
+
+/// The status. A node gives it at once, with or without a leader
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+pub struct Node {
+    #[prost(string, tag = 2)]
+    pub cluster_id: String,
+    /// Its Raft id; 0 while forming
+    #[prost(uint64, tag = 3)]
+    pub node_id: u64,
+    #[prost(string, tag = 4)]
+    pub name: String,
+    #[prost(enumeration = "Role", tag = 5)]
+    #[serde(with = "Named::<Role>")]
+    pub role: i32,
+    #[prost(uint64, tag = 6)]
+    pub term: u64,
+    /// The Raft id of the leader that it knows; 0: none
+    #[prost(uint64, tag = 7)]
+    pub leader_id: u64,
+    #[prost(uint64, tag = 8)]
+    pub last_log: u64,
+    #[prost(uint64, tag = 9)]
+    pub committed: u64,
+    #[prost(uint64, tag = 10)]
+    pub applied: u64,
+    /// Whether clients are served: a leader is known, the log is applied far enough, and this boot of the node is in force
+    #[prost(bool, tag = 11)]
+    pub serving: bool,
+    #[prost(string, tag = 12)]
+    pub not_serving_reason: String,
+    /// Connections of clients on this node. The other counts are those of the cluster
+    #[prost(uint64, tag = 13)]
+    pub connections: u64,
+    #[prost(uint64, tag = 14)]
+    pub sessions: u64,
+    #[prost(uint64, tag = 15)]
+    pub subscriptions: u64,
+    #[prost(uint64, tag = 16)]
+    pub queued_messages: u64,
+    #[prost(uint64, tag = 17)]
+    pub overflowed_messages: u64,
+    /// Commands skipped because they made `apply` panic
+    #[prost(uint64, tag = 18)]
+    #[serde(skip)]
+    pub poisoned_commands: u64,
+    #[prost(string, tag = 19)]
+    pub version: String,
+    #[prost(uint64, tag = 20)]
+    pub uptime_milliseconds: u64,
+    #[prost(uint32, tag = 21)]
+    #[serde(skip)]
+    pub process_id: u32,
+    #[prost(uint64, tag = 22)]
+    pub boot: u64,
+    /// While forming, the seeds
+    #[prost(message, repeated, tag = 23)]
+    pub members: Vec<KnownMember>,
+    #[prost(message, optional, tag = 24)]
+    #[serde(skip)]
+    pub digests: Option<Digests>,
+    /// `None`: there is no access list
+    #[prost(uint32, optional, tag = 25)]
+    #[serde(skip)]
+    pub access_rules: Option<u32>,
+    /// Raft ids. While there is one, the cluster accepts nothing that makes its state grow
+    #[prost(uint64, repeated, tag = 26)]
+    #[serde(skip)]
+    pub short_of_disk: Vec<u64>,
+    /// The behaviour of the replicated state in force
+    #[prost(uint32, tag = 27)]
+    pub behaviour: u32,
+    /// The newest behaviour that this node knows
+    #[prost(uint32, tag = 28)]
+    pub newest_behaviour: u32,
+    /// On the leader, while every member knows a newer behaviour: the time until it is put in force
+    #[prost(uint64, optional, tag = 29)]
+    #[serde(skip)]
+    pub upgrade_in_milliseconds: Option<u64>,
+    /// PUBLISH packets of this process
+    #[prost(uint64, tag = 30)]
+    #[serde(skip)]
+    pub messages_received: u64,
+    #[prost(uint64, tag = 31)]
+    #[serde(skip)]
+    pub messages_sent: u64,
+    #[prost(double, repeated, tag = 32)]
+    #[serde(skip)]
+    pub received_per_second: Vec<f64>,
+    #[prost(double, repeated, tag = 33)]
+    #[serde(skip)]
+    pub sent_per_second: Vec<f64>,
+    /// The switches for tests that are set in its environment, if there are any
+    #[prost(string, repeated, tag = 34)]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub test_switches: Vec<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+#[schemars(inline)]
+pub enum Role {
+    Unknown = 0,
+    // Not yet part of a cluster: it waits for the other seeds.
+    Forming = 1,
+    Learner = 2,
+    Follower = 3,
+    Candidate = 4,
+    Leader = 5,
+    Stopped = 6,
+    // No node says this of itself.
+    Down = -1,
+}
+
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+pub struct KnownMember {
+    #[prost(uint64, tag = 1)]
+    pub node_id: u64,
+    #[prost(string, tag = 2)]
+    pub name: String,
+    /// Its cluster address: HOST:PORT
+    #[prost(string, tag = 3)]
+    pub address: String,
+    #[prost(bool, tag = 4)]
+    pub voter: bool,
+    /// Its address for MQTT clients. It may be empty
+    #[prost(string, tag = 5)]
+    pub client_address: String,
+    #[prost(bool, tag = 6)]
+    #[serde(skip)]
+    pub stays_learner: bool,
+}
+
+/// The result of the nodes' votes on digests of their states
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+pub struct Digests {
+    /// The newest log entry with a result; 0: none yet
+    #[prost(uint64, tag = 1)]
+    pub index: u64,
+    /// With minority, the nodes that differ stop and are rebuilt. With split, no majority has the same state
+    #[prost(enumeration = "Verdict", tag = 2)]
+    #[serde(with = "Named::<Verdict>")]
+    pub verdict: i32,
+    /// Raft ids
+    #[prost(uint64, repeated, tag = 3)]
+    pub differing: Vec<u64>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+#[schemars(inline)]
+pub enum Verdict {
+    None = 0,
+    Agreed = 1,
+    Minority = 2,
+    Split = 3,
+}
+
+/// The status of all nodes, and the health of the cluster, as in `quartet cluster status`
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ListNodes {}
+
+/// The status. A node that does not answer is listed too
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct Nodes {
+    pub cluster_id: Option<String>,
+    #[schemars(extend("enum" = ["healthy", "degraded", "no-quorum", "no-leader", "forming", "unreachable"]))]
+    pub health: String,
+    pub sentence: String,
+    /// The behaviour of the replicated state in force
+    pub behaviour: Option<u32>,
+    /// The time until a newer behaviour is put in force
+    pub upgrade_in_milliseconds: Option<u64>,
+    pub access_rules: Option<u32>,
+    pub digests: Digests,
+    pub nodes: Vec<ListedNode>,
+    /// What to do
+    pub advice: Vec<String>,
+    /// Messages of the cluster, averaged over 1, 5 and 15 minutes; empty without reports for $SYS
+    pub received_per_second: Vec<f64>,
+    /// Messages of the cluster, averaged over 1, 5 and 15 minutes; empty without reports for $SYS
+    pub sent_per_second: Vec<f64>,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ListedNode {
+    pub name: String,
+    pub address: String,
+    pub voter: bool,
+    pub answers: bool,
+    pub role: Role,
+    pub serving: bool,
+    /// Why it does not answer
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+    #[serde(flatten)]
+    pub figures: Option<Figures>,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct Figures {
+    pub node_id: u64,
+    pub boot: u64,
+    pub process_id: u32,
+    pub term: u64,
+    pub leader_id: u64,
+    pub not_serving_reason: String,
+    pub last_log: u64,
+    pub committed: u64,
+    pub applied: u64,
+    /// Committed entries that it has not applied
+    pub lag: u64,
+    pub connections: u64,
+    pub sessions: u64,
+    pub subscriptions: u64,
+    pub queued_messages: u64,
+    pub overflowed_messages: u64,
+    pub poisoned_commands: u64,
+    pub messages_received: u64,
+    pub messages_sent: u64,
+    pub version: String,
+    pub behaviour: u32,
+    pub newest_behaviour: u32,
+    pub uptime_milliseconds: u64,
+    /// The switches for tests that are set in its environment, if there are any
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub test_switches: Vec<String>,
+}
+
+/// Read the configuration again. One with faults changes nothing
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+pub struct Reload {}
+
+/// The changes
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Reload")]
+pub struct Reloaded {
+    /// The keys whose written value differs from the one in force, or from the one before
+    #[prost(message, repeated, tag = 2)]
+    pub changes: Vec<ConfigChange>,
+    /// The files for authentication that were read, in words
+    #[prost(string, repeated, tag = 3)]
+    pub files_read: Vec<String>,
+}
+
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+pub struct ConfigChange {
+    /// As `limits.receive_maximum`
+    #[prost(string, tag = 1)]
+    pub path: String,
+    /// In TOML; null: no value
+    #[prost(string, optional, tag = 2)]
+    pub from: Option<String>,
+    #[prost(string, optional, tag = 3)]
+    pub to: Option<String>,
+    #[prost(enumeration = "TakesEffect", tag = 4)]
+    #[serde(with = "Named::<TakesEffect>")]
+    pub takes_effect: i32,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+#[schemars(inline)]
+pub enum TakesEffect {
+    Unknown = 0,
+    Done = 1,
+    DoneForNewConnections = 2,
+    NeedsRestart = 3,
+    // The change has no effect: the setting belongs to the cluster.
+    ClusterSetting = 4,
+}
+
+/// Stop this node in order, as SIGTERM does
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+pub struct Drain {}
+
+/// Stop a member in order
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct DrainMember {
+    pub name: String,
+}
+
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Drain")]
+pub struct Draining {
+    /// How long the node still serves clients, so that balancers notice the stop
+    #[prost(uint64, tag = 2)]
+    pub wait_milliseconds: u64,
+    /// How long the stop may take after that
+    #[prost(uint64, tag = 3)]
+    pub timeout_milliseconds: u64,
+    #[prost(uint64, tag = 4)]
+    pub connections: u64,
+}
+
+/// This node's metrics in the Prometheus text format
+#[derive(Clone, PartialEq, Message)]
+pub struct GetMetrics {}
+
+#[derive(Clone, PartialEq, Message)]
+pub struct Metrics {
+    #[prost(string, tag = 2)]
+    pub text: String,
+}
+
+/// A backup with everything that any node acknowledged before. A node makes one at a time. Parts that end with an error are no backup
+#[derive(Clone, PartialEq, Message)]
+pub struct Backup {}
+
+#[derive(Clone, PartialEq, Message)]
+pub struct BackupPart {
+    /// The bytes of all parts in order are the file
+    #[prost(bytes = "bytes", tag = 1)]
+    pub content: Bytes,
+    /// About the size of the file; only in the first part
+    #[prost(uint64, tag = 2)]
+    pub about_bytes: u64,
+}

@@ -1,0 +1,99 @@
+//! Retained messages.
+
+use super::prelude::*;
+use crate::described::Message as MessageJson;
+
+operations! {
+    ListRetained => Retained: route(GET, "/retained", Reader).protobuf("Retained");
+    RemoveRetained => Removed: route(DELETE, "/retained", Writer).protobuf("RemoveRetained").refuses(409);
+    GetRetained => RetainedMessage: route(GET, "/retained/message", Reader).protobuf("ReadRetained").refuses(404);
+}
+
+/// Retained messages, by topic
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct ListRetained {
+    /// A topic filter. Without it, all messages but those whose topic begins with $
+    #[prost(string, tag = 3)]
+    pub filter: String,
+    /// `next` of the page before; without it, the first page
+    #[prost(string, tag = 4)]
+    pub from: String,
+    /// The number of items, 1000 at most. A search that takes over a second returns fewer, or none, with a next page
+    #[prost(uint32, tag = 5)]
+    pub limit: u32,
+}
+
+/// A page
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+pub struct Retained {
+    #[prost(string, tag = 2)]
+    #[serde(skip)]
+    pub cluster_id: String,
+    /// The log index of this state
+    #[prost(uint64, tag = 3)]
+    pub applied: u64,
+    #[prost(message, repeated, tag = 4)]
+    pub messages: Vec<RetainedSummary>,
+    /// The begin of the next page; null on the last page
+    #[prost(string, optional, tag = 5)]
+    pub next: Option<String>,
+}
+
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+pub struct RetainedSummary {
+    #[prost(string, tag = 1)]
+    pub topic: String,
+    #[prost(uint32, tag = 2)]
+    pub qos: u32,
+    /// Topic, properties and payload
+    #[prost(uint64, tag = 3)]
+    pub bytes: u64,
+    #[prost(uint64, optional, tag = 4)]
+    pub expires_in_milliseconds: Option<u64>,
+}
+
+/// Remove retained messages, a page at a time: repeat with next as from. Subscribers get no message about it
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+pub struct RemoveRetained {
+    /// A topic or topic filter. It matches topics that begin with $ only if it begins with $ too. $SYS is refused
+    #[prost(string, tag = 3)]
+    pub filter: String,
+    /// `next` of the page before; without it, the first page
+    #[prost(string, tag = 4)]
+    #[serde(default)]
+    pub from: String,
+    /// The number of items, 1000 at most
+    #[prost(uint32, tag = 5)]
+    #[serde(default)]
+    pub limit: u32,
+}
+
+/// The messages are removed on every node
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+pub struct Removed {
+    /// Those of this page. Messages that are published meanwhile stay
+    #[prost(uint64, tag = 2)]
+    pub removed: u64,
+    /// The begin of the next page; null on the last page
+    #[prost(string, optional, tag = 3)]
+    pub next: Option<String>,
+}
+
+/// One retained message, with the first 2 MiB of its payload
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+pub struct GetRetained {
+    /// Its topic
+    #[prost(string, tag = 3)]
+    pub topic: String,
+}
+
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+pub struct RetainedMessage {
+    #[prost(string, tag = 2)]
+    #[serde(with = "Embedded::<MessageJson>")]
+    pub message: String,
+    /// The size of the whole payload
+    #[prost(uint64, tag = 3)]
+    pub payload_bytes: u64,
+}

@@ -1,0 +1,464 @@
+//! Sessions, their subscriptions, and the connections of clients.
+
+use super::access::Decision;
+use super::prelude::*;
+
+operations! {
+    ListSessions => Sessions: route(GET, "/sessions", Reader).protobuf("Sessions");
+    GetSession => Session: route(GET, "/sessions/{client_id}", Reader).or_in_query().refuses(404);
+    EndSession => Ended: route(DELETE, "/sessions/{client_id}", Writer).or_in_query().protobuf("EndSession").refuses(409)
+        .gives(200, "The session has ended on every node")
+        .gives_if(404, "There was no such session", |answer| !answer.ended);
+    ListSubscriptions => Subscriptions: route(GET, "/subscriptions", Reader).protobuf("Subscriptions");
+    ListClients => Sessions: route(GET, "/clients", Reader);
+    KickClient => Kick: route(DELETE, "/clients/{client_id}", Writer).or_in_query().refuses(502)
+        .gives(202, "The connection is being closed")
+        .gives_if(404, "The client is not connected", |kick: &Kick| !kick.closed && kick.node.is_none())
+        .gives_if(409, "The client has just connected to another node: try again", |kick| !kick.closed);
+    ListConnections => Connections: route(GET, "/connections", Reader).within(ALL_TIMEOUT);
+    FindSession => FoundSession: call("Session", Reader);
+    KickHere => Kick: call("Kick", Writer).within(ANSWER_TIMEOUT);
+    ConnectionsHere => Connections: call("Connections", Reader);
+    TraceHere => Parts<TracedPacket>: stream("Trace", Reader);
+}
+
+/// Most items of one page. `apply` waits while they are copied, for less than a millisecond.
+const MAXIMUM_PAGE: u32 = 1000;
+
+/// The page size that a `limit` asks for, within the node's own; 0 stands for that.
+pub fn page_size(limit: u32) -> usize {
+    let most = if limit == 0 { MAXIMUM_PAGE } else { limit.min(MAXIMUM_PAGE) };
+    usize::try_from(most).unwrap_or(usize::MAX)
+}
+
+/// Sessions, by client id
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct ListSessions {
+    /// `next` of the page before; without it, the first page
+    #[prost(string, tag = 3)]
+    pub from: String,
+    /// The number of items, 1000 at most. A search that takes over a second returns fewer, or none, with a next page
+    #[prost(uint32, tag = 4)]
+    pub limit: u32,
+    /// Whether to leave out sessions without a connection
+    #[prost(bool, tag = 5)]
+    #[serde(skip)]
+    pub connected: bool,
+    /// A part of the client id or user, in upper or lower case; 256 bytes at most
+    #[prost(string, tag = 6)]
+    pub search: String,
+    /// Only those with the largest values, and none with 0. If the answer has a next page, it covers the sessions before that
+    #[prost(enumeration = "Order", tag = 7)]
+    #[serde(skip_serializing_if = "is_unsorted", with = "Named::<Order>")]
+    pub sort: i32,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+#[schemars(inline)]
+pub enum Order {
+    #[serde(skip)]
+    Unsorted = 0,
+    Queued = 1,
+    Bytes = 2,
+    Dropped = 3,
+}
+
+fn is_unsorted(order: &i32) -> bool {
+    *order == i32::from(Order::Unsorted)
+}
+
+/// Sessions of connected clients, by client id. A page may have fewer than requested, or none, and still have a next page
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ListClients {
+    #[serde(flatten)]
+    pub list: ListSessions,
+}
+
+/// A page
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+pub struct Sessions {
+    #[prost(string, tag = 2)]
+    #[serde(skip)]
+    pub cluster_id: String,
+    /// The log index of this state
+    #[prost(uint64, tag = 3)]
+    pub applied: u64,
+    #[prost(message, repeated, tag = 4)]
+    pub sessions: Vec<SessionSummary>,
+    /// The begin of the next page; null on the last page
+    #[prost(string, optional, tag = 5)]
+    pub next: Option<String>,
+}
+
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+pub struct SessionSummary {
+    #[prost(string, tag = 1)]
+    pub client_id: String,
+    /// That of its last CONNECT: 3, 4 or 5
+    #[prost(uint32, tag = 2)]
+    pub protocol_level: u32,
+    /// The node that has the client's connection
+    #[prost(string, optional, tag = 3)]
+    pub node: Option<String>,
+    /// While it is not connected, the time until it ends
+    #[prost(uint64, optional, tag = 4)]
+    pub expires_in_milliseconds: Option<u64>,
+    #[prost(uint64, tag = 5)]
+    pub subscriptions: u64,
+    #[prost(uint64, tag = 6)]
+    pub queued_messages: u64,
+    /// Open handshakes of messages to the client
+    #[prost(uint64, tag = 7)]
+    pub inflight: u64,
+    /// Open handshakes of messages from the client
+    #[prost(uint64, tag = 8)]
+    pub unreleased: u64,
+    #[prost(string, optional, tag = 9)]
+    pub user: Option<String>,
+    #[prost(uint64, tag = 10)]
+    pub queued_bytes: u64,
+    /// Messages that its full queue has dropped
+    #[prost(uint64, tag = 11)]
+    pub overflowed: u64,
+}
+
+/// One session with its subscriptions and open handshakes
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct GetSession {
+    pub client_id: String,
+}
+
+/// The session
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct Session {
+    /// The log index of this state
+    pub applied: u64,
+    #[serde(flatten)]
+    pub state: SessionState,
+}
+
+/// One session, or the log index at which there is none
+#[derive(Clone, PartialEq, Message)]
+pub struct FindSession {
+    #[prost(string, tag = 3)]
+    pub client_id: String,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub struct FoundSession {
+    #[prost(string, tag = 2)]
+    pub cluster_id: String,
+    #[prost(uint64, tag = 3)]
+    pub applied: u64,
+    #[prost(message, optional, tag = 4)]
+    pub state: Option<SessionState>,
+}
+
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+pub struct SessionState {
+    #[prost(string, tag = 1)]
+    pub client_id: String,
+    /// That of its last CONNECT: 3, 4 or 5
+    #[prost(uint32, tag = 2)]
+    pub protocol_level: u32,
+    #[prost(message, optional, tag = 3)]
+    pub connection: Option<Connection>,
+    /// In seconds; 4294967295: never
+    #[prost(uint32, tag = 4)]
+    pub session_expiry: u32,
+    /// While it is not connected, the time until it ends
+    #[prost(uint64, optional, tag = 5)]
+    pub expires_in_milliseconds: Option<u64>,
+    #[prost(message, repeated, tag = 6)]
+    pub subscriptions: Vec<Subscription>,
+    #[prost(message, required, tag = 7)]
+    pub queue: Queue,
+    #[prost(message, repeated, tag = 8)]
+    pub handshakes: Vec<Handshake>,
+    /// An answer has a limited number of handshakes and subscriptions
+    #[prost(uint64, tag = 9)]
+    pub handshakes_left_out: u64,
+    #[prost(uint64, tag = 10)]
+    pub subscriptions_left_out: u64,
+    #[prost(message, optional, tag = 11)]
+    pub will: Option<Will>,
+    #[prost(string, optional, tag = 12)]
+    pub user: Option<String>,
+}
+
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+pub struct Connection {
+    #[prost(uint64, tag = 1)]
+    pub node_id: u64,
+    #[prost(uint64, tag = 2)]
+    pub boot: u64,
+    #[prost(uint64, tag = 3)]
+    pub serial: u64,
+    #[prost(string, tag = 4)]
+    pub node: String,
+    /// The log index of its CONNECT
+    #[prost(uint64, tag = 5)]
+    pub since: u64,
+}
+
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+pub struct Subscription {
+    #[prost(string, tag = 1)]
+    pub filter: String,
+    #[prost(uint32, tag = 2)]
+    pub qos: u32,
+    #[prost(bool, tag = 3)]
+    pub no_local: bool,
+    #[prost(bool, tag = 4)]
+    pub retain_as_published: bool,
+    /// 0: none
+    #[prost(uint32, tag = 5)]
+    pub identifier: u32,
+    /// The common queue of all members, if it is shared
+    #[prost(message, optional, tag = 6)]
+    pub share: Option<Share>,
+}
+
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+pub struct Share {
+    #[prost(uint64, tag = 1)]
+    pub members: u64,
+    #[prost(uint64, tag = 2)]
+    pub messages: u64,
+    #[prost(uint64, tag = 3)]
+    pub bytes: u64,
+    #[prost(uint64, tag = 4)]
+    pub overflowed: u64,
+}
+
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+pub struct Queue {
+    #[prost(uint64, tag = 1)]
+    pub messages: u64,
+    #[prost(uint64, tag = 2)]
+    pub bytes: u64,
+    /// Messages that were not queued because of the limits
+    #[prost(uint64, tag = 3)]
+    pub overflowed: u64,
+}
+
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+#[serde(into = "DirectedHandshake")]
+pub struct Handshake {
+    #[prost(uint32, tag = 1)]
+    pub packet_id: u32,
+    #[prost(enumeration = "Step", tag = 2)]
+    #[serde(with = "Named::<Step>")]
+    pub step: i32,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct DirectedHandshake {
+    #[schemars(extend("enum" = ["from-client", "to-client"]))]
+    direction: &'static str,
+    packet_id: u32,
+    step: Step,
+}
+
+impl From<Handshake> for DirectedHandshake {
+    fn from(handshake: Handshake) -> Self {
+        let (packet_id, step) = (handshake.packet_id, handshake.step());
+        Self {
+            direction: if step == Step::AwaitingPubrel { "from-client" } else { "to-client" },
+            packet_id,
+            step,
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+#[schemars(inline)]
+pub enum Step {
+    Unknown = 0,
+    AwaitingPubrel = 1,
+    AwaitingPuback = 2,
+    AwaitingPubrec = 3,
+    AwaitingPubcomp = 4,
+}
+
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+pub struct Will {
+    #[prost(string, tag = 1)]
+    pub topic: String,
+    #[prost(uint32, tag = 2)]
+    pub qos: u32,
+    #[prost(bool, tag = 3)]
+    pub retain: bool,
+    /// In seconds
+    #[prost(uint32, tag = 4)]
+    pub delay_interval: u32,
+    /// While the client is not connected, the time until it is published
+    #[prost(uint64, optional, tag = 5)]
+    pub due_in_milliseconds: Option<u64>,
+}
+
+/// End a session with its subscriptions, queue and open handshakes. Its client is disconnected, and gets a new session when it connects
+/// again
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+pub struct EndSession {
+    #[prost(string, tag = 3)]
+    pub client_id: String,
+}
+
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+pub struct Ended {
+    #[prost(bool, tag = 2)]
+    pub ended: bool,
+}
+
+/// Subscriptions, by client id and filter. A page may have fewer than requested, or none, and still have a next page
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct ListSubscriptions {
+    /// Only subscriptions that match this topic
+    #[prost(string, tag = 3)]
+    pub topic: String,
+    /// `next` of the page before; without it, the first page
+    #[prost(string, tag = 4)]
+    pub from: String,
+    /// The number of items, 1000 at most. A search that takes over a second returns fewer, or none, with a next page
+    #[prost(uint32, tag = 5)]
+    pub limit: u32,
+}
+
+/// A page
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+pub struct Subscriptions {
+    #[prost(string, tag = 2)]
+    #[serde(skip)]
+    pub cluster_id: String,
+    /// The log index of this state
+    #[prost(uint64, tag = 3)]
+    pub applied: u64,
+    #[prost(message, repeated, tag = 4)]
+    pub subscriptions: Vec<SubscriptionOfClient>,
+    /// The begin of the next page; null on the last page
+    #[prost(string, optional, tag = 5)]
+    pub next: Option<String>,
+}
+
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+pub struct SubscriptionOfClient {
+    #[prost(string, tag = 1)]
+    pub client_id: String,
+    /// The node that has the client's connection
+    #[prost(string, optional, tag = 2)]
+    pub node: Option<String>,
+    #[prost(message, required, tag = 3)]
+    #[serde(flatten)]
+    pub subscription: Subscription,
+    /// Whether the access list lets it receive the topic of the request
+    #[prost(message, optional, tag = 4)]
+    pub access: Option<Decision>,
+}
+
+/// Close a client's connection on any node. Its session stays, and the client may connect again
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct KickClient {
+    pub client_id: String,
+}
+
+/// Close a client's connection if it is on this node; otherwise name the node that has it
+#[derive(Clone, PartialEq, Message)]
+pub struct KickHere {
+    #[prost(string, tag = 3)]
+    pub client_id: String,
+}
+
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+pub struct Kick {
+    #[prost(bool, tag = 2)]
+    pub closed: bool,
+    /// The node that has the client's connection
+    #[prost(string, optional, tag = 3)]
+    pub node: Option<String>,
+}
+
+/// Connections of clients on all nodes, by client id
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ListConnections {
+    #[serde(flatten)]
+    pub of_each: ConnectionsHere,
+}
+
+/// Connections of clients on this node, by client id
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct ConnectionsHere {
+    /// `next` of the page before; without it, the first page
+    #[prost(string, tag = 3)]
+    pub from: String,
+    /// The number of items, 1000 at most
+    #[prost(uint32, tag = 4)]
+    pub limit: u32,
+    /// A part of the address
+    #[prost(string, tag = 5)]
+    pub address: String,
+    /// A whole client id
+    #[prost(string, tag = 6)]
+    pub client_id: String,
+    /// Only those that are blocked or have dropped messages
+    #[prost(bool, tag = 7)]
+    pub slow: bool,
+}
+
+/// A page
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+pub struct Connections {
+    #[prost(message, repeated, tag = 2)]
+    pub connections: Vec<ConnectionSummary>,
+    /// Nodes whose connections are missing
+    #[prost(string, repeated, tag = 3)]
+    pub silent_nodes: Vec<String>,
+    /// The begin of the next page; null on the last page
+    #[prost(string, optional, tag = 4)]
+    pub next: Option<String>,
+}
+
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+pub struct ConnectionSummary {
+    #[prost(string, tag = 1)]
+    pub client_id: String,
+    #[prost(string, tag = 2)]
+    pub address: String,
+    #[prost(string, tag = 3)]
+    pub node: String,
+    /// Its socket takes no more bytes
+    #[prost(bool, tag = 4)]
+    pub blocked: bool,
+    #[prost(uint64, tag = 5)]
+    pub unsent_packets: u64,
+    /// QoS 0 messages for which it had no room
+    #[prost(uint64, tag = 6)]
+    pub dropped: u64,
+}
+
+/// The packets between one client and this node, from now on
+#[derive(Clone, PartialEq, Message)]
+pub struct TraceHere {
+    #[prost(string, tag = 3)]
+    pub client_id: String,
+}
+
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+pub struct TracedPacket {
+    /// Milliseconds since 1970
+    #[prost(uint64, tag = 1)]
+    pub at: u64,
+    #[prost(string, tag = 2)]
+    pub text: String,
+    /// Lines left out before this one
+    #[prost(uint64, tag = 3)]
+    pub left_out: u64,
+}

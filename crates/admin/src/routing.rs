@@ -1,0 +1,236 @@
+//! From the method, the path, the query and the body of an HTTP request to the request of an operation.
+
+use std::collections::BTreeMap;
+
+use percent_encoding::percent_decode_str;
+use serde::de::DeserializeOwned;
+use serde::de::value::MapDeserializer;
+use serde_json::value::{RawValue, to_raw_value};
+use serde_json::{Value, json};
+use tonic::Status;
+use tonic::codegen::http::{Method, Uri};
+
+use crate::openapi::Shape;
+use crate::table::{Entry, Table};
+
+/// The beginning of all routes.
+pub(crate) const PREFIX: &str = "/api/v1";
+
+/// The field of a request that holds the body.
+pub(crate) const BODY: &str = "body";
+
+/// The part of a row that is about HTTP.
+pub(crate) struct Route {
+    pub(crate) method: Method,
+    /// A level `{name}` is the request's field of that name.
+    pub(crate) path: &'static str,
+    pub(crate) or_in_query: bool,
+    pub(crate) request: Shape,
+    pub(crate) answer: Shape,
+    pub(crate) content: &'static str,
+    /// The statuses that come with an answer, and their meanings. The first is the usual one.
+    pub(crate) statuses: Vec<(u16, Option<&'static str>)>,
+    pub(crate) refusals: Vec<u16>,
+    pub(crate) further: Value,
+}
+
+impl Route {
+    pub(crate) fn new(method: Method, path: &'static str, request: Shape, answer: Shape) -> Self {
+        let (content, statuses, refusals) = ("application/json", vec![(200, None)], Vec::new());
+        Self {
+            method,
+            path,
+            or_in_query: false,
+            request,
+            answer,
+            content,
+            statuses,
+            refusals,
+            further: json!({}),
+        }
+    }
+
+    /// The name of its request, with a small first letter.
+    pub(crate) fn operation_id(&self) -> String {
+        self.request.name[..1].to_lowercase() + &self.request.name[1..]
+    }
+
+    /// The parameters in a path, if it fits.
+    fn fit<'a>(&self, path: &'a str) -> Option<Vec<(&'static str, &'a str)>> {
+        let (mut levels, mut found) = (path.strip_prefix(PREFIX)?.split('/'), Vec::new());
+        for own in self.path.split('/') {
+            match (own.strip_prefix('{').and_then(|name| name.strip_suffix('}')), levels.next()?) {
+                (Some(name), level) if !level.is_empty() => found.push((name, level)),
+                (None, level) if level == own => {}
+                _ => return None,
+            }
+        }
+        levels.next().is_none().then_some(found)
+    }
+}
+
+/// Why a request has no operation.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Miss {
+    /// No route has its path.
+    Path,
+    /// Its path has only these methods.
+    Method(Vec<String>),
+    /// The characters written with `%` are not UTF-8.
+    Encoding,
+}
+
+/// What a request over HTTP says, as text.
+#[derive(Debug)]
+pub struct Parameters {
+    /// The schema of the operation's request.
+    schema: Value,
+    texts: BTreeMap<String, String>,
+    /// The server reads it once the operator is allowed, and only if the operation [takes one](Self::takes_body).
+    pub body: String,
+}
+
+impl<N> Table<N> {
+    /// The operation of a request over HTTP. HEAD is GET.
+    ///
+    /// # Errors
+    /// There is none.
+    pub fn route(&self, method: &Method, uri: &Uri) -> Result<(&Entry<N>, Parameters), Miss> {
+        let asked = if method == Method::HEAD { &Method::GET } else { method };
+        let mut methods = Vec::new();
+        for entry in &self.entries {
+            let Some(route) = &entry.about.route else { continue };
+            let Some(in_path) = route.fit(uri.path()) else { continue };
+            if route.method == asked {
+                return Ok((entry, Parameters::of(route, in_path, uri.query().unwrap_or_default())?));
+            }
+            methods.push(route.method.to_string());
+            methods.extend((route.method == Method::GET).then(|| Method::HEAD.to_string()));
+        }
+        Err(if methods.is_empty() { Miss::Path } else { Miss::Method(methods) })
+    }
+}
+
+impl Parameters {
+    fn of(route: &Route, in_path: Vec<(&str, &str)>, query: &str) -> Result<Self, Miss> {
+        let mut texts = BTreeMap::new();
+        for pair in query.split('&').filter(|pair| !pair.is_empty()) {
+            let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
+            texts.insert(decoded(name)?, decoded(&with_spaces(name, value))?);
+        }
+        for (name, level) in in_path {
+            let level = decoded(level)?;
+            if !(route.or_in_query && level == "-" && texts.contains_key(name)) {
+                texts.insert(name.to_owned(), level);
+            }
+        }
+        Ok(Self { schema: route.request.whole(), texts, body: String::new() })
+    }
+
+    /// Whether the operation has a body.
+    pub fn takes_body(&self) -> bool {
+        self.schema["properties"].get(BODY).is_some()
+    }
+
+    /// The request. It gets only the fields that its schema has; other parameters are ignored.
+    ///
+    /// # Errors
+    /// INVALID_ARGUMENT with the parameter that is wrong.
+    pub fn request<Q: DeserializeOwned>(&self) -> Result<Q, Status> {
+        let in_body = |error| Status::invalid_argument(format!("the body: {error}; see /openapi.json"));
+        let mut fields = Vec::new();
+        for (name, schema) in self.schema["properties"].as_object().into_iter().flatten() {
+            let json = match name.as_str() {
+                BODY => Some(RawValue::from_string(self.body.clone())),
+                _ => self.value(name, schema)?.map(|value| to_raw_value(&value)),
+            };
+            fields.extend(json.transpose().map_err(in_body)?.map(|json| (name.as_str(), json)));
+        }
+        Q::deserialize(MapDeserializer::new(fields.iter().map(|(name, json)| (*name, &**json))))
+            .map_err(in_body)
+    }
+
+    /// A parameter as its type. A mistake is an error: it must not turn a dry run into a change, or remove a larger page than was meant.
+    fn value(&self, name: &str, schema: &Value) -> Result<Option<Value>, Status> {
+        let is_required = is_required(&self.schema, name);
+        let Some(text) = self.texts.get(name).map(String::as_str).or(is_required.then_some("")) else {
+            return Ok(None);
+        };
+        let (value, wanted) = match (schema["type"].as_str(), schema["enum"].as_array()) {
+            (Some("boolean"), _) => (text.parse::<bool>().ok().map(Value::from), "true or false".to_owned()),
+            (Some("string"), None) => return Ok(Some(text.into())),
+            _ if text.is_empty() && !is_required => return Ok(None),
+            (_, Some(names)) => (names.iter().find(|name| *name == text).cloned(), one_of(names)),
+            _ => {
+                let most = if schema["format"] == "uint32" { u32::MAX.into() } else { u64::MAX };
+                (
+                    text.parse::<u64>().ok().filter(|number| *number <= most).map(Value::from),
+                    "a number".to_owned(),
+                )
+            }
+        };
+        value.map(Some).ok_or_else(|| Status::invalid_argument(format!("{name} is {wanted}")))
+    }
+}
+
+pub(crate) fn is_required(schema: &Value, field: &str) -> bool {
+    schema["required"].as_array().is_some_and(|all| all.iter().any(|name| name == field))
+}
+
+/// "queued, bytes or dropped".
+fn one_of(names: &[Value]) -> String {
+    let all = Vec::from_iter(names.iter().filter_map(Value::as_str)).join(", ");
+    all.rsplit_once(", ").map_or_else(|| all.clone(), |(others, last)| format!("{others} or {last}"))
+}
+
+/// Reads `+` as a space. As a whole level of a filter it stays the wildcard, which is how people type it.
+fn with_spaces(name: &str, value: &str) -> String {
+    let level = |level: &str| {
+        if name == "filter" && level == "+" { level.to_owned() } else { level.replace('+', " ") }
+    };
+    value.split('/').map(level).collect::<Vec<_>>().join("/")
+}
+
+fn decoded(text: &str) -> Result<String, Miss> {
+    percent_decode_str(text).decode_utf8().map(Into::into).map_err(|_| Miss::Encoding)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::membership::RemoveMember;
+    use crate::retained::ListRetained;
+    use crate::sessions::KickClient;
+    use crate::table::tests::Idle;
+
+    fn read<Q: DeserializeOwned>(method: Method, target: &'static str) -> Result<Q, Miss> {
+        let (_, parameters) = Table::<Idle>::default().route(&method, &Uri::from_static(target))?;
+        Ok(parameters.request().expect("a request"))
+    }
+
+    #[test]
+    fn a_client_id_may_hold_anything() {
+        let found: KickClient = read(Method::DELETE, "/api/v1/clients/a%2Fb%20c").expect("a route");
+        assert_eq!(found.client_id, "a/b c");
+        let found: ListRetained =
+            read(Method::GET, "/api/v1/retained?filter=a%2F%23&limit=5").expect("a route");
+        assert_eq!((found.filter.as_str(), found.limit), ("a/#", 5));
+        let found: ListRetained =
+            read(Method::HEAD, "/api/v1/retained?filter=a+b/+/%2B&from=a/+").expect("a route");
+        assert_eq!([found.filter, found.from], ["a b/+/+", "a/ "]);
+        for (target, miss) in [
+            ("/api/v1/clients/", Miss::Path),
+            ("/api/v1/clients/a", Miss::Method(vec!["DELETE".to_owned()])),
+            ("/api/v1/sessions/%ff", Miss::Encoding),
+        ] {
+            assert_eq!(read::<Value>(Method::GET, target), Err(miss));
+        }
+    }
+
+    #[test]
+    fn the_query_sets_only_what_is_described_for_it() {
+        let found: RemoveMember =
+            read(Method::DELETE, "/api/v1/members/-?name=other&force=true").expect("a route");
+        assert_eq!(found, RemoveMember { name: "-".to_owned(), force: false });
+    }
+}

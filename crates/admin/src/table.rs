@@ -1,0 +1,186 @@
+//! Joins the rows of all subjects with the handlers of a node.
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use serde_json::Value;
+use tonic::Status;
+use tonic::codegen::http::StatusCode;
+
+use crate::exchanges::{self, Exchange};
+use crate::operations::{Handlers, entries};
+use crate::routing::Parameters;
+use crate::row::{About, Parts, Row};
+
+/// A request of an operator. `operations!` implements it.
+pub trait Operation: Sized + Send + 'static {
+    /// What a node answers.
+    type Answer: Send + 'static;
+
+    /// Its row of the table.
+    fn row() -> Row<Self, Self::Answer>;
+}
+
+/// The handler of an operation. A node that lacks one does not compile.
+pub trait Perform<O: Operation>: Forward {
+    /// Carries it out. The code of an error chooses the status over HTTP, and its message is shown to the operator.
+    fn perform(&self, request: O) -> impl Future<Output = Result<O::Answer, Status>> + Send;
+}
+
+/// A node that can pass a request on.
+pub trait Forward: Sync + 'static {
+    /// Has the leader carry it out.
+    fn at_leader<O: Operation>(&self, request: O) -> impl Future<Output = Result<O::Answer, Status>> + Send;
+}
+
+/// The rows of a subject: `Request => Answer: row;`.
+macro_rules! operations {
+    ($($request:ty => $answer:ty: $row:expr;)*) => {
+        $(impl $crate::Operation for $request {
+            type Answer = $answer;
+
+            fn row() -> $crate::row::Row<Self, $answer> {
+                $row
+            }
+        })*
+
+        /// A node with a handler for each operation of this subject.
+        pub trait Handlers: $($crate::Perform<$request> +)* {}
+        impl<N: $($crate::Perform<$request> +)*> Handlers for N {}
+
+        pub(crate) fn entries<N: Handlers>() -> Vec<$crate::Entry<N>> {
+            vec![$($crate::Entry::of::<$request>()),*]
+        }
+    };
+}
+
+/// The subjects of the table.
+macro_rules! subjects {
+    ($($subject:ident)*) => {
+        /// A node with a handler for each operation.
+        pub trait Handlers: $($subject::Handlers +)* {}
+        impl<N: $($subject::Handlers +)*> Handlers for N {}
+
+        pub(crate) fn entries<N: Handlers>() -> Vec<$crate::Entry<N>> {
+            [$($subject::entries()),*].into_iter().flatten().collect()
+        }
+    };
+}
+
+pub(crate) use {operations, subjects};
+
+/// All operations, for a node of the type `N`.
+pub struct Table<N> {
+    pub(crate) entries: Vec<Entry<N>>,
+}
+
+/// One operation.
+pub struct Entry<N> {
+    /// What its row says.
+    pub about: About,
+    /// How it is carried out.
+    pub work: Work<N>,
+}
+
+type Later<'a, T> = BoxFuture<'a, Result<T, Status>>;
+
+/// How an operation is carried out.
+pub enum Work<N> {
+    /// By its handler.
+    Handler {
+        /// From the message of a call to those of its answer.
+        grpc: fn(&N, Bytes) -> Later<'_, Parts<Bytes>>,
+        /// From the parameters of a route to a status and JSON.
+        http: fn(&N, Parameters) -> Later<'_, (StatusCode, Value)>,
+    },
+    /// By the HTTP server itself.
+    Exchange(Exchange),
+}
+
+impl<N: Handlers> Default for Table<N> {
+    fn default() -> Self {
+        let exchanges =
+            exchanges::rows().map(|(exchange, about)| Entry { about, work: Work::Exchange(exchange) });
+        Self { entries: entries().into_iter().chain(exchanges).collect() }
+    }
+}
+
+impl<N> Table<N> {
+    /// The operation whose call has this name.
+    pub fn call(&self, name: &str) -> Option<&Entry<N>> {
+        self.entries.iter().find(|entry| entry.about.name == name)
+    }
+}
+
+impl<N> Entry<N> {
+    pub(crate) fn of<O: Operation>() -> Self
+    where
+        N: Perform<O>,
+    {
+        Self {
+            about: O::row().about,
+            work: Work::Handler { grpc: over_grpc::<N, O>, http: over_http::<N, O> },
+        }
+    }
+}
+
+fn over_grpc<N: Perform<O>, O: Operation>(node: &N, message: Bytes) -> Later<'_, Parts<Bytes>> {
+    Box::pin(async move {
+        let wire = O::row().wire;
+        Ok((wire.write_answer)(node.perform((wire.read_request)(message)?).await?))
+    })
+}
+
+fn over_http<N: Perform<O>, O: Operation>(
+    node: &N,
+    parameters: Parameters,
+) -> Later<'_, (StatusCode, Value)> {
+    Box::pin(async move {
+        let Row { about: About { at_leader, route: Some(route), .. }, http: Some(http), cases, .. } =
+            O::row()
+        else {
+            return Err(Status::internal("this operation has no route"));
+        };
+        let request = (http.request)(&parameters)?;
+        let answer = if at_leader { node.at_leader(request).await? } else { node.perform(request).await? };
+        let case = cases.iter().position(|test| test(&answer)).map_or(0, |place| place + 1);
+        let status = StatusCode::from_u16(route.statuses[case].0).expect("a row has statuses of HTTP");
+        Ok((status, (http.answer)(&answer)))
+    })
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    /// A node that refuses everything.
+    pub(crate) struct Idle;
+
+    impl Forward for Idle {
+        async fn at_leader<O: Operation>(&self, request: O) -> Result<O::Answer, Status> {
+            self.perform(request).await
+        }
+    }
+
+    impl<O: Operation> Perform<O> for Idle {
+        async fn perform(&self, _: O) -> Result<O::Answer, Status> {
+            Err(Status::unavailable("idle"))
+        }
+    }
+
+    #[test]
+    fn no_two_operations_have_one_name_or_route() {
+        let (mut names, mut routes) = (BTreeSet::new(), BTreeSet::new());
+        for Entry { about, .. } in Table::<Idle>::default().entries {
+            assert!(names.insert(about.name.clone()), "{}", about.name);
+            let Some(route) = about.route else { continue };
+            assert!(routes.insert((route.method.to_string(), route.path)), "{}", route.path);
+            assert!(
+                about.name == route.operation_id() || names.insert(route.operation_id()),
+                "{}",
+                route.path
+            );
+        }
+    }
+}

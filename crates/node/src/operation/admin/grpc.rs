@@ -1,0 +1,78 @@
+//! Serves the table of operations on the cluster's port. `edge/grpc/caller.rs` has let only operators and nodes through.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use quartet_admin::grpc::{self, SERVICE, Unchanged};
+use quartet_admin::{Entry, Parts, Work};
+use tonic::body::Body;
+use tonic::codegen::http;
+use tonic::server::{Grpc, NamedService, ServerStreamingService};
+use tonic::{Request, Response, Status};
+
+use super::{Service, TABLE};
+use crate::edge::grpc::caller::Caller;
+
+#[derive(Clone)]
+pub(super) struct Server(pub(super) Arc<Service>);
+
+impl NamedService for Server {
+    const NAME: &str = SERVICE;
+}
+
+impl tonic::codegen::Service<http::Request<Body>> for Server {
+    type Response = http::Response<Body>;
+    type Error = Infallible;
+    type Future = BoxFuture<'static, Result<Self::Response, Infallible>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
+        let name = request.uri().path().splitn(3, '/').nth(2).unwrap_or_default();
+        let call = Call { service: Arc::clone(&self.0), entry: TABLE.call(name) };
+        Box::pin(async { Ok(Grpc::new(Unchanged).server_streaming(call, request).await) })
+    }
+}
+
+struct Call {
+    service: Arc<Service>,
+    entry: Option<&'static Entry<Service>>,
+}
+
+impl ServerStreamingService<Bytes> for Call {
+    type Response = Bytes;
+    type ResponseStream = Parts<Bytes>;
+    type Future = BoxFuture<'static, Result<Response<Parts<Bytes>>, Status>>;
+
+    fn call(&mut self, request: Request<Bytes>) -> Self::Future {
+        let (service, entry) = (Arc::clone(&self.service), self.entry);
+        Box::pin(async move {
+            let Some(Entry { about, work: Work::Handler { grpc: perform, .. } }) = entry else {
+                return Err(Status::unimplemented("this node has no such call"));
+            };
+            let (_, extensions, message) = request.into_parts();
+            grpc::check_header(message.clone(), &service.cluster_id())?;
+            if about.logged {
+                let parameters =
+                    grpc::parameters(message.clone()).map(|all| format!(" {all}")).unwrap_or_default();
+                tracing::info!(who = who(extensions.get()), "{}{parameters}", about.name);
+            }
+            perform(&service, message).await.map(Response::new)
+        })
+    }
+}
+
+/// The caller, for the log.
+fn who(caller: Option<&Caller>) -> &str {
+    match caller {
+        Some(Caller::Certified { nodes, .. }) => {
+            nodes.first().map_or("an operator's certificate", String::as_str)
+        }
+        Some(Caller::Unauthenticated) | None => "a command",
+    }
+}

@@ -1,0 +1,138 @@
+//! Lists sessions and subscriptions a page at a time, and finds and ends one session.
+
+use quartet_access::{AccessList, Action, Subject};
+use quartet_admin::Perform;
+use quartet_admin::access::Decision;
+use quartet_admin::sessions::{
+    EndSession, Ended, FindSession, FoundSession, GetSession, ListClients, ListSessions, ListSubscriptions,
+    Order, Session, SessionSummary, Sessions, SubscriptionOfClient, Subscriptions, page_size,
+};
+use quartet_broker::{
+    Broker, SessionOrder, SessionQuery, SessionSearch, SubscriptionSummary, Timestamp, link_name,
+};
+use quartet_packet::Topic;
+use quartet_replica::MemberStatus;
+use tonic::Status;
+
+use super::scan;
+use super::service::{Service, refused, topic_name};
+use super::session::{session, subscription, user};
+use super::status::node_name;
+
+/// Longest text of a search, in bytes. Its cost is paid for every session.
+const MAXIMUM_SEARCH: usize = 256;
+
+impl Perform<ListSessions> for Service {
+    async fn perform(&self, request: ListSessions) -> Result<Sessions, Status> {
+        let order = match request.sort() {
+            Order::Unsorted => None,
+            Order::Queued => Some(SessionOrder::Queued),
+            Order::Bytes => Some(SessionOrder::Bytes),
+            Order::Dropped => Some(SessionOrder::Dropped),
+        };
+        let ListSessions { from, limit, connected, search: text, .. } = request;
+        if text.len() > MAXIMUM_SEARCH {
+            return Err(Status::invalid_argument(format!("a search has at most {MAXIMUM_SEARCH} bytes")));
+        }
+        let (index, now) = self.replica().read(|broker| (broker.index(), broker.time()));
+        let search =
+            SessionSearch::new(SessionQuery { text, connected, order, most: page_size(limit) }, from);
+        let page = scan::run(self.replica(), search, SessionSearch::step).await?.into_page();
+        let members = self.replica().status().members;
+        let sessions = page.items.iter().map(|session| summary(session, now, &members)).collect();
+        Ok(Sessions { cluster_id: self.cluster_id(), applied: index.0, sessions, next: page.next })
+    }
+}
+
+impl Perform<ListClients> for Service {
+    async fn perform(&self, request: ListClients) -> Result<Sessions, Status> {
+        self.perform(ListSessions { connected: true, ..request.list }).await
+    }
+}
+
+fn summary(
+    session: &quartet_broker::SessionSummary,
+    now: Timestamp,
+    members: &[MemberStatus],
+) -> SessionSummary {
+    SessionSummary {
+        client_id: session.client_id.as_str().to_owned(),
+        protocol_level: session.version.level().into(),
+        node: session.connection.map(|owner| node_name(members, owner.node.0)),
+        expires_in_milliseconds: session.expires_at.map(|at| at.0.saturating_sub(now.0)),
+        subscriptions: session.subscriptions,
+        queued_messages: session.queued_messages,
+        inflight: session.inflight,
+        unreleased: session.unreleased,
+        user: user(&session.principal),
+        queued_bytes: session.queued_bytes,
+        overflowed: session.overflowed,
+    }
+}
+
+impl Perform<FindSession> for Service {
+    async fn perform(&self, request: FindSession) -> Result<FoundSession, Status> {
+        let read = move |broker: &Broker| (broker.index(), broker.time(), broker.session(&request.client_id));
+        let (index, time, view) = self.replica().inspect(read).await;
+        let state = view.map(|view| session(&view, time, &self.replica().status().members));
+        Ok(FoundSession { cluster_id: self.cluster_id(), applied: index.0, state })
+    }
+}
+
+impl Perform<GetSession> for Service {
+    async fn perform(&self, GetSession { client_id }: GetSession) -> Result<Session, Status> {
+        let FoundSession { applied, state, .. } = self.perform(FindSession { client_id }).await?;
+        Ok(Session { applied, state: state.ok_or_else(|| Status::not_found("there is no such session"))? })
+    }
+}
+
+impl Perform<EndSession> for Service {
+    async fn perform(&self, EndSession { client_id }: EndSession) -> Result<Ended, Status> {
+        let is_link = |name: &&str| self.replica().read(|broker| broker.link(name).is_some());
+        if let Some(name) = link_name(&client_id).filter(is_link) {
+            return Err(refused(format!(
+                "this is the session of a link; quartet link remove {name} ends it"
+            )));
+        }
+        let ended = self.replica().end_session(&client_id).await.map_err(refused)?;
+        if ended {
+            tracing::info!(client_id, "an operator has ended the session of this client");
+        }
+        Ok(Ended { ended })
+    }
+}
+
+impl Perform<ListSubscriptions> for Service {
+    async fn perform(&self, request: ListSubscriptions) -> Result<Subscriptions, Status> {
+        let ListSubscriptions { topic, from, limit } = request;
+        let topic = (!topic.is_empty()).then(|| topic_name(&topic)).transpose()?;
+        let (index, list) = self.replica().read(|broker| (broker.index(), broker.access().list.clone()));
+        let asked = topic.clone();
+        let look =
+            move |broker: &Broker, from: &str, most| broker.subscription_page(asked.as_ref(), from, most);
+        let page = scan::fill(self.replica(), from, page_size(limit), look).await?;
+        let members = self.replica().status().members;
+        let of_client = move |one: &SubscriptionSummary| SubscriptionOfClient {
+            client_id: one.client_id.as_str().to_owned(),
+            node: one.connection.map(|owner| node_name(&members, owner.node.0)),
+            subscription: subscription(&one.filter, &one.subscription, one.group.as_ref()),
+            access: topic.as_ref().map(|topic| may_receive(&list, one, topic)),
+        };
+        // Finding the line of a rule takes long in a long list.
+        let subscriptions = scan::in_turn(move || page.items.iter().map(of_client).collect()).await?;
+        Ok(Subscriptions { cluster_id: self.cluster_id(), applied: index.0, subscriptions, next: page.next })
+    }
+}
+
+fn may_receive(list: &AccessList, one: &SubscriptionSummary, topic: &Topic) -> Decision {
+    let Some(principal) = &one.principal else {
+        return Decision { allowed: true, reason: "since it is a link".to_owned() };
+    };
+    let subject = Subject { user: principal.0.as_str(), client_id: one.client_id.as_str() };
+    // A member of a group needs the right to its whole filter.
+    let as_member = one.filter.is_shared().then(|| list.decide_filter(subject, &one.filter));
+    let decision = as_member
+        .filter(|decision| !decision.allowed)
+        .unwrap_or_else(|| list.decide(subject, Action::Receive, topic));
+    Decision { allowed: decision.allowed, reason: list.reason(decision) }
+}

@@ -1,0 +1,55 @@
+//! What the golden files cannot hold: calls that no command makes, and what 0.3.0 did not say.
+
+use anyhow::{Result, ensure};
+use quartet_admin::links::PauseLink;
+use quartet_admin::nodes::{GetMetrics, GetNode, ListNodes, Role};
+use quartet_admin::sessions::ListClients;
+use quartet_admin::{Address, Error};
+use quartet_tests::{Cluster, ClusterOptions, LIMIT, SOON, quartet, story};
+
+use super::plant::last_release;
+
+#[test]
+fn a_route_is_a_call_too_and_an_older_node_says_that_it_lacks_it() -> Result<()> {
+    story(LIMIT, async {
+        let mut cluster = Cluster::prepare(&ClusterOptions { nodes: 2, ..ClusterOptions::default() })?;
+        cluster.node(1).set_binary(Some(last_release()?));
+        (0..2).try_for_each(|node| cluster.restart(node))?;
+        cluster.healthy().await?;
+        let [new, old] = [0, 1].map(|node| Address::plain(cluster.peer_address(node).to_string()));
+        for node in [&new, &old] {
+            ensure!(node.ask_within(GetMetrics {}, SOON).await?.text.contains("quartet_"), "{node}");
+            let other = node.in_cluster("beef").ask_within(GetNode {}, SOON).await;
+            ensure!(
+                matches!(&other, Err(Error::Declined(why)) if why.ends_with("for cluster beef")),
+                "{other:?}"
+            );
+        }
+        let all = new.ask_within(ListNodes {}, SOON).await?;
+        ensure!(all.nodes.iter().any(|node| node.role == Role::Leader && node.figures.is_some()), "{all:?}");
+        ensure!(new.ask_within(ListClients { list: Default::default() }, SOON).await?.next.is_none());
+
+        let pause = || PauseLink { name: "none".to_owned() };
+        let refused = new.ask(pause()).await;
+        ensure!(matches!(&refused, Err(Error::Absent(why)) if why.contains("no link")), "{refused:?}");
+        ensure!(cluster.log(0)?.contains("pauseLink {\"name\":\"none\"}"), "the change is not logged");
+        // When the last release knows this operation, take a newer one.
+        let older = old.ask(pause()).await;
+        ensure!(older == Err(Error::Older), "{older:?}");
+        Ok(())
+    })
+}
+
+#[test]
+fn the_status_names_the_switches_for_tests() -> Result<()> {
+    story(LIMIT, async {
+        const SWITCH: &str = "QUARTET_TEST_VERIFY_CHECKPOINTS";
+        let cluster = Cluster::start_with(ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await?;
+        cluster.healthy().await?;
+        let status = quartet(["status", "--address", &cluster.any_peer()?]).await?.expect_code(0)?;
+        ensure!(status.stdout.contains(&format!("are set: {SWITCH} on node-1;")), "{status:?}");
+        let node = cluster.status_from(0).await?.remove(0).all;
+        ensure!(node["test_switches"] == serde_json::json!([SWITCH]), "{node}");
+        Ok(())
+    })
+}
