@@ -290,8 +290,10 @@ async fn connect_rate_of_an_address(cluster: &Cluster) -> Result<()> {
     let address = IpAddr::V4(Ipv4Addr::new(127, 77, 0, 2));
     let mut count = 0;
     let mut began = Instant::now();
-    // A client over the rate waits for a fifth of a second.
-    while began.elapsed() < Duration::from_millis(90) {
+    let counted = || reached(cluster, "address_connects_per_second", Of::Node);
+    let before = counted().await?;
+    // A client over the rate waits for a fifth of a second. The metric tells that from a slow machine.
+    while began.elapsed() < Duration::from_millis(90) || counted().await? == before {
         began = Instant::now();
         let (_, code) = from_address(cluster, address).await?;
         ensure!(code == 0, "connect {count} was refused with 0x{code:02x}");
