@@ -69,16 +69,32 @@ pub fn committed(members: &[Member]) -> u64 {
     members.iter().filter_map(|member| member.status.as_ref().ok()).map(|s| s.committed).max().unwrap_or(0)
 }
 
-/// The newest result of the votes on digests of the state.
+/// The newest result of the votes on digests of the state. A node that lags has not seen all votes, and may still say `agreed`.
 pub fn verdict(members: &[Member]) -> Option<Digests> {
-    let known = members.iter().filter_map(|member| member.status.as_ref().ok()?.digests.clone());
-    known.filter(|digests| digests.index > 0).max_by_key(|digests| digests.index)
+    let statuses = members.iter().filter_map(|member| member.status.as_ref().ok());
+    let known = statuses.filter_map(|status| Some((status.digests.as_ref()?, status.applied)));
+    let (newest, _) = known.max_by_key(|(digests, applied)| (digests.index, *applied))?;
+    (newest.index > 0).then(|| newest.clone())
 }
 
 #[cfg(test)]
 mod tests {
     use super::super::tests::{down, member};
     use super::*;
+
+    #[test]
+    fn a_node_that_lags_does_not_hide_a_minority() {
+        let with = |number, differing| {
+            let mut member = member(number, Role::Follower);
+            member.status.as_mut().expect("it answers").digests =
+                Some(Digests { index: 1000, verdict: 0, differing });
+            member
+        };
+        // Node 2 has applied one entry less: the last vote.
+        for members in [[with(1, vec![3]), with(2, vec![])], [with(2, vec![]), with(1, vec![3])]] {
+            assert_eq!(verdict(&members).expect("a verdict").differing, [3]);
+        }
+    }
 
     #[test]
     fn json_has_what_programs_ask_for() {
