@@ -158,17 +158,17 @@ fn open(dir: &Path) -> (Checkpoints, Applier) {
     Checkpoints::open(dir, CLUSTER, Arc::default(), true).unwrap()
 }
 
+/// The directory as a crash would leave it. An old database may be removed meanwhile, so what has vanished is left out.
 fn copy(from: &Path, to: &Path) {
-    fs::create_dir_all(to).unwrap();
-    for entry in fs::read_dir(from).unwrap() {
-        let entry = entry.unwrap();
-        let to = to.join(entry.file_name());
-        if entry.file_type().unwrap().is_dir() {
-            copy(&entry.path(), &to)
-        } else {
-            fs::copy(entry.path(), to).unwrap();
+    let copied = fs::metadata(from).and_then(|found| {
+        if !found.is_dir() {
+            return fs::copy(from, to).map(drop);
         }
-    }
+        fs::create_dir_all(to)?;
+        fs::read_dir(from)?
+            .try_for_each(|entry| entry.map(|entry| copy(&entry.path(), &to.join(entry.file_name()))))
+    });
+    assert!(copied.as_ref().err().is_none_or(|error| error.kind() == io::ErrorKind::NotFound), "{copied:?}");
 }
 
 /// Transfers a checkpoint. `each` is called after every chunk.
@@ -328,7 +328,7 @@ fn a_snapshot_is_installed_completely_or_not_at_all() {
     let (_, last) = found.last().unwrap();
     let (what, partly) = ("partly removed".to_owned(), crashes.path().join("partly"));
     copy(last, &partly);
-    fs::create_dir(partly.join("1")).unwrap();
+    fs::create_dir_all(partly.join("1")).unwrap();
     fs::write(partly.join("1").join("000007.sst"), b"half").unwrap();
     found.push((what, partly));
     assert!(found.len() >= 5, "{found:?}");
