@@ -1,9 +1,8 @@
 //! `quartet backup create`.
 
 use std::ffi::OsString;
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File};
 use std::io::{self, IsTerminal, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
@@ -19,6 +18,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use super::progress::ProgressBar;
 use super::{STANDARD, describe};
 use crate::commands::target::Target;
+use crate::new_file;
 
 /// How long a node may be silent: before it sends the next part it may have to write a large checkpoint.
 const PART_TIMEOUT: Duration = Duration::from_secs(300);
@@ -143,7 +143,7 @@ impl PartialFile {
         let mut name = OsString::from(file);
         name.push(format!(".{}.part", std::process::id()));
         let path = PathBuf::from(name);
-        let to = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path);
+        let to = new_file::create(&path, new_file::PRIVATE);
         let to = to.with_context(|| format!("making {}", path.display()))?;
         Ok(Self { path, to })
     }
