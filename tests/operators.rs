@@ -74,6 +74,7 @@ fn the_api_matches_its_description() -> Result<()> {
 
         let node = described(&cluster, "/api/v1/node").await?;
         ensure!(node["members"].as_array().is_some_and(|members| members.len() == 3), "{node}");
+        cluster.healthy().await?;
         let nodes = described(&cluster, "/api/v1/nodes").await?;
         ensure!(nodes["health"] == "healthy" && nodes["nodes"][2]["name"] == "node-3", "{nodes}");
         let at = format!("/api/v1/sessions/{path}");

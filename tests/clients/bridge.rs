@@ -111,7 +111,9 @@ async fn bridge(dev: &Dev, home: &Path) -> Result<()> {
     let below = below.until(last).await.with_context(|| format!("below: {}", said()))?;
     let (above, below) = (History::of(above.delivered()), History::of(below.delivered()));
     process.runs()?;
-    above.judge(&meter, Expected::ExactlyOnce(sent))?;
+    above
+        .judge(&meter, Expected::ExactlyOnce(sent))
+        .with_context(|| format!("mosquitto said {:#?}", process.said()))?;
     below.judge(&report.name, Expected::ExactlyOnce(report.sent))?;
     tell(format_args!("    Mosquitto's bridge: {sent} messages up and {} down", report.sent));
     Ok(())

@@ -17,6 +17,9 @@ use crate::{
     until,
 };
 
+/// No client has come yet, so this failure may get a second try (scripts/runner/jobs.py).
+const NOT_STARTED: &str = "the cluster did not start";
+
 /// How a cluster differs from the usual one.
 #[derive(Clone, Debug)]
 pub struct ClusterOptions {
@@ -88,7 +91,7 @@ impl Cluster {
         for node in &mut cluster.nodes[..options.nodes] {
             node.start()?;
         }
-        cluster.serves().await?;
+        cluster.serves().await.context(NOT_STARTED)?;
         Ok(cluster)
     }
 
@@ -164,7 +167,7 @@ impl Cluster {
                 }
             }
         };
-        started.serves().await?;
+        started.serves().await.context(NOT_STARTED)?;
         Ok(started)
     }
 
