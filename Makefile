@@ -57,8 +57,8 @@ setup-tests:
 quick: PROGRAM = $(if $(findstring /,$(T)),$(firstword $(subst /, ,$(T))),cluster)
 quick: setup ## The process tests that have T in their name, on an unoptimised program: make quick T=failover
 	$(if $(T),,$(error say which tests: make quick T=failover))
-	@QUARTET_BIN=$(CARGO_TARGET_DIR)/quick/release/quartet scripts/runner/main.py --only '$(lastword $(subst /, ,$(T)))' \
-	  quick --bin quartet --test $(PROGRAM)
+	@scripts/cargo.sh quick build --bin quartet --test $(PROGRAM)
+	@QUARTET_BIN=$(CARGO_TARGET_DIR)/quick/release/quartet scripts/runner/main.py --only '$(lastword $(subst /, ,$(T)))' quick --test $(PROGRAM)
 
 core: ## The tests of the pure crates, and 300 seeds of the simulation
 	@scripts/core.sh

@@ -26,7 +26,7 @@ MOST_SECOND_TRIES = 5
 
 def built(build: str, selection: list[str]) -> Iterator[Job]:
     """Builds the test programs, and gives their jobs."""
-    command = [CARGO, build, "build", "--message-format=json-render-diagnostics", *selection]
+    command = [CARGO, build, "test", "--no-run", "--message-format=json-render-diagnostics", *selection]
     cargo = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=False)
     if cargo.returncode != 0:
         sys.exit(cargo.returncode)
