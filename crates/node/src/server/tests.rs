@@ -285,12 +285,12 @@ async fn a_subscriber_that_does_not_read_loses_qos_0_and_then_its_socket() {
     for round in 0..2000 {
         publisher.send(&[publish("t", QoS::AtMostOnce, 0, payload.clone())]).await;
         assert!(matches!(quick.receive().await, Some(Packet::Publish(_))), "others go on");
-        slow_ended = counted(&node, "quartet_connections_ended_total{reason=\"slow_peer\"}") == 1;
-        if slow_ended {
-            break;
-        }
-        // More than the mailbox and the system's buffers hold.
+        // More than the mailbox and the system's buffers hold. Until then nothing may take time: the time-out runs already.
         if round > 800 {
+            slow_ended = counted(&node, "quartet_connections_ended_total{reason=\"slow_peer\"}") == 1;
+            if slow_ended {
+                break;
+            }
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     }
