@@ -36,7 +36,7 @@ if [ "$build" != ship ]; then
   for manifest in crates/*/Cargo.toml tests/Cargo.toml; do
     package=$(sed -n '0,/^name = "\(.*\)"/s//\1/p' "$manifest")
     level=0
-    if [[ $build == tests && $pure == *" $package "* ]]; then level=1; fi
+    if [[ $build == tests && $pure == *" $package "* ]]; then level=2; fi
     for setting in opt-level=$level incremental=true codegen-units=256; do
       flags+=(--config "profile.release.package.$package.$setting")
     done
