@@ -15,7 +15,7 @@ from jobs import Job, Lane, Outcome
 
 CORES = len(os.sched_getaffinity(0))
 # A job has a cluster with some 300 MB, and may begin to work at any moment.
-MOST_AT_ONCE = 5 * CORES
+MOST_AT_ONCE = 4 * CORES
 # Above this share of the processor no further job starts: those that run must keep their time-outs.
 BUSY = 0.75
 # Seconds between two starts, so that the load of one shows before the next.
