@@ -104,8 +104,7 @@ impl Connection {
             // A client that has no CONNACK gets no DISCONNECT either [MQTT-3.14.0-1].
             self.phase = Phase::Closed;
             self.propose_disconnect(session, None, outputs);
-            self.ending = Some(Ending::Broken(error));
-            outputs.extend(self.ending.map(Output::Close));
+            self.close(Ending::Broken(error), outputs);
         }
     }
 }

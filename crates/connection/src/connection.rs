@@ -48,6 +48,7 @@ pub struct Connection {
     had_connack: bool,
     /// A snapshot was installed, whose entries may have had the CONNACK.
     has_skipped_effects: bool,
+    is_awaited: bool,
     pub(crate) decoder: Decoder,
     /// The identifier for a client that sends none.
     pub(crate) assigned_client_id: Utf8String,
@@ -100,6 +101,7 @@ impl Connection {
             ending: None,
             had_connack: false,
             has_skipped_effects: false,
+            is_awaited: false,
             decoder: Decoder::new(DecoderRole::Server),
             assigned_client_id,
             client: None,
@@ -190,6 +192,23 @@ impl Connection {
             Phase::Connected { .. } => Reading::Open,
             Phase::Orphaned | Phase::Closed => Reading::Closed,
         }
+    }
+
+    /// The same while the client does not take the bytes that are due to it.
+    #[must_use]
+    pub fn reading_backed_up(&self) -> Reading {
+        if self.is_awaited { self.reading() } else { Reading::Paused }
+    }
+
+    /// Whether another connection of this client waits until all data in this socket is proposed.
+    #[must_use]
+    pub fn is_awaited(&self) -> bool {
+        self.is_awaited
+    }
+
+    /// Begins or ends that wait.
+    pub fn set_awaited(&mut self, is_awaited: bool) {
+        self.is_awaited = is_awaited;
     }
 
     /// Whether the connection is finished: it and its mailbox may be dropped. This is later than [`Output::Close`] if the socket closed

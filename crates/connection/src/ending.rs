@@ -141,6 +141,11 @@ impl Connection {
                 self.write_last_disconnect(ending);
             }
         }
+        self.close(ending, outputs);
+    }
+
+    /// Has the socket closed, behind the last packets.
+    pub(crate) fn close(&mut self, ending: Ending, outputs: &mut Vec<Output>) {
         self.outbox.flush(outputs);
         self.ending = Some(ending);
         outputs.push(Output::Close(ending));

@@ -117,6 +117,15 @@ enum Entrance<'a> {
     Api(OperatorLogin),
 }
 
+/// The gauges that a connection is in.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum CountedAs {
+    Socket,
+    /// A socket, and a client that has its CONNACK.
+    Client,
+    Closed,
+}
+
 /// Everything of one connection except its socket.
 struct Task {
     context: Arc<ClientContext>,
@@ -153,18 +162,11 @@ struct Task {
     end_permit: ProposalPermit,
     /// The client's CONNECT, until CONNACK.
     connecting: Option<Box<PendingConnect>>,
-    /// The client no longer takes bytes. Data that it sent may still be unread in the socket.
-    write_closed: bool,
-    /// Another connection of this client waits until all data in the socket is proposed.
-    finish_requested: bool,
     /// Present until CONNECT is read.
     half_open: Option<HalfOpenSocket>,
     /// The slot among the connections of this address, where these are limited.
     place: Option<AddressSlot>,
-    /// Whether the connection is counted among the open sockets.
-    counted: bool,
-    /// Whether the connection is counted among the clients that have their CONNACK.
-    accepted: bool,
+    counted: CountedAs,
     /// The client's permissions by the access list.
     rights: Rights,
     /// The protocol of the listener.
@@ -233,12 +235,9 @@ impl Task {
             blocked: None,
             end_permit,
             connecting: None,
-            write_closed: false,
-            finish_requested: false,
             half_open: None,
             place: None,
-            counted: true,
-            accepted: false,
+            counted: CountedAs::Socket,
             rights,
             protocol,
             session: None,
@@ -257,7 +256,7 @@ impl Task {
         loop {
             self.handle_items(&mut transport);
             self.write(&mut transport);
-            if self.finish_requested && permit.is_none() {
+            if self.connection.is_awaited() && permit.is_none() {
                 permit = self.finish_input(&mut transport);
             }
             if self.connection.ending().is_some() {
@@ -265,9 +264,8 @@ impl Task {
             }
             self.follow_upload(&transport);
             let backed_up = self.outgoing.is_backed_up();
-            // Another connection waits for the data in this socket, so it is read although the client takes no answers.
-            let is_held = backed_up && !self.finish_requested;
-            let reading = if is_held { Reading::Paused } else { self.connection.reading() };
+            let reading =
+                if backed_up { self.connection.reading_backed_up() } else { self.connection.reading() };
             let fetching = self.fetching.is_some();
             if !backed_up && !fetching && !self.items.is_empty() {
                 tokio::task::yield_now().await;
@@ -302,7 +300,7 @@ impl Task {
                     AuthAnswer::Refused(refusal) => self.input(Input::ConnectRefused(refusal)),
                 },
                 way = connecting::wait(&mut self.connecting) => self.admitted(&mut transport, way),
-                () = self.mailbox.finish.requested(), if !self.finish_requested => self.finish_requested = true,
+                () = self.mailbox.finish.requested(), if !self.connection.is_awaited() => self.connection.set_awaited(true),
                 // Always polled: a permit that is granted and not taken would be missing for all others.
                 taken = wait(&mut permit), if permit.is_some() => {
                     permit = None;
@@ -335,7 +333,7 @@ impl Task {
                         self.input(Input::Stop(StopReason::HalfOpen));
                     }
                 }
-                () = transport.writable(), if !self.write_closed && transport.has_due(&self.outgoing) => {}
+                () = transport.writable(), if !self.outgoing.is_closed() && transport.has_due(&self.outgoing) => {}
                 () = &mut sleep, if deadline.is_some() => {
                     let drained = permit.is_none() && self.drain(&mut transport);
                     self.wake(drained);
@@ -352,8 +350,10 @@ impl Task {
 
     /// Counts and logs the end of the socket, once.
     fn closed(&mut self) {
-        if !std::mem::take(&mut self.counted) {
-            return;
+        match std::mem::replace(&mut self.counted, CountedAs::Closed) {
+            CountedAs::Socket => {}
+            CountedAs::Client => self.context.metrics.client_gone(),
+            CountedAs::Closed => return,
         }
         self.place = None;
         self.context.metrics.closed(self.protocol, self.connection.ending());
@@ -366,9 +366,6 @@ impl Task {
             format!("· connection {} ended: {why}", self.id.serial)
         });
         self.log_ended();
-        if self.accepted {
-            self.count_client();
-        }
     }
 
     /// Handles an input that can only propose the end of the connection and discarded messages.
@@ -415,9 +412,7 @@ impl Task {
         }
         self.context.metrics.traffic.add(self.id.serial, self.connection.take_traffic());
         self.context.replica.report_faults(self.id, &self.connection.take_faults());
-        if self.accepted != self.connection.is_connected() {
-            self.count_client();
-        }
+        self.count_client();
         if let Some(verdict) = verdict {
             self.input(verdict);
         }
@@ -464,13 +459,17 @@ impl Task {
 
     /// Counts a client that has received its CONNACK, or has gone.
     fn count_client(&mut self) {
-        self.accepted = !self.accepted;
-        if let Some(client_id) = self.connection.client_id() {
-            self.mailbox.client.get_or_init(|| (client_id.clone(), self.peer.address));
-        }
-        match self.accepted {
-            true => self.context.metrics.client_accepted(),
-            false => self.context.metrics.client_gone(),
+        match (self.counted, self.connection.client_id().filter(|_| self.connection.is_connected())) {
+            (CountedAs::Socket, Some(client_id)) => {
+                self.counted = CountedAs::Client;
+                self.mailbox.client.get_or_init(|| (client_id.clone(), self.peer.address));
+                self.context.metrics.client_accepted();
+            }
+            (CountedAs::Client, None) => {
+                self.counted = CountedAs::Socket;
+                self.context.metrics.client_gone();
+            }
+            _ => {}
         }
     }
 

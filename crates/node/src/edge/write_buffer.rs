@@ -23,6 +23,7 @@ const GATHERED: usize = 8 << 10;
 pub(crate) struct WriteBuffer {
     pieces: VecDeque<Piece>,
     bytes: usize,
+    is_closed: bool,
 }
 
 #[derive(Debug)]
@@ -57,6 +58,9 @@ pub(crate) enum WriteOutcome {
 
 impl WriteBuffer {
     pub(crate) fn push(&mut self, bytes: Bytes) {
+        if self.is_closed {
+            return;
+        }
         self.bytes += bytes.len();
         if bytes.len() >= SMALL {
             self.pieces.push_back(Piece::Shared(bytes));
@@ -82,6 +86,15 @@ impl WriteBuffer {
     pub(crate) fn clear(&mut self) {
         self.pieces.clear();
         self.bytes = 0;
+    }
+
+    /// The client takes no bytes any more: these and all later ones are dropped.
+    pub(crate) fn close(&mut self) {
+        *self = Self { is_closed: true, ..Self::default() };
+    }
+
+    pub(crate) fn is_closed(&self) -> bool {
+        self.is_closed
     }
 
     /// Removes and returns the first bytes, at most `most`.

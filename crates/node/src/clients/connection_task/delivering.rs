@@ -4,7 +4,7 @@ use quartet_broker::{CloseReason, ServerPacket};
 use quartet_connection::{Input, MonotonicTime, Reading, StopReason};
 use tokio::time::Instant;
 
-use super::Task;
+use super::{CountedAs, Task};
 use crate::clients::mailbox::MailboxItem;
 use crate::clients::trace::packet_text;
 use crate::edge::transport::Transport;
@@ -51,7 +51,7 @@ impl Task {
                 self.handshake_clock.answered(&packet, &self.context.metrics.handshakes);
                 self.trace(|| packet_text::of_packet(&packet, message.as_deref()));
                 self.connection.deliver(now, packet, message, &mut self.outputs);
-                if !self.outputs.is_empty() || !self.accepted {
+                if !self.outputs.is_empty() || self.counted != CountedAs::Client {
                     self.carry_out(None);
                 }
             }

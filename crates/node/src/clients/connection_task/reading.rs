@@ -99,7 +99,7 @@ impl Task {
                 Err(waiting) => return Some(waiting),
             };
             if !self.read(transport, permit, ReadSource::System) {
-                self.finish_requested = false;
+                self.connection.set_awaited(false);
                 self.mailbox.finish.complete();
                 return None;
             }

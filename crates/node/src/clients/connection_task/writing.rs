@@ -11,10 +11,7 @@ use crate::edge::write_buffer::WriteOutcome;
 
 impl Task {
     pub(super) fn write(&mut self, transport: &mut impl Transport) {
-        if self.write_closed {
-            return self.outgoing.clear();
-        }
-        if !transport.has_due(&self.outgoing) {
+        if self.outgoing.is_closed() || !transport.has_due(&self.outgoing) {
             return;
         }
         match transport.write(&mut self.outgoing) {
@@ -31,8 +28,7 @@ impl Task {
             Err(error) => {
                 tracing::trace!("write: {error}");
                 // Data that the client sent before may lie unread, so the socket is still read to its end.
-                self.outgoing.clear();
-                self.write_closed = true;
+                self.outgoing.close();
                 self.blocked = Some(Instant::now());
             }
         }
