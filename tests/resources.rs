@@ -8,7 +8,7 @@
 //! | a queue for a client that stays away | `maximum_queued_messages`: the newest is not queued, and counted | the same |
 //! | subscriptions, shared ones | `maximum_subscriptions`, `maximum_shared_subscriptions`: 0x97 in SUBACK | the same |
 //! | SUBSCRIBE and UNSUBSCRIBE again and again | nothing is left | the same |
-//! | QoS 2 identifiers never released | 0x93 with 5.0 (`flow.rs`); the identifiers themselves before | the same |
+//! | QoS 2 identifiers never released | 0x93 with 5.0 (`protocol/flow_control.rs`); the identifiers themselves before | the same |
 //! | CONNECTs with a will that breaks the form | refused, nothing is kept | the same |
 //! | packets announced and not sent | memory for what came, not for what was announced | the same |
 //! | wills of many connections cut at once | each once, in bounded steps | the same |

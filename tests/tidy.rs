@@ -181,6 +181,7 @@ const FOLDERS: [(&str, &[&str]); 2] = [
         &[
             "tick",
             "long_work",
+            "raft_rules",
             "error",
             "counters",
             "dial",

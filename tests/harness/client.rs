@@ -443,17 +443,6 @@ impl Client {
         self.send(&frame::pubcomp(id)).await
     }
 
-    /// Like [`silence`](Self::silence), but SUBACKs may arrive.
-    ///
-    /// # Errors
-    ///
-    /// The packet that arrived.
-    pub async fn silence_but_suback(&mut self) -> Result<()> {
-        self.ping().await?;
-        self.set_aside.retain(|packet| !matches!(packet, Packet::SubAck { .. }));
-        self.silence().await
-    }
-
     /// Sends PINGREQ and waits for PINGRESP. This proves that the broker has read everything that this connection sent
     /// before.
     ///

@@ -30,6 +30,7 @@ mod long_work;
 mod members;
 mod peers;
 mod proposing;
+mod raft_rules;
 mod replica;
 mod service;
 mod sink;

@@ -10,7 +10,6 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use openraft::SnapshotPolicy;
 use parking_lot::Mutex;
 use quartet_broker::{Boot, LogIndex, NodeId, Weaknesses};
 use quartet_member::Member;
@@ -34,6 +33,7 @@ use crate::peers::qos0::receive::QoS0Receiver;
 use crate::proposing::gates::Gates;
 use crate::proposing::handle::MemberHandle;
 use crate::proposing::inlet::Inlet;
+use crate::raft_rules::raft_rules;
 use crate::sink::Sink;
 use crate::state::Applier;
 use crate::view::View;
@@ -241,21 +241,10 @@ fn raft_config(timing: &Timing) -> Result<Arc<openraft::Config>, Error> {
         cluster_name: "quartet".to_owned(),
         heartbeat_interval: millis(timing.heartbeat),
         election_timeout_min: millis(timing.election_min),
-        election_timeout_max: millis(timing.election_max),
-        enable_pre_vote: Some(true),
-        // Safety: the log of a killed leader may lack entries that it had sent and not yet written. If it led again in the same term, it
-        // could write other entries under the same term and index, which no follower can detect (Raft §5.3).
-        enable_leader_restore: Some(false),
-        // Safety: with four voters or more, a leader that cannot reach a majority may still reach enough voters to block every other
-        // candidate. So it pauses its heartbeats again and again for this long, and these voters can vote for another leader.
-        quorum_loss_probe_interval: Some(millis(timing.election_max.saturating_mul(2))),
         max_payload_entries: ENTRIES_PER_MESSAGE,
-        // The member asks for checkpoints and purges: they are due by bytes, not by entries.
-        snapshot_policy: SnapshotPolicy::Never,
-        max_in_snapshot_log_to_keep: u64::MAX,
         purge_batch_size: PURGE_ENTRIES,
         install_snapshot_timeout: SNAPSHOT_TIMEOUT,
-        ..openraft::Config::default()
+        ..raft_rules(millis(timing.election_max))
     };
     config
         .validate()

@@ -14,6 +14,9 @@ mod disk;
 mod journal;
 mod network;
 mod options;
+// A dependency on `replica` would link RocksDB and gRPC into the simulation.
+#[path = "../../replica/src/raft_rules.rs"]
+mod rules;
 mod runtime;
 mod server;
 mod storage;

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use openraft::{Config, SnapshotPolicy};
+use openraft::Config;
 
 use crate::raft::network::Weather;
+use crate::raft::rules::raft_rules;
 use crate::seed::Random;
 
 /// A kind of move.
@@ -91,20 +92,14 @@ impl RaftOptions {
     }
 }
 
-/// The product's choices (`replica/start.rs`), with short times and small messages.
+/// The product's rules, with short times and small messages.
 fn draw_config(random: &mut Random) -> Config {
     let election = *random.pick(&[60, 80, 120, 200]).unwrap_or(&120);
     let config = Config {
         heartbeat_interval: 50,
         election_timeout_min: election,
-        election_timeout_max: 2 * election,
-        enable_pre_vote: Some(true),
-        enable_leader_restore: Some(false),
-        quorum_loss_probe_interval: Some(4 * election),
         max_payload_entries: 6,
-        snapshot_policy: SnapshotPolicy::Never,
-        max_in_snapshot_log_to_keep: u64::MAX,
-        ..Config::default()
+        ..raft_rules(2 * election)
     };
     config.validate().expect("the times fit each other")
 }
