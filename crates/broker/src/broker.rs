@@ -25,8 +25,8 @@ use crate::stored::digest::{DigestHasher, DigestKind, length};
 use crate::weaknesses::Weaknesses;
 use crate::{
     Admission, Boot, CloseReason, ClusterCommand, Command, CommandNumber, ConnectionCommand, ConnectionId,
-    DigestVerdict, Effects, EventCounters, GroupId, LogIndex, MessageHandle, NodeId, Origin, RetainedMessage,
-    SessionSlot, Settings, Statistics, Timestamp,
+    DigestVerdict, Effects, EventCounters, GroupId, LogIndex, MessageHandle, NodeId, Origin, QueueRules,
+    RetainedMessage, Room, SessionSlot, Settings, Statistics, Timestamp,
 };
 
 /// Every session, subscription and open handshake of the cluster.
@@ -60,6 +60,10 @@ pub struct Broker {
     pub(crate) recheck_from: Option<GroupId>,
     /// Full queues for which publishers are refused.
     pub(crate) full_queues: FullQueues,
+    pub(crate) room: Room,
+    pub(crate) queue_rules: QueueRules,
+    /// Whether they still have to be written to their row.
+    pub(crate) queue_rules_changed: bool,
     pub(crate) publish_keys: PublishKeys,
     /// The sessions of links by name; derived from the sessions.
     pub(crate) links: BTreeMap<Utf8String, SessionSlot>,
@@ -102,6 +106,9 @@ impl Broker {
             access_changed: false,
             recheck_from: None,
             full_queues: FullQueues::default(),
+            room: Room::default(),
+            queue_rules: QueueRules::default(),
+            queue_rules_changed: false,
             publish_keys: PublishKeys::default(),
             links: BTreeMap::new(),
             subscriptions: Subscriptions::new(seed),
@@ -154,6 +161,9 @@ impl Broker {
                 ClusterCommand::TakeLink(take_link) => take_link.apply(self, effects),
                 ClusterCommand::PublishOnce(publish_once) => publish_once.apply(self, effects),
                 ClusterCommand::ReportRefusal(report_refusal) => report_refusal.apply(self, effects),
+                ClusterCommand::Refill(refill) => refill.apply(self, effects),
+                ClusterCommand::ReportRoom(report_room) => report_room.apply(self),
+                ClusterCommand::SetQueueRule(set_queue_rule) => set_queue_rule.apply(self),
             },
         }
     }
@@ -321,9 +331,9 @@ impl Broker {
             ^ self.publish_keys.recompute_digest()
     }
 
-    /// The stored messages that this state refers to, ascending.
+    /// The stored messages that this state refers to, ascending, without those of backlogs.
     pub fn messages(&self) -> impl Iterator<Item = MessageHandle> {
-        self.messages.iter().map(|(handle, _)| handle)
+        self.messages.iter().map(|(handle, _)| handle).filter(|handle| !handle.is_in_backlog())
     }
 
     /// Whether this state refers to a stored message.
@@ -427,7 +437,7 @@ impl Broker {
                 .finish();
         }
         // 0 while the policy is off, so that older releases get the same digest.
-        digest ^= self.full_queues.digest();
+        digest ^= self.full_queues.digest() ^ self.room.digest() ^ self.queue_rules.digest();
         for (index, node, vote) in self.votes.iter() {
             digest ^= DigestHasher::new(DigestKind::Vote).word(index.0).word(node.0).word(vote).finish();
         }
@@ -453,6 +463,8 @@ impl PartialEq for Broker {
             && self.access == other.access
             && self.recheck_from == other.recheck_from
             && self.full_queues == other.full_queues
+            && self.room == other.room
+            && self.queue_rules == other.queue_rules
             && self.publish_keys.iter().eq(other.publish_keys.iter())
             && self.weaknesses == other.weaknesses
             && self.groups.next() == other.groups.next()

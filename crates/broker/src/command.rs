@@ -19,9 +19,9 @@ use quartet_packet::ReasonCode;
 
 use crate::{
     AckKind, Acknowledge, AdvanceTime, ChangeLink, Configure, Connect, ConnectionId, DOUBTS_SINCE,
-    Disconnect, EndSession, LoadAccess, NodeDown, NodeUp, Publish, PublishOnce, PublishSystem,
-    RemoveRetained, ReportDisk, ReportNode, ReportRefusal, Subscribe, TakeLink, Unsubscribe, Upgrade,
-    VoteDigest,
+    Disconnect, EndSession, LoadAccess, NodeDown, NodeUp, Publish, PublishOnce, PublishSystem, Refill,
+    RemoveRetained, ReportDisk, ReportNode, ReportRefusal, ReportRoom, SetQueueRule, Subscribe, TakeLink,
+    Unsubscribe, Upgrade, VoteDigest,
 };
 
 /// The first behaviour with [`EndSession`] and [`RemoveRetained`]. Before it they are not proposed and have no effect.
@@ -88,6 +88,12 @@ pub enum ClusterCommand {
     PublishOnce(PublishOnce),
     /// A node has refused a client.
     ReportRefusal(ReportRefusal),
+    /// Items of backlogs come back into memory.
+    Refill(Refill),
+    /// The room of a node.
+    ReportRoom(ReportRoom),
+    /// An operator sets limits for the queues of one user, session or link.
+    SetQueueRule(SetQueueRule),
 }
 
 impl ConnectionCommand {

@@ -5,13 +5,14 @@
 
 mod effects;
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use quartet_packet::{PacketId, QoS, ReasonCode, TopicFilter, Utf8String};
 
 use crate::{
-    ConnectionId, Limit, LinkDelivery, LogIndex, Message, MessageHandle, Origin, PublishOutcome, Receiver,
-    Undelivered,
+    BacklogId, ConnectionId, Delivery, Limit, LinkDelivery, LogIndex, Message, MessageHandle, Origin,
+    Publish, PublishOutcome, Receiver, Undelivered,
 };
 pub use effects::Effects;
 
@@ -55,6 +56,22 @@ pub enum Effect {
     Release {
         /// Its handle.
         handle: MessageHandle,
+    },
+    /// Every node: keep a copy of a stored message under a handle of backlogs.
+    Copy {
+        /// The message.
+        from: MessageHandle,
+        /// The copy.
+        to: MessageHandle,
+    },
+    /// Every node: keep this item of a backlog. Its message was stored before.
+    Spill {
+        /// The backlog.
+        backlog: BacklogId,
+        /// Its place there, above all earlier ones.
+        place: u64,
+        /// The item.
+        delivery: Delivery,
     },
     /// Every node: the published copy of the subscriptions changes (for QoS 0 matching and inspection).
     Route(RouteChange),
@@ -134,6 +151,13 @@ pub enum ServerPacket {
     /// No packet. Ends a batch of QoS 0 messages of a replay or a queue. When the connection has written it, it sends
     /// [`AckKind::Replayed`](crate::AckKind::Replayed), and the next batch follows.
     Replaying,
+    /// No packet. A PUBLISH of a client before 5.0 that is not accepted now. Its connection proposes it again, and does not answer.
+    Deferred {
+        /// The command.
+        publish: Box<Publish>,
+        /// Whether it met the full queue itself. Otherwise it is behind one that did.
+        is_first: bool,
+    },
     /// No packet. A message for the runner of a link.
     Linked(LinkDelivery),
     /// No packet. The answer to a [`PublishOnce`](crate::PublishOnce).

@@ -4,6 +4,7 @@
 //! [`publishing_order_is_kept`] needs to know which messages were published.
 
 mod accounts_are_right;
+mod backlogs_follow_their_heads;
 mod deadlines_are_indexed;
 mod digest_is_true;
 mod expiries_are_indexed;
@@ -56,6 +57,7 @@ pub struct Violation {
 /// All properties of one state.
 pub const ALL: &[Invariant] = &[
     accounts_are_right::INVARIANT,
+    backlogs_follow_their_heads::INVARIANT,
     deadlines_are_indexed::INVARIANT,
     digest_is_true::INVARIANT,
     expiries_are_indexed::INVARIANT,

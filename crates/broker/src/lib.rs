@@ -43,6 +43,7 @@
 //! | `session/` | who owns a session, the two halves of a QoS 2 handshake (`inbound.rs`, `outbound.rs`), queues, wills, links |
 //! | `routing/` | who gets a message |
 //! | `shared/` | which consumer of a shared subscription gets it |
+//! | `backlog/` | the part of a queue that is on disk, its budget, and who gives way |
 //! | `message/` | how long it is kept, and its account |
 //! | `stored/` | the state as rows and as a digest |
 //! | `inspect/` | listings, `$SYS` and `$events` |
@@ -59,6 +60,7 @@ extern crate alloc;
 #[cfg(test)]
 extern crate std;
 
+mod backlog;
 mod broker;
 mod cluster;
 mod command;
@@ -75,13 +77,18 @@ mod stored;
 mod weaknesses;
 mod work;
 
+pub use backlog::budget::{BacklogMeasure, BacklogUse, NodeRoom, ReportRoom, Room};
+pub use backlog::refill::{Refill, RefillPart, RefillRequest};
+pub use backlog::rules::{MAXIMUM_QUEUE_RULES, QueueLimits, QueueRule, QueueRules, RuleHolder, SetQueueRule};
+pub use backlog::summary::{Backlog, BacklogId, BacklogRun};
+pub use backlog::{BACKLOG_SINCE, ITEM_BYTES};
 pub use broker::Broker;
 pub use cluster::behaviour::{NEWEST_BEHAVIOUR, release_with};
 pub use cluster::connection_id::{Boot, ConnectionId, NodeId, Origin};
 pub use cluster::limit::{Limit, LimitCounts};
 pub use cluster::settings::{
-    NUMBERED_SETTINGS_SINCE, POLICIES_SINCE, SETTINGS, Setting, SettingKind, Settings, WhenPublishDenied,
-    WhenQueueFull, WhenSubscriptionDenied, WhenWillDenied,
+    NUMBERED_SETTINGS_SINCE, POLICIES_SINCE, SETTINGS, Setting, SettingKind, Settings, WhenLinkQueueFull,
+    WhenPublishDenied, WhenQueueFull, WhenSubscriptionDenied, WhenWillDenied,
 };
 pub use cluster::stream::{Admission, CommandNumber, CommandStream};
 pub use cluster::timestamp::{LogIndex, Timestamp};
@@ -105,6 +112,7 @@ pub use inspect::events::ReportRefusal;
 pub use inspect::listing::{
     Page, RetainedSummary, SessionOrder, SessionQuery, SessionSearch, SessionSummary, SubscriptionSummary,
 };
+pub use inspect::queues::LongQueue;
 pub use inspect::statistics::{EventCounters, NewerCounters, Statistics};
 pub use inspect::system::{LoadAverages, NodeCounts, NodeGauges, NodeReport, SysState};
 pub use inspect::view::{GroupView, SessionView};

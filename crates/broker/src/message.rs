@@ -11,6 +11,8 @@ pub(crate) mod retained;
 pub(crate) mod stored;
 pub(crate) mod undelivered;
 
+use core::cmp::Ordering;
+
 use bytes::Bytes;
 use quartet_packet::{PublishProperties, QoS, Topic};
 
@@ -38,8 +40,55 @@ impl Message {
         let bytes = self.topic.as_bytes().len() + self.properties.as_bytes().len() + self.payload.len();
         u32::try_from(bytes).unwrap_or(u32::MAX)
     }
+
+    /// A copy in its own buffers, which does not keep a log entry in memory.
+    #[must_use]
+    pub fn detach(&self) -> Self {
+        Self {
+            topic: self.topic.detach(),
+            properties: self.properties.detach(),
+            payload: Bytes::copy_from_slice(&self.payload),
+            ..*self
+        }
+    }
 }
 
 /// The name of a stored [`Message`] in the replicated state. Handles count up and are never reused.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct MessageHandle(pub u64);
+
+/// Set in the handle of the copy that backlogs share. It is stored apart, and nothing counts its references on disk.
+const IN_BACKLOG: u64 = 1 << 63;
+
+impl MessageHandle {
+    /// Whether it is in the store of backlogs.
+    #[must_use]
+    pub fn is_in_backlog(self) -> bool {
+        self.0 & IN_BACKLOG != 0
+    }
+
+    /// Its number in the order of publishing.
+    #[must_use]
+    pub fn number(self) -> u64 {
+        self.0 & !IN_BACKLOG
+    }
+
+    /// The handle with the same number in the store of backlogs.
+    #[must_use]
+    pub fn in_backlog(self) -> Self {
+        Self(self.0 | IN_BACKLOG)
+    }
+}
+
+/// By number, wherever they are stored.
+impl Ord for MessageHandle {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.0.rotate_left(1).cmp(&other.0.rotate_left(1))
+    }
+}
+
+impl PartialOrd for MessageHandle {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}

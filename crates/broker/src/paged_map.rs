@@ -19,23 +19,23 @@ const PAGE_KEYS: u64 = 64;
 /// A key of a [`PagedMap`].
 pub trait NumberKey: Copy {
     /// The number that orders it. Different keys have different numbers.
-    fn number(self) -> u64;
+    fn key(self) -> u64;
 }
 
 impl NumberKey for u64 {
-    fn number(self) -> u64 {
+    fn key(self) -> u64 {
         self
     }
 }
 
 impl NumberKey for PacketId {
-    fn number(self) -> u64 {
+    fn key(self) -> u64 {
         self.get().into()
     }
 }
 
 impl NumberKey for MessageHandle {
-    fn number(self) -> u64 {
+    fn key(self) -> u64 {
         self.0
     }
 }
@@ -56,7 +56,7 @@ struct MapPage<K, V> {
 
 /// The page of a key, and its bit there.
 fn locate(key: impl NumberKey) -> (u64, u64) {
-    (key.number() / PAGE_KEYS, 1 << (key.number() % PAGE_KEYS))
+    (key.key() / PAGE_KEYS, 1 << (key.key() % PAGE_KEYS))
 }
 
 impl<K, V> MapPage<K, V> {

@@ -30,7 +30,7 @@ pub(crate) mod will;
 
 use alloc::boxed::Box;
 
-use quartet_packet::{Utf8String, Version};
+use quartet_packet::{PacketId, Utf8String, Version};
 
 use crate::message::accounts::mix_counts;
 use crate::routing::access::ClientIdentity;
@@ -74,6 +74,8 @@ pub(crate) struct Session {
     pub(crate) undelivered: Option<Box<UndeliveredCounts>>,
     /// Its last connection takes no packet above this size.
     pub(crate) maximum_packet_size: Option<u32>,
+    /// The first PUBLISH of its connection that waits for room in a queue.
+    pub(crate) deferred: Option<PacketId>,
     pub(crate) inbound: Inbound,
     pub(crate) outbound: Outbound,
     pub(crate) filters: Filters,
@@ -112,6 +114,7 @@ impl Session {
             overflowed: 0,
             undelivered: None,
             maximum_packet_size: None,
+            deferred: None,
             inbound: Inbound::default(),
             outbound: Outbound::new(window),
             filters: Filters::default(),
@@ -168,6 +171,16 @@ impl Session {
         is_away.then(|| self.left_at.unwrap_or(Timestamp(0)))
     }
 
+    /// The window of its connection; 0 if nobody reads its queue.
+    pub(crate) fn reader_window(&self) -> u16 {
+        self.connection.map_or(0, |_| self.outbound.window())
+    }
+
+    /// Whether its reader will soon need items from disk.
+    pub(crate) fn is_hungry(&self) -> bool {
+        self.outbound.queue().is_hungry(2 * u64::from(self.reader_window()))
+    }
+
     /// Whether all its content is released.
     pub(crate) fn is_released(&self) -> bool {
         self.filters.len() == 0
@@ -208,6 +221,7 @@ impl Session {
         let mixer = self.left_at.iter().fold(mixer, |mixer, at| mixer.word(at.0));
         let mixer = self.link.iter().fold(mixer, |mixer, link| mixer.word(link.element()));
         let mixer = self.maximum_packet_size.into_iter().map(u64::from).fold(mixer, DigestHasher::word);
+        let mixer = self.deferred.iter().fold(mixer, |mixer, first| mixer.word(first.get().into()));
         let mixer = mix_counts(self.undelivered.as_deref(), mixer);
         match self.connection {
             Some(ConnectionId { node, boot, serial }) => {

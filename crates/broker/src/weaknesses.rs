@@ -43,6 +43,14 @@ weaknesses! {
         8 WillKeptAfterDisconnect,
         /// A checkpoint does not delete the rows of sessions that have ended.
         17 EndedSessionsStayStored,
+        /// A message is accepted while an earlier one of its publisher is deferred.
+        18 DeferredOvertaken,
+        /// A refill counts whatever place it names.
+        21 RefillRepeated,
+        /// A late refill counts for a later backlog of its queue.
+        21 RefillOfAnotherBacklog,
+        /// Messages that give way for others are not counted.
+        20 GivingWayUncounted,
         /// A PUBLISH under a held identifier is published again.
         20 HeldIdentifierRouted,
         /// A PUBLISH counts as repeated if its identifier is in doubt, however its client chooses identifiers.
@@ -93,6 +101,14 @@ weaknesses! {
         17 ReleasedMessagesNotKept,
         /// A message leaves the memory before a checkpoint has written it.
         17 EvictedBeforeWritten,
+        /// A refill that was lost is not read again.
+        21 RefillSentOnce,
+        /// Items and messages of backlogs leave the memory when their checkpoint begins.
+        21 BacklogFreedBeforeWritten,
+        /// The sweep takes messages for dead that are back in a head or a window.
+        21 SweepIgnoresMemory,
+        /// The sweep takes a piece for dead when its first item has left the backlog.
+        21 SweepTakesBegunPieces,
     }
     link {
         /// A runner writes records again that its target has.

@@ -236,6 +236,7 @@ fn invalid_parts_are_refused() {
         overflowed: 0,
         passed: 0,
         queue: Vec::new(),
+        backlog: None,
         returned: Vec::new(),
     };
     group.groups = vec![part.clone(), GroupPart { id: GroupId(2), ..part }];

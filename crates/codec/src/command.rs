@@ -8,6 +8,7 @@
 //!      └ 16 NodeUp   17 NodeDown   18 AdvanceTime   19 Configure (before behaviour 4)   20 Upgrade   21 VoteDigest
 //!        22 ReportNode   23 PublishSystem   24 LoadAccess   25 ReportDisk
 //!        26 EndSession   27 RemoveRetained   28 ChangeLink   29 TakeLink   30 PublishOnce   31 ReportRefusal   32 Configure
+//!        33 Refill   34 ReportRoom   35 SetQueueRule
 //!            of the cluster
 //! ```
 //!
@@ -19,6 +20,7 @@
 //! same log. The version of batches ([`super::batch::VERSION`]) stays, since older nodes could not read any batch otherwise. New kinds have
 //! no number: a node stops at an unknown command of the cluster, but would skip an unknown one of a connection.
 
+mod backlog;
 mod cluster;
 mod connection;
 #[cfg(test)]
@@ -62,12 +64,21 @@ mod kind {
     pub(super) const PUBLISH_ONCE: u8 = 30;
     pub(super) const REPORT_REFUSAL: u8 = 31;
     pub(super) const CONFIGURE: u8 = 32;
+    pub(super) const REFILL: u8 = 33;
+    pub(super) const REPORT_ROOM: u8 = 34;
+    pub(super) const SET_QUEUE_RULE: u8 = 35;
 }
 
 /// Whether an encoded command is a PUBLISH, the only kind that may reach thousands of clients.
 #[must_use]
 pub fn is_publish(command: &[u8]) -> bool {
     command.first() == Some(&kind::PUBLISH)
+}
+
+/// Whether an encoded command is a refill, which may have thousands of items.
+#[must_use]
+pub fn is_refill(command: &[u8]) -> bool {
+    command.first() == Some(&kind::REFILL)
 }
 
 /// Whether an encoded command holds acknowledgements.
@@ -109,6 +120,9 @@ pub fn encode_cluster_command(command: &ClusterCommand, out: &mut BytesMut) {
         ClusterCommand::TakeLink(c) => link::put_take_link(out, c),
         ClusterCommand::PublishOnce(c) => link::put_publish_once(out, c),
         ClusterCommand::ReportRefusal(c) => link::put_report_refusal(out, c),
+        ClusterCommand::Refill(c) => backlog::put_refill(out, c),
+        ClusterCommand::ReportRoom(c) => backlog::put_report_room(out, c),
+        ClusterCommand::SetQueueRule(c) => backlog::put_set_queue_rule(out, c),
     }
 }
 

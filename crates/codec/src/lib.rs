@@ -9,6 +9,7 @@
 //!   batch     the content of one log entry: time and segments        [`batch`]
 //!   message   an Application Message, in commands, rows and QoS 0    [`message`]
 //!   rows      the rows of a stored `Broker`                          [`rows`]
+//!   backlog   the items of queues that are on disk                   [`backlog`]
 //! ```
 //!
 //! Integers have a variable length, seven bits in each byte, least significant first (LEB128); the highest bit says that more follow.
@@ -19,6 +20,7 @@
 
 extern crate alloc;
 
+pub mod backlog;
 pub mod batch;
 pub mod command;
 pub mod message;

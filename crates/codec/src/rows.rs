@@ -5,6 +5,7 @@
 //!   0                            version(1) cluster-id(16) last-log-id membership     the cluster, and the last entry in this state
 //!   1                            the header
 //!   2                            the access list, once there was one
+//!   3                            limits for single queues, once there were any
 //!   16 group(8)                  a shared subscription without its queue
 //!   17 group(8) place(8)         an item of its queue
 //!   32 slot(4)                   a session without its queue
@@ -12,6 +13,7 @@
 //!   48 client-id                 the index of the last CONNECT of a client whose session has ended
 //!   64 topic                     a retained message without its payload
 //!   80 key(16)                   an idempotency key: content(8) time
+//!   96 backlog(8) place(8)       items on disk, which are no part of the state: see [`backlog`](crate::backlog)
 //!
 //!   handle(8)                    a message, in a family of its own
 //! ```
@@ -22,7 +24,8 @@
 //! To add a kind of row, give it a number, and add its key to `put_key`, its value to `put_row`, and both to `decode_row`.
 
 mod access;
-mod full_queue;
+pub(crate) mod backlog;
+pub(crate) mod full_queue;
 mod group;
 mod retained;
 mod session;
@@ -36,8 +39,8 @@ use alloc::vec::Vec;
 use bytes::{Bytes, BytesMut};
 use quartet_broker::{
     Accounts, Boot, CommandNumber, CommandStream, EventCounters, GroupId, LimitCounts, LogIndex,
-    MessageHandle, NUMBERED_SETTINGS_SINCE, NewerCounters, NodeId, Origin, PublishKey, RetainedPart, Row,
-    RowKey, SessionSlot, StateHeader, Timestamp, UsedKey,
+    MessageHandle, NUMBERED_SETTINGS_SINCE, NewerCounters, NodeId, Origin, PublishKey, RetainedPart, Room,
+    Row, RowKey, SessionSlot, StateHeader, Timestamp, UsedKey,
 };
 use quartet_packet::{Topic, Utf8String};
 
@@ -92,6 +95,7 @@ pub const HEAD_KEY: &[u8] = &[0];
 
 const HEADER: u8 = 1;
 const ACCESS: u8 = 2;
+const QUEUE_RULES: u8 = 3;
 const GROUP: u8 = 16;
 const WAITING: u8 = 17;
 const SESSION: u8 = 32;
@@ -111,6 +115,7 @@ pub fn put_key(key: &RowKey, out: &mut Vec<u8>) {
     match key {
         RowKey::Header => out.push(HEADER),
         RowKey::Access => out.push(ACCESS),
+        RowKey::QueueRules => out.push(QUEUE_RULES),
         RowKey::Group(group) => {
             out.push(GROUP);
             out.extend_from_slice(&group.0.to_be_bytes());
@@ -149,6 +154,7 @@ pub fn put_row(row: &Row, out: &mut BytesMut) {
     match row {
         Row::Header(header) => put_header(header, out),
         Row::Access(access) => put_access(access, out),
+        Row::QueueRules(rules) => backlog::put_rules(rules, out),
         Row::Group(part) => put_group(part, out),
         Row::Session(part) => put_session(part, out),
         Row::Waiting { item, .. } | Row::Queued { item, .. } => put_queued(item, out),
@@ -193,6 +199,7 @@ pub fn decode_row(key: &[u8], value: Bytes) -> Result<Row, Malformed> {
     Ok(match *kind {
         HEADER => Row::Header(header(value)?),
         ACCESS => Row::Access(access(value)?),
+        QUEUE_RULES => Row::QueueRules(backlog::rules(value)?),
         GROUP => {
             let part = group(value)?;
             if number(rest, 0)? != part.id.0 {
@@ -253,6 +260,7 @@ fn put_header(header: &StateHeader, out: &mut BytesMut) {
         system,
         recheck_from,
         full_queues,
+        room,
         digest,
     } = header;
     let out = &mut Writer::new(out);
@@ -316,6 +324,8 @@ fn put_header(header: &StateHeader, out: &mut BytesMut) {
         out.u64(counters.accounts.matched);
         out.u64(counters.accounts.delivered);
         put_undelivered(out, &counters.accounts.undelivered);
+        out.u64(counters.reached.of_budget());
+        backlog::put_room(out, room);
     }
 }
 
@@ -350,6 +360,7 @@ fn header(bytes: Bytes) -> Result<StateHeader, Malformed> {
         system: Box::new(system(&mut reader)?),
         recheck_from: reader.option(|reader| Ok(GroupId(reader.u64()?)))?,
         full_queues: Vec::new(),
+        room: Room::default(),
         digest: reader.fixed_u64()?,
     };
     if numbered || !reader.is_empty() {
@@ -370,6 +381,8 @@ fn header(bytes: Bytes) -> Result<StateHeader, Malformed> {
             delivered: reader.u64()?,
             undelivered: undelivered(&mut reader)?,
         };
+        header.counters.reached = LimitCounts::from_values(header.counters.reached.values(), reader.u64()?);
+        header.room = backlog::room(&mut reader)?;
     }
     reader.end()?;
     Ok(header)
@@ -414,7 +427,7 @@ fn counters(reader: &mut Reader) -> Result<EventCounters, Malformed> {
             for value in &mut values {
                 *value = reader.u64()?;
             }
-            LimitCounts::from_values(values)
+            LimitCounts::from_values(values, 0)
         },
         ..EventCounters::default()
     })

@@ -15,6 +15,7 @@ use quartet_packet::{Decoder, DecoderRole, Packet, Utf8String};
 use crate::acknowledgements::Acknowledgements;
 use crate::authentication::AuthenticationExchange;
 use crate::client::Client;
+use crate::deferred::DeferredMessages;
 use crate::identity::Grants;
 use crate::in_flight::{self, InFlight};
 use crate::inbound_alias::InboundAliases;
@@ -68,6 +69,7 @@ pub struct Connection {
     pub(crate) outbound_aliases: Option<Box<OutboundAliases>>,
     pub(crate) in_flight: InFlight,
     pub(crate) pause: ReadPause,
+    pub(crate) deferred: DeferredMessages,
     pub(crate) acknowledgements: Acknowledgements,
     pub(crate) outbox: Outbox,
     /// Server Reference: where clients should go while the node stops.
@@ -114,6 +116,7 @@ impl Connection {
             outbound_aliases: None,
             in_flight: InFlight::new(config.receive_maximum.get()),
             pause: ReadPause::default(),
+            deferred: DeferredMessages::default(),
             acknowledgements: Acknowledgements::default(),
             outbox: Outbox::default(),
             server_reference: None,
@@ -400,7 +403,11 @@ impl Connection {
                 self.phase = Phase::Closed;
                 self.propose_disconnect(session, None, outputs);
             }
+            (Phase::Connected { .. }, ServerPacket::Deferred { publish, is_first }) => {
+                self.deferred.add(now, *publish, is_first)
+            }
             (Phase::Connected { .. }, packet) => {
+                self.deferred.follow(&packet, outputs);
                 let packet = self.hide_full_queue(now, packet);
                 self.send(packet, message, outputs);
             }
@@ -426,6 +433,9 @@ impl Connection {
     fn wake(&mut self, now: MonotonicTime, drained: bool, outputs: &mut Vec<Output>) {
         self.alarm = None;
         self.may_hold_packets |= self.pause.goes_on(now);
+        if self.is_connected() {
+            self.deferred.wake(now, outputs);
+        }
         if self.deadline().is_none_or(|deadline| now < deadline) {
             return;
         }
@@ -500,7 +510,7 @@ impl Connection {
             Phase::Connected { .. } => {
                 let exchange = self.exchange.as_ref().and_then(|exchange| exchange.deadline());
                 let keep_alive = self.keep_alive.deadline();
-                let others = [self.grants.until, self.pause.until].into_iter().flatten();
+                let others = [self.grants.until, self.pause.until, self.deferred.due].into_iter().flatten();
                 exchange.into_iter().chain(keep_alive).chain(others).min()
             }
             Phase::AwaitConnAck => self.connack_deadline,

@@ -307,6 +307,7 @@ impl fmt::Display for Ending {
                     "the cluster is short of disk space and refuses new sessions; try again later"
                 }
                 Limit::Sessions
+                | Limit::BacklogBudget
                 | Limit::Subscriptions
                 | Limit::SharedSubscriptions
                 | Limit::SessionQueue

@@ -31,6 +31,7 @@ mod client;
 mod config;
 mod connect;
 mod connection;
+mod deferred;
 mod ending;
 mod error;
 mod identity;

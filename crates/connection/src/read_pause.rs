@@ -8,6 +8,8 @@
 //!                  └──────────► 0x96, closed                  │
 //!   before 5.0, QoS 1 or 2, while disk is short: paused, left unread, and tried again after a second
 //!   before 5.0, QoS 1 or 2, after a message that met a full queue: the same, once
+//!   before 5.0, QoS 1 or 2, while messages are deferred (`deferred.rs`): the same
+//!   QoS 1 or 2, while a node is short of memory: accepted, then paused
 //! ```
 //!
 //! TCP passes the back-pressure on to the client. Acknowledged messages are not affected, and unread ones keep their order. Keep alive does
@@ -20,7 +22,7 @@ use bytes::Bytes;
 use quartet_broker::{Message, PublishVerdict, ServerPacket};
 use quartet_packet::{Packet, PublishProperties, QoS, ReasonCode};
 
-use crate::{Connection, Error, MonotonicTime, Output};
+use crate::{Connection, Error, MonotonicTime, Output, deferred};
 
 /// What happens to a client that publishes too fast.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -52,6 +54,9 @@ const MILLISECOND: u64 = 1_000_000;
 /// How often a client that cannot be told to wait is tried again.
 const RETRY: Duration = Duration::from_secs(1);
 
+/// The pause after each message while a node is short of memory: a hundredth of a busy publisher's rate, and none for a device.
+const SLOWED: Duration = Duration::from_millis(10);
+
 /// Measures one rate: the time at which a client at exactly that rate would be done, in nanoseconds.
 #[derive(Clone, Copy, Debug, Default)]
 struct RateMeter(u64);
@@ -80,6 +85,7 @@ pub(crate) struct ReadPause {
     pub(crate) until: Option<MonotonicTime>,
     /// Whether the cluster is short of disk space, so that messages that would be stored are refused.
     pub(crate) short_of_disk: bool,
+    is_slowed: bool,
     /// A message met a full queue: until this time no other at QoS 1 or 2 is read.
     crowded_until: Option<MonotonicTime>,
 }
@@ -98,6 +104,11 @@ impl Connection {
         self.pause.short_of_disk = short;
     }
 
+    /// Sets whether a node is short of memory; call it before passing bytes. While one is, reading pauses after each message at QoS 1 or 2.
+    pub fn set_slowed(&mut self, is_slowed: bool) {
+        self.pause.is_slowed = is_slowed;
+    }
+
     /// Applies the publish rate to a packet of `size` bytes. Reading may pause after it.
     pub(crate) fn limit_rate(
         &mut self,
@@ -106,6 +117,10 @@ impl Connection {
         packet: &Packet,
         outputs: &mut Vec<Output>,
     ) -> Result<(), Error> {
+        if self.pause.is_slowed && matches!(packet, Packet::Publish(publish) if publish.qos > QoS::AtMostOnce)
+        {
+            self.pause.until = Some(now.plus(SLOWED));
+        }
         let rate = self.config.publish_rate;
         if rate.messages == 0 && rate.bytes == 0 || !matches!(packet, Packet::Publish(_)) {
             return Ok(());
@@ -116,7 +131,7 @@ impl Connection {
             (None, _) => {}
             (Some(_), ExcessAction::Disconnect) => return Err(Error::PublishRate),
             (Some(_), ExcessAction::Slow) => {
-                self.pause.until = until;
+                self.pause.until = self.pause.until.max(until);
                 outputs.push(Output::Slowed);
             }
         }
@@ -128,7 +143,8 @@ impl Connection {
     pub(crate) fn leaves_unread(&mut self, now: MonotonicTime, buffer: &[u8]) -> bool {
         self.pause.crowded_until = self.pause.crowded_until.filter(|until| now < *until);
         let short = self.pause.short_of_disk.then(|| now.plus(RETRY));
-        let Some(until) = short.or(self.pause.crowded_until).filter(|_| !self.is_v5()) else {
+        let deferred = (!self.deferred.is_empty()).then(|| now.plus(deferred::AGAIN));
+        let Some(until) = short.or(self.pause.crowded_until).or(deferred).filter(|_| !self.is_v5()) else {
             return false;
         };
         let waits = buffer.first().is_some_and(|first| first >> 4 == 3 && first & 0b0110 != 0);

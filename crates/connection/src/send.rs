@@ -27,8 +27,8 @@ impl Connection {
         outputs: &mut Vec<Output>,
     ) {
         let result = match packet {
-            // CONNACK comes once and is handled before [MQTT-3.2.0-2].
-            ServerPacket::ConnAck { .. } => Err(self.fault()),
+            // These are handled before. CONNACK comes once [MQTT-3.2.0-2].
+            ServerPacket::ConnAck { .. } | ServerPacket::Deferred { .. } => Err(self.fault()),
             ServerPacket::Publish { .. } => self.send_publish(&packet, message.as_deref(), outputs),
             ServerPacket::PubAck(packet_id, reason) => {
                 self.in_flight.acknowledged(&mut self.faults);

@@ -232,6 +232,10 @@ impl<H: Host> Applying<'_, H> {
                 }
                 Effect::Store { handle, message } => messages.store(handle, message),
                 Effect::Release { handle } => messages.release(handle),
+                Effect::Copy { from, to } => messages.copy(from, to),
+                Effect::Spill { backlog, place, delivery } => {
+                    messages.backlog.add_item(backlog, place, &delivery)
+                }
                 Effect::Route(change) => outcome.routes.push(change),
                 // A copy: a slice would keep the whole entry in memory.
                 Effect::EndedByOperator { client_id, .. } => outcome.ended.push(client_id.detach()),
@@ -249,7 +253,7 @@ fn content_of(packet: &ServerPacket, messages: &mut MessageStore, tally: &mut Ta
     let Some(handle) = packet.handle() else { return DeliveryContent::None };
     match messages.share(handle) {
         MessageLocation::Memory(message) => DeliveryContent::InMemory(message),
-        MessageLocation::Disk => {
+        MessageLocation::Disk(handle) => {
             tally.messages_on_disk += 1;
             DeliveryContent::OnDisk(handle)
         }

@@ -26,6 +26,8 @@ const GRAIN: u64 = 1 << 20;
 pub(crate) struct CheckpointRule {
     /// Bytes of log since the last checkpoint began.
     pub(crate) log_bytes: u64,
+    /// Bytes of backlogs that the next checkpoint writes.
+    pub(crate) backlog_bytes: u64,
     /// Rows that the next checkpoint writes or deletes.
     changed: usize,
     /// Bytes of log since the start.
@@ -47,7 +49,7 @@ impl CheckpointRule {
     }
 
     pub(crate) fn begun(&mut self) {
-        (self.log_bytes, self.changed) = (0, 0);
+        (self.log_bytes, self.backlog_bytes, self.changed) = (0, 0, 0);
     }
 
     /// Returns the interval until the next check.
@@ -58,7 +60,10 @@ impl CheckpointRule {
         config: &Config,
         outputs: &mut Vec<Output>,
     ) -> Duration {
-        if self.log_bytes >= config.checkpoint_bytes || self.changed >= CHANGED {
+        if self.log_bytes >= config.checkpoint_bytes
+            || self.backlog_bytes >= config.backlog_bytes
+            || self.changed >= CHANGED
+        {
             outputs.push(Output::Checkpoint);
         }
         let is_hasty = config.weaknesses.has(Weakness::PurgeBeforeCheckpoint);

@@ -12,7 +12,7 @@ use alloc::collections::VecDeque;
 
 use bytes::{Bytes, BytesMut};
 use quartet_broker::{ClusterCommand, NodeId, Origin};
-use quartet_codec::command::{decode_cluster_command, encode_cluster_command};
+use quartet_codec::command::{decode_cluster_command, encode_cluster_command, is_refill};
 
 /// Maximum number of waiting commands.
 pub const CLUSTER_COMMANDS: usize = 1024;
@@ -35,6 +35,7 @@ enum Subject {
     Settings,
     Counts(Origin),
     Disk(Origin),
+    Room(Origin),
     Boots(NodeId),
     Other,
 }
@@ -48,12 +49,16 @@ impl QueuedCommand {
 
     /// Reads the subject of an encoded command. A command that this release does not know is passed on unchanged.
     pub(crate) fn new(command: Bytes) -> Self {
+        if is_refill(&command) {
+            return Self { subject: Subject::Other, command };
+        }
         let subject = match decode_cluster_command(command.clone()) {
             Ok(ClusterCommand::AdvanceTime(_)) => Subject::Time,
             Ok(ClusterCommand::PublishSystem(_)) => Subject::System,
             Ok(ClusterCommand::Configure(_)) => Subject::Settings,
             Ok(ClusterCommand::ReportNode(report)) => Subject::Counts(report.origin),
             Ok(ClusterCommand::ReportDisk(report)) => Subject::Disk(report.origin),
+            Ok(ClusterCommand::ReportRoom(report)) => Subject::Room(report.origin),
             Ok(ClusterCommand::NodeUp(up)) => Subject::Boots(up.origin.node),
             Ok(ClusterCommand::NodeDown(down)) => Subject::Boots(down.origin.node),
             Ok(
@@ -65,7 +70,9 @@ impl QueuedCommand {
                 | ClusterCommand::ChangeLink(_)
                 | ClusterCommand::TakeLink(_)
                 | ClusterCommand::PublishOnce(_)
-                | ClusterCommand::ReportRefusal(_),
+                | ClusterCommand::ReportRefusal(_)
+                | ClusterCommand::Refill(_)
+                | ClusterCommand::SetQueueRule(_),
             )
             | Err(_) => Subject::Other,
         };
@@ -91,7 +98,12 @@ impl ClusterQueue {
                 return;
             }
             Subject::Other | Subject::Boots(_) => {}
-            Subject::Time | Subject::System | Subject::Settings | Subject::Counts(_) | Subject::Disk(_) => {
+            Subject::Time
+            | Subject::System
+            | Subject::Settings
+            | Subject::Counts(_)
+            | Subject::Disk(_)
+            | Subject::Room(_) => {
                 if let Some(at) = self.waiting.iter().position(|old| old.subject == new.subject) {
                     self.bytes -= self.waiting.remove(at).map_or(0, |old| old.command.len());
                 }

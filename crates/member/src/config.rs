@@ -27,6 +27,8 @@ pub struct Config {
     pub upgrade_after: Duration,
     /// A checkpoint is due after this many bytes of applied log.
     pub checkpoint_bytes: u64,
+    /// It is also due when backlogs have this many bytes in memory.
+    pub backlog_bytes: u64,
     /// Bytes of log that are kept behind the newest checkpoint.
     pub log_kept: u64,
     /// Guards that a test has removed.

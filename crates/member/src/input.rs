@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use quartet_broker::{Boot, Broker, ClusterCommand, ConnectionId, LogIndex, NodeId, Timestamp};
+use quartet_broker::{Boot, Broker, ClusterCommand, ConnectionId, LogIndex, NodeId, Refill, Timestamp};
 
 use crate::apply::EntryTimes;
 use crate::{Parcel, PeerAnswer, Proposals, Serving, StreamId, Ticket};
@@ -47,6 +47,8 @@ pub enum Input<'a> {
     Applied(AppliedEntry<'a>),
     /// A snapshot has replaced the state.
     Installed(&'a Broker),
+    /// The items of [`ReadBacklog`](crate::Output::ReadBacklog).
+    BacklogRead(Refill),
     /// A checkpoint begins.
     CheckpointBegun,
     /// The boot of [`NextBoot`](crate::Output::NextBoot) is on disk.
@@ -82,6 +84,8 @@ pub struct AppliedEntry<'a> {
     pub has_own_gap: bool,
     /// The messages that the next checkpoint deletes.
     pub released_messages: usize,
+    /// The bytes of backlogs that it writes.
+    pub backlog_bytes: u64,
     /// The time that it took.
     pub times: EntryTimes,
 }

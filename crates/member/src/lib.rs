@@ -21,6 +21,7 @@
 extern crate alloc;
 
 pub mod apply;
+pub mod backlog;
 mod boot;
 mod checkpoints;
 mod cluster_queue;

@@ -5,6 +5,7 @@ use core::time::Duration;
 
 use quartet_broker::{Boot, Broker, ClusterCommand, CommandNumber, NodeId, Origin, Timestamp, Weakness};
 
+use crate::backlog::refills::Refills;
 use crate::boot::OwnBoot;
 use crate::checkpoints::CheckpointRule;
 use crate::cluster_queue::{ClusterQueue, QueuedCommand};
@@ -42,6 +43,7 @@ pub struct Member {
     digests: DigestVotes,
     checkpoints: CheckpointRule,
     last_words: LastWords,
+    refills: Refills,
     /// An input has left something to send or to append.
     has_news: bool,
     check_due: Moment,
@@ -66,6 +68,7 @@ impl Member {
             digests: DigestVotes::new(config.log_at_start),
             checkpoints: CheckpointRule::default(),
             last_words: LastWords::default(),
+            refills: Refills::default(),
             has_news: false,
             check_due: Moment::START,
             config,
@@ -91,6 +94,7 @@ impl Member {
             Input::EntryDone { term, is_refused } => self.entry_done(now, term, is_refused, outputs),
             Input::Applied(entry) => self.applied(now, &entry, outputs),
             Input::Installed(broker) => self.installed(now, broker, outputs),
+            Input::BacklogRead(refill) => self.propose(&ClusterCommand::Refill(refill)),
             Input::CheckpointBegun => self.checkpoints.begun(),
             Input::BootStored(boot) => self.boot.stored(boot),
             Input::UpgradeTried { is_done } => {
@@ -265,7 +269,7 @@ impl Member {
         if leads && self.leader.is_none() {
             let (clock, cut) = ReplicatedClock::begin(self.facts.time, self.heard, now, wall);
             outputs.extend(cut.map(|cut| Output::Notice(Notice::ClockJumped(cut))));
-            self.leader = Some(Leader::new(now, term, clock));
+            (self.leader, self.refills) = (Some(Leader::new(now, term, clock)), Refills::default());
         }
     }
 
@@ -295,6 +299,9 @@ impl Member {
         self.pace.applied(entry.times);
         self.pace.set_subscriptions(broker.subscription_count());
         self.checkpoints.applied(broker.index(), entry.bytes, broker.changed() + entry.released_messages);
+        self.checkpoints.backlog_bytes = entry.backlog_bytes;
+        let requests = self.leader.is_some().then(|| self.refills.follow(now, broker));
+        outputs.extend(requests.filter(|requests| !requests.is_empty()).map(Output::ReadBacklog));
         if let Some(vote) = self.digests.vote(self.config.node, broker) {
             self.propose(&ClusterCommand::VoteDigest(vote));
         }

@@ -21,7 +21,8 @@ impl StateFacts {
     pub(crate) fn follow(&mut self, broker: &Broker) {
         (self.applied, self.time, self.behaviour) = (broker.index(), broker.time(), broker.behaviour());
         (self.has_work, self.has_system) = (broker.has_work(), broker.has_system());
-        self.has_deadline = broker.next_deadline().is_some();
+        // A lost refill is noticed after an entry.
+        self.has_deadline = broker.next_deadline().is_some() || broker.refill_requests(None).next().is_some();
         self.boots.clear();
         self.boots.extend(broker.boots());
     }

@@ -36,6 +36,7 @@ impl Bench {
             system: Duration::ZERO,
             upgrade_after: seconds(600),
             checkpoint_bytes: u64::MAX,
+            backlog_bytes: u64::MAX,
             log_kept: 0,
             weaknesses: Default::default(),
         };

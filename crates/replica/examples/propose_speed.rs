@@ -180,6 +180,7 @@ impl Driver {
                     | ServerPacket::UnsubAck(..)
                     | ServerPacket::Routed
                     | ServerPacket::Replaying
+                    | ServerPacket::Deferred { .. }
                     | ServerPacket::Linked(_)
                     | ServerPacket::Published(_) => {}
                 }

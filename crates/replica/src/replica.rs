@@ -246,7 +246,7 @@ impl Replica {
         let location = self.parts.applier.lock().messages.share(handle);
         match location {
             MessageLocation::Memory(message) => Some(message),
-            MessageLocation::Disk => self.read_messages(&[handle]).pop()?,
+            MessageLocation::Disk(handle) => self.read_messages(&[handle]).pop()?,
             MessageLocation::Missing => None,
         }
     }

@@ -230,6 +230,7 @@ fn member_config(config: &Config, node: NodeId, log_at_start: LogIndex) -> quart
         system,
         upgrade_after,
         checkpoint_bytes: config.checkpoint_bytes,
+        backlog_bytes: 16 << 20,
         log_kept: config.log_kept,
         weaknesses: Weaknesses::default(),
     }

@@ -111,7 +111,7 @@ impl Cluster {
                     return Err(Finding::new("no node has to stop", format!("node {at}: {failure:?}")));
                 }
                 // The window is bounded by a count here, and all nodes have the newest behaviour.
-                Output::Free(_) | Output::Upgrade | Output::Notice(_) => {}
+                Output::ReadBacklog(_) | Output::Free(_) | Output::Upgrade | Output::Notice(_) => {}
             }
         }
         Ok(())

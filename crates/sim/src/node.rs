@@ -167,6 +167,7 @@ impl SimulatedNode {
             bytes: entry.batch().map_or(0, |batch| batch.len() as u64),
             is_stamped: entry.proposal.is_some(),
             has_own_gap: outcome.own_gap,
+            backlog_bytes: process.messages.backlog.bytes(),
             released_messages: process.messages.to_delete(),
             times: outcome.times,
         };

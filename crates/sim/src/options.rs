@@ -335,6 +335,7 @@ fn draw_member(random: &mut Random) -> quartet_member::Config {
         system: Duration::ZERO,
         upgrade_after: Duration::ZERO,
         checkpoint_bytes: random.between(200, 5000) as u64,
+        backlog_bytes: 4000,
         log_kept: 0,
         weaknesses: Weaknesses::default(),
     }

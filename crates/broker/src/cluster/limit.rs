@@ -25,10 +25,15 @@ pub enum Limit {
     UserRetained,
     /// A node is short of disk: commands that make the state grow are refused.
     DiskReserve,
+    /// The budget of all queues.
+    BacklogBudget,
 }
 
 /// The number of limits.
-const COUNT: usize = 11;
+const COUNT: usize = 12;
+
+/// The number of those that behaviour 3 has.
+const OLD_COUNT: usize = 11;
 
 impl Limit {
     /// All limits, in the order in which their counts are stored.
@@ -44,6 +49,7 @@ impl Limit {
         Self::Retained,
         Self::UserRetained,
         Self::DiskReserve,
+        Self::BacklogBudget,
     ];
 
     /// Its label in the metrics.
@@ -61,6 +67,7 @@ impl Limit {
             Self::Retained => "retained",
             Self::UserRetained => "user_retained",
             Self::DiskReserve => "disk_reserve",
+            Self::BacklogBudget => "backlog_budget",
         }
     }
 }
@@ -75,16 +82,22 @@ impl LimitCounts {
         Limit::ALL.into_iter().zip(self.0)
     }
 
-    /// The counts, in the order of [`Limit::ALL`].
+    /// The counts that behaviour 3 has, in the order of [`Limit::ALL`].
     #[must_use]
-    pub fn values(self) -> [u64; COUNT] {
-        self.0
+    pub fn values(self) -> [u64; OLD_COUNT] {
+        core::array::from_fn(|at| self.0[at])
     }
 
-    /// The inverse of [`values`](Self::values).
+    /// The count of [`Limit::BacklogBudget`], which is stored apart.
     #[must_use]
-    pub fn from_values(values: [u64; COUNT]) -> Self {
-        Self(values)
+    pub fn of_budget(self) -> u64 {
+        self.0[OLD_COUNT]
+    }
+
+    /// The inverse of [`values`](Self::values) and [`of_budget`](Self::of_budget).
+    #[must_use]
+    pub fn from_values(values: [u64; OLD_COUNT], of_budget: u64) -> Self {
+        Self(core::array::from_fn(|at| values.get(at).copied().unwrap_or(of_budget)))
     }
 
     pub(crate) fn count(&mut self, limit: Limit) {

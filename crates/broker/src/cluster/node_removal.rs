@@ -18,6 +18,7 @@ impl Broker {
             self.end_boot(Origin { node, boot }, effects);
         }
         self.system.nodes.remove(&node);
+        self.room.nodes.remove(&node);
     }
 
     /// Whether the node was a member and has been removed.

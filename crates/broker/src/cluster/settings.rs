@@ -25,10 +25,12 @@ settings! {
     /// Most QoS 1 and 2 messages in flight to one client, even if the client accepts more.
     // Bounds the mailbox of a connection and the work of resuming a session.
     1 maximum_inflight: u16 = 1024, CountAboveZero, since 1;
-    /// Most messages queued for one session, and for one shared subscription. Beyond it, new messages are not queued there, but counted.
-    2 maximum_queued_messages: u32 = 100_000, CountAboveZero, since 1;
-    /// Most bytes of topics, properties and payloads queued for one session, and for one shared subscription.
-    3 maximum_queued_bytes: u64 = 256 << 20, BytesAboveZero, since 1;
+    /// Most messages queued for one session, and for one shared subscription. Beyond it, `when_queue_full` decides. Clusters formed before
+    /// 0.4.0 have 100,000.
+    2 maximum_queued_messages: u32 = 100_000 => u32::MAX, CountAboveZero, since 1;
+    /// Most bytes of topics, properties and payloads queued for one session, and for one shared subscription. Clusters formed before 0.4.0
+    /// have 256 MiB.
+    3 maximum_queued_bytes: u64 = 256 << 20 => u64::MAX, BytesAboveZero, since 1;
     /// Whether QoS 0 messages are queued for a session whose client is away.
     // Such messages go through the log: one absent client that subscribes to `#` makes all QoS 0 of the cluster take it.
     4 queue_qos0_messages: bool = false, Flag, since 1;
@@ -45,10 +47,11 @@ settings! {
     /// Most connections of one user in the whole cluster.
     // As many as one node accepts.
     9 maximum_user_connections: u32 = 10_000, CountAboveZero, since 1;
-    /// Most messages queued for all sessions of one user. Beyond it, new messages are not queued, but counted.
-    10 maximum_user_queued_messages: u32 = 10_000_000, CountAboveZero, since 1;
-    /// Most bytes queued for all sessions of one user.
-    11 maximum_user_queued_bytes: u64 = 16 << 30, BytesAboveZero, since 1;
+    /// Most messages queued for all sessions of one user. Beyond it, the user's longest queue gives way. Clusters formed before 0.4.0
+    /// have 10,000,000.
+    10 maximum_user_queued_messages: u32 = 10_000_000 => u32::MAX, CountAboveZero, since 1;
+    /// Most bytes queued for all sessions of one user. Clusters formed before 0.4.0 have 16 GiB.
+    11 maximum_user_queued_bytes: u64 = 16 << 30 => u64::MAX, BytesAboveZero, since 1;
     /// Most subscriptions of one session.
     12 maximum_subscriptions: u32 = 100_000, CountAboveZero, since 1;
     /// Most bytes of the topic filters of one session. Each level of a filter counts as 128 bytes more.
@@ -75,8 +78,8 @@ settings! {
     /// Whether a client whose subscriptions overlap gets one copy of a message for each subscription that has an identifier. Otherwise one
     /// copy has all identifiers, which Node-RED does not read. Clusters formed before 0.3.0 have `false`.
     22 copy_for_each_identifier: bool = false => true, Flag, since 3;
-    /// What happens to a message for a session whose queue is full: `drop` discards it for that session and counts it, `refuse` refuses it
-    /// to its publisher.
+    /// What the queue of a session or a shared subscription does at a limit: `drop-newest` (or `drop`) and `drop-oldest` discard messages
+    /// and count them, `keep` refuses publishers for as long as it takes, `refuse` does so until its client has taken nothing for a minute.
     23 when_queue_full: WhenQueueFull = WhenQueueFull::Drop, Choice(WhenQueueFull::NAMES), since 3;
     /// What happens when a client before MQTT 5.0 publishes what the access list denies: `acknowledge` acknowledges and drops the message,
     /// `close` closes the connection. Clusters formed before 0.3.0 have `close`.
@@ -105,15 +108,47 @@ settings! {
     /// Whether a client with Clean Start may take the client id of another user's session, as in Mosquitto. That session ends, and its
     /// queue is lost. Otherwise the client is refused.
     31 clean_start_across_users: bool = false, Flag, since 4;
+    /// Most queued messages that stay in memory, for all queues together; one queue has an eighth of it. Further ones wait on disk. Queues
+    /// that are being read may have as many again, and some windows each.
+    32 queued_in_memory: u32 = 65_536, Count, since 4;
+    /// Most bytes that all queues may use together. A message for several queues counts once.
+    33 backlog_budget: u64 = u64::MAX, BytesAboveZero, since 4;
+    /// The same in percent of the room that the smallest node has above its disk reserve; 0 turns it off. The lower of both is the budget.
+    /// Clusters formed before 0.4.0 have 0.
+    // The rest is for messages that are read and not deleted yet, and for a snapshot that a node receives.
+    34 backlog_disk_percent: u16 = 0 => 50, Count, since 4;
+    /// How long a message may wait in a queue. It holds for messages that are queued after it was set.
+    35 maximum_queued_age: u32 = u32::MAX, Expiry, since 4;
+    /// What the queue of a link does at a limit; `same` is as `when_queue_full`. Clusters formed before 0.4.0 have `same`.
+    36 when_link_queue_full: WhenLinkQueueFull = WhenLinkQueueFull::Same => WhenLinkQueueFull::Keep,
+        Choice(WhenLinkQueueFull::NAMES), since 4;
 }
 
 choice! {
     /// What happens to a message for a session whose queue is full.
     WhenQueueFull {
         /// It is not queued for that session, and counted. The publisher gets success.
-        0 Drop "drop",
-        /// The publisher is refused, and the message is queued for nobody.
+        0 Drop "drop" "drop-newest",
+        /// The publisher is refused, and the message is queued for nobody, until the queue's client has taken nothing for a minute.
         1 Refuse "refuse",
+        /// The oldest messages of the queue make room, and are counted. Since behaviour 4.
+        2 DropOldest "drop-oldest",
+        /// The publisher is refused for as long as it takes. Since behaviour 4.
+        3 Keep "keep",
+    }
+}
+
+choice! {
+    /// What happens to a message for a link whose queue is full.
+    WhenLinkQueueFull {
+        /// The same as for sessions.
+        0 Same "same",
+        /// See [`WhenQueueFull::Keep`].
+        1 Keep "keep",
+        /// See [`WhenQueueFull::Drop`].
+        2 DropNewest "drop-newest",
+        /// See [`WhenQueueFull::DropOldest`].
+        3 DropOldest "drop-oldest",
     }
 }
 
@@ -144,6 +179,14 @@ choice! {
         0 Refuse "refuse",
         /// It is granted, and each message is judged.
         1 Filter "filter",
+    }
+}
+
+impl WhenQueueFull {
+    /// The value that is stored as this number.
+    #[must_use]
+    pub fn of_number(number: u64) -> Option<Self> {
+        Self::from_number(number)
     }
 }
 

@@ -218,6 +218,7 @@ impl Connect {
             session.claim(seed, &self.principal);
             session.connection = Some(connection);
             session.left_at = None;
+            session.deferred = None;
             session.last_connect = index;
             session.version = self.version;
             session.maximum_packet_size = maximum_packet_size;

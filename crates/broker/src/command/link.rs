@@ -12,7 +12,7 @@ use crate::session::link::link_client_id;
 use crate::session::{NEVER, Session};
 use crate::{
     Broker, CloseReason, ConnectionId, Effect, Effects, LINKS_SINCE, Link, LogIndex, MAXIMUM_LINKS,
-    Principal, RouteChange, ServerPacket, SessionSlot, Subscription,
+    Principal, QueueRule, RouteChange, RuleHolder, ServerPacket, SessionSlot, Subscription,
 };
 
 /// An operator adds, changes or removes a link.
@@ -73,6 +73,10 @@ impl ChangeLink {
             LinkChange::Pause | LinkChange::Resume => {}
             LinkChange::Remove => {
                 broker.links.remove(&self.name);
+                let holder = link_client_id(self.name.as_str()).map(RuleHolder::Session);
+                if let Some(holder) = holder.filter(|holder| broker.queue_rules.get(holder).is_some()) {
+                    broker.set_queue_rule(holder, QueueRule::default());
+                }
                 effects.push(Effect::Route(RouteChange::Link { session: slot, exists: false }));
                 broker.end_session(slot, SessionEnd::Operator, effects);
                 broker.release_session(slot, effects);

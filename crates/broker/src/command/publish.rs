@@ -7,6 +7,7 @@
 //! A QoS 0 message comes here if it is retained, if a receiver queues it, or if an earlier one of its connection is still on this way, so
 //! that it does not overtake that one.
 
+use alloc::boxed::Box;
 use core::num::NonZeroU64;
 
 use quartet_packet::{PacketId, QoS, ReasonCode};
@@ -52,6 +53,14 @@ impl Publish {
             return;
         }
         let (to, answer) = (self.connection, Answer { packet_id: self.packet_id, qos: self.message.qos });
+        if self.is_deferred(broker, effects) {
+            let is_first =
+                broker.sessions.get(self.session).is_some_and(|session| session.deferred == self.packet_id);
+            return effects.send(to, || ServerPacket::Deferred {
+                publish: Box::new(Self { message: self.message.detach(), ..self }),
+                is_first,
+            });
+        }
         let memory = match self.arrive(broker) {
             Arrival::Known if broker.weaknesses.has(Weakness::HeldIdentifierRouted) => Memory::Nothing,
             Arrival::Known
@@ -94,6 +103,30 @@ impl Publish {
         // At QoS 0 the answer lets the next message bypass the log, which must not happen before this one is sent.
         fan_out.run(broker, effects);
         effects.push(answer);
+    }
+
+    /// Whether it has to wait for a queue that keeps. Before 5.0 a client cannot be refused, so it gets no answer, and its connection
+    /// proposes the message again. Until that succeeds all later ones are deferred too, so that they keep their order.
+    fn is_deferred(&self, broker: &mut Broker, effects: &mut Effects) -> bool {
+        let session = broker.sessions.get(self.session).filter(|session| !session.version.is_v5());
+        let Some((session, packet_id)) = session.zip(self.packet_id) else { return false };
+        let (first, is_held) = (session.deferred, session.inbound.holds(packet_id));
+        if first.is_some_and(|first| first != packet_id)
+            && !broker.weaknesses.has(Weakness::DeferredOvertaken)
+        {
+            return true;
+        }
+        let may_wait =
+            broker.may_keep() && broker.waiting() > 0 && !is_held && self.refusal(broker).is_none();
+        let fan_out = may_wait.then(|| FanOut::of_message(broker, self.message.clone(), Some(self.session)));
+        let limit = fan_out.and_then(|fan_out| fan_out.kept_out(self.session, broker, effects));
+        if let Some(limit) = limit {
+            broker.count_refused(limit);
+        }
+        if first.is_some() != limit.is_some() {
+            broker.sessions.change(self.session, |session| session.deferred = limit.map(|_| packet_id));
+        }
+        limit.is_some()
     }
 
     /// Whether its message is known already.

@@ -48,6 +48,8 @@ impl Effects {
             Effect::Close { connection, .. } => self.wants(*connection),
             Effect::Store { .. }
             | Effect::Release { .. }
+            | Effect::Copy { .. }
+            | Effect::Spill { .. }
             | Effect::Route(_)
             | Effect::BootEnded(_)
             | Effect::EndedByOperator { .. }

@@ -120,6 +120,10 @@ impl EventCounters {
             0 => mixer,
             reused => mixer.word(reused),
         };
+        let mixer = Some(self.reached.of_budget())
+            .filter(|count| *count > 0)
+            .into_iter()
+            .fold(mixer, DigestHasher::word);
         let mixer = self.accounts.mix(mixer);
         // Left out while all are 0, so that older releases get the same digest.
         if self.newer == NewerCounters::default() {

@@ -1,4 +1,4 @@
-//! No message waits in a group while a living consumer is free, unless left-over work will deliver it.
+//! No message waits in a group while a living consumer is free, unless left-over work or a refill will deliver it.
 
 use alloc::format;
 
@@ -19,7 +19,8 @@ fn check(broker: &Broker) -> Result<(), Violation> {
                 .any(|(_, session)| session.unpumped && session.filters.get(&group.filter).is_some());
             // This consumer may be allowed to take it only since the access list changed.
             let is_looked_at = broker.recheck_from.is_some_and(|from| from <= id);
-            require(group.unpumped || goes_on || is_looked_at, INVARIANT.id, || {
+            let is_refilled = group.front().is_none() && broker.groups.hungry().contains(&id);
+            require(group.unpumped || is_refilled || goes_on || is_looked_at, INVARIANT.id, || {
                 format!("{:?} wait in {}, and {slot:?} has a place", group.waiting(), group.filter)
             })?;
         }

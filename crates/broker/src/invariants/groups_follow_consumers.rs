@@ -41,8 +41,10 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         let (messages, bytes) = group.waiting();
         waiting = (waiting.0 + messages, waiting.1 + bytes);
         let queued = group.queue().iter().filter_map(crate::QueueItem::delivery);
+        let on_disk = group.queue().on_disk();
         let sizes = queued.chain(group.returned()).map(|delivery| u64::from(delivery.size));
-        let found = sizes.fold((0, 0), |(messages, bytes), size| (messages + 1, bytes + size));
+        let found = sizes
+            .fold((on_disk.messages, on_disk.bytes), |(messages, bytes), size| (messages + 1, bytes + size));
         require(found == (messages, bytes), INVARIANT.id, || {
             format!("{id:?} counts {messages} of {bytes} bytes, holds {found:?}")
         })?;

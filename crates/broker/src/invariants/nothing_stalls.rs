@@ -1,5 +1,5 @@
 //! While a living owner's window has a free place, no message waits for one, and QoS 0 messages, which need none, do not wait at all.
-//! Exceptions: left-over work will continue with it, or the connection has not written the previous batch yet.
+//! Exceptions: left-over work or a refill will continue with it, or the connection has not written the previous batch yet.
 
 use alloc::format;
 
@@ -18,7 +18,9 @@ fn check(broker: &Broker) -> Result<(), Violation> {
             outbound.owed().is_empty() && outbound.queue().front().is_some_and(crate::QueueItem::is_qos0);
         let once = once && !outbound.replay_is_due();
         let place = once || (unfinished < usize::from(outbound.window()) && !outbound.is_full_of_bytes());
-        let going_on = session.unpumped || outbound.awaits_writing();
+        let is_refilled =
+            outbound.queue().front().is_none() && broker.sessions.indexes().hungry().contains(&slot);
+        let going_on = session.unpumped || outbound.awaits_writing() || is_refilled;
         let stalls = broker.live(session).is_some() && place && waits && !going_on;
         require(!stalls, INVARIANT.id, || {
             format!(

@@ -14,7 +14,8 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         let bytes: u64 = queue.iter().map(QueueItem::size).sum();
         let items = length(queue.iter().count());
         let once = length(queue.iter().filter(|item| item.is_qos0()).count());
-        let counted = (queue.len(), queue.bytes(), queue.qos0());
+        let counted =
+            (queue.len() - queue.on_disk().messages, queue.bytes() - queue.on_disk().bytes, queue.qos0());
         require((items, bytes, once) == counted, INVARIANT.id, || {
             format!("{slot:?} counts items, bytes and QoS 0 as {counted:?}, holds {:?}", (items, bytes, once))
         })?;

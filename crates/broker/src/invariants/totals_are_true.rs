@@ -16,6 +16,7 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         let outbound = &session.outbound;
         sums.queued += outbound.queue().len();
         sums.queued_bytes += outbound.queue().bytes();
+        sums.on_disk.follow(Default::default(), outbound.queue().on_disk());
         sums.waiting += session.waiting();
         sums.inflight += length(outbound.inflight().len());
         sums.unreleased += u64::from(session.inbound.len());
@@ -28,14 +29,7 @@ fn check(broker: &Broker) -> Result<(), Violation> {
     require(sums == kept, INVARIANT.id, || format!("kept {kept:?}, summed {sums:?}"))?;
     let mut users = Users::default();
     for (_, session) in broker.sessions.iter().filter(|(_, session)| !session.ending) {
-        let queue = session.outbound.queue();
-        let usage = UserUsage {
-            sessions: 1,
-            connections: u64::from(session.connection.is_some()),
-            queued: queue.len(),
-            queued_bytes: queue.bytes(),
-            ..UserUsage::default()
-        };
+        let usage = UserUsage::of_session(session.outbound.queue().size(), session.connection.is_some());
         users.follow(session.user, UserUsage::default(), usage);
     }
     let kept = broker.sessions.indexes().users();

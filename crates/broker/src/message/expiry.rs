@@ -2,6 +2,7 @@
 //!
 //! An index finds them anywhere in a queue. A bounded number is removed at the end of each entry, in the order in which they expired.
 //! Before a queue is found full, its expired messages are removed. Expiry acts only before the first send: messages in flight stay.
+//! On disk a message is removed with its run, or when it is read.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -10,7 +11,8 @@ use quartet_packet::Topic;
 
 use crate::session::queue::ExpiryChange;
 use crate::{
-    Broker, Effect, Effects, GroupId, Limit, MessageHandle, QueueName, RouteChange, SessionSlot, Timestamp,
+    Backlog, Broker, Effect, Effects, GroupId, Limit, MessageHandle, QueueName, RouteChange, SessionSlot,
+    Timestamp,
 };
 
 /// The first behaviour that does so. Before it an expired message was dropped when its turn came.
@@ -50,6 +52,9 @@ impl Broker {
         if self.behaviour < EARLY_EXPIRY_SINCE {
             return false;
         }
+        if self.sessions.backlog_has_expired(slot, self.time) {
+            return self.expire_run(QueueName::Session(slot), effects);
+        }
         let holds_qos0 = |broker: &Self| {
             let session = broker.sessions.get(slot);
             session.is_some_and(|session| session.connection.is_some() && session.outbound.holds_qos0())
@@ -66,6 +71,9 @@ impl Broker {
     pub(crate) fn expire_of_group(&mut self, id: GroupId, effects: &mut Effects) -> bool {
         if self.behaviour < EARLY_EXPIRY_SINCE {
             return false;
+        }
+        if self.groups.backlog_has_expired(id, self.time) {
+            return self.expire_run(QueueName::Group(id), effects);
         }
         let expired = self.groups.expire(id, self.time);
         self.forget(QueueName::Group(id), expired, effects)
@@ -88,6 +96,16 @@ impl Broker {
         self.expire_retained(&mut budget, effects);
         self.spare = self.spare.min(budget);
         self.retained.limit(topic, size, user, &self.settings)
+    }
+
+    /// Drops the run of a backlog that expired first.
+    fn expire_run(&mut self, queue: QueueName, effects: &mut Effects) -> bool {
+        let expire = |broker: &mut Self, _: &mut Effects| {
+            broker.drop_from_backlog(queue, |queue| queue.change_backlog(Backlog::expire))
+        };
+        let count = self.shorten(queue, effects, expire);
+        self.count_expired(queue, count, effects);
+        count > 0
     }
 
     fn forget(&mut self, queue: QueueName, expired: Option<MessageHandle>, effects: &mut Effects) -> bool {

@@ -2,6 +2,8 @@
 //!
 //! A store outside keeps the bytes. It follows the effects: `Store` once, before the first delivery, and `Release` after the last
 //! reference. The counts are derived from the sessions when a state is loaded; only the next handle is stored.
+//!
+//! Items on disk are not counted. A message of a backlog is counted while it is in a head or a window, and is never released.
 
 use crate::faults::{FaultKind, Faults};
 use crate::{Effect, Effects, MessageHandle, PagedMap};
@@ -59,7 +61,9 @@ impl Messages {
         if stored.references == 0 {
             self.bytes -= u64::from(stored.size);
             self.stored.remove(&handle);
-            effects.push(Effect::Release { handle });
+            if !handle.is_in_backlog() {
+                effects.push(Effect::Release { handle });
+            }
         }
     }
 

@@ -37,9 +37,9 @@ macro_rules! reasons {
 }
 
 reasons! {
-    QueueFull "queue_full", "the queue of the receiver or of its user was full",
-        "let the receiver catch up, raise the limits of queues, or set when_queue_full=refuse";
-    Expired "expired", "they expired while they waited", "publish with a longer Message Expiry Interval";
+    QueueFull "queue_full", "a limit of the queue or of its user, or the budget of all queues, was reached",
+        "let the receiver catch up, raise the limits of queues, or set when_queue_full=keep";
+    Expired "expired", "they expired while they waited", "publish with a longer Message Expiry Interval, and see maximum_queued_age";
     SessionExpired "session_expired", "the session expired while they waited",
         "let the client ask for a longer Session Expiry Interval, and see maximum_session_expiry";
     CleanStart "clean_start", "the client connected with Clean Start while they waited", "let it connect without Clean Start or Clean Session";

@@ -26,10 +26,11 @@ use crate::session::queue::room::QueueLoad;
 use crate::session::users::ANONYMOUS;
 use crate::shared::consumers::ConsumerChoice;
 use crate::{
-    Broker, ConnectionId, Effect, Effects, GroupId, Limit, Message, MessageHandle, QueueName, ServerPacket,
-    SessionSlot, Timestamp, Undelivered,
+    BACKLOG_SINCE, Broker, ConnectionId, Effect, Effects, GroupId, Limit, Message, MessageHandle, QueueName,
+    ServerPacket, SessionSlot, Timestamp, Undelivered, WhenQueueFull,
 };
 use filtered_share::ShareReceiver;
+use refusal::Admitted;
 pub(crate) use refusal::QueueAdmission;
 
 /// A message and its receivers. Created and run within one command: nothing may change the state in between.
@@ -45,6 +46,7 @@ pub(crate) struct FanOut {
     system: bool,
     /// See [`QueueLoad`].
     takes_reserve: bool,
+    admitted: Option<Admitted>,
 }
 
 /// The receivers of a message.
@@ -121,6 +123,7 @@ impl FanOut {
             bytes: MessageBytes::Brought(message),
             system: false,
             takes_reserve: false,
+            admitted: None,
         }
     }
 
@@ -141,6 +144,7 @@ impl FanOut {
             bytes: MessageBytes::Stored(stored.handle),
             system: false,
             takes_reserve: false,
+            admitted: None,
         }
     }
 
@@ -176,7 +180,10 @@ impl FanOut {
             size: self.size,
             system: self.system,
             takes_reserve: self.takes_reserve,
+            admitted: self.admitted,
+            is_new,
             unstored,
+            in_backlogs: None,
             references: 0,
         };
         for receiver in self.matched.denied.into_iter().filter(|_| !self.system) {
@@ -190,7 +197,7 @@ impl FanOut {
             run.share(group);
         }
         let replaced = run.retain(self.retention);
-        run.finish(is_new);
+        run.finish();
         if let Some(replaced) = replaced {
             broker.messages.release(replaced, effects);
         }
@@ -246,7 +253,12 @@ struct FanOutRun<'a> {
     size: u32,
     system: bool,
     takes_reserve: bool,
+    admitted: Option<Admitted>,
+    /// Whether its handle is the next one, and not used up yet.
+    is_new: bool,
     unstored: Option<Message>,
+    /// The copy that backlogs share, once one needs it.
+    in_backlogs: Option<MessageHandle>,
     /// New references to the message in the state.
     references: u32,
 }
@@ -283,7 +295,7 @@ impl FanOutRun<'_> {
     }
 
     fn overflow(&mut self, receiver: QueueName, limit: Limit) {
-        self.broker.count_overflow(receiver, limit);
+        self.broker.count_overflow(receiver, limit, 1);
         self.drop_copy(receiver, Undelivered::QueueFull);
     }
 
@@ -326,23 +338,70 @@ impl FanOutRun<'_> {
         if waits && self.broker.expires_at_once(self.expires_at) {
             return self.broker.count_expired(QueueName::Session(slot), 1, self.effects);
         }
-        let load = self.load();
-        if waits && let Some(limit) = self.broker.session_limit(slot, load, 0, self.effects) {
-            return self.overflow(QueueName::Session(slot), limit);
+        let name = QueueName::Session(slot);
+        if waits && let Some(limit) = self.limit(name) {
+            return self.overflow(name, limit);
         }
-        self.store();
-        self.references += 1;
         let delivery = Delivery {
-            handle: self.handle,
             qos,
             retain: self.retain && merged.retain_as_published,
-            expires_at: self.expires_at,
-            size: self.size,
             subscription_identifiers: merged.subscription_identifiers,
             link_time,
-            passed_on: false,
+            ..self.as_published()
         };
-        self.broker.sessions.deliver(slot, delivery, to, now, self.effects);
+        let in_memory = if waits { self.queue(name, delivery) } else { Some(self.refer(delivery)) };
+        if let Some(delivery) = in_memory {
+            self.broker.sessions.deliver(slot, delivery, to, now, self.effects);
+        }
+    }
+
+    /// The limit that keeps the message out of a queue.
+    fn limit(&mut self, name: QueueName) -> Option<Limit> {
+        if self.broker.limits_of(name).when_full != WhenQueueFull::Keep {
+            return self.broker.queue_limit(name, self.load(), 0, self.effects);
+        }
+        let was_asked =
+            self.admitted.is_some_and(|admitted| admitted.exempt.map(QueueName::Session) != Some(name));
+        // Wills and the like cannot be refused. They have the reserve.
+        let load = QueueLoad { takes_reserve: self.qos > QoS::AtMostOnce, ..self.load() };
+        (!was_asked).then(|| self.broker.queue_limit(name, load, 0, self.effects)).flatten()
+    }
+
+    /// Lets a copy wait. It goes to the queue's backlog, or is returned to be queued in memory.
+    fn queue(&mut self, name: QueueName, delivery: Delivery) -> Option<Delivery> {
+        let delivery = delivery.with_age_limit(self.broker.time, self.broker.limits_of(name).age);
+        if !self.broker.spills(name) {
+            return Some(self.refer(delivery));
+        }
+        let handle = self.store_for_backlogs();
+        self.broker.spill(name, Delivery { handle, ..delivery }, self.effects);
+        None
+    }
+
+    /// Stores the message for a copy in memory.
+    fn refer(&mut self, delivery: Delivery) -> Delivery {
+        self.store();
+        self.references += 1;
+        delivery
+    }
+
+    /// Stores the message once for all backlogs.
+    fn store_for_backlogs(&mut self) -> MessageHandle {
+        if let Some(handle) = self.in_backlogs {
+            return handle;
+        }
+        let handle = if self.is_new {
+            let handle = self.handle.in_backlog();
+            self.broker.room.add(self.size.into());
+            self.effects.push(match self.unstored.clone() {
+                Some(message) => Effect::Store { handle, message },
+                None => Effect::Copy { from: self.handle, to: handle },
+            });
+            handle
+        } else {
+            self.broker.copy_for_backlogs(self.handle, self.size, self.effects)
+        };
+        *self.in_backlogs.insert(handle)
     }
 
     /// The queue space that the message needs.
@@ -352,7 +411,9 @@ impl FanOutRun<'_> {
 
     /// Begins it with one consumer of a shared subscription, or queues it until a consumer takes it.
     fn share(&mut self, id: GroupId) {
-        let takes = self.broker.group_takes(id, self.load(), self.effects);
+        let name = QueueName::Group(id);
+        // Before behaviour 4 room was made also for a message that does not wait.
+        let early = (self.broker.behaviour < BACKLOG_SINCE).then(|| self.limit(name));
         let broker = &mut *self.broker;
         let group = broker.faults.expect(broker.groups.get(id), FaultKind::Group);
         let Some(waits) = group.map(|group| group.waits()) else {
@@ -366,9 +427,7 @@ impl FanOutRun<'_> {
                 self.send_once_to_consumer(id, slot);
             }
             (ConsumerChoice::Begin(slot), false) => {
-                let delivery = self.shared_delivery();
-                self.store();
-                self.references += 1;
+                let delivery = self.refer(self.as_published());
                 self.broker.begin_with_consumer(id, slot, delivery, self.effects);
             }
             (ConsumerChoice::Begin(_) | ConsumerChoice::Wait, _)
@@ -376,29 +435,29 @@ impl FanOutRun<'_> {
             {
                 broker.count_expired(QueueName::Group(id), 1, self.effects);
             }
-            (ConsumerChoice::Begin(_) | ConsumerChoice::Wait, _) if takes => {
-                let delivery = self.shared_delivery();
-                self.store();
-                self.references += 1;
-                self.broker.groups.change(id, |group| group.push(delivery));
-            }
             (ConsumerChoice::Begin(_) | ConsumerChoice::Wait, _) => {
-                self.overflow(QueueName::Group(id), Limit::SharedQueue);
+                if let Some(limit) = early.unwrap_or_else(|| self.limit(name)) {
+                    return self.overflow(name, limit);
+                }
+                if let Some(delivery) = self.queue(name, self.as_published()) {
+                    self.broker.groups.change(id, |group| group.push(delivery));
+                }
+                // Making room may have taken away what a free consumer was waiting for.
+                if early.is_none()
+                    && matches!(self.broker.choose_consumer(id, self.qos), ConsumerChoice::Begin(_))
+                {
+                    self.broker.groups.change(id, |group| group.unpumped = true);
+                }
             }
         }
     }
 
     /// The message as it waits in a group.
-    fn shared_delivery(&self) -> Delivery {
+    fn as_published(&self) -> Delivery {
         Delivery {
-            handle: self.handle,
-            qos: self.qos,
             retain: self.retain,
             expires_at: self.expires_at,
-            size: self.size,
-            subscription_identifiers: Vec::new(),
-            link_time: Timestamp(0),
-            passed_on: false,
+            ..Delivery::new(self.handle, self.qos, self.size)
         }
     }
 
@@ -450,13 +509,14 @@ impl FanOutRun<'_> {
     }
 
     /// Updates the references: a new message that was stored gets its handle, a kept one loses the reference that it had.
-    fn finish(self, is_new: bool) {
-        let (handle, size, messages) = (self.handle, self.size, &mut self.broker.messages);
-        if is_new && self.unstored.is_some() {
-            return;
-        }
-        if is_new {
+    fn finish(self) {
+        let (handle, size, is_new, messages) =
+            (self.handle, self.size, self.is_new, &mut self.broker.messages);
+        if is_new && (self.unstored.is_none() || self.in_backlogs.is_some()) {
             messages.name();
+        }
+        if self.unstored.is_some() {
+            return;
         }
         if self.references > 0 {
             messages.refer(handle, size, self.references);

@@ -153,7 +153,9 @@ impl Broker {
         let outbound = &self.sessions.get(link.slot)?.outbound;
         let inflight = outbound.inflight().values().filter_map(|message| message.step.delivery());
         let queued = outbound.queue().front().and_then(|item| item.delivery());
-        inflight.chain(queued).map(|delivery| delivery.link_time).min()
+        let on_disk =
+            outbound.queue().backlog().and_then(|backlog| backlog.runs().first()).map(|run| run.since);
+        inflight.chain(queued).map(|delivery| delivery.link_time).min().or(on_disk)
     }
 
     /// Pauses all links of a state that begins a new cluster: it may be a copy, which must not write to the targets of its original.

@@ -43,11 +43,10 @@ use crate::session::inflight::{HeldMessages, Inflight, InflightMessage};
 use crate::session::link::LINK_WINDOW_BYTES;
 use crate::session::pulls::{PullOutcome, Pulls};
 use crate::session::pump_context::{PumpContext, Subscriber};
-use crate::session::queue::room::{QueueLimit, QueueLoad};
 use crate::session::queue::{Delivery, ExpiryChange, Queue, QueueItem};
 use crate::session::replays::{Replay, Replays};
 use crate::stored::digest::{DigestHasher, DigestKind, length};
-use crate::{ConnectionId, Effects, GroupSource, LinkDelivery, PagedMap, ServerPacket, Timestamp};
+use crate::{Backlog, ConnectionId, Effects, GroupSource, LinkDelivery, PagedMap, ServerPacket, Timestamp};
 pub(crate) use acknowledgements::{AckOutcome, Released};
 use qos0_batch::Qos0Batch;
 use replaying::ReplayPause;
@@ -106,11 +105,6 @@ impl Outbound {
         outbound
     }
 
-    /// Whether the queue has room for these. Each replay counts as an item too.
-    pub(crate) fn has_room(&self, load: QueueLoad, room: QueueLimit) -> bool {
-        room.takes(load, self.queue.len() + length(self.replays.len()), self.queue.bytes())
-    }
-
     /// How many of `count` new messages would have to wait.
     pub(crate) fn would_wait(&self, count: u64) -> u64 {
         // More may be in flight than the window allows, if it has become smaller.
@@ -135,8 +129,11 @@ impl Outbound {
     }
 
     /// The place of the next item: after the queue and all replays.
-    fn next_place(&self) -> u64 {
-        self.queue.places().end.max(self.replays.last_place())
+    pub(crate) fn next_place(&self) -> u64 {
+        self.queue
+            .backlog()
+            .map_or(self.queue.places().end, |backlog| backlog.end)
+            .max(self.replays.last_place())
     }
 
     /// Whether the first replay is due: no queued item is before it.
@@ -146,7 +143,7 @@ impl Outbound {
 
     /// All items before this place have left the queue.
     fn reached(&self) -> u64 {
-        if self.queue.is_empty() { u64::MAX } else { self.queue.passed() }
+        self.queue.first_place().unwrap_or(u64::MAX)
     }
 
     /// Removes an expired message from the queue.
@@ -257,7 +254,7 @@ impl Outbound {
 
     /// Whether QoS 0 messages are queued, so that later ones must go behind them.
     pub(crate) fn holds_qos0(&self) -> bool {
-        self.queue.qos0() > 0
+        self.queue.qos0() > 0 || self.queue.backlog().is_some_and(Backlog::holds_qos0)
     }
 
     fn fill(
@@ -314,10 +311,8 @@ impl Outbound {
             }
             let (expired, size) = match self.queue.front() {
                 Some(QueueItem::Message(delivery)) => (delivery.expired(context.now), delivery.size),
-                None => {
-                    self.faults.require(self.queue.is_empty(), FaultKind::Queue);
-                    return false;
-                }
+                // A backlog continues with its next refill.
+                None => return false,
             };
             if expired && context.work.left == 0 {
                 return true;
@@ -349,6 +344,10 @@ impl Outbound {
 
     pub(crate) fn queue(&self) -> &Queue {
         &self.queue
+    }
+
+    pub(crate) fn queue_mut(&mut self) -> &mut Queue {
+        &mut self.queue
     }
 
     /// Restores the next item of the queue from its row.

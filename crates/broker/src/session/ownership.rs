@@ -8,6 +8,7 @@ use crate::inspect::events::SessionEnd;
 use crate::routing::access::ClientIdentity;
 use crate::session::pulls::Pulls;
 use crate::session::pump_context::{PumpContext, Subscriber, WorkBudget};
+use crate::session::queue::Queue;
 use crate::session::{NEVER, Session};
 use crate::shared::passing_on::PASSING_ON_SINCE;
 use crate::{
@@ -126,6 +127,7 @@ impl Broker {
             session.unpumped = false;
             (session.client_id.clone(), session.last_connect, waiting - session.waiting())
         });
+        self.drop_from_backlog(QueueName::Session(slot), Queue::drop_backlog);
         if let Some((client_id, last_connect, dropped)) = ended {
             self.count_undelivered(QueueName::Session(slot), end.undelivered(), dropped, effects);
             self.ends.remember(client_id, last_connect);

@@ -45,6 +45,7 @@ impl<'a> Pulls<'a> {
                 let id = groups.faults.expect(id, FaultKind::Group);
                 let front = id.and_then(|id| Some((groups.get(id)?.front()?.handle, id)));
                 fronts.extend(front.filter(|_| subscriber.may_share(filter)));
+                id.into_iter().for_each(|id| groups.pull(id));
             }
         }
         Self { slot, groups, filters, fronts }

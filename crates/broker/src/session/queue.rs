@@ -1,8 +1,10 @@
 //! The queue of messages that wait for a place in a session's window, in publishing order.
 
 pub(crate) mod full;
+mod on_disk;
 pub(crate) mod room;
 
+use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -10,8 +12,10 @@ use core::ops::Range;
 
 use quartet_packet::QoS;
 
+use crate::session::NEVER;
 use crate::stored::digest::{DigestHasher, DigestKind, length};
-use crate::{MessageHandle, Timestamp};
+use crate::{Backlog, MessageHandle, Timestamp};
+pub(crate) use on_disk::IN_BACKLOG;
 
 /// A message for one session.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -32,9 +36,40 @@ pub struct Delivery {
     pub link_time: Timestamp,
     /// Whether it was too large for another consumer of a shared subscription. It may then be behind later messages.
     pub passed_on: bool,
+    /// If the queue's limit of age has set `expires_at`: the seconds by which the Message Expiry Interval is longer, or `u32::MAX` if there
+    /// is none. Otherwise 0.
+    pub outlives: u32,
 }
 
 impl Delivery {
+    /// A message without RETAIN, expiry and subscription identifiers.
+    #[must_use]
+    pub fn new(handle: MessageHandle, qos: QoS, size: u32) -> Self {
+        let (retain, expires_at, subscription_identifiers, link_time, passed_on, outlives) =
+            Default::default();
+        Self {
+            handle,
+            qos,
+            retain,
+            expires_at,
+            size,
+            subscription_identifiers,
+            link_time,
+            passed_on,
+            outlives,
+        }
+    }
+
+    /// The same in a queue where it may wait for so many seconds from `now`.
+    pub(crate) fn with_age_limit(self, now: Timestamp, seconds: u32) -> Self {
+        let outlives =
+            self.remaining(now).map_or(NEVER, |remaining| remaining.saturating_sub(seconds).min(NEVER - 1));
+        if seconds == NEVER || outlives == 0 {
+            return self;
+        }
+        Self { expires_at: Some(now.plus_seconds(seconds)), outlives, ..self }
+    }
+
     /// Whether it has expired and must not be sent any more ([MQTT-3.3.2-5]).
     pub(crate) fn expired(&self, now: Timestamp) -> bool {
         self.expires_at.is_some_and(|at| at <= now)
@@ -42,7 +77,12 @@ impl Delivery {
 
     /// The remaining seconds, rounded up, so that a message sent at once keeps its interval ([MQTT-3.3.2-6]).
     pub(crate) fn remaining(&self, now: Timestamp) -> Option<u32> {
-        let milliseconds = self.expires_at?.0.saturating_sub(now.0);
+        let milliseconds = self
+            .expires_at
+            .filter(|_| self.outlives != NEVER)?
+            .plus_seconds(self.outlives)
+            .0
+            .saturating_sub(now.0);
         Some(u32::try_from(milliseconds.div_ceil(1000)).unwrap_or(u32::MAX))
     }
 
@@ -58,6 +98,7 @@ impl Delivery {
             mixer = mixer.word(u64::from(*identifier));
         }
         let mixer = if self.passed_on { mixer.flag(true) } else { mixer };
+        let mixer = if self.outlives > 0 { mixer.word(self.outlives.into()) } else { mixer };
         // Left out for clients, so that older releases get the same digest.
         if self.link_time == Timestamp(0) { mixer } else { mixer.word(self.link_time.0) }
     }
@@ -114,7 +155,7 @@ const CHUNK: usize = 256;
 /// An item, and its place among all items that the queue ever had.
 type Placed = (u64, QueueItem);
 
-/// A session's queue and its counters. Bounded by `Settings::maximum_queued_messages` and `maximum_queued_bytes`.
+/// A queue and its counters: its head in memory, and the summary of its backlog (`on_disk.rs`). `room.rs` bounds it.
 ///
 /// Items leave at the front, or anywhere if they expire. So places ascend and may have gaps, and the next place follows from the items.
 ///
@@ -130,6 +171,8 @@ pub(crate) struct Queue {
     /// Number of QoS 0 items.
     qos0: u64,
     digest: u64,
+    /// The rest of it. The fields above are those of the head.
+    backlog: Option<Box<Backlog>>,
     /// Changes since [`take_expiries`](Self::take_expiries).
     expiries: Vec<ExpiryChange<u64>>,
 }
@@ -143,8 +186,8 @@ pub(crate) struct ExpiryChange<P> {
 }
 
 impl Queue {
-    pub(crate) fn restored(passed: u64, items: Vec<Placed>) -> Self {
-        let mut queue = Self { passed, ..Self::default() };
+    pub(crate) fn restored(passed: u64, items: Vec<Placed>, backlog: Option<Box<Backlog>>) -> Self {
+        let mut queue = Self { passed, backlog, ..Self::default() };
         for (place, item) in items {
             queue.restore(place, item);
         }
@@ -237,7 +280,8 @@ impl Queue {
     /// The expiry and place of each item that can expire.
     pub(crate) fn expiries(&self) -> impl Iterator<Item = (Timestamp, u64)> {
         let placed = self.chunks.iter().flat_map(|chunk| chunk.iter());
-        placed.filter_map(|(place, item)| Some((item.delivery()?.expires_at?, *place)))
+        let on_disk = self.backlog().and_then(Backlog::expires_at).map(|at| (at, IN_BACKLOG));
+        placed.filter_map(|(place, item)| Some((item.delivery()?.expires_at?, *place))).chain(on_disk)
     }
 
     pub(crate) fn front(&self) -> Option<&QueueItem> {
@@ -245,18 +289,18 @@ impl Queue {
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.len == 0
+        self.len == 0 && self.backlog.is_none()
     }
 
     pub(crate) fn len(&self) -> u64 {
-        self.len
+        self.len + self.on_disk().messages
     }
 
     pub(crate) fn bytes(&self) -> u64 {
-        self.bytes
+        self.bytes + self.on_disk().bytes
     }
 
-    /// Number of QoS 0 items.
+    /// Number of QoS 0 items in memory.
     pub(crate) fn qos0(&self) -> u64 {
         self.qos0
     }
@@ -287,18 +331,23 @@ impl Queue {
     }
 
     pub(crate) fn digest(&self) -> u64 {
-        self.digest
+        self.digest ^ self.backlog().map_or(0, Backlog::digest)
     }
 
     pub(crate) fn recompute_digest(&self) -> u64 {
-        self.items_at(0).fold(0, |digest, (place, item)| digest ^ element(place, item))
+        self.items_at(0).fold(self.backlog().map_or(0, Backlog::recompute_digest), |digest, (place, item)| {
+            digest ^ element(place, item)
+        })
     }
 }
 
 /// The boundaries of chunks do not matter.
 impl PartialEq for Queue {
     fn eq(&self, other: &Self) -> bool {
-        self.passed == other.passed && self.len == other.len && self.items_at(0).eq(other.items_at(0))
+        self.passed == other.passed
+            && self.len == other.len
+            && self.backlog == other.backlog
+            && self.items_at(0).eq(other.items_at(0))
     }
 }
 
@@ -316,16 +365,7 @@ mod tests {
     use super::*;
 
     fn item(handle: u64) -> QueueItem {
-        QueueItem::Message(Delivery {
-            handle: MessageHandle(handle),
-            qos: QoS::AtLeastOnce,
-            retain: false,
-            expires_at: None,
-            size: 3,
-            subscription_identifiers: Vec::new(),
-            link_time: Timestamp(0),
-            passed_on: false,
-        })
+        QueueItem::Message(Delivery::new(MessageHandle(handle), QoS::AtLeastOnce, 3))
     }
 
     #[test]
@@ -347,6 +387,7 @@ mod tests {
         Queue::restored(
             queue.passed(),
             queue.items_at(0).map(|(place, item)| (place, item.clone())).collect(),
+            None,
         )
     }
 

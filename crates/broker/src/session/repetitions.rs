@@ -193,7 +193,7 @@ impl Repetitions {
     fn choose(&mut self, packet_id: PacketId, unreleased: &PagedMap<PacketId, KnownMessage>) {
         self.forget(packet_id);
         if !self.counting.choose(packet_id) {
-            let above = packet_id.number() + 1;
+            let above = packet_id.key() + 1;
             let held = unreleased.iter_from(above).next().map(|(above, _)| above);
             let open =
                 held.into_iter().chain(self.messages.iter_from(above).next().map(|(above, _)| above)).min();

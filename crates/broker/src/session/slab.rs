@@ -25,7 +25,7 @@ use crate::faults::{FaultKind, Faults};
 use crate::message::expiry::{first, follow_expiries, reschedule};
 use crate::session::Session;
 use crate::session::inbound::Inbound;
-use crate::session::queue::Delivery;
+use crate::session::queue::{Delivery, IN_BACKLOG};
 use crate::shared::consumers::{ConsumerState, Consumers};
 use crate::stored::digest::{DigestHasher, DigestKind};
 use crate::{ConnectionId, Effects, MessageHandle, SessionSlot, Subscription, Timestamp};
@@ -244,6 +244,17 @@ impl Sessions {
         if at > now {
             return None;
         }
+        self.remove_queued(slot, place)
+    }
+
+    /// Whether a run of the session's backlog is the first to have expired.
+    pub(crate) fn backlog_has_expired(&self, slot: SessionSlot, now: Timestamp) -> bool {
+        let first = self.slots.get(slot.index()).and_then(|held| held.as_ref()?.expiries.first());
+        first.is_some_and(|(at, place)| *at <= now && *place == IN_BACKLOG)
+    }
+
+    /// Removes a message of a session's queue that is in memory.
+    pub(crate) fn remove_queued(&mut self, slot: SessionSlot, place: u64) -> Option<MessageHandle> {
         let expired = self.change(slot, |session| {
             session.unpumped |= session.connection.is_some() && session.outbound.queue().passed() == place;
             session.outbound.expire(place)

@@ -9,6 +9,7 @@ use core::hash::Hasher;
 use siphasher::sip::SipHasher13;
 
 use crate::Principal;
+use crate::backlog::summary::Amount;
 use crate::stored::digest::length;
 
 /// The hash of clients without a user name.
@@ -22,10 +23,19 @@ pub(crate) struct UserUsage {
     /// Living sessions with an owner.
     pub(crate) connections: u64,
     /// Messages in the queues of its sessions.
-    pub(crate) queued: u64,
-    pub(crate) queued_bytes: u64,
+    pub(crate) queued: Amount,
+    /// Those of sessions with an owner.
+    pub(crate) queued_connected: Amount,
     pub(crate) retained: u64,
     pub(crate) retained_bytes: u64,
+}
+
+impl UserUsage {
+    /// That of one living session.
+    pub(crate) fn of_session(queued: Amount, is_connected: bool) -> Self {
+        let queued_connected = if is_connected { queued } else { Amount::default() };
+        Self { sessions: 1, connections: is_connected.into(), queued, queued_connected, ..Self::default() }
+    }
 }
 
 /// Usage by user; users without any are left out.
@@ -47,8 +57,8 @@ impl Users {
         let usage = self.by_user.entry(user).or_default();
         usage.sessions = usage.sessions + after.sessions - before.sessions;
         usage.connections = usage.connections + after.connections - before.connections;
-        usage.queued = usage.queued + after.queued - before.queued;
-        usage.queued_bytes = usage.queued_bytes + after.queued_bytes - before.queued_bytes;
+        usage.queued.follow(before.queued, after.queued);
+        usage.queued_connected.follow(before.queued_connected, after.queued_connected);
         usage.retained = usage.retained + after.retained - before.retained;
         usage.retained_bytes = usage.retained_bytes + after.retained_bytes - before.retained_bytes;
         if *usage == UserUsage::default() {

@@ -23,10 +23,12 @@ use alloc::vec::Vec;
 use quartet_packet::{QoS, TopicFilter};
 
 use crate::message::accounts::mix_counts;
-use crate::session::queue::room::{QueueLimit, QueueLoad};
 use crate::session::queue::{Delivery, ExpiryChange, Queue, QueueItem};
 use crate::stored::digest::{DigestHasher, DigestKind};
 use crate::{MessageHandle, SessionSlot, Subscription, Timestamp, UndeliveredCounts};
+
+/// A group that is read is refilled below this many items in memory: two of the widest usual windows.
+const AHEAD: u64 = 2048;
 
 /// The id of a group while it has consumers. It counts up and is never reused: a new consumer of an abandoned share gets a new group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -103,9 +105,16 @@ impl Group {
         group
     }
 
-    /// Whether the queue has room for these messages.
-    pub(crate) fn has_room(&self, load: QueueLoad, room: QueueLimit) -> bool {
-        room.takes(load, self.queue.len(), self.queue.bytes())
+    /// Whether its consumers will soon need items from disk.
+    pub(crate) fn is_hungry(&self) -> bool {
+        !self.abandoned
+            && self.queue.backlog().is_some_and(|backlog| backlog.is_pulled)
+            && self.queue.is_hungry(AHEAD)
+    }
+
+    /// A consumer asks for messages. Without that nothing is refilled, so that the groups of absent consumers stay on disk.
+    pub(crate) fn pull(&mut self) {
+        self.queue.change_backlog(|backlog| backlog.is_pulled = true);
     }
 
     /// Queues a message as published: QoS and RETAIN are the publisher's, and it has no subscription identifiers yet.
@@ -179,6 +188,7 @@ impl Group {
     }
 
     pub(crate) fn pop(&mut self) -> Option<Delivery> {
+        self.pull();
         if let Some((_, delivery)) = self.returned.pop_first() {
             self.left(&delivery);
             return Some(delivery);
@@ -200,6 +210,10 @@ impl Group {
 
     pub(crate) fn queue(&self) -> &Queue {
         &self.queue
+    }
+
+    pub(crate) fn queue_mut(&mut self) -> &mut Queue {
+        &mut self.queue
     }
 
     pub(crate) fn returned(&self) -> impl Iterator<Item = &Delivery> {

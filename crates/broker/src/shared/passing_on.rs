@@ -122,8 +122,8 @@ impl Broker {
         effects: &mut Effects,
     ) -> bool {
         let load = QueueLoad { count: 1, size: delivery.size, takes_reserve: false };
-        if let Some(limit) = self.session_limit(slot, load, 0, effects) {
-            self.count_overflow(QueueName::Session(slot), limit);
+        if let Some(limit) = self.queue_limit(QueueName::Session(slot), load, 0, effects) {
+            self.count_overflow(QueueName::Session(slot), limit, 1);
             return false;
         }
         let filter = self.groups.change(id, |group| {
@@ -134,7 +134,13 @@ impl Broker {
         let Some(subscription) = session.filters.get(&filter) else { return false };
         let delivery = Delivery { passed_on: true, ..delivery.clone().for_consumer(subscription) };
         let to = self.live(session);
-        self.sessions.deliver(slot, delivery, to, self.time, effects);
+        if (to.is_none() || !session.outbound.sends_at_once()) && self.spills(QueueName::Session(slot)) {
+            let handle = self.copy_for_backlogs(delivery.handle, delivery.size, effects);
+            self.messages.release(delivery.handle, effects);
+            self.spill(QueueName::Session(slot), Delivery { handle, ..delivery }, effects);
+        } else {
+            self.sessions.deliver(slot, delivery, to, self.time, effects);
+        }
         true
     }
 }

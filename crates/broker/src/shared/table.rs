@@ -11,10 +11,13 @@ use core::ops::Range;
 
 use quartet_packet::TopicFilter;
 
+use crate::backlog::giving_way::size_class;
+use crate::backlog::summary::Amount;
 use crate::faults::{FaultKind, Faults};
 use crate::message::expiry::{first, follow_expiries, reschedule};
 use crate::message::references::Messages;
-use crate::session::queue::Delivery;
+use crate::session::queue::{Delivery, IN_BACKLOG};
+use crate::session::slab::indexes::replace;
 use crate::shared::group::{Group, GroupPosition};
 use crate::stored::digest::{DigestHasher, DigestKind, length};
 use crate::stored::queue_rows::{QueueChange, QueueRows};
@@ -44,12 +47,22 @@ pub(crate) struct GroupChange {
 struct Facets {
     abandoned: bool,
     unpumped: bool,
+    is_hungry: bool,
+    size_class: u32,
     waiting: (u64, u64),
+    on_disk: Amount,
 }
 
 impl Facets {
     fn of(group: &Group) -> Self {
-        Self { abandoned: group.abandoned, unpumped: group.unpumped, waiting: group.waiting() }
+        Self {
+            abandoned: group.abandoned,
+            unpumped: group.unpumped,
+            is_hungry: group.is_hungry(),
+            size_class: if group.abandoned { 0 } else { size_class(group.queue(), true) },
+            waiting: group.waiting(),
+            on_disk: group.queue().on_disk(),
+        }
     }
 }
 
@@ -62,10 +75,13 @@ pub(crate) struct Groups {
     by_filter: BTreeMap<TopicFilter, GroupId>,
     abandoned: BTreeSet<GroupId>,
     unpumped: BTreeSet<GroupId>,
+    hungry: BTreeSet<GroupId>,
+    by_size: BTreeSet<(u32, GroupId)>,
     /// When the first message of each group expires.
     expiries: BTreeSet<(Timestamp, GroupId)>,
     /// Number and bytes of the messages that wait in all groups.
     waiting: (u64, u64),
+    on_disk: Amount,
     digest: u64,
     /// Groups that changed since the last checkpoint.
     changed: BTreeSet<GroupId>,
@@ -83,7 +99,10 @@ impl Groups {
             abandoned: BTreeSet::new(),
             unpumped: BTreeSet::new(),
             expiries: BTreeSet::new(),
+            hungry: BTreeSet::new(),
+            by_size: BTreeSet::new(),
             waiting: (0, 0),
+            on_disk: Amount::default(),
             digest: 0,
             changed: BTreeSet::new(),
             freed: BTreeMap::new(),
@@ -183,6 +202,42 @@ impl Groups {
         if at > now {
             return None;
         }
+        self.remove_at(id, position)
+    }
+
+    /// Whether a run of the group's backlog is the first to have expired.
+    pub(crate) fn backlog_has_expired(&self, id: GroupId, now: Timestamp) -> bool {
+        let first = self.held.get(&id).and_then(|held| held.expiries.first());
+        first.is_some_and(|(at, position)| *at <= now && *position == GroupPosition::Queued(IN_BACKLOG))
+    }
+
+    /// Removes a message of the group's queue that is in memory.
+    pub(crate) fn remove_queued(&mut self, id: GroupId, place: u64) -> Option<MessageHandle> {
+        self.remove_at(id, GroupPosition::Queued(place))
+    }
+
+    /// See [`Group::pull`].
+    pub(crate) fn pull(&mut self, id: GroupId) {
+        if self.get(id).and_then(|group| group.queue().backlog()).is_some_and(|backlog| !backlog.is_pulled) {
+            self.change(id, Group::pull);
+        }
+    }
+
+    /// The groups whose consumers need items from disk.
+    pub(crate) fn hungry(&self) -> &BTreeSet<GroupId> {
+        &self.hungry
+    }
+
+    /// The groups by the size class of their queues.
+    pub(crate) fn by_size(&self) -> &BTreeSet<(u32, GroupId)> {
+        &self.by_size
+    }
+
+    pub(crate) fn on_disk(&self) -> Amount {
+        self.on_disk
+    }
+
+    fn remove_at(&mut self, id: GroupId, position: GroupPosition) -> Option<MessageHandle> {
         let expired = self.change(id, |group| group.expire(position)).flatten();
         if let (GroupPosition::Queued(place), Some(held)) = (position, self.held.get_mut(&id)) {
             held.rows.expired(place, held.group.queue());
@@ -335,6 +390,12 @@ impl Groups {
     fn follow(&mut self, id: GroupId, before: Facets, after: Facets) {
         mark(&mut self.abandoned, id, after.abandoned);
         mark(&mut self.unpumped, id, after.unpumped);
+        mark(&mut self.hungry, id, after.is_hungry);
+        replace(
+            &mut self.by_size,
+            [before, after].map(|facets| (facets.size_class > 0).then_some((facets.size_class, id))),
+        );
+        self.on_disk.follow(before.on_disk, after.on_disk);
         let (messages, bytes) = self.waiting;
         self.waiting =
             (messages + after.waiting.0 - before.waiting.0, bytes + after.waiting.1 - before.waiting.1);

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use quartet_packet::{QoS, TopicFilter};
 
 use crate::faults::FaultKind;
-use crate::session::queue::Delivery;
+use crate::session::queue::{Delivery, Queue};
 use crate::shared::consumers::ConsumerChoice;
 use crate::{Broker, Effects, GroupId, GroupSource, QueueName, SessionSlot, Undelivered};
 
@@ -29,6 +29,12 @@ impl Broker {
             QoS::AtMostOnce => consumers.choose_once(group.cursor, alive, may),
             QoS::AtLeastOnce | QoS::ExactlyOnce => consumers.choose(group.cursor, alive, may),
         })
+    }
+
+    /// Whether a consumer of the group is connected.
+    pub(crate) fn has_attached_consumer(&self, id: GroupId) -> bool {
+        let consumers = self.groups.get(id).and_then(|group| self.sessions.consumers().of(&group.filter));
+        consumers.is_some_and(|consumers| consumers.are_attached(|origin| self.streams.alive(origin)))
     }
 
     /// Begins a group's message with a consumer that is free. Its reference to the message moves along.
@@ -102,8 +108,9 @@ impl Broker {
             loop {
                 let now = self.time;
                 let front = self.groups.get(id).and_then(|group| group.front());
-                // Consumers have taken all messages.
+                // Consumers have taken all messages that are in memory.
                 let Some(expired) = front.map(|front| front.expired(now)) else {
+                    self.groups.pull(id);
                     break;
                 };
                 let choice = self.choose_consumer(id, QoS::AtLeastOnce);
@@ -133,6 +140,9 @@ impl Broker {
     /// Drops the messages of groups without consumers, one unit of the budget each.
     pub(crate) fn release_abandoned(&mut self, budget: &mut u32, effects: &mut Effects) {
         while let Some(id) = self.groups.first_abandoned() {
+            let on_disk = self.drop_from_backlog(QueueName::Group(id), Queue::drop_backlog);
+            self.counters.abandoned += on_disk;
+            self.count_undelivered(QueueName::Group(id), Undelivered::NoMember, on_disk, effects);
             while let Some(delivery) = {
                 if *budget == 0 {
                     return;

@@ -57,6 +57,7 @@ impl BrokerBuilder {
         broker.system = *header.system;
         broker.recheck_from = header.recheck_from;
         broker.full_queues = FullQueues::restored(header.full_queues);
+        broker.room = header.room;
         broker.ended_boots = header.ended_boots.into_iter().collect();
         for (node, stream) in header.streams {
             let boot = stream.boot;
@@ -80,6 +81,10 @@ impl BrokerBuilder {
             Row::Header(_) => Err(Error::NoHeader),
             Row::Access(access) => {
                 self.access(access);
+                Ok(())
+            }
+            Row::QueueRules(rules) => {
+                self.broker.queue_rules = rules;
                 Ok(())
             }
             Row::Group(part) => self.group(part),
@@ -133,7 +138,7 @@ impl BrokerBuilder {
         for delivery in part.queue.iter().filter_map(|(_, item)| item.delivery()).chain(&part.returned) {
             self.broker.messages.refer(delivery.handle, delivery.size, 1);
         }
-        let queue = Queue::restored(part.passed, part.queue);
+        let queue = Queue::restored(part.passed, part.queue, part.backlog);
         let mut group = Group::restored(part.filter, queue, part.returned);
         group.abandoned = part.abandoned;
         group.unpumped = part.unpumped;
@@ -192,6 +197,7 @@ impl BrokerBuilder {
         session.overflowed = part.overflowed;
         session.undelivered = part.undelivered;
         session.maximum_packet_size = part.maximum_packet_size;
+        session.deferred = part.deferred;
         session.inbound = Inbound::default();
         for (packet_id, message) in part.unreleased {
             session.inbound.hold(packet_id, message);
@@ -213,7 +219,7 @@ impl BrokerBuilder {
             part.window,
             part.next_packet_id,
             part.next_sequence,
-            Queue::restored(part.passed, part.queue),
+            Queue::restored(part.passed, part.queue, part.backlog),
             Replays::restored(part.replays, part.replay_writing),
             part.inflight,
         );
@@ -263,6 +269,7 @@ impl Broker {
     pub fn thaw(parts: BrokerParts) -> Result<Self, Error> {
         let mut thaw = BrokerBuilder::new(parts.header)?;
         thaw.access(parts.access);
+        thaw.row(Row::QueueRules(parts.queue_rules))?;
         for group in parts.groups {
             thaw.group(group)?;
         }

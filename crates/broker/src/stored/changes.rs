@@ -25,13 +25,14 @@ use crate::stored::frozen::{group_part, part};
 use crate::stored::parts::{RetainedPart, StateHeader};
 use crate::stored::queue_rows::QueueChange;
 use crate::stored::rows::{Row, RowChange, RowKey, Rows};
-use crate::{AccessState, Broker, LogIndex, PublishKey, UsedKey, Weakness};
+use crate::{AccessState, Broker, LogIndex, PublishKey, QueueRules, UsedKey, Weakness};
 
 /// Changes that were collected and not drained yet.
 #[derive(Clone, Debug)]
 pub struct Changes {
     header: Option<StateHeader>,
     access: Option<AccessState>,
+    queue_rules: Option<QueueRules>,
     groups: Vec<GroupChange>,
     freed: FreedSlots,
     sessions: Vec<SessionChange>,
@@ -60,6 +61,7 @@ impl Broker {
         Changes {
             header: Some(self.header()),
             access: mem::take(&mut self.access_changed).then(|| self.access.clone()),
+            queue_rules: mem::take(&mut self.queue_rules_changed).then(|| self.queue_rules.clone()),
             groups: self.groups.take_changed(),
             freed: Some(self.sessions.begin_rows())
                 .filter(|_| !self.weaknesses.has(Weakness::EndedSessionsStayStored))
@@ -89,6 +91,7 @@ impl Broker {
         Changes {
             header: Some(self.header()),
             access: Some(self.access.clone()).filter(|access| *access != AccessState::default()),
+            queue_rules: Some(self.queue_rules.clone()).filter(|rules| *rules != QueueRules::default()),
             groups: self.groups.all(),
             freed: FreedSlots::new(),
             sessions: self.sessions.all(),
@@ -107,6 +110,9 @@ impl Changes {
         }
         if let Some(access) = self.access.take() {
             each(RowChange::Put(Row::Access(access)));
+        }
+        if let Some(rules) = self.queue_rules.take() {
+            each(RowChange::Put(Row::QueueRules(rules)));
         }
         for GroupChange { id, group, queue: QueueChange { passed, expired, from } } in
             mem::take(&mut self.groups)

@@ -36,6 +36,9 @@ pub(crate) enum DigestKind {
     Link,
     PublishKey,
     Doubts,
+    Backlog,
+    Room,
+    QueueRules,
 }
 
 impl DigestKind {
@@ -65,6 +68,9 @@ impl DigestKind {
             Self::Link => 22,
             Self::PublishKey => 23,
             Self::Doubts => 24,
+            Self::Backlog => 25,
+            Self::Room => 26,
+            Self::QueueRules => 27,
         }
     }
 }

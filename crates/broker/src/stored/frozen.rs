@@ -14,7 +14,8 @@ use crate::session::queue::Queue;
 use crate::shared::group::Group;
 use crate::stored::parts::{BrokerParts, GroupPart, RetainedPart, SessionPart, StateHeader};
 use crate::{
-    AccessState, Broker, GroupId, LogIndex, PublishKey, QueueItem, RetainedMessage, SessionSlot, UsedKey,
+    AccessState, Broker, GroupId, LogIndex, PublishKey, QueueItem, QueueRules, RetainedMessage, SessionSlot,
+    UsedKey,
 };
 
 /// A copy of the state, which may be sent to another thread.
@@ -22,6 +23,7 @@ use crate::{
 pub struct FrozenBroker {
     header: StateHeader,
     access: AccessState,
+    queue_rules: QueueRules,
     groups: BTreeMap<GroupId, Arc<Group>>,
     retained: Vec<RetainedPart>,
     slots: Vec<Option<Arc<Session>>>,
@@ -38,6 +40,7 @@ impl Broker {
         FrozenBroker {
             header: self.header(),
             access: self.access.clone(),
+            queue_rules: self.queue_rules.clone(),
             groups: self.groups.shared(),
             retained: self.retained.iter().map(retained_part).collect(),
             slots: self.sessions.shared(),
@@ -65,6 +68,7 @@ impl Broker {
             system: Box::new(self.system.clone()),
             recheck_from: self.recheck_from,
             full_queues: self.full_queues.iter().collect(),
+            room: self.room.clone(),
             digest: self.digest(),
         }
     }
@@ -111,6 +115,7 @@ impl FrozenBroker {
         BrokerParts {
             header: self.header.clone(),
             access: self.access.clone(),
+            queue_rules: self.queue_rules.clone(),
             groups: self.groups().collect(),
             retained: self.retained.clone(),
             sessions: self.sessions().collect(),
@@ -137,6 +142,7 @@ pub(crate) fn group_part(id: GroupId, group: &Group) -> GroupPart {
         undelivered: group.undelivered.clone(),
         passed: group.queue().passed(),
         queue: Vec::new(),
+        backlog: group.queue().backlog().cloned().map(Box::new),
         returned: group.returned().cloned().collect(),
     }
 }
@@ -171,6 +177,8 @@ pub(crate) fn part(slot: SessionSlot, session: &Session) -> SessionPart {
         inflight: inflight.map(|(id, message)| (*id, message.clone())).collect(),
         passed: outbound.queue().passed(),
         queue: Vec::new(),
+        backlog: outbound.queue().backlog().cloned().map(Box::new),
+        deferred: session.deferred,
         replays: outbound.replays().iter().map(|(f, replay)| (f.clone(), replay.clone())).collect(),
         replay_writing: outbound.replays().is_writing(),
         subscriptions: subscriptions.map(|(f, s)| (f.clone(), *s)).collect(),

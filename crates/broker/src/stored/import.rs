@@ -177,6 +177,7 @@ impl Import {
                     subscription_identifiers: imported.subscription_identifiers,
                     link_time: outbound.link_time(*now),
                     passed_on: false,
+                    outlives: 0,
                 };
                 references.refer(delivery.handle, delivery.size, 1);
                 match (imported.packet_id.filter(|id| outbound.can_inherit(*id)), delivery.qos) {

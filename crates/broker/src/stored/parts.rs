@@ -9,10 +9,10 @@ use alloc::vec::Vec;
 use quartet_packet::{PacketId, Topic, TopicFilter, Utf8String, Version};
 
 use crate::{
-    AccessState, CommandStream, ConnectionId, Delivery, Doubts, EventCounters, FullQueue, GroupId,
+    AccessState, Backlog, CommandStream, ConnectionId, Delivery, Doubts, EventCounters, FullQueue, GroupId,
     InflightMessage, KnownMessage, Link, LogIndex, MessageHandle, NodeId, Origin, Principal, PublishKey,
-    QueueItem, QueueName, Repetitions, Replay, RetainedMessage, SessionSlot, SessionWill, Settings,
-    Subscription, SysState, Timestamp, UndeliveredCounts, UsedKey,
+    QueueItem, QueueName, QueueRules, Repetitions, Replay, RetainedMessage, Room, SessionSlot, SessionWill,
+    Settings, Subscription, SysState, Timestamp, UndeliveredCounts, UsedKey,
 };
 
 /// The whole state.
@@ -22,6 +22,8 @@ pub struct BrokerParts {
     pub header: StateHeader,
     /// The access list.
     pub access: AccessState,
+    /// The limits that operators have set for single queues.
+    pub queue_rules: QueueRules,
     /// All groups of shared subscriptions, in ascending ids.
     pub groups: Vec<GroupPart>,
     /// All retained messages, in the order of their topics' levels.
@@ -78,6 +80,8 @@ pub struct StateHeader {
     pub recheck_from: Option<GroupId>,
     /// Full queues for which publishers are refused, ascending.
     pub full_queues: Vec<(QueueName, FullQueue)>,
+    /// What the budget follows from.
+    pub room: Room,
     /// The digest of the whole state, including retained messages and sessions.
     pub digest: u64,
 }
@@ -103,6 +107,8 @@ pub struct GroupPart {
     pub passed: u64,
     /// The queue's items with their places; QoS and RETAIN as published.
     pub queue: Vec<(u64, QueueItem)>,
+    /// The part of the queue that is on disk.
+    pub backlog: Option<Box<Backlog>>,
     /// Messages returned by sessions that ended. They come before the queue, in the order of their handles.
     pub returned: Vec<Delivery>,
 }
@@ -150,6 +156,10 @@ pub struct SessionPart {
     pub passed: u64,
     /// The queue's items with their places.
     pub queue: Vec<(u64, QueueItem)>,
+    /// The part of the queue that is on disk.
+    pub backlog: Option<Box<Backlog>>,
+    /// The first PUBLISH of its connection that waits for room in a queue.
+    pub deferred: Option<PacketId>,
     /// Its replays, in order.
     pub replays: Vec<(TopicFilter, Replay)>,
     /// Its connection has not confirmed yet that it has written the last batch at QoS 0.

@@ -3,6 +3,7 @@
 //! ```text
 //!   header                   settings, cursors, counters, …: small, written each time
 //!   access                   the access list, once there was one
+//!   rules                    limits for single queues, once there were any
 //!   group    id              a shared subscription without its queue
 //!   waiting  id, place       one item of a group's queue
 //!   session  slot            a session without its queue
@@ -26,7 +27,8 @@ use quartet_packet::{Topic, Utf8String};
 
 use crate::stored::parts::{GroupPart, RetainedPart, SessionPart, StateHeader};
 use crate::{
-    AccessState, BrokerBuilder, Error, GroupId, LogIndex, PublishKey, QueueItem, SessionSlot, UsedKey,
+    AccessState, BrokerBuilder, Error, GroupId, LogIndex, PublishKey, QueueItem, QueueRules, SessionSlot,
+    UsedKey,
 };
 
 /// The key of a row. Rows are read in this order.
@@ -36,6 +38,8 @@ pub enum RowKey {
     Header,
     /// The access list.
     Access,
+    /// The limits for single queues.
+    QueueRules,
     /// A shared subscription.
     Group(GroupId),
     /// An item of a group's queue, by its place among all items that the queue ever had.
@@ -59,6 +63,8 @@ pub enum Row {
     Header(StateHeader),
     /// The access list.
     Access(AccessState),
+    /// The limits for single queues.
+    QueueRules(QueueRules),
     /// A shared subscription; its `queue` is empty.
     Group(GroupPart),
     /// An item of a group's queue.
@@ -101,6 +107,7 @@ impl Row {
         match self {
             Self::Header(_) => RowKey::Header,
             Self::Access(_) => RowKey::Access,
+            Self::QueueRules(_) => RowKey::QueueRules,
             Self::Group(part) => RowKey::Group(part.id),
             Self::Waiting { group, place, .. } => RowKey::Waiting(*group, *place),
             Self::Session(part) => RowKey::Session(part.slot),

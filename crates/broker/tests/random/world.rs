@@ -452,6 +452,15 @@ impl World {
                 Effect::Release { handle } => {
                     prop_assert!(self.store.remove(handle).is_some(), "{:?} released, not stored", handle);
                 }
+                Effect::Copy { from, to } => {
+                    let topic = self.store.get(from).cloned();
+                    prop_assert!(
+                        topic.is_some_and(|topic| self.store.insert(*to, topic).is_none()),
+                        "{:?}",
+                        effect
+                    );
+                }
+                Effect::Spill { delivery, .. } => prop_assert!(self.store.contains_key(&delivery.handle)),
                 Effect::Route(change) => self.routes.apply(change),
                 Effect::EndedByOperator { client_id, last_connect } => {
                     let now = self.one.last_connect(client_id.as_str());

@@ -27,9 +27,13 @@ pub(crate) fn effect(
         Effect::BootEnded(origin) => format!("boot {} of {} is over", origin.boot.0, node(origin.node.0)),
         _ if !trace => return None,
         Effect::Store { handle, message } => {
-            format!("store {}: {} {:?}", handle.0, message.topic, text(&message.payload))
+            format!("store {}: {} {:?}", handle.number(), message.topic, text(&message.payload))
         }
         Effect::Release { handle } => format!("release {}", handle.0),
+        Effect::Copy { from, to } => format!("copy {} to {}", from.number(), to.number()),
+        Effect::Spill { backlog, place, delivery } => {
+            format!("backlog {} has {} at {place}", backlog.0, delivery.handle.number())
+        }
         Effect::Route(change) => match change {
             RouteChange::Subscribed { session, filter, .. } => {
                 format!("route {filter} → session {}", session.0)
@@ -109,6 +113,7 @@ fn outgoing(packet: &ServerPacket, store: &BTreeMap<MessageHandle, Message>) -> 
         }
         ServerPacket::Published(outcome) => format!("({outcome:?})"),
         ServerPacket::Routed => "(routed)".into(),
+        ServerPacket::Deferred { publish, .. } => format!("(deferred {:?})", text(&publish.message.payload)),
         ServerPacket::Replaying => "(replaying)".into(),
     }
 }

@@ -8,7 +8,7 @@ use crate::{Malformed, Reader, Writer};
 const SESSION: u8 = 1;
 const GROUP: u8 = 2;
 
-pub(super) fn put_full_queue(name: QueueName, full: FullQueue, out: &mut Writer<'_>) {
+pub(crate) fn put_queue_name(out: &mut Writer<'_>, name: QueueName) {
     match name {
         QueueName::Session(slot) => {
             out.u8(SESSION);
@@ -19,15 +19,22 @@ pub(super) fn put_full_queue(name: QueueName, full: FullQueue, out: &mut Writer<
             out.u64(id.0);
         }
     }
+}
+
+pub(crate) fn queue_name(reader: &mut Reader) -> Result<QueueName, Malformed> {
+    match reader.u8()? {
+        SESSION => Ok(QueueName::Session(SessionSlot(reader.u32()?))),
+        GROUP => Ok(QueueName::Group(GroupId(reader.u64()?))),
+        _ => Err(reader.malformed("no such kind of queue")),
+    }
+}
+
+pub(super) fn put_full_queue(name: QueueName, full: FullQueue, out: &mut Writer<'_>) {
+    put_queue_name(out, name);
     out.u64(full.since.0);
     out.u64(full.taken);
 }
 
 pub(super) fn full_queue(reader: &mut Reader) -> Result<(QueueName, FullQueue), Malformed> {
-    let name = match reader.u8()? {
-        SESSION => QueueName::Session(SessionSlot(reader.u32()?)),
-        GROUP => QueueName::Group(GroupId(reader.u64()?)),
-        _ => return Err(reader.malformed("no such kind of queue")),
-    };
-    Ok((name, FullQueue { since: Timestamp(reader.u64()?), taken: reader.u64()? }))
+    Ok((queue_name(reader)?, FullQueue { since: Timestamp(reader.u64()?), taken: reader.u64()? }))
 }

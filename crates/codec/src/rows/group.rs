@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use bytes::{Bytes, BytesMut};
 use quartet_broker::{GroupId, GroupPart, SessionSlot};
 
+use super::backlog::{backlog, put_backlog};
 use super::session::{delivery, put_delivery};
 use super::undelivered::{put_undelivered, undelivered};
 use crate::command::filter;
@@ -21,6 +22,7 @@ pub(crate) fn put_group(group: &GroupPart, out: &mut BytesMut) {
         overflowed,
         passed,
         queue: _,
+        backlog,
         returned,
         undelivered,
     } = group;
@@ -36,7 +38,11 @@ pub(crate) fn put_group(group: &GroupPart, out: &mut BytesMut) {
     for delivery in returned {
         put_delivery(out, delivery);
     }
-    undelivered.iter().for_each(|counts| put_undelivered(out, counts));
+    // Left out where both are empty, since 0.3.0 could not read the row.
+    if undelivered.is_some() || backlog.is_some() {
+        out.option(undelivered.as_deref(), put_undelivered);
+        out.option(backlog.as_deref(), put_backlog);
+    }
 }
 
 pub(crate) fn group(bytes: Bytes) -> Result<GroupPart, Malformed> {
@@ -51,7 +57,8 @@ pub(crate) fn group(bytes: Bytes) -> Result<GroupPart, Malformed> {
         passed: reader.u64()?,
         queue: Vec::new(),
         returned: reader.list(6, delivery)?,
-        undelivered: reader.trailing(undelivered)?.map(Box::new),
+        undelivered: reader.trailing(|reader| reader.option(undelivered))?.flatten().map(Box::new),
+        backlog: reader.trailing(|reader| reader.option(backlog))?.flatten(),
     };
     reader.end()?;
     Ok(group)

@@ -25,6 +25,8 @@ const AWAITING_PUBCOMP: u8 = 3;
 const LINK_TIME: u8 = 0x80;
 /// Set there if another member of a group has passed it on.
 const PASSED_ON: u8 = 0x40;
+/// Set there if a limit of age has set its expiry.
+const OUTLIVES: u8 = 0x20;
 
 pub(crate) fn put_session(session: &SessionPart, out: &mut BytesMut) {
     let SessionPart {
@@ -52,6 +54,8 @@ pub(crate) fn put_session(session: &SessionPart, out: &mut BytesMut) {
         will,
         repetitions,
         doubts: _,
+        backlog: _,
+        deferred: _,
         undelivered: _,
         maximum_packet_size: _,
         left_at,
@@ -167,6 +171,8 @@ pub(crate) fn session(bytes: Bytes) -> Result<SessionPart, Malformed> {
         doubts: None,
         undelivered: None,
         maximum_packet_size: None,
+        backlog: None,
+        deferred: None,
     };
     additions(&mut reader, &mut session)?;
     Ok(session)
@@ -325,11 +331,23 @@ fn stored_message(reader: &mut Reader) -> Result<StoredMessage, Malformed> {
 }
 
 pub(super) fn put_delivery(out: &mut Writer<'_>, delivery: &Delivery) {
-    let Delivery { handle, qos, retain, expires_at, size, subscription_identifiers, link_time, passed_on } =
-        delivery;
+    let Delivery {
+        handle,
+        qos,
+        retain,
+        expires_at,
+        size,
+        subscription_identifiers,
+        link_time,
+        passed_on,
+        outlives,
+    } = delivery;
     let has_time = *link_time != Timestamp(0);
     out.u64(handle.0);
-    out.u8(qos.value() | if has_time { LINK_TIME } else { 0 } | if *passed_on { PASSED_ON } else { 0 });
+    out.u8(qos.value()
+        | if has_time { LINK_TIME } else { 0 }
+        | if *passed_on { PASSED_ON } else { 0 }
+        | if *outlives > 0 { OUTLIVES } else { 0 });
     out.bool(*retain);
     out.option(*expires_at, |out, at| out.u64(at.0));
     out.u32(*size);
@@ -340,19 +358,24 @@ pub(super) fn put_delivery(out: &mut Writer<'_>, delivery: &Delivery) {
     if has_time {
         out.u64(link_time.0);
     }
+    if *outlives > 0 {
+        out.u32(*outlives);
+    }
 }
 
 pub(super) fn delivery(reader: &mut Reader) -> Result<Delivery, Malformed> {
     let (handle, flags) = (MessageHandle(reader.u64()?), reader.u8()?);
     Ok(Delivery {
         handle,
-        qos: QoS::from_u8(flags & !(LINK_TIME | PASSED_ON)).ok_or_else(|| reader.malformed("qos above 2"))?,
+        qos: QoS::from_u8(flags & !(LINK_TIME | PASSED_ON | OUTLIVES))
+            .ok_or_else(|| reader.malformed("qos above 2"))?,
         retain: reader.bool()?,
         expires_at: reader.option(|reader| reader.u64().map(Timestamp))?,
         size: reader.u32()?,
         subscription_identifiers: reader.list(1, Reader::u32)?,
         link_time: Timestamp(if flags & LINK_TIME == 0 { 0 } else { reader.u64()? }),
         passed_on: flags & PASSED_ON != 0,
+        outlives: if flags & OUTLIVES == 0 { 0 } else { reader.u32()? },
     })
 }
 

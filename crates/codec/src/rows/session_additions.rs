@@ -7,6 +7,7 @@ use core::num::NonZeroU64;
 use bytes::BytesMut;
 use quartet_broker::{DoubtTimes, Doubts, IdCount, KnownMessage, RecentIds, SessionPart};
 
+use super::backlog::{backlog, put_backlog};
 use super::undelivered::{put_undelivered, undelivered};
 use crate::{Malformed, Reader, Writer};
 
@@ -15,6 +16,8 @@ const HELD_MESSAGES: u8 = 1;
 const DOUBTS: u8 = 2;
 const UNDELIVERED: u8 = 3;
 const MAXIMUM_PACKET_SIZE: u8 = 4;
+const BACKLOG: u8 = 5;
+const DEFERRED: u8 = 6;
 
 pub(super) fn put_additions(session: &SessionPart) -> BytesMut {
     let mut bytes = BytesMut::new();
@@ -35,6 +38,14 @@ pub(super) fn put_additions(session: &SessionPart) -> BytesMut {
         out.u8(MAXIMUM_PACKET_SIZE);
         out.u32(size);
     }
+    if let Some(backlog) = &session.backlog {
+        out.u8(BACKLOG);
+        put_backlog(out, backlog);
+    }
+    if let Some(first) = session.deferred {
+        out.u8(DEFERRED);
+        out.packet_id(first);
+    }
     bytes
 }
 
@@ -50,6 +61,8 @@ pub(super) fn additions(reader: &mut Reader, session: &mut SessionPart) -> Resul
             DOUBTS => session.doubts = Some(doubts(reader)?),
             UNDELIVERED => session.undelivered = Some(Box::new(undelivered(reader)?)),
             MAXIMUM_PACKET_SIZE => session.maximum_packet_size = Some(reader.u32()?),
+            BACKLOG => session.backlog = Some(backlog(reader)?),
+            DEFERRED => session.deferred = Some(reader.packet_id()?),
             _ => return Err(reader.malformed("unknown addition; run a newer release")),
         }
     }

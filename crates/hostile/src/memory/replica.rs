@@ -55,6 +55,9 @@ impl MemoryReplica {
                     .ok_or_else(|| format!("{handle:?} is released and not stored"))?;
             }
             Effect::Route(change) => self.routes.apply(&change),
+            Effect::Copy { .. } | Effect::Spill { .. } => {
+                return Err("two clients do not fill a queue's head".to_owned());
+            }
             Effect::BootEnded(_) | Effect::EndedByOperator { .. } | Effect::Undelivered { .. } => {}
         }
         Ok(None)

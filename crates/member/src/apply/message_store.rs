@@ -20,8 +20,10 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::mem;
 
-use bytes::Bytes;
 use quartet_broker::{Message, MessageHandle, PagedMap, Weakness, Weaknesses};
+use quartet_codec::message::decode_message;
+
+use crate::backlog::{BacklogBuffer, UnwrittenMessage};
 
 /// Slices are copied after once or twice this many bytes of further entries. The log keeps as many in memory anyway.
 const SLICES_FOR: usize = 1 << 20;
@@ -47,6 +49,8 @@ pub struct MessageStore {
     released: Vec<MessageHandle>,
     /// Messages of the current checkpoint that were released before they were fetched.
     kept: Vec<(MessageHandle, Arc<Message>)>,
+    /// Items and messages of backlogs. The fields above know nothing of them.
+    pub backlog: BacklogBuffer,
     /// Guards that a test has removed.
     pub weaknesses: Weaknesses,
 }
@@ -56,8 +60,8 @@ pub struct MessageStore {
 pub enum MessageLocation {
     /// In memory.
     Memory(Arc<Message>),
-    /// In the checkpoint only.
-    Disk,
+    /// On disk only, under this handle.
+    Disk(MessageHandle),
     /// Nowhere.
     Missing,
 }
@@ -72,9 +76,23 @@ impl MessageStore {
 
     /// Stores a message under a new handle.
     pub fn store(&mut self, handle: MessageHandle, message: Message) {
+        if handle.is_in_backlog() {
+            return self.backlog.add_message(handle.number(), &message);
+        }
         self.bytes += size(&message);
         if let Some(before) = self.slices.insert(handle.0, message) {
             self.bytes -= size(&before);
+        }
+    }
+
+    /// Stores a copy of a message for backlogs.
+    pub(crate) fn copy(&mut self, from: MessageHandle, to: MessageHandle) {
+        match self.slices.get(&from.0) {
+            Some(message) => self.backlog.add_message(to.number(), message),
+            None if let MessageLocation::Memory(message) = self.get(from) => {
+                self.backlog.add_message(to.number(), &message)
+            }
+            None => self.backlog.add_copy(to.number(), from),
         }
     }
 
@@ -97,7 +115,7 @@ impl MessageStore {
 
     fn copy_slice(&mut self, handle: u64) {
         if let Some(message) = self.slices.remove(&handle) {
-            self.held.insert(handle, Arc::new(detached(&message)));
+            self.held.insert(handle, Arc::new(message.detach()));
         }
     }
 
@@ -128,12 +146,20 @@ impl MessageStore {
     /// Where a message is.
     #[must_use]
     pub fn get(&self, handle: MessageHandle) -> MessageLocation {
+        if handle.is_in_backlog() {
+            return match self.backlog.message(handle.number()) {
+                Some(UnwrittenMessage::Encoded(bytes)) => decode_message(bytes.clone())
+                    .map_or(MessageLocation::Missing, |message| MessageLocation::Memory(Arc::new(message))),
+                Some(UnwrittenMessage::CopyOf(original)) => self.get(*original),
+                None => MessageLocation::Disk(handle),
+            };
+        }
         match self.held.get(&handle.0) {
             Some(message) => MessageLocation::Memory(Arc::clone(message)),
             None if let Some(slice) = self.slices.get(&handle.0) => {
-                MessageLocation::Memory(Arc::new(detached(slice)))
+                MessageLocation::Memory(Arc::new(slice.detach()))
             }
-            None if handle.0 < self.written => MessageLocation::Disk,
+            None if handle.0 < self.written => MessageLocation::Disk(handle),
             None => MessageLocation::Missing,
         }
     }
@@ -205,18 +231,9 @@ fn size(message: &Message) -> u64 {
     u64::from(message.size())
 }
 
-/// A copy of the message in its own buffers.
-fn detached(message: &Message) -> Message {
-    Message {
-        topic: message.topic.detach(),
-        properties: message.properties.detach(),
-        payload: Bytes::copy_from_slice(&message.payload),
-        ..*message
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use bytes::Bytes;
     use quartet_packet::{PublishProperties, QoS, Topic};
 
     use super::*;
@@ -295,7 +312,7 @@ mod tests {
         assert!(store.evict(0, 10).is_empty(), "fetched is not written");
         store.written();
         assert_eq!(store.evict(12, 2).len(), 2);
-        assert!(matches!(store.get(MessageHandle(2)), MessageLocation::Disk));
+        assert!(matches!(store.get(MessageHandle(2)), MessageLocation::Disk(_)));
         assert!(matches!(store.get(MessageHandle(3)), MessageLocation::Memory(_)));
         assert_eq!(store.evict(12, 2).len(), 1, "until the limit");
         assert_eq!(store.evict(0, 10).len(), 1, "not those that are in memory alone");
@@ -304,7 +321,7 @@ mod tests {
         store.release(MessageHandle(2));
         assert_eq!(store.to_delete(), 1, "its row goes with the next checkpoint");
         let read = MessageStore::on_disk(MessageHandle(9));
-        assert!(matches!(read.get(MessageHandle(8)), MessageLocation::Disk));
+        assert!(matches!(read.get(MessageHandle(8)), MessageLocation::Disk(_)));
         assert!(matches!(read.get(MessageHandle(9)), MessageLocation::Missing));
     }
 }

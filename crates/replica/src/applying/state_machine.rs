@@ -94,6 +94,7 @@ impl StateMachine {
             bytes: size(entry),
             is_stamped: matches!(entry.payload, EntryPayload::Normal(_)),
             has_own_gap,
+            backlog_bytes: applier.messages.backlog.bytes(),
             released_messages: applier.messages.to_delete(),
             times,
         }))))

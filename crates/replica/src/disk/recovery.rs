@@ -202,7 +202,7 @@ fn build(
     let head = CheckpointHead { cluster_id: identity.cluster_id, last_log_id: Some(last), membership };
     let message = |handle| match applier.messages.get(handle) {
         MessageLocation::Memory(message) => Ok(Some(message)),
-        MessageLocation::Disk => Ok(checkpoints.message(handle)?.map(Arc::new)),
+        MessageLocation::Disk(handle) => Ok(checkpoints.message(handle)?.map(Arc::new)),
         MessageLocation::Missing => Ok(None),
     };
     write_whole(&data_directory::checkpoints_below(&dir), &head, applier, message)

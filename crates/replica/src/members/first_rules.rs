@@ -60,7 +60,7 @@ pub(crate) async fn put_in_force(formed: &Formed, gates: &Gates, behaviour: u16)
 
 /// Proposes the settings until settings are in force: these, or those that an operator has set since, which must not be overwritten.
 async fn propose_settings(formed: &Formed, behaviour: u16) -> Result<(), Error> {
-    let (settings, none) = (formed.config.settings.clone().known_to(behaviour), Settings::default());
+    let (settings, none) = (formed.config.settings.clone().to_form(behaviour), Settings::default());
     if settings == none {
         return Ok(());
     }

@@ -42,7 +42,7 @@ impl ConnectionEvent {
                 Effect::Send { to, packet } => {
                     let message = packet.handle().and_then(|handle| match messages.get(handle) {
                         MessageLocation::Memory(message) => Some(message),
-                        MessageLocation::Disk | MessageLocation::Missing => stored.get(&handle).cloned(),
+                        MessageLocation::Disk(_) | MessageLocation::Missing => stored.get(&handle).cloned(),
                     });
                     events.push(ConnectionEvent {
                         to: *to,
@@ -53,6 +53,8 @@ impl ConnectionEvent {
                     events.push(ConnectionEvent { to: *connection, what: ConnectionAction::Closed(*reason) });
                 }
                 Effect::Release { .. }
+                | Effect::Copy { .. }
+                | Effect::Spill { .. }
                 | Effect::Route(_)
                 | Effect::BootEnded(_)
                 | Effect::EndedByOperator { .. }

@@ -470,6 +470,7 @@ impl ModelState {
             | ServerPacket::UnsubAck(..)
             | ServerPacket::Routed
             | ServerPacket::Replaying
+            | ServerPacket::Deferred { .. }
             | ServerPacket::Linked(_)
             | ServerPacket::Published(_) => {}
         }

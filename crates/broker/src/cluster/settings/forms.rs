@@ -6,7 +6,8 @@
 //! | 3 | the same, and five words for six policies, unless all have their old values |
 //! | 4 and later | number and value of each setting that does not have its old value |
 
-use super::{SETTINGS, Setting, Settings};
+use super::{SETTINGS, Setting, Settings, WhenQueueFull};
+use crate::BACKLOG_SINCE;
 use crate::cluster::behaviour::FIRST_BEHAVIOUR;
 use crate::stored::digest::{DigestHasher, DigestKind};
 
@@ -42,7 +43,27 @@ impl Settings {
         for setting in SETTINGS.iter().filter(|setting| setting.since > behaviour) {
             (setting.set)(&mut self, (setting.get)(&old));
         }
+        if behaviour < BACKLOG_SINCE {
+            self.when_queue_full = match self.when_queue_full {
+                WhenQueueFull::Drop | WhenQueueFull::DropOldest => WhenQueueFull::Drop,
+                WhenQueueFull::Refuse | WhenQueueFull::Keep => WhenQueueFull::Refuse,
+            };
+        }
         self
+    }
+
+    /// These settings for a cluster that is formed at this behaviour. Without backlogs, queues without a limit get the old ones.
+    #[must_use]
+    pub fn to_form(mut self, behaviour: u16) -> Self {
+        let old = Self::default();
+        for limit in
+            SETTINGS.iter().filter(|limit| behaviour < BACKLOG_SINCE && limit.key.contains("_queued_"))
+        {
+            if (limit.get)(&self) == limit.most {
+                (limit.set)(&mut self, (limit.get)(&old));
+            }
+        }
+        self.known_to(behaviour)
     }
 
     /// Whether all policies have their old values. Behaviour 3 leaves them out then, since older releases cannot read them.
@@ -88,7 +109,7 @@ mod tests {
     #[test]
     fn hashes_are_those_of_0_3_0() {
         assert_eq!(Settings::default().element(), 0x6b54_0efc_0ba7_2c97);
-        let formed = Settings::of_new_clusters().known_to(POLICIES_SINCE);
+        let formed = Settings::of_new_clusters().to_form(POLICIES_SINCE);
         assert_eq!(formed.element(), 0x91f4_51ba_69e3_443a);
         assert_eq!(Settings { events: true, ..Settings::default() }.element(), 0x05e4_112b_d01c_ec3f);
     }

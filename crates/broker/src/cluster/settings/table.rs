@@ -71,9 +71,9 @@ impl SettingValue for bool {
     }
 }
 
-/// An enum for a setting: each variant with its number on disk, counted from 0, and its name for users.
+/// An enum for a setting: each variant with its number on disk, counted from 0, and its names for users. The first is shown.
 macro_rules! choice {
-    ($(#[$doc:meta])+ $type:ident { $($(#[$variant_doc:meta])+ $number:literal $variant:ident $name:literal,)+ }) => {
+    ($(#[$doc:meta])+ $type:ident { $($(#[$variant_doc:meta])+ $number:literal $variant:ident $($name:literal)+,)+ }) => {
         $(#[$doc])+
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         pub enum $type {
@@ -81,7 +81,7 @@ macro_rules! choice {
         }
 
         impl $type {
-            const NAMES: &[(&str, u64)] = &[$(($name, $number)),+];
+            const NAMES: &[(&str, u64)] = &[$($(($name, $number)),+),+];
         }
 
         impl From<$type> for u64 {
@@ -92,7 +92,7 @@ macro_rules! choice {
 
         impl SettingValue for $type {
             #[expect(clippy::as_conversions, reason = "`try_from` is not const")]
-            const MOST: u64 = Self::NAMES.len() as u64 - 1;
+            const MOST: u64 = [$($number),+].len() as u64 - 1;
 
             fn from_number(number: u64) -> Option<Self> {
                 [$(Self::$variant),+].into_iter().find(|value| u64::from(*value) == number)

@@ -9,7 +9,7 @@ use crate::session::queue::full::QueueName;
 use crate::session::queue::room::QueueLoad;
 use crate::shared::consumers::ConsumerChoice;
 use crate::stored::digest::length;
-use crate::{Broker, Effects, GroupId, Limit, SessionSlot};
+use crate::{Broker, Effects, Limit, SessionSlot, WhenQueueFull};
 
 /// What happens to a message, as far as queues matter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,7 +30,7 @@ impl FanOut {
         broker: &mut Broker,
         effects: &mut Effects,
     ) -> QueueAdmission {
-        if !broker.awaits_full_queues() || self.qos == QoS::AtMostOnce {
+        if !(broker.awaits_full_queues() || broker.may_keep()) || self.qos == QoS::AtMostOnce {
             return QueueAdmission::Free;
         }
         let can_be_refused = publisher
@@ -38,8 +38,11 @@ impl FanOut {
             .is_none_or(|session| session.version.is_v5());
         // A client whose socket is not read cannot acknowledge either: before 5.0 a publisher does not wait for its own queue.
         let exempt = publisher.filter(|_| !can_be_refused);
-        match self.full_queue(exempt, broker, effects) {
-            None => QueueAdmission::Free,
+        match self.full_queue(exempt, false, broker, effects) {
+            None => {
+                self.admitted = Some(Admitted { exempt });
+                QueueAdmission::Free
+            }
             Some(limit) if can_be_refused => {
                 broker.count_refused(limit);
                 QueueAdmission::Full(limit)
@@ -52,34 +55,74 @@ impl FanOut {
         }
     }
 
+    /// The limit of a full queue that keeps, for a publisher before 5.0.
+    pub(crate) fn kept_out(
+        &self,
+        publisher: SessionSlot,
+        broker: &mut Broker,
+        effects: &mut Effects,
+    ) -> Option<Limit> {
+        self.full_queue(Some(publisher), true, broker, effects)
+    }
+
     fn full_queue(
         &self,
         exempt: Option<SessionSlot>,
+        only_keeping: bool,
         broker: &mut Broker,
         effects: &mut Effects,
     ) -> Option<Limit> {
         if broker.expires_at_once(self.message_expiry.map(|seconds| broker.time.plus_seconds(seconds))) {
             return None;
         }
+        let is_asked = |broker: &Broker, name| match broker.limits_of(name).when_full {
+            WhenQueueFull::Keep => true,
+            WhenQueueFull::Refuse => !only_keeping,
+            WhenQueueFull::Drop | WhenQueueFull::DropOldest => false,
+        };
         // New messages for other sessions, by user.
         let mut others = BTreeMap::new();
         for copies in self.matched.sessions.chunk_by(|(one, _), (other, _)| one == other) {
-            let kept = copies.iter().filter(|(_, merged)| merged.qos > QoS::AtMostOnce);
-            let (Some((slot, _)), count) = (copies.first(), length(kept.count())) else {
+            let Some((slot, _)) =
+                copies.first().filter(|(slot, _)| is_asked(broker, QueueName::Session(*slot)))
+            else {
                 continue;
             };
-            let limit = self.full_session(*slot, count, &mut others, broker, effects);
-            let may_be_awaited = exempt != Some(*slot) && broker.could_take(self.load(count));
-            if limit.is_some() && may_be_awaited && broker.awaits(QueueName::Session(*slot)) {
-                return limit;
+            let is_link = broker.sessions.get(*slot).is_some_and(|session| session.link.is_some());
+            let keeps = broker.limits_of(QueueName::Session(*slot)).when_full == WhenQueueFull::Keep;
+            // A link acknowledges every message, whatever its filter asks for.
+            let kept = copies.iter().filter(|(_, merged)| merged.qos > QoS::AtMostOnce || (is_link && keeps));
+            let count = length(kept.count());
+            if let Some(limit) = self.full_session(*slot, count, &mut others, broker, effects)
+                && exempt != Some(*slot)
+                && self.is_awaited(QueueName::Session(*slot), limit, count, broker)
+            {
+                return Some(limit);
             }
         }
-        let mut groups = self.matched.groups.iter();
-        let full = groups.any(|id| {
-            let is_full = self.is_full(*id, broker, effects) && broker.could_take(self.load(1));
-            is_full && broker.awaits(QueueName::Group(*id))
-        });
-        full.then_some(Limit::SharedQueue)
+        self.matched.groups.iter().find_map(|id| {
+            let name = Some(QueueName::Group(*id)).filter(|name| is_asked(broker, *name))?;
+            let has_to_wait = match broker.choose_consumer(*id, self.qos) {
+                // New messages go behind those that wait.
+                ConsumerChoice::Begin(_) if broker.may_keep() => broker.groups.get(*id)?.waits(),
+                ConsumerChoice::Begin(_) | ConsumerChoice::Wait => true,
+                ConsumerChoice::Once(_) | ConsumerChoice::Nobody => false,
+            };
+            let limit = has_to_wait.then(|| broker.queue_limit(name, self.load(1), 0, effects))??;
+            self.is_awaited(name, limit, 1, broker).then_some(limit)
+        })
+    }
+
+    /// Whether publishers wait for this full queue.
+    fn is_awaited(&self, name: QueueName, limit: Limit, count: u64, broker: &mut Broker) -> bool {
+        let could_take = broker.could_take(name, self.load(count));
+        if broker.limits_of(name).when_full != WhenQueueFull::Keep {
+            return could_take && broker.awaits(name);
+        }
+        // An empty queue takes one message that is larger than its limit. It would be refused for ever.
+        could_take
+            || limit == Limit::BacklogBudget
+            || broker.queue(name).is_some_and(|queue| !queue.is_empty())
     }
 
     /// The limit that keeps one of `copies` messages out of a session's queue. QoS 0 copies are not counted, since they may be dropped.
@@ -98,20 +141,19 @@ impl FanOut {
             return None;
         }
         let others = others.entry(session.user).or_default();
-        let limit = broker.session_limit(slot, self.load(count), *others, effects);
+        let limit = broker.queue_limit(QueueName::Session(slot), self.load(count), *others, effects);
         *others += if limit.is_none() { count } else { 0 };
         limit
-    }
-
-    /// Whether it would have to wait in a full shared subscription.
-    fn is_full(&self, id: GroupId, broker: &mut Broker, effects: &mut Effects) -> bool {
-        // A full group has waiting messages, and new ones go behind them.
-        let waits =
-            matches!(broker.choose_consumer(id, self.qos), ConsumerChoice::Begin(_) | ConsumerChoice::Wait);
-        waits && !broker.group_takes(id, self.load(1), effects)
     }
 
     fn load(&self, count: u64) -> QueueLoad {
         QueueLoad { count, size: self.size, takes_reserve: self.takes_reserve }
     }
+}
+
+/// The message has passed [`FanOut::queue_admission`]: queues that keep take it, even if other copies have used the room since.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Admitted {
+    /// This session was not asked.
+    pub(super) exempt: Option<SessionSlot>,
 }

@@ -102,6 +102,7 @@ impl Outbound {
             subscription_identifiers: identifiers.collect(),
             link_time: self.link_time(context.now),
             passed_on: false,
+            outlives: 0,
         };
         match delivery.qos {
             QoS::AtMostOnce => {

@@ -131,10 +131,8 @@ impl Broker {
                 (attendance, session.outbound.next_sequence())
             }),
             QueueName::Group(id) => self.groups.get(id).map(|group| {
-                let consumers = self.sessions.consumers().of(&group.filter);
-                let alive = |origin| self.streams.alive(origin);
-                let attended = consumers.is_some_and(|consumers| consumers.are_attached(alive));
-                let attendance = if attended { Attendance::Connected } else { Attendance::Away };
+                let attendance =
+                    if self.has_attached_consumer(id) { Attendance::Connected } else { Attendance::Away };
                 (attendance, group.queue().passed())
             }),
         }

@@ -1,14 +1,17 @@
-//! Whether a queue has room, by its own limits and by those of its user. Expired messages are removed first.
+//! Whether a queue has room: by its own limits, by those of its user, and by the budget. Expired messages are removed first, and then a
+//! queue may give way (`backlog/giving_way.rs`).
 
+use crate::backlog::summary::Amount;
+use crate::backlog::weight;
 use crate::session::users::ANONYMOUS;
-use crate::{Broker, Effects, GroupId, Limit, QueueName, SessionSlot, Settings};
+use crate::stored::digest::length;
+use crate::{BACKLOG_SINCE, Broker, Effects, Limit, QueueName};
 
-/// The most that may wait.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct QueueLimit {
-    messages: u64,
-    bytes: u64,
-}
+/// A queue may grow while the budget has this part of the queue's size left. So one queue cannot take the room of all others.
+const LEFT_FOR_OTHERS: u64 = 8;
+
+/// Most times that queues give way for one message. If more is needed it is accepted, and later messages continue the work.
+const GIVING_WAY: u32 = 64;
 
 /// New messages for a queue, all of one size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,48 +22,59 @@ pub(crate) struct QueueLoad {
     pub(crate) takes_reserve: bool,
 }
 
-impl QueueLimit {
-    /// For one queue.
-    fn of_queue(settings: &Settings) -> Self {
-        Self { messages: settings.maximum_queued_messages.into(), bytes: settings.maximum_queued_bytes }
+/// A limit that would be passed, and how far.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Excess {
+    pub(crate) limit: Limit,
+    pub(crate) by: Amount,
+}
+
+impl QueueLoad {
+    fn bytes(self) -> u64 {
+        self.count.saturating_mul(self.size.into())
     }
 
-    /// For all queues of one user.
-    fn of_user(settings: &Settings) -> Self {
-        let (messages, bytes) = (settings.maximum_user_queued_messages, settings.maximum_user_queued_bytes);
-        Self { messages: messages.into(), bytes }
-    }
-
-    /// Whether it allows these messages besides those that wait.
-    pub(crate) fn takes(self, load: QueueLoad, waiting: u64, waiting_bytes: u64) -> bool {
-        let most = |most: u64| if load.takes_reserve { most.saturating_add(most / 4) } else { most };
-        let bytes = load.count.saturating_mul(load.size.into());
-        waiting.saturating_add(load.count) <= most(self.messages)
-            && waiting_bytes.saturating_add(bytes) <= most(self.bytes)
+    fn excess(self, limit: Limit, waiting: Amount, (messages, bytes): (u64, u64)) -> Option<Excess> {
+        let most = |most: u64| if self.takes_reserve { most.saturating_add(most / 4) } else { most };
+        let by = Amount {
+            messages: waiting.messages.saturating_add(self.count).saturating_sub(most(messages)),
+            bytes: waiting.bytes.saturating_add(self.bytes()).saturating_sub(most(bytes)),
+        };
+        (by != Amount::default()).then_some(Excess { limit, by })
     }
 }
 
 impl Broker {
-    /// The limit that keeps messages out of a session's queue, after expired ones were removed. `others` counts messages that other
-    /// sessions of the same user are about to get.
-    pub(crate) fn session_limit(
+    /// The limit that keeps messages out of a queue, after room was made. `others` counts messages that other sessions of the same user
+    /// are about to get.
+    pub(crate) fn queue_limit(
         &mut self,
-        slot: SessionSlot,
+        name: QueueName,
         load: QueueLoad,
         others: u64,
         effects: &mut Effects,
     ) -> Option<Limit> {
-        let mut steps = load.count;
+        let (mut steps, mut given_way) = (load.count, 0);
         loop {
-            let limit = self.limit_now(slot, load, others)?;
-            // For the user's limit, an expired message may be in another session's queue.
-            let own = limit == Limit::SessionQueue;
-            let expires = |broker: &mut Self, effects: &mut Effects| match own {
-                true => broker.expire_of_session(slot, effects),
-                false => broker.expire_next(effects),
+            let excess = self.excess(name, load, others)?;
+            // For a limit of many queues, an expired message may be in another one.
+            let expires = |broker: &mut Self, effects: &mut Effects| match (name, excess.limit) {
+                (QueueName::Session(slot), Limit::SessionQueue) => broker.expire_of_session(slot, effects),
+                (QueueName::Group(id), Limit::SharedQueue) => broker.expire_of_group(id, effects),
+                _ => broker.expire_next(effects),
             };
-            if !self.may_make_room(&mut steps) || !expires(self, effects) {
-                return Some(limit);
+            if given_way == 0 && self.may_make_room(&mut steps) && expires(self, effects) {
+                continue;
+            }
+            if self.behaviour < BACKLOG_SINCE
+                || !self.could_take(name, load)
+                || !self.give_way(name, excess, effects)
+            {
+                return Some(excess.limit);
+            }
+            given_way += 1;
+            if given_way == GIVING_WAY {
+                return None;
             }
         }
     }
@@ -77,48 +91,60 @@ impl Broker {
         left.is_some()
     }
 
-    /// A message has found no room because of this limit.
-    pub(crate) fn count_overflow(&mut self, queue: QueueName, limit: Limit) {
-        self.counters.overflowed += 1;
+    /// So many messages were dropped because of this limit.
+    pub(crate) fn count_overflow(&mut self, queue: QueueName, limit: Limit, count: u64) {
+        self.counters.overflowed += count;
         self.counters.reached.count(limit);
         match queue {
-            QueueName::Session(slot) => self.sessions.change(slot, |session| session.overflowed += 1),
-            QueueName::Group(id) => self.groups.change(id, |group| group.overflowed += 1),
+            QueueName::Session(slot) => self.sessions.change(slot, |session| session.overflowed += count),
+            QueueName::Group(id) => self.groups.change(id, |group| group.overflowed += count),
         };
     }
 
-    /// Whether an empty queue would have room for these. If not, waiting would not help.
-    pub(crate) fn could_take(&self, load: QueueLoad) -> bool {
-        let settings = &self.settings;
-        [QueueLimit::of_queue(settings), QueueLimit::of_user(settings)]
-            .iter()
-            .all(|room| room.takes(load, 0, 0))
-    }
-
-    fn limit_now(&self, slot: SessionSlot, load: QueueLoad, others: u64) -> Option<Limit> {
-        let (session, settings) = (self.sessions.get(slot)?, &self.settings);
-        if !session.outbound.has_room(load, QueueLimit::of_queue(settings)) {
-            return Some(Limit::SessionQueue);
-        }
-        if session.user == ANONYMOUS {
-            return None;
-        }
-        let usage = self.sessions.indexes().users().of(session.user);
-        let load = QueueLoad { count: load.count + others, ..load };
-        let takes = QueueLimit::of_user(settings).takes(load, usage.queued, usage.queued_bytes);
-        (!takes).then_some(Limit::UserQueue)
-    }
-
-    /// Whether a shared subscription has room for these messages, after expired ones were removed.
-    pub(crate) fn group_takes(&mut self, id: GroupId, load: QueueLoad, effects: &mut Effects) -> bool {
-        let room = QueueLimit::of_queue(&self.settings);
-        let takes = |broker: &Self| broker.groups.get(id).is_some_and(|group| group.has_room(load, room));
-        let mut steps = load.count;
-        while !takes(self) {
-            if !self.may_make_room(&mut steps) || !self.expire_of_group(id, effects) {
-                return false;
+    /// Whether an empty queue would have room for these. If not, neither waiting nor dropping others would help.
+    pub(crate) fn could_take(&self, name: QueueName, load: QueueLoad) -> bool {
+        let (own, settings) = (self.limits_of(name), &self.settings);
+        let user = match name {
+            QueueName::Session(slot) if let Some(session) = self.sessions.get(slot) => {
+                self.user_limits(session)
             }
-        }
-        true
+            QueueName::Session(_) | QueueName::Group(_) => {
+                (settings.maximum_user_queued_messages.into(), settings.maximum_user_queued_bytes)
+            }
+        };
+        let budget = (u64::MAX, self.backlog_use().budget.unwrap_or(u64::MAX));
+        let fits = |most| load.excess(Limit::SessionQueue, Amount::default(), most).is_none();
+        [(own.messages, own.bytes), user, budget].into_iter().all(fits)
+    }
+
+    fn excess(&self, name: QueueName, load: QueueLoad, others: u64) -> Option<Excess> {
+        let (limits, size) = (self.limits_of(name), self.queue(name)?.size());
+        let most = (limits.messages, limits.bytes);
+        let own = match name {
+            QueueName::Session(slot) => {
+                let session = self.sessions.get(slot)?;
+                // Each replay counts as an item too.
+                let waiting =
+                    Amount { messages: size.messages + length(session.outbound.replays().len()), ..size };
+                load.excess(Limit::SessionQueue, waiting, most).or_else(|| {
+                    let usage = (session.user != ANONYMOUS)
+                        .then(|| self.sessions.indexes().users().of(session.user))?;
+                    // Sessions that were left behind do not fill the quota of one that is in use.
+                    let is_in_use = session.connection.is_some() && self.behaviour >= BACKLOG_SINCE;
+                    let waiting = if is_in_use { usage.queued_connected } else { usage.queued };
+                    QueueLoad { count: load.count + others, ..load }.excess(
+                        Limit::UserQueue,
+                        waiting,
+                        self.user_limits(session),
+                    )
+                })
+            }
+            QueueName::Group(_) => load.excess(Limit::SharedQueue, size, most),
+        };
+        own.or_else(|| {
+            let all = self.backlog_use();
+            let bytes = all.used + size.weight() / LEFT_FOR_OTHERS + weight(load.count, 0);
+            load.excess(Limit::BacklogBudget, Amount { messages: 0, bytes }, (u64::MAX, all.budget?))
+        })
     }
 }

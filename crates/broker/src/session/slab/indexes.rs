@@ -3,10 +3,12 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 
 use super::consumer_state;
+use crate::backlog::giving_way::size_class;
+use crate::backlog::summary::Amount;
 use crate::faults::{FaultKind, Faults};
 use crate::message::expiry::reschedule;
 use crate::session::Session;
-use crate::session::users::{UserUsage, Users};
+use crate::session::users::{ANONYMOUS, UserUsage, Users};
 use crate::shared::consumers::ConsumerState;
 use crate::stored::digest::length;
 use crate::{ConnectionId, Origin, SessionSlot, Timestamp};
@@ -16,6 +18,7 @@ use crate::{ConnectionId, Origin, SessionSlot, Timestamp};
 pub(crate) struct Totals {
     pub(crate) queued: u64,
     pub(crate) queued_bytes: u64,
+    pub(crate) on_disk: Amount,
     pub(crate) waiting: u64,
     pub(crate) inflight: u64,
     pub(crate) unreleased: u64,
@@ -32,6 +35,8 @@ pub(super) struct Facets {
     expires_at: Option<Timestamp>,
     pub(super) ending: bool,
     unpumped: bool,
+    is_hungry: bool,
+    size_class: u32,
     will_due_at: Option<Timestamp>,
     consumer_away_since: Option<Timestamp>,
     /// `None` if it has ended and is no consumer of a group.
@@ -49,6 +54,12 @@ impl Facets {
             expires_at: session.expires_at,
             ending: session.ending,
             unpumped: session.unpumped,
+            is_hungry: session.is_hungry(),
+            size_class: if session.ending {
+                0
+            } else {
+                size_class(outbound.queue(), session.reader_window() > 0)
+            },
             will_due_at: session.will.as_ref().and_then(|will| will.due_at),
             consumer_away_since: session.consumer_away_since(),
             consumer_state: (!session.ending).then(|| consumer_state(session)),
@@ -56,6 +67,7 @@ impl Facets {
             totals: Totals {
                 queued: outbound.queue().len(),
                 queued_bytes: outbound.queue().bytes(),
+                on_disk: outbound.queue().on_disk(),
                 waiting: session.waiting(),
                 inflight: length(outbound.inflight().len()),
                 unreleased: u64::from(session.inbound.len()),
@@ -72,13 +84,18 @@ impl Facets {
         if self.consumer_state.is_none() {
             return UserUsage::default();
         }
-        UserUsage {
-            sessions: 1,
-            connections: u64::from(self.connection.is_some()),
-            queued: self.totals.queued,
-            queued_bytes: self.totals.queued_bytes,
-            ..UserUsage::default()
-        }
+        let queued = Amount { messages: self.totals.queued, bytes: self.totals.queued_bytes };
+        UserUsage::of_session(queued, self.connection.is_some())
+    }
+
+    /// Its key in the index of sizes by user, if it is there.
+    fn user_size(&self, slot: SessionSlot) -> Option<(u64, bool, u32, SessionSlot)> {
+        (self.size_class > 0 && self.user != ANONYMOUS).then_some((
+            self.user,
+            self.connection.is_some(),
+            self.size_class,
+            slot,
+        ))
     }
 }
 
@@ -91,6 +108,10 @@ pub(crate) struct Indexes {
     consumers_away: BTreeSet<(Timestamp, SessionSlot)>,
     ending: BTreeSet<SessionSlot>,
     unpumped: BTreeSet<SessionSlot>,
+    hungry: BTreeSet<SessionSlot>,
+    by_size: BTreeSet<(u32, SessionSlot)>,
+    /// By user, whether it is connected, and size.
+    by_user_and_size: BTreeSet<(u64, bool, u32, SessionSlot)>,
     users: Users,
     pub(super) totals: Totals,
 }
@@ -129,6 +150,23 @@ impl Indexes {
 
     pub(crate) fn first_unpumped(&self) -> Option<SessionSlot> {
         self.unpumped.first().copied()
+    }
+
+    /// The sessions whose readers need items from disk.
+    pub(crate) fn hungry(&self) -> &BTreeSet<SessionSlot> {
+        &self.hungry
+    }
+
+    /// The sessions by the size class of their queues.
+    pub(crate) fn by_size(&self) -> &BTreeSet<(u32, SessionSlot)> {
+        &self.by_size
+    }
+
+    /// The connected or the absent sessions of a user, the longest queue first.
+    pub(crate) fn of_user_by_size(&self, user: u64, is_connected: bool) -> impl Iterator<Item = SessionSlot> {
+        let all =
+            (user, is_connected, 0, SessionSlot(0))..=(user, is_connected, u32::MAX, SessionSlot(u32::MAX));
+        self.by_user_and_size.range(all).rev().map(|(.., slot)| *slot)
     }
 
     /// The number of sessions with an owner.
@@ -185,6 +223,11 @@ impl Indexes {
         faults.require(ends && wills && away, FaultKind::Index);
         consumer(&mut self.ending, slot, after.ending);
         consumer(&mut self.unpumped, slot, after.unpumped);
+        consumer(&mut self.hungry, slot, after.is_hungry);
+        let sizes =
+            [before, after].map(|facets| (facets.size_class > 0).then_some((facets.size_class, slot)));
+        replace(&mut self.by_size, sizes);
+        replace(&mut self.by_user_and_size, [before.user_size(slot), after.user_size(slot)]);
         if before.user == after.user {
             self.users.follow(after.user, before.usage(), after.usage());
         } else {
@@ -195,6 +238,7 @@ impl Indexes {
         let totals = &mut self.totals;
         totals.queued = totals.queued + after.totals.queued - before.totals.queued;
         totals.queued_bytes = totals.queued_bytes + after.totals.queued_bytes - before.totals.queued_bytes;
+        totals.on_disk.follow(before.totals.on_disk, after.totals.on_disk);
         totals.waiting = totals.waiting + after.totals.waiting - before.totals.waiting;
         totals.inflight = totals.inflight + after.totals.inflight - before.totals.inflight;
         totals.unreleased = totals.unreleased + after.totals.unreleased - before.totals.unreleased;
@@ -203,6 +247,14 @@ impl Indexes {
         totals.shared = totals.shared + after.totals.shared - before.totals.shared;
         totals.replays = totals.replays + after.totals.replays - before.totals.replays;
         totals.wills = totals.wills + after.totals.wills - before.totals.wills;
+    }
+}
+
+/// Replaces a key of an index.
+pub(crate) fn replace<K: Ord>(index: &mut BTreeSet<K>, [before, after]: [Option<K>; 2]) {
+    if before != after {
+        before.inspect(|key| _ = index.remove(key));
+        index.extend(after);
     }
 }
 

@@ -53,6 +53,9 @@ pub(super) fn describe(command: &ClusterCommand) -> String {
         ClusterCommand::ReportRefusal(report) => {
             format!("· {:?} was refused to {}: {}", report.client_id.as_str(), report.action, report.reason)
         }
+        ClusterCommand::Refill(refill) => format!("· {} queues are refilled from disk", refill.parts.len()),
+        ClusterCommand::ReportRoom(report) => format!("· node {} reports its room", report.origin.node.0),
+        ClusterCommand::SetQueueRule(_) => "· an operator sets limits for a queue".to_owned(),
         ClusterCommand::RemoveRetained(remove) => {
             format!("· an operator removes {} retained messages", remove.messages.len())
         }

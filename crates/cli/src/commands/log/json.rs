@@ -108,6 +108,9 @@ fn of_cluster(command: &ClusterCommand) -> Value {
             "kind": "report-refusal", "client_id": report.client_id.as_str(), "action": report.action.as_str(),
             "reason": report.reason.as_str(),
         }),
+        ClusterCommand::Refill(refill) => json!({ "kind": "refill", "queues": refill.parts.len() }),
+        ClusterCommand::ReportRoom(report) => json!({ "kind": "report-room", "disk": report.disk }),
+        ClusterCommand::SetQueueRule(_) => json!({ "kind": "set-queue-rule" }),
         ClusterCommand::RemoveRetained(remove) => {
             let topics: Vec<&str> = remove.messages.iter().map(|(topic, _)| topic.as_str()).collect();
             json!({ "kind": "remove-retained", "topics": topics })
@@ -140,6 +143,9 @@ pub(super) fn sent(packet: &ServerPacket, content: Option<&Message>, payloads: b
         ServerPacket::Linked(delivery) => json!({ "kind": "linked", "position": delivery.position }),
         ServerPacket::Published(outcome) => json!({ "kind": "published", "outcome": format!("{outcome:?}") }),
         ServerPacket::Routed => json!({ "kind": "routed" }),
+        ServerPacket::Deferred { publish, .. } => {
+            json!({ "kind": "deferred", "packet_id": id(publish.packet_id) })
+        }
         ServerPacket::Replaying => json!({ "kind": "written" }),
     }
 }

@@ -123,6 +123,7 @@ pub fn of_packet(packet: &ServerPacket, content: Option<&Message>) -> String {
         ServerPacket::Linked(delivery) => format!("· position {} goes to the link", delivery.position),
         ServerPacket::Published(outcome) => format!("· the request over HTTP is answered: {outcome:?}"),
         ServerPacket::Routed => "· its QoS 0 message is routed".to_owned(),
+        ServerPacket::Deferred { .. } => "· a PUBLISH waits for room in a full queue".to_owned(),
         ServerPacket::Replaying => "· a queued QoS 0 message is written".to_owned(),
     }
 }

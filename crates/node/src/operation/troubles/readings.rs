@@ -79,7 +79,11 @@ fn at_limits(statistics: &Statistics) -> impl Iterator<Item = (Words, u64)> {
             // A session's own.
             Limit::Subscriptions | Limit::SharedSubscriptions => return None,
             // Their messages are counted, and a short disk shows while it lasts.
-            Limit::SessionQueue | Limit::SharedQueue | Limit::UserQueue | Limit::DiskReserve => return None,
+            Limit::SessionQueue
+            | Limit::SharedQueue
+            | Limit::UserQueue
+            | Limit::DiskReserve
+            | Limit::BacklogBudget => return None,
         };
         Some(((kind, limit.name(), cause, SETTINGS), total))
     });

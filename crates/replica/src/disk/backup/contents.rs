@@ -180,7 +180,7 @@ impl BackupExaminer {
                 let shown = !part.topic.as_str().starts_with("$SYS");
                 contents.retained_messages += u64::from(shown);
             }
-            Row::Group(_) | Row::Ended { .. } | Row::UsedKey(..) => {}
+            Row::QueueRules(_) | Row::Group(_) | Row::Ended { .. } | Row::UsedKey(..) => {}
         }
         Ok(())
     }

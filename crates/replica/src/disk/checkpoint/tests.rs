@@ -227,7 +227,7 @@ fn each_checkpoint_builds_on_the_one_before() {
     copy(dir.path(), other.path());
     let (checkpoints, _) = open(other.path());
     for handle in loaded.broker.messages() {
-        assert!(matches!(loaded.messages.get(handle), quartet_member::apply::MessageLocation::Disk));
+        assert!(matches!(loaded.messages.get(handle), quartet_member::apply::MessageLocation::Disk(_)));
         assert_eq!(checkpoints.message(handle).unwrap().unwrap().payload.len(), 1000);
     }
     assert_eq!(checkpoints.message(MessageHandle(u64::MAX)).unwrap(), None);

@@ -1,0 +1,161 @@
+//! The budget: how much disk waiting messages may use, and how much they do.
+//!
+//! `apply` never looks at a disk. Nodes report their room, and `apply` counts the bytes that it adds. It cannot count what readers free,
+//! since a message may wait for others too. So nodes also measure what is alive, and the count continues from the newest measure.
+
+use alloc::collections::BTreeMap;
+
+use super::BACKLOG_SINCE;
+use super::summary::Amount;
+use crate::stored::digest::{DigestHasher, DigestKind};
+use crate::{BacklogId, Broker, LogIndex, NodeId, Origin};
+
+/// The size of all backlogs after one entry. It is the same on every node.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub struct BacklogMeasure {
+    /// The entry.
+    pub index: LogIndex,
+    /// Bytes of the items, and of their messages counted once.
+    pub live: u64,
+    /// [`Room::balance`] at that entry.
+    pub balance: u64,
+}
+
+/// What one node has reported.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct NodeRoom {
+    /// Bytes that backlogs could use on its disk, with those that they use.
+    pub disk: u64,
+    /// Whether it is far above its memory mark.
+    pub short_of_memory: bool,
+}
+
+/// The part of the state that the budget follows from.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Room {
+    /// The number of backlogs that there have been.
+    pub backlogs: u64,
+    /// Bytes that were added to backlogs, less those that were dropped. It wraps: only differences count.
+    pub balance: u64,
+    /// The newest measure.
+    pub measure: BacklogMeasure,
+    /// The last report of each member. A node that is down keeps its place, since it has to hold everything when it returns.
+    pub nodes: BTreeMap<NodeId, NodeRoom>,
+}
+
+/// A node reports its room.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct ReportRoom {
+    /// Its live boot.
+    pub origin: Origin,
+    /// See [`NodeRoom::disk`].
+    pub disk: u64,
+    /// See [`NodeRoom::short_of_memory`].
+    pub short_of_memory: bool,
+    /// Its last measure. It counts if it is the newest.
+    pub measured: Option<BacklogMeasure>,
+}
+
+/// How much of the budget is used.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub struct BacklogUse {
+    /// Bytes that all queues use. A message for several queues counts once.
+    pub used: u64,
+    /// The most that they may use; `None` without a budget.
+    pub budget: Option<u64>,
+    /// The node whose disk sets it, unless `Settings::backlog_budget` does.
+    pub smallest_node: Option<NodeId>,
+    /// Queued messages that are not in memory, counted once for each queue.
+    pub messages_on_disk: u64,
+}
+
+impl Room {
+    pub(crate) fn name_backlog(&mut self) -> BacklogId {
+        self.backlogs += 1;
+        BacklogId(self.backlogs)
+    }
+
+    pub(crate) fn add(&mut self, bytes: u64) {
+        self.balance = self.balance.wrapping_add(bytes);
+    }
+
+    /// Counts dropped items as freed. If other queues hold their messages, the next measure corrects that.
+    pub(crate) fn free(&mut self, dropped: Amount) {
+        self.balance = self.balance.wrapping_sub(dropped.weight());
+    }
+
+    fn estimate(&self) -> u64 {
+        self.measure.live.saturating_add_signed(self.balance.wrapping_sub(self.measure.balance).cast_signed())
+    }
+
+    /// 0 while it is empty, so that older releases get the same digest.
+    pub(crate) fn digest(&self) -> u64 {
+        if *self == Self::default() {
+            return 0;
+        }
+        let BacklogMeasure { index, live, balance } = self.measure;
+        let nodes =
+            self.nodes.iter().flat_map(|(node, room)| [node.0, room.disk, room.short_of_memory.into()]);
+        let words = [self.backlogs, self.balance, index.0, live, balance].into_iter().chain(nodes);
+        words.fold(DigestHasher::new(DigestKind::Room), DigestHasher::word).finish()
+    }
+}
+
+impl ReportRoom {
+    pub(crate) fn apply(self, broker: &mut Broker) {
+        let Self { origin, disk, short_of_memory, measured } = self;
+        if broker.behaviour < BACKLOG_SINCE || !broker.streams.alive(origin) {
+            return;
+        }
+        broker.room.nodes.insert(origin.node, NodeRoom { disk, short_of_memory });
+        if let Some(measure) = measured.filter(|measure| measure.index > broker.room.measure.index) {
+            broker.room.measure = measure;
+        }
+    }
+}
+
+impl Broker {
+    /// The budget and its use.
+    #[must_use]
+    pub fn backlog_use(&self) -> BacklogUse {
+        let (in_memory, on_disk) = (self.in_memory(), self.on_disk());
+        // Sums over queues are too high where queues share messages, and the other two while they lag behind.
+        let used = in_memory.bytes.min(self.messages.bytes()) + on_disk.weight().min(self.room.estimate());
+        let (set, percent) =
+            (self.settings.backlog_budget, u64::from(self.settings.backlog_disk_percent).min(100));
+        let smallest = self.room.nodes.iter().map(|(node, room)| (room.disk / 100 * percent, *node)).min();
+        let share = smallest.filter(|(share, _)| percent > 0 && *share < set);
+        BacklogUse {
+            used,
+            budget: share.map(|(share, _)| share).or((set < u64::MAX).then_some(set)),
+            smallest_node: share.map(|(_, node)| node),
+            messages_on_disk: on_disk.messages,
+        }
+    }
+
+    /// The last report of a node.
+    #[must_use]
+    pub fn room_of(&self, node: NodeId) -> Option<NodeRoom> {
+        self.room.nodes.get(&node).copied()
+    }
+
+    /// The entry of the newest measure.
+    #[must_use]
+    pub fn backlog_measured_at(&self) -> LogIndex {
+        self.room.measure.index
+    }
+
+    /// Whether a measure would correct the count by more than a hundredth.
+    #[must_use]
+    pub fn is_corrected_by(&self, measure: BacklogMeasure) -> bool {
+        let (now, then) = (self.room.estimate(), Room { measure, ..self.room.clone() }.estimate());
+        measure.index > self.room.measure.index && now.abs_diff(then) > now / 100
+    }
+
+    /// Whether a live node is far above its memory mark.
+    #[must_use]
+    pub fn is_short_of_memory(&self) -> bool {
+        let is_alive = |node| self.streams.get(node).is_some_and(|stream| stream.alive);
+        self.room.nodes.iter().any(|(node, room)| room.short_of_memory && is_alive(*node))
+    }
+}

@@ -1,0 +1,121 @@
+//! [`Refill`]: the next items of backlogs come back into memory, ahead of their readers.
+
+use alloc::vec::Vec;
+
+use crate::faults::FaultKind;
+use crate::session::queue::QueueItem;
+use crate::{BacklogId, Broker, Delivery, Effects, QueueName, Weakness};
+
+/// A reader gets this many windows at once, and the next refill is read when two are left.
+const WINDOWS: u64 = 4;
+
+/// It gets at least so many, since a refill costs a read and a log entry however short it is.
+const FEWEST: u64 = 128;
+
+/// Most items of one refill: about a millisecond of `apply`.
+const MOST: u64 = 4096;
+
+/// The items that a queue needs next.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct RefillRequest {
+    /// The queue.
+    pub queue: QueueName,
+    /// Its backlog.
+    pub backlog: BacklogId,
+    /// The place of the first item.
+    pub from: u64,
+    /// The number of items. Their places are consecutive.
+    pub count: u64,
+}
+
+/// Items that the leader has read from its store. Each part names its place, so a late or repeated one changes nothing.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Refill {
+    /// One for each queue.
+    pub parts: Vec<RefillPart>,
+}
+
+/// The next items of one queue.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct RefillPart {
+    /// The queue.
+    pub queue: QueueName,
+    /// Its backlog.
+    pub backlog: BacklogId,
+    /// The place of the first item.
+    pub from: u64,
+    /// Items at consecutive places.
+    pub items: Vec<Delivery>,
+}
+
+impl Refill {
+    pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
+        self.parts.into_iter().for_each(|part| part.apply(broker, effects));
+    }
+}
+
+impl RefillPart {
+    fn apply(self, broker: &mut Broker, effects: &mut Effects) {
+        let Self { queue, backlog, from, mut items } = self;
+        let is_same = |wanted: &RefillRequest| {
+            wanted.backlog == backlog || broker.weaknesses.has(Weakness::RefillOfAnotherBacklog)
+        };
+        let Some(wanted) = broker.refill_request(queue).filter(is_same) else { return };
+        // The first items may have been dropped or refilled since they were read.
+        let gone = if broker.weaknesses.has(Weakness::RefillRepeated) {
+            Some(0)
+        } else {
+            wanted.from.checked_sub(from)
+        };
+        let Some(gone) = gone.and_then(|gone| usize::try_from(gone).ok()).filter(|gone| *gone < items.len())
+        else {
+            return;
+        };
+        items.drain(..gone);
+        items.truncate(usize::try_from(wanted.count).unwrap_or(usize::MAX));
+        let next = broker.messages.next();
+        if !items.iter().all(|item| item.handle.is_in_backlog() && item.handle < next) {
+            return broker.faults.count(FaultKind::Queue);
+        }
+        items.iter().for_each(|item| broker.messages.refer(item.handle, item.size, 1));
+        broker.change_queue(queue, |queue| queue.refill(items.into_iter().map(QueueItem::Message)));
+        match queue {
+            QueueName::Session(slot) => broker.pump(slot, effects),
+            QueueName::Group(id) => drop(broker.groups.change(id, |group| group.unpumped = true)),
+        }
+    }
+}
+
+impl Broker {
+    /// The queues whose readers need items from disk, in a circle that begins behind `after`.
+    pub fn refill_requests(&self, after: Option<QueueName>) -> impl Iterator<Item = RefillRequest> {
+        let sessions = self.sessions.indexes().hungry().iter().copied().map(QueueName::Session);
+        let all = sessions.chain(self.groups.hungry().iter().copied().map(QueueName::Group));
+        let later = all.clone().skip_while(move |name| Some(*name) <= after);
+        later
+            .chain(all.take_while(move |name| Some(*name) <= after))
+            .filter_map(|name| self.refill_request(name))
+    }
+
+    /// What this queue needs from disk, if anything.
+    #[must_use]
+    pub fn refill_request(&self, queue: QueueName) -> Option<RefillRequest> {
+        let window = match queue {
+            QueueName::Session(slot) => {
+                self.sessions.get(slot).filter(|session| session.is_hungry())?.reader_window()
+            }
+            QueueName::Group(id) => {
+                self.groups.get(id).filter(|group| group.is_hungry())?;
+                self.settings.maximum_inflight
+            }
+        };
+        let (window, backlog) = (u64::from(window).max(1), self.queue(queue)?.backlog()?);
+        let most = (WINDOWS * window).clamp(FEWEST, MOST).min(self.longest_head().max(window));
+        Some(RefillRequest {
+            queue,
+            backlog: backlog.id,
+            from: backlog.first(),
+            count: backlog.consecutive(most),
+        })
+    }
+}

@@ -1,0 +1,190 @@
+//! The limits of a queue: those of the cluster, unless an operator has set others for its user, its session or its link.
+
+use alloc::collections::BTreeMap;
+use alloc::sync::Arc;
+
+use quartet_packet::Utf8String;
+
+use super::BACKLOG_SINCE;
+use crate::session::{NEVER, Session};
+use crate::stored::digest::{DigestHasher, DigestKind, length};
+use crate::{Broker, LogIndex, QueueName, SessionSlot, WhenLinkQueueFull, WhenQueueFull};
+
+/// Most rules. Each change hashes and stores all of them.
+pub const MAXIMUM_QUEUE_RULES: usize = 10_000;
+
+/// Whose queues a rule is for.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum RuleHolder {
+    /// The sessions of this user. Messages and bytes are for all of them together.
+    User(Utf8String),
+    /// Each session of this client id, which may be that of a link.
+    Session(Utf8String),
+}
+
+/// Limits that replace those of the cluster. What is `None` stays as it is there.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub struct QueueRule {
+    /// Most messages.
+    pub messages: Option<u64>,
+    /// Most bytes.
+    pub bytes: Option<u64>,
+    /// Most seconds that a new message waits; `u32::MAX`: for ever.
+    pub age: Option<u32>,
+    /// What happens at a limit.
+    pub when_full: Option<WhenQueueFull>,
+}
+
+/// The limits in force for one queue. The highest value of a type is no limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct QueueLimits {
+    /// Most messages.
+    pub messages: u64,
+    /// Most bytes.
+    pub bytes: u64,
+    /// Most seconds that a new message waits.
+    pub age: u32,
+    /// What happens at a limit.
+    pub when_full: WhenQueueFull,
+}
+
+/// All rules. A copy shares them.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct QueueRules {
+    /// The entry of the last change.
+    pub changed_at: LogIndex,
+    by_holder: Arc<BTreeMap<RuleHolder, QueueRule>>,
+    digest: u64,
+}
+
+/// An operator sets or removes a rule. Lower limits remove nothing by themselves.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct SetQueueRule {
+    /// Whom it is for.
+    pub holder: RuleHolder,
+    /// The whole new rule; the default removes it.
+    pub rule: QueueRule,
+    /// The last entry that the proposer had applied. The command counts only if no rule was changed since.
+    pub read_at: LogIndex,
+}
+
+impl QueueRules {
+    /// These rules, as of that entry.
+    pub fn new(changed_at: LogIndex, rules: impl IntoIterator<Item = (RuleHolder, QueueRule)>) -> Self {
+        let by_holder: BTreeMap<_, _> = rules.into_iter().collect();
+        let mut hasher =
+            DigestHasher::new(DigestKind::QueueRules).word(changed_at.0).word(length(by_holder.len()));
+        for (holder, QueueRule { messages, bytes, age, when_full }) in &by_holder {
+            let (RuleHolder::User(name) | RuleHolder::Session(name)) = holder;
+            hasher = hasher.flag(matches!(holder, RuleHolder::User(_))).bytes(name.as_bytes());
+            let values = [*messages, *bytes, age.map(u64::from), when_full.map(u64::from)];
+            hasher = values.into_iter().fold(hasher, DigestHasher::optional);
+        }
+        Self { changed_at, by_holder: Arc::new(by_holder), digest: hasher.finish() }
+    }
+
+    /// The rules of users, then those of sessions, by name.
+    pub fn iter(&self) -> impl ExactSizeIterator<Item = (&RuleHolder, &QueueRule)> {
+        self.by_holder.iter()
+    }
+
+    /// The rule of one holder.
+    #[must_use]
+    pub fn get(&self, holder: &RuleHolder) -> Option<QueueRule> {
+        self.by_holder.get(holder).copied()
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.by_holder.is_empty()
+    }
+
+    /// 0 until the first change, so that older releases get the same digest.
+    pub(crate) fn digest(&self) -> u64 {
+        self.digest
+    }
+
+    fn of(&self, holder: fn(Utf8String) -> RuleHolder, name: &Utf8String) -> QueueRule {
+        let found = (!self.is_empty() && !name.is_empty()).then(|| self.get(&holder(name.clone())));
+        found.flatten().unwrap_or_default()
+    }
+}
+
+impl SetQueueRule {
+    pub(crate) fn apply(self, broker: &mut Broker) {
+        let rules = &broker.queue_rules;
+        let has_room = rules.iter().len() < MAXIMUM_QUEUE_RULES || rules.get(&self.holder).is_some();
+        if broker.behaviour >= BACKLOG_SINCE && rules.changed_at <= self.read_at && has_room {
+            broker.set_queue_rule(self.holder, self.rule);
+        }
+    }
+}
+
+impl Broker {
+    /// The rules that operators have set.
+    #[must_use]
+    pub fn queue_rules(&self) -> &QueueRules {
+        &self.queue_rules
+    }
+
+    /// The limits of a session's own queue.
+    #[must_use]
+    pub fn queue_limits(&self, slot: SessionSlot) -> QueueLimits {
+        self.limits_of(QueueName::Session(slot))
+    }
+
+    pub(crate) fn set_queue_rule(&mut self, holder: RuleHolder, rule: QueueRule) {
+        let others = self.queue_rules.iter().filter(|(other, _)| **other != holder);
+        let others = others.map(|(other, rule)| (other.clone(), *rule));
+        let new = (rule != QueueRule::default()).then(|| (holder.clone(), rule));
+        self.queue_rules = QueueRules::new(self.index, others.chain(new));
+        self.queue_rules_changed = true;
+    }
+
+    pub(crate) fn limits_of(&self, name: QueueName) -> QueueLimits {
+        let settings = &self.settings;
+        let cluster = QueueLimits {
+            messages: unlimited_at_most(settings.maximum_queued_messages),
+            bytes: settings.maximum_queued_bytes,
+            age: settings.maximum_queued_age,
+            when_full: settings.when_queue_full,
+        };
+        let QueueName::Session(slot) = name else { return cluster };
+        let Some(session) = self.sessions.get(slot) else { return cluster };
+        let own = self.queue_rules.of(RuleHolder::Session, &session.client_id);
+        let user = self.queue_rules.of(RuleHolder::User, &session.principal.0);
+        let of_links = match settings.when_link_queue_full {
+            WhenLinkQueueFull::Same => None,
+            WhenLinkQueueFull::Keep => Some(WhenQueueFull::Keep),
+            WhenLinkQueueFull::DropNewest => Some(WhenQueueFull::Drop),
+            WhenLinkQueueFull::DropOldest => Some(WhenQueueFull::DropOldest),
+        };
+        let when_full = own.when_full.or(user.when_full).or(of_links.filter(|_| session.link.is_some()));
+        QueueLimits {
+            messages: own.messages.unwrap_or(cluster.messages),
+            bytes: own.bytes.unwrap_or(cluster.bytes),
+            age: own.age.or(user.age).unwrap_or(cluster.age),
+            when_full: when_full.unwrap_or(cluster.when_full),
+        }
+    }
+
+    /// Most messages and bytes for all sessions of this one's user.
+    pub(crate) fn user_limits(&self, session: &Session) -> (u64, u64) {
+        let rule = self.queue_rules.of(RuleHolder::User, &session.principal.0);
+        (
+            rule.messages.unwrap_or(unlimited_at_most(self.settings.maximum_user_queued_messages)),
+            rule.bytes.unwrap_or(self.settings.maximum_user_queued_bytes),
+        )
+    }
+
+    /// Whether any queue may have the rule `keep`.
+    pub(crate) fn may_keep(&self) -> bool {
+        let settings = &self.settings;
+        settings.when_queue_full == WhenQueueFull::Keep
+            || (settings.when_link_queue_full == WhenLinkQueueFull::Keep && !self.links.is_empty())
+            || !self.queue_rules.is_empty()
+    }
+}
+
+fn unlimited_at_most(messages: u32) -> u64 {
+    if messages == NEVER { u64::MAX } else { messages.into() }
+}

@@ -1,0 +1,40 @@
+//! A backlog is not empty, has a name of its own, and its runs ascend behind the head. The indexes of refills and sizes have it.
+
+use alloc::collections::BTreeSet;
+use alloc::format;
+
+use super::{Invariant, Violation, require};
+use crate::{Broker, QueueName};
+
+pub(super) const INVARIANT: Invariant = Invariant { id: "backlogs-follow-their-heads", check };
+
+fn check(broker: &Broker) -> Result<(), Violation> {
+    let sessions = broker
+        .sessions
+        .iter()
+        .map(|(slot, session)| (QueueName::Session(slot), session.is_hungry(), session.ending));
+    let groups =
+        broker.groups.iter().map(|(id, group)| (QueueName::Group(id), group.is_hungry(), group.abandoned));
+    let mut ids = BTreeSet::new();
+    for (name, is_hungry, has_ended) in sessions.chain(groups) {
+        let is_asked_for = || broker.refill_requests(None).any(|request| request.queue == name);
+        let Some((queue, backlog)) = broker.queue(name).and_then(|queue| Some((queue, queue.backlog()?)))
+        else {
+            continue;
+        };
+        let mut end = queue.places().end;
+        let ascend = backlog
+            .runs()
+            .iter()
+            .all(|run| run.count > 0 && core::mem::replace(&mut end, run.places().end) <= run.first);
+        let is_named = ids.insert(backlog.id) && backlog.id.0 <= broker.room.backlogs;
+        let is_indexed =
+            is_hungry == is_asked_for() && has_ended != broker.longest().any(|other| other == name);
+        require(
+            backlog.messages() > 0 && ascend && end <= backlog.end && is_named && is_indexed,
+            INVARIANT.id,
+            || format!("{name:?} has {:?} in memory, and {backlog:?}", queue.places()),
+        )?;
+    }
+    Ok(())
+}

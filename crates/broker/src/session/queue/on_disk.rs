@@ -1,0 +1,91 @@
+//! The backlog of a [`Queue`]: how items go there and come back.
+
+use alloc::boxed::Box;
+
+use super::{Delivery, ExpiryChange, Queue, QueueItem};
+use crate::backlog::summary::Amount;
+use crate::{Backlog, BacklogId, Timestamp};
+
+/// Stands for the backlog in the index of expiries.
+pub(crate) const IN_BACKLOG: u64 = u64::MAX;
+
+/// A wider gap between head and backlog is crossed only once the head is empty: a checkpoint deletes the head's rows place by place.
+const WIDEST_GAP: u64 = 4096;
+
+impl Queue {
+    pub(crate) fn backlog(&self) -> Option<&Backlog> {
+        self.backlog.as_deref()
+    }
+
+    pub(crate) fn on_disk(&self) -> Amount {
+        self.backlog().map(Backlog::size).unwrap_or_default()
+    }
+
+    pub(crate) fn size(&self) -> Amount {
+        Amount { messages: self.len(), bytes: self.bytes() }
+    }
+
+    /// The place of the first item, wherever it is.
+    pub(crate) fn first_place(&self) -> Option<u64> {
+        if self.len > 0 { Some(self.passed) } else { self.backlog().map(Backlog::first) }
+    }
+
+    /// Whether it should be refilled, to have so many items in memory.
+    pub(crate) fn is_hungry(&self, wanted: u64) -> bool {
+        self.backlog().is_some_and(|backlog| {
+            self.len < wanted && (self.len == 0 || backlog.first() - self.places().end <= WIDEST_GAP)
+        })
+    }
+
+    /// Adds an item to the backlog, at the place `from` or a later one. Returns where it is.
+    pub(crate) fn spill(
+        &mut self,
+        from: u64,
+        delivery: &Delivery,
+        now: Timestamp,
+        shortest_run: Amount,
+        name: impl FnOnce() -> BacklogId,
+    ) -> Option<(BacklogId, u64)> {
+        let place = from.max(self.places().end);
+        self.backlog.get_or_insert_with(|| Box::new(Backlog::new(name(), place)));
+        self.change_backlog(|backlog| (backlog.id, backlog.push(delivery, now, shortest_run)))
+    }
+
+    /// Moves the first items of the backlog into memory.
+    pub(crate) fn refill(&mut self, items: impl Iterator<Item = QueueItem>) {
+        for item in items {
+            let place = self.change_backlog(|backlog| {
+                let place = backlog.first();
+                backlog.is_pulled = false;
+                item.delivery().into_iter().for_each(|delivery| backlog.take_first(delivery));
+                place
+            });
+            place.into_iter().zip([item]).for_each(|(place, item)| self.push(place, item));
+        }
+    }
+
+    /// Forgets all items on disk.
+    pub(crate) fn drop_backlog(&mut self) -> Option<Amount> {
+        let backlog = self.backlog.take()?;
+        self.follow_backlog_expiry(backlog.expires_at(), None);
+        Some(backlog.size())
+    }
+
+    /// Changes the backlog, if there is one. It ends when it is empty.
+    pub(crate) fn change_backlog<R>(&mut self, change: impl FnOnce(&mut Backlog) -> R) -> Option<R> {
+        let backlog = self.backlog.as_deref_mut()?;
+        let before = backlog.expires_at();
+        let result = change(backlog);
+        let after = backlog.expires_at();
+        self.backlog.take_if(|backlog| backlog.messages() == 0);
+        self.follow_backlog_expiry(before, after);
+        Some(result)
+    }
+
+    fn follow_backlog_expiry(&mut self, before: Option<Timestamp>, after: Option<Timestamp>) {
+        if before != after {
+            let change = |waits| move |at| ExpiryChange { at, place: IN_BACKLOG, waits };
+            self.expiries.extend(before.map(change(false)).into_iter().chain(after.map(change(true))));
+        }
+    }
+}

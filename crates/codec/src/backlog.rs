@@ -1,0 +1,203 @@
+//! The items of backlogs, as rows beside the state and in refills.
+//!
+//! ```text
+//!   key of a piece     96 backlog(8) last-place(8)       so a seek for a place finds the piece that has it
+//!   its value          count item*
+//!   item               flags(1) number size [expiry] [outlives] [time] [count identifier*]
+//! ```
+//!
+//! Number, expiry and time are differences to the item before, so most items have four bytes. Nodes cut pieces where their checkpoints
+//! are, but the item at a place is the same on all of them.
+
+use alloc::vec::Vec;
+
+use bytes::{Bytes, BytesMut};
+use quartet_broker::{BacklogId, Delivery, MessageHandle, Timestamp};
+use quartet_packet::QoS;
+
+use crate::{Malformed, Reader, Writer};
+
+/// The first byte of the key of a piece. Pieces come behind all rows of the state.
+pub const PIECE: u8 = 96;
+
+const RETAIN: u8 = 1 << 2;
+const EXPIRY: u8 = 1 << 3;
+const OUTLIVES: u8 = 1 << 4;
+const LINK_TIME: u8 = 1 << 5;
+const IDENTIFIERS: u8 = 1 << 6;
+const PASSED_ON: u8 = 1 << 7;
+
+/// The key of the piece that ends with this place.
+#[must_use]
+pub fn piece_key(backlog: BacklogId, last: u64) -> [u8; 17] {
+    let mut key = [PIECE; 17];
+    key[1..9].copy_from_slice(&backlog.0.to_be_bytes());
+    key[9..].copy_from_slice(&last.to_be_bytes());
+    key
+}
+
+/// The inverse of [`piece_key`]; `None` for any other key.
+#[must_use]
+pub fn decode_piece_key(key: &[u8]) -> Option<(BacklogId, u64)> {
+    let (backlog, last) = key.strip_prefix(&[PIECE])?.split_first_chunk::<8>()?;
+    Some((BacklogId(u64::from_be_bytes(*backlog)), u64::from_be_bytes(last.try_into().ok()?)))
+}
+
+/// The place of the first item of a piece that ends with the place `last`, and its items.
+///
+/// # Errors
+/// [`Malformed`].
+pub fn decode_piece(last: u64, value: Bytes) -> Result<(u64, Vec<Delivery>), Malformed> {
+    let mut reader = Reader::new("piece of a backlog", value);
+    let items = items(&mut reader)?;
+    reader.end()?;
+    let first = (items.len() as u64).checked_sub(1).and_then(|behind| last.checked_sub(behind));
+    Ok((first.ok_or_else(|| reader.malformed("its items do not fit its place"))?, items))
+}
+
+/// A piece to which items are added.
+#[derive(Debug, Default)]
+pub struct PieceWriter {
+    before: Previous,
+    count: u32,
+    items: BytesMut,
+}
+
+/// The values of the item before.
+#[derive(Debug, Default)]
+struct Previous {
+    number: u64,
+    expiry: u64,
+    time: u64,
+}
+
+impl PieceWriter {
+    /// Adds an item, and returns its length.
+    pub fn push(&mut self, item: &Delivery) -> usize {
+        let length = self.items.len();
+        put_item(&mut Writer::new(&mut self.items), &mut self.before, item);
+        self.count += 1;
+        self.items.len() - length
+    }
+
+    /// The number of its items.
+    #[must_use]
+    pub fn count(&self) -> u32 {
+        self.count
+    }
+
+    /// The value of its row.
+    #[must_use]
+    pub fn value(&self) -> Bytes {
+        let mut value = BytesMut::with_capacity(self.items.len() + 3);
+        let out = &mut Writer::new(&mut value);
+        out.u32(self.count);
+        out.raw(&self.items);
+        value.freeze()
+    }
+}
+
+pub(crate) fn put_items(out: &mut Writer<'_>, items: &[Delivery]) {
+    let mut before = Previous::default();
+    out.length(items.len());
+    items.iter().for_each(|item| put_item(out, &mut before, item));
+}
+
+pub(crate) fn items(reader: &mut Reader) -> Result<Vec<Delivery>, Malformed> {
+    let mut before = Previous::default();
+    reader.list(3, |reader| item(reader, &mut before))
+}
+
+fn put_item(out: &mut Writer<'_>, before: &mut Previous, item: &Delivery) {
+    let Delivery {
+        handle,
+        qos,
+        retain,
+        expires_at,
+        size,
+        subscription_identifiers,
+        link_time,
+        passed_on,
+        outlives,
+    } = item;
+    let flags = [
+        (*retain, RETAIN),
+        (expires_at.is_some(), EXPIRY),
+        (*outlives > 0, OUTLIVES),
+        (link_time.0 > 0, LINK_TIME),
+        (!subscription_identifiers.is_empty(), IDENTIFIERS),
+        (*passed_on, PASSED_ON),
+    ];
+    let flags =
+        flags.iter().fold(qos.value(), |flags, (is_set, flag)| if *is_set { flags | flag } else { flags });
+    out.u8(flags);
+    put_step(out, &mut before.number, handle.number());
+    out.u32(*size);
+    expires_at.iter().for_each(|at| put_step(out, &mut before.expiry, at.0));
+    if flags & OUTLIVES != 0 {
+        // Most are the highest number, which becomes 0.
+        out.u32(outlives.wrapping_add(1));
+    }
+    if flags & LINK_TIME != 0 {
+        put_step(out, &mut before.time, link_time.0);
+    }
+    if flags & IDENTIFIERS != 0 {
+        out.length(subscription_identifiers.len());
+        subscription_identifiers.iter().for_each(|identifier| out.u32(*identifier));
+    }
+}
+
+fn item(reader: &mut Reader, before: &mut Previous) -> Result<Delivery, Malformed> {
+    let flags = reader.u8()?;
+    let has = |flag| flags & flag != 0;
+    Ok(Delivery {
+        qos: QoS::from_u8(flags & 3).ok_or_else(|| reader.malformed("qos above 2"))?,
+        retain: has(RETAIN),
+        passed_on: has(PASSED_ON),
+        handle: MessageHandle(step(reader, &mut before.number)?).in_backlog(),
+        size: reader.u32()?,
+        expires_at: has(EXPIRY).then(|| step(reader, &mut before.expiry)).transpose()?.map(Timestamp),
+        outlives: if has(OUTLIVES) { reader.u32()?.wrapping_sub(1) } else { 0 },
+        link_time: Timestamp(if has(LINK_TIME) { step(reader, &mut before.time)? } else { 0 }),
+        subscription_identifiers: if has(IDENTIFIERS) { reader.list(1, Reader::u32)? } else { Vec::new() },
+    })
+}
+
+/// A difference of either sign, with the sign in its lowest bit.
+fn put_step(out: &mut Writer<'_>, before: &mut u64, value: u64) {
+    let step = value.wrapping_sub(core::mem::replace(before, value)).cast_signed();
+    out.u64(((step << 1) ^ (step >> 63)).cast_unsigned());
+}
+
+fn step(reader: &mut Reader, before: &mut u64) -> Result<u64, Malformed> {
+    let step = reader.u64()?;
+    *before = before.wrapping_add((step >> 1) ^ (step & 1).wrapping_neg());
+    Ok(*before)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_piece_has_these_bytes() {
+        let plain = |number| Delivery::new(MessageHandle(number).in_backlog(), QoS::ExactlyOnce, 200);
+        let full = Delivery {
+            retain: true,
+            passed_on: true,
+            expires_at: Some(Timestamp(9)),
+            outlives: u32::MAX,
+            link_time: Timestamp(3),
+            subscription_identifiers: vec![7],
+            ..plain(6)
+        };
+        let items = vec![plain(5), full, Delivery { expires_at: Some(Timestamp(8)), ..plain(6) }];
+        let mut piece = PieceWriter::default();
+        assert_eq!(items.iter().map(|item| piece.push(item)).collect::<Vec<_>>(), [4, 9, 5]);
+        assert_eq!(piece.value()[..], [3, 2, 10, 200, 1, 254, 2, 200, 1, 18, 0, 6, 1, 7, 10, 0, 200, 1, 1]);
+        assert_eq!(decode_piece(12, piece.value()), Ok((10, items)));
+        assert!(decode_piece(1, piece.value()).is_err(), "it would begin before place 0");
+        assert_eq!(piece_key(BacklogId(2), 258), [96, 0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 0, 0, 0, 1, 2]);
+        assert_eq!(decode_piece_key(&piece_key(BacklogId(2), 258)), Some((BacklogId(2), 258)));
+    }
+}

@@ -1,0 +1,59 @@
+//! Commands for backlogs.
+//!
+//! ```text
+//!   Refill         count (queue backlog from items)*
+//!   ReportRoom     origin disk short-of-memory [measure]
+//!   SetQueueRule   holder rule read-at
+//! ```
+
+use quartet_broker::{BacklogId, LogIndex, Refill, RefillPart, ReportRoom, SetQueueRule};
+
+use super::cluster::{origin, put_origin};
+use super::kind;
+use crate::backlog::{items, put_items};
+use crate::rows::backlog::{measure, put_measure, put_rule, rule};
+use crate::rows::full_queue::{put_queue_name, queue_name};
+use crate::{Malformed, Reader, Writer};
+
+pub(super) fn put_refill(out: &mut Writer<'_>, command: &Refill) {
+    out.u8(kind::REFILL);
+    out.length(command.parts.len());
+    for RefillPart { queue, backlog, from, items } in &command.parts {
+        put_queue_name(out, *queue);
+        out.u64(backlog.0);
+        out.u64(*from);
+        put_items(out, items);
+    }
+}
+
+pub(super) fn refill(reader: &mut Reader) -> Result<Refill, Malformed> {
+    let parts = reader.list(5, |reader| {
+        let (queue, backlog, from) = (queue_name(reader)?, BacklogId(reader.u64()?), reader.u64()?);
+        Ok(RefillPart { queue, backlog, from, items: items(reader)? })
+    })?;
+    Ok(Refill { parts })
+}
+
+pub(super) fn put_report_room(out: &mut Writer<'_>, command: &ReportRoom) {
+    let ReportRoom { origin, disk, short_of_memory, measured } = *command;
+    put_origin(out, kind::REPORT_ROOM, origin);
+    out.u64(disk);
+    out.bool(short_of_memory);
+    out.option(measured, put_measure);
+}
+
+pub(super) fn report_room(reader: &mut Reader) -> Result<ReportRoom, Malformed> {
+    let (origin, disk, short_of_memory) = (origin(reader)?, reader.u64()?, reader.bool()?);
+    Ok(ReportRoom { origin, disk, short_of_memory, measured: reader.option(measure)? })
+}
+
+pub(super) fn put_set_queue_rule(out: &mut Writer<'_>, command: &SetQueueRule) {
+    out.u8(kind::SET_QUEUE_RULE);
+    put_rule(out, &command.holder, &command.rule);
+    out.u64(command.read_at.0);
+}
+
+pub(super) fn set_queue_rule(reader: &mut Reader) -> Result<SetQueueRule, Malformed> {
+    let (holder, rule) = rule(reader)?;
+    Ok(SetQueueRule { holder, rule, read_at: LogIndex(reader.u64()?) })
+}

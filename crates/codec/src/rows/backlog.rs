@@ -1,0 +1,118 @@
+//! What the state has of backlogs: the summary in the row of each queue, the room in the header, and the row of rules.
+
+use alloc::boxed::Box;
+
+use bytes::{Bytes, BytesMut};
+use quartet_broker::{
+    Backlog, BacklogId, BacklogMeasure, BacklogRun, LogIndex, NodeId, NodeRoom, QueueRule, QueueRules, Room,
+    RuleHolder, Timestamp, WhenQueueFull,
+};
+
+use crate::{Malformed, Reader, Writer};
+
+/// Kinds of holders of a rule, as stored.
+const USER: u8 = 1;
+const SESSION: u8 = 2;
+
+/// Places, counts and bytes stay below this, so that their sums cannot overflow.
+const COUNTED: u64 = 1 << 53;
+
+pub(super) fn put_backlog(out: &mut Writer<'_>, backlog: &Backlog) {
+    out.u64(backlog.id.0);
+    out.length(backlog.runs().len());
+    for BacklogRun { first, count, bytes, since, expires_by } in backlog.runs() {
+        [*first, *count, *bytes, since.0].into_iter().for_each(|number| out.u64(number));
+        out.option(*expires_by, |out, at| out.u64(at.0));
+    }
+    out.u64(backlog.end);
+    out.u64(backlog.qos0_below);
+    out.raw(&backlog.chain.to_be_bytes());
+    out.bool(backlog.is_pulled);
+}
+
+pub(super) fn backlog(reader: &mut Reader) -> Result<Box<Backlog>, Malformed> {
+    let (id, mut end, mut all_bytes) = (BacklogId(reader.u64()?), 0, 0_u64);
+    let runs = reader.list(5, |reader| {
+        let (first, count, bytes, since) =
+            (reader.u64()?, reader.u64()?, reader.u64()?, Timestamp(reader.u64()?));
+        let follows = end <= first && count > 0;
+        (end, all_bytes) = (first.saturating_add(count), all_bytes.saturating_add(bytes));
+        if !follows || end.max(all_bytes) >= COUNTED {
+            return Err(reader.malformed("the runs of a backlog do not ascend"));
+        }
+        Ok(BacklogRun { first, count, bytes, since, expires_by: reader.option(Reader::u64)?.map(Timestamp) })
+    })?;
+    let mut backlog = Box::new(Backlog::of_runs(id, runs));
+    (backlog.end, backlog.qos0_below) = (reader.u64()?, reader.u64()?);
+    (backlog.chain, backlog.is_pulled) = (reader.fixed_u64()?, reader.bool()?);
+    Ok(backlog)
+}
+
+pub(crate) fn put_measure(out: &mut Writer<'_>, BacklogMeasure { index, live, balance }: BacklogMeasure) {
+    [index.0, live, balance].into_iter().for_each(|number| out.u64(number));
+}
+
+pub(crate) fn measure(reader: &mut Reader) -> Result<BacklogMeasure, Malformed> {
+    Ok(BacklogMeasure { index: LogIndex(reader.u64()?), live: reader.u64()?, balance: reader.u64()? })
+}
+
+pub(super) fn put_room(out: &mut Writer<'_>, Room { backlogs, balance, measure, nodes }: &Room) {
+    out.u64(*backlogs);
+    out.u64(*balance);
+    put_measure(out, *measure);
+    out.length(nodes.len());
+    for (node, NodeRoom { disk, short_of_memory }) in nodes {
+        out.u64(node.0);
+        out.u64(*disk);
+        out.bool(*short_of_memory);
+    }
+}
+
+pub(super) fn room(reader: &mut Reader) -> Result<Room, Malformed> {
+    let (backlogs, balance, measure) = (reader.u64()?, reader.u64()?, measure(reader)?);
+    let nodes = reader.list(3, |reader| {
+        Ok((NodeId(reader.u64()?), NodeRoom { disk: reader.u64()?, short_of_memory: reader.bool()? }))
+    })?;
+    Ok(Room { backlogs, balance, measure, nodes: nodes.into_iter().collect() })
+}
+
+pub(crate) fn put_rule(out: &mut Writer<'_>, holder: &RuleHolder, rule: &QueueRule) {
+    let (kind, name) = match holder {
+        RuleHolder::User(name) => (USER, name),
+        RuleHolder::Session(client_id) => (SESSION, client_id),
+    };
+    out.u8(kind);
+    out.bytes(name.as_bytes());
+    let QueueRule { messages, bytes, age, when_full } = *rule;
+    for value in [messages, bytes, age.map(u64::from), when_full.map(u64::from)] {
+        out.option(value, Writer::u64);
+    }
+}
+
+pub(crate) fn rule(reader: &mut Reader) -> Result<(RuleHolder, QueueRule), Malformed> {
+    let holder = match (reader.u8()?, reader.string()?.detach()) {
+        (USER, name) => RuleHolder::User(name),
+        (SESSION, client_id) => RuleHolder::Session(client_id),
+        _ => return Err(reader.malformed("no such holder of a rule")),
+    };
+    let (messages, bytes, age) =
+        (reader.option(Reader::u64)?, reader.option(Reader::u64)?, reader.option(Reader::u32)?);
+    let when_full = reader.option(|reader| {
+        WhenQueueFull::of_number(reader.u64()?)
+            .ok_or_else(|| reader.malformed("no such rule for a full queue"))
+    })?;
+    Ok((holder, QueueRule { messages, bytes, age, when_full }))
+}
+
+pub(super) fn put_rules(rules: &QueueRules, out: &mut BytesMut) {
+    let out = &mut Writer::new(out);
+    out.u64(rules.changed_at.0);
+    out.length(rules.iter().len());
+    rules.iter().for_each(|(holder, rule)| put_rule(out, holder, rule));
+}
+
+pub(super) fn rules(bytes: Bytes) -> Result<QueueRules, Malformed> {
+    let mut reader = Reader::new("row of the rules for queues", bytes);
+    let rules = QueueRules::new(LogIndex(reader.u64()?), reader.list(6, rule)?);
+    reader.end().map(|()| rules)
+}
