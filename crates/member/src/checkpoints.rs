@@ -3,6 +3,9 @@
 //! A checkpoint is due after some bytes of log, not after some entries, since an entry has one command or thousands. It is also due after
 //! many changed sessions, since one batch holds them all in memory. The log behind a checkpoint is purged, except for the last bytes: a
 //! peer that was away for a short time catches up from them and needs no snapshot.
+//!
+//! A leader keeps more for a follower that is catching up. Otherwise the log behind a snapshot would be gone when the snapshot has
+//! arrived, and the follower would need one after the other for as long as the load lasts.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -20,6 +23,12 @@ const CHANGED: usize = 200_000;
 
 /// Bytes of log between two marks.
 const GRAIN: u64 = 1 << 20;
+
+/// Bytes of log that are kept for a follower, beyond those that are always kept. One that falls further behind is slower than the load.
+const KEPT_FOR_FOLLOWERS: u64 = 1 << 30;
+
+/// No log is kept for a follower that is silent for this long: several heartbeats, and a slow sync.
+const SILENCE: Duration = Duration::from_secs(2);
 
 /// Follows the applied entries.
 #[derive(Debug, Default)]
@@ -68,29 +77,41 @@ impl CheckpointRule {
         }
         let is_hasty = config.weaknesses.has(Weakness::PurgeBeforeCheckpoint);
         let checkpoint = if is_hasty { Some(applied) } else { report.checkpoint };
-        let upto = checkpoint.and_then(|index| self.purge_to(index.0, config.log_kept)).map(LogIndex);
+        let upto = checkpoint
+            .and_then(|index| self.purge_to(index.0, config.log_kept, slowest(report)))
+            .map(LogIndex);
         outputs.extend(upto.filter(|upto| report.purged < *upto).map(Output::Purge));
         if core::mem::replace(&mut self.seen, applied).0 + 1 < applied.0 { CHECK_INTERVAL } else { IDLE_TICK }
     }
 
     /// The entry up to which the log can be purged if `kept` bytes behind entry `checkpoint` are to stay. Entries that were applied
-    /// before this start stay until that many bytes have followed.
-    fn purge_to(&mut self, checkpoint: u64, kept: u64) -> Option<u64> {
-        if kept == 0 {
-            self.marks.clear();
+    /// before this start stay until that many bytes have followed. So do the entries after `reached`, within bounds.
+    fn purge_to(&mut self, checkpoint: u64, kept: u64, reached: Option<LogIndex>) -> Option<u64> {
+        let reached = reached.map_or(u64::MAX, |reached| reached.0);
+        if kept == 0 && checkpoint <= reached {
+            self.marks.retain(|(index, _)| *index > checkpoint);
             return Some(checkpoint);
         }
         let (_, upto) = self.marks.iter().rfind(|(index, _)| *index <= checkpoint)?;
         let limit = upto.checked_sub(kept)?;
-        core::iter::from_fn(|| self.marks.pop_front_if(|(_, bytes)| *bytes <= limit))
-            .last()
-            .map(|(index, _)| index)
+        let may_go = |(index, bytes): &mut (u64, u64)| {
+            *bytes <= limit && (*index <= reached || limit - *bytes >= KEPT_FOR_FOLLOWERS)
+        };
+        core::iter::from_fn(|| self.marks.pop_front_if(may_go)).last().map(|(index, _)| index)
     }
+}
+
+/// How far the slowest follower is that the log can still serve. Disk that is short is not spent on it.
+fn slowest(report: &Report) -> Option<LogIndex> {
+    let answering = report.followers.iter().filter(|follower| follower.silent < SILENCE);
+    let served = answering.map(|follower| follower.reached).filter(|reached| *reached >= report.purged);
+    served.min().filter(|_| !report.is_short_of_disk)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::FollowerReport;
 
     #[test]
     fn the_log_behind_the_checkpoint_keeps_the_wanted_bytes() {
@@ -98,14 +119,42 @@ mod tests {
         for index in 1..=100 {
             marks.applied(LogIndex(index), GRAIN, 0);
         }
-        assert_eq!(marks.purge_to(50, 10 * GRAIN), Some(40));
-        assert_eq!(marks.purge_to(50, 10 * GRAIN), None, "that far it was purged before");
-        assert_eq!(marks.purge_to(60, 100 * GRAIN), None, "less was applied than is to be kept");
-        assert_eq!(marks.purge_to(100, 10 * GRAIN), Some(90));
+        assert_eq!(marks.purge_to(50, 10 * GRAIN, None), Some(40));
+        assert_eq!(marks.purge_to(50, 10 * GRAIN, None), None, "that far it was purged before");
+        assert_eq!(marks.purge_to(60, 100 * GRAIN, None), None, "less was applied than is to be kept");
+        assert_eq!(marks.purge_to(100, 10 * GRAIN, None), Some(90));
         for index in 101..=1000 {
             marks.applied(LogIndex(index), GRAIN / 100, 0);
         }
         assert!(marks.marks.len() < 30, "small entries share a mark");
-        assert_eq!(marks.purge_to(500, 0), Some(500), "nothing is to be kept");
+        assert_eq!(marks.purge_to(500, 0, None), Some(500), "nothing is to be kept");
+    }
+
+    #[test]
+    fn the_log_stays_for_a_follower_up_to_a_bound() {
+        for kept in [0, 10] {
+            let mut marks = CheckpointRule::default();
+            for index in 1..=2000 {
+                marks.applied(LogIndex(index), GRAIN, 0);
+            }
+            let mut purge =
+                |checkpoint, reached| marks.purge_to(checkpoint, kept * GRAIN, Some(LogIndex(reached)));
+            assert_eq!(purge(500, 20), Some(20));
+            assert_eq!(purge(1000, 20), None);
+            assert_eq!(purge(1000, 300), Some(300), "it catches up");
+            assert_eq!(purge(1500, 300), Some(1500 - kept - 1024), "it is too slow");
+            assert_eq!(purge(1500, 1600), Some(1500 - kept));
+        }
+    }
+
+    #[test]
+    fn only_a_follower_that_answers_and_can_use_the_log_keeps_it() {
+        let follower = |(reached, silent)| FollowerReport { reached: LogIndex(reached), silent };
+        let followers = [(9, Duration::ZERO), (10, SILENCE), (30, Duration::ZERO), (40, Duration::ZERO)];
+        let mut report =
+            Report { purged: LogIndex(10), followers: followers.map(follower).into(), ..Report::default() };
+        assert_eq!(slowest(&report), Some(LogIndex(30)));
+        report.is_short_of_disk = true;
+        assert_eq!(slowest(&report), None);
     }
 }

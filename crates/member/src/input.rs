@@ -107,6 +107,19 @@ pub struct Report {
     pub awaited: Option<Serving>,
     /// All members, if this node leads.
     pub members: Vec<MemberReport>,
+    /// How far the other members are, if this node leads. A member may be listed twice: with its log, and with a snapshot.
+    pub followers: Vec<FollowerReport>,
+    /// Whether a node of the cluster is short of disk.
+    pub is_short_of_disk: bool,
+}
+
+/// The place in the log from which a follower goes on.
+#[derive(Clone, Copy, Debug)]
+pub struct FollowerReport {
+    /// The last entry that it has, or that it will have with the snapshot that is under way.
+    pub reached: LogIndex,
+    /// How long ago it answered. It is zero while a snapshot is under way.
+    pub silent: Duration,
 }
 
 /// A member as its leader sees it.

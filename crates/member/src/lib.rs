@@ -43,7 +43,7 @@ mod window;
 
 pub use cluster_queue::CLUSTER_COMMANDS;
 pub use config::Config;
-pub use input::{AppliedEntry, Input, MemberReport, Report};
+pub use input::{AppliedEntry, FollowerReport, Input, MemberReport, Report};
 pub use last_words::{LAST_WORDS, PeerAnswer, Ticket};
 pub use leader::queues::StreamId;
 pub use leader::upgrade::next_behaviour;

@@ -76,6 +76,9 @@ impl Driver {
                 self.follow_leadership();
                 member.feed(Input::Check(&report::read(&self.formed, &self.gates)?));
                 self.undelivered.lock().write_due();
+                if self.formed.peers.transfers.wants_checkpoint() {
+                    self.perform(Output::Checkpoint, &mut work).await?;
+                }
             }
             let room = work.stream.as_ref().map_or(0, |(requests, _)| requests.capacity());
             let rest = member.turn(room, &mut outputs);

@@ -45,6 +45,7 @@ pub(crate) struct StateNumbers {
     pub(crate) maximum_inflight: AtomicU16,
     pub(crate) drops_denied_wills: AtomicBool,
     pub(crate) events: AtomicBool,
+    pub(crate) is_short_of_disk: AtomicBool,
 }
 
 impl View {
@@ -88,6 +89,7 @@ impl View {
             .drops_denied_wills
             .store(broker.settings().when_will_denied == WhenWillDenied::Drop, Ordering::Relaxed);
         numbers.events.store(broker.settings().events, Ordering::Relaxed);
+        numbers.is_short_of_disk.store(broker.is_short_of_disk(), Ordering::Relaxed);
         let has_links = broker.link_count() > 0;
         self.has_links.send_if_modified(|known| std::mem::replace(known, has_links) != has_links);
         if !self.roster.read().is_of(applier) {

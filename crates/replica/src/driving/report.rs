@@ -6,7 +6,7 @@ use std::time::Duration;
 use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver;
 use quartet_broker::{LogIndex, NEWEST_BEHAVIOUR, NodeId};
-use quartet_member::{MemberReport, Report};
+use quartet_member::{FollowerReport, MemberReport, Report};
 
 use crate::formed::Formed;
 use crate::proposing::gates::Gates;
@@ -25,14 +25,21 @@ pub(super) fn read(formed: &Formed, gates: &Gates) -> Result<Report, Error> {
     let is_alone = metrics.membership_config.voter_ids().count() == 1;
     let acked =
         if is_alone { Some(Duration::ZERO) } else { metrics.last_quorum_acked.map(|acked| acked.elapsed()) };
+    let silent = |node: &u64| Some(metrics.heartbeat.as_ref()?.get(node)?.as_ref()?.elapsed());
     let member = |(node, _): (&u64, _)| MemberReport {
         node: NodeId(*node),
-        silent: metrics.heartbeat.as_ref().and_then(|heard| Some(heard.get(node)?.as_ref()?.elapsed())),
+        silent: silent(node),
         behaviour: match *node == formed.identity.node_id {
             true => Some(NEWEST_BEHAVIOUR),
             false => formed.peers.peer_check.release_of(NodeId(*node)).map(|release| release.behaviour),
         },
     };
+    let others = metrics.replication.iter().flatten().filter(|(node, _)| **node != formed.identity.node_id);
+    let by_log = others.filter_map(|(node, matched)| {
+        Some(FollowerReport { reached: LogIndex(matched.as_ref()?.index), silent: silent(node)? })
+    });
+    let by_snapshot = formed.peers.transfers.under_way().into_iter();
+    let by_snapshot = by_snapshot.map(|reached| FollowerReport { reached, silent: Duration::ZERO });
     let committed = metrics.local_committed.map_or(0, |committed| committed.index);
     Ok(Report {
         led: acked.filter(|_| own).into_iter().chain(heard).min(),
@@ -41,6 +48,8 @@ pub(super) fn read(formed: &Formed, gates: &Gates) -> Result<Report, Error> {
         checkpoint,
         purged: LogIndex(metrics.purged.map_or(0, |purged| purged.index)),
         awaited,
+        followers: by_log.chain(by_snapshot).collect(),
+        is_short_of_disk: formed.view.numbers.is_short_of_disk.load(Ordering::Relaxed),
         members: metrics.membership_config.membership().nodes().filter(|_| own).map(member).collect(),
     })
 }

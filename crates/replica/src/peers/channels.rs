@@ -13,6 +13,7 @@ use tonic::{Request, Response, Status};
 
 use super::peer_identity::{PeerCheck, PeerIdentity, outdated, stale_boot};
 use super::proto::peer_client::PeerClient;
+use super::transfers::Transfers;
 use crate::Error;
 use crate::config::Config;
 use crate::counters::Counters;
@@ -46,6 +47,7 @@ const REDIAL: Duration = Duration::from_secs(2);
 pub(crate) struct Peers {
     pub(crate) peer_check: Arc<PeerCheck>,
     pub(crate) counters: Arc<Counters>,
+    pub(crate) transfers: Transfers,
     roster: Arc<RwLock<Roster>>,
     /// Called when peers report that this node has the wrong disk.
     on_wrong_disk: Box<dyn Fn(Error) + Send + Sync>,
@@ -79,6 +81,7 @@ impl Peers {
         Self {
             peer_check,
             counters,
+            transfers: Transfers::default(),
             roster,
             on_wrong_disk,
             dial: Arc::clone(&config.dial),

@@ -21,7 +21,7 @@ use openraft::raft::{
     VoteRequest, VoteResponse,
 };
 use openraft::type_config::alias::SnapshotOf;
-use quartet_broker::NodeId;
+use quartet_broker::{LogIndex, NodeId};
 use quartet_raft_log::codec::encode_stored_membership;
 use quartet_raft_log::{LogId, MemberRecord, TypeConfig, Vote};
 use tokio_stream::wrappers::ReceiverStream;
@@ -170,6 +170,8 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         let send = async {
             let mut client = self.channels()?.snapshot.clone();
+            let last = LogIndex(snapshot.meta.last_log_id.map_or(0, |last| last.index));
+            let _transfer = self.peers.transfers.begin(self.node, last);
             let CheckpointData::Own(database) = snapshot.snapshot else {
                 return Err(Status::internal("a snapshot that is not this node's own"));
             };

@@ -1,0 +1,58 @@
+//! The snapshots that this leader is sending. The log behind them must stay.
+
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use quartet_broker::{LogIndex, NodeId};
+
+/// A transfer counts for this long after its end: until Raft reports the follower's new position, and the follower answers again.
+const AFTERWARDS: Duration = Duration::from_secs(5);
+
+#[derive(Default)]
+pub(crate) struct Transfers {
+    /// For each member: the last entry of its snapshot, and when the transfer ended.
+    by_node: Mutex<HashMap<NodeId, (LogIndex, Option<Instant>)>>,
+    /// A receiver has files that are too new for this node's checkpoint.
+    wants_checkpoint: AtomicBool,
+}
+
+/// A transfer is under way until this is dropped.
+pub(crate) struct Transfer<'a> {
+    transfers: &'a Transfers,
+    node: NodeId,
+    last: LogIndex,
+}
+
+impl Transfers {
+    pub(crate) fn begin(&self, node: NodeId, last: LogIndex) -> Transfer<'_> {
+        self.by_node.lock().insert(node, (last, None));
+        Transfer { transfers: self, node, last }
+    }
+
+    /// The last entry of each snapshot.
+    pub(crate) fn under_way(&self) -> Vec<LogIndex> {
+        let mut by_node = self.by_node.lock();
+        by_node.retain(|_, (_, ended)| ended.is_none_or(|ended| ended.elapsed() < AFTERWARDS));
+        by_node.values().map(|(last, _)| *last).collect()
+    }
+
+    pub(crate) fn ask_for_checkpoint(&self) {
+        self.wants_checkpoint.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether a checkpoint was asked for since the last call.
+    pub(crate) fn wants_checkpoint(&self) -> bool {
+        self.wants_checkpoint.swap(false, Ordering::Relaxed)
+    }
+}
+
+impl Drop for Transfer<'_> {
+    fn drop(&mut self) {
+        let mut by_node = self.transfers.by_node.lock();
+        if let Some((_, ended)) = by_node.get_mut(&self.node).filter(|(last, _)| *last == self.last) {
+            *ended = Some(Instant::now());
+        }
+    }
+}
