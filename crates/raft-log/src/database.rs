@@ -1,14 +1,15 @@
 //! The RocksDB database of the log: its options, its reads, and the translation of its errors.
 //!
-//! Most entries are written only once. An entry goes to the write-ahead log, and a second time to a table file if it is still there when
-//! its memtable is flushed. So the memtable is large, and it is flushed right after a purge: 1.4 bytes reach the disk for each byte of
-//! entries, not 2.4.
+//! An entry goes to the write-ahead log, and a second time to a table file if it is still there when its memtable is flushed. So a
+//! memtable is flushed right after a purge. With one that is twice as large as the log, 1.4 bytes reach the disk for each byte of
+//! entries. With the default, which saves memory, it is about 2.4. No commit waits for the second write.
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use rocksdb::{
-    ColumnFamily, ColumnFamilyDescriptor, DB, DBCompressionType, DBRecoveryMode, ErrorKind, FlushOptions,
-    IteratorMode, Options, ReadOptions, WriteBatch, WriteOptions,
+    BlockBasedIndexType, BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, DB,
+    DBCompressionType, DBRecoveryMode, ErrorKind, FlushOptions, IteratorMode, Options, ReadOptions,
+    WriteBatch, WriteOptions,
     properties::{self, PropName},
 };
 
@@ -26,6 +27,8 @@ const WRITE_BUFFERS: i32 = 2;
 const RECYCLED_WALS: usize = 1;
 /// Memtable size for a database that is hardly written.
 const FEW_BYTES: usize = 1 << 20;
+/// The cache holds little more than indexes: entries on disk are read once.
+const CACHE_BYTES: usize = 2 << 20;
 /// Files at level 0 that start a compaction. It removes purged entries.
 const LEVEL0_FILES: i32 = 4;
 /// With more files, compaction is behind. RocksDB slows down writes from 20 files on.
@@ -64,14 +67,29 @@ fn options() -> Options {
     options
 }
 
+/// Options for table files whose blocks and indexes share one cache of `bytes`. By default RocksDB keeps the index of every open file
+/// in memory, which grows with the data.
+#[must_use]
+pub fn bounded_tables(bytes: usize) -> BlockBasedOptions {
+    let mut tables = BlockBasedOptions::default();
+    tables.set_block_cache(&Cache::new_lru_cache(bytes));
+    tables.set_cache_index_and_filter_blocks(true);
+    // In parts, so that one read does not load the whole index of a file.
+    tables.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
+    tables
+}
+
 fn families(memtable_bytes: usize) -> [ColumnFamilyDescriptor; 2] {
+    let tables = bounded_tables(CACHE_BYTES);
     let mut log = Options::default();
+    log.set_block_based_table_factory(&tables);
     // Payloads are small or already compressed, and old entries are rarely read.
     log.set_compression_type(DBCompressionType::None);
     log.set_write_buffer_size(memtable_bytes);
     log.set_max_write_buffer_number(WRITE_BUFFERS);
     log.set_level_zero_file_num_compaction_trigger(LEVEL0_FILES);
     let mut meta = Options::default();
+    meta.set_block_based_table_factory(&tables);
     meta.set_max_write_buffer_number(WRITE_BUFFERS);
     [ColumnFamilyDescriptor::new(LOG, log), ColumnFamilyDescriptor::new(META, meta)]
 }

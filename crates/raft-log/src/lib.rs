@@ -58,6 +58,7 @@ mod writer;
 pub use batch::Batch;
 pub use config::Config;
 pub use consistent_open::open_consistently;
+pub use database::bounded_tables;
 pub use directory::format;
 pub use durations::{DURATION_BOUNDS, DurationCounts, DurationHistogram};
 pub use error::Error;

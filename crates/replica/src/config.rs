@@ -2,6 +2,8 @@
 //!
 //! The settings that `apply` reads are replicated. [`Config::settings`] is only proposed when the cluster is formed.
 
+mod memory;
+
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,6 +13,7 @@ use quartet_raft_log::TestSwitch;
 
 use crate::Error;
 use crate::dial::{Dial, PlainDial};
+pub(crate) use memory::MemoryShares;
 
 /// One of the nodes that form the cluster. Its Raft id is its position in the list, from 1.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -77,6 +80,8 @@ pub struct Limits {
     pub grpc_message: usize,
     /// Largest gRPC message that a node of release 0.2.0 with the same configuration accepts.
     pub older_message: usize,
+    /// The node's memory mark, in bytes. Buffers and caches take at most their share of it, whatever the other limits say.
+    pub memory: u64,
     /// Bytes of commands that this node may have proposed and not yet applied.
     pub window: usize,
     /// Bytes of messages in memory, besides those that no checkpoint has written yet. Beyond it the oldest messages are kept on disk
@@ -204,11 +209,12 @@ impl Default for Limits {
             entries_in_flight: 4,
             grpc_message: LARGEST_MESSAGE,
             older_message: 16 << 20,
+            memory: u64::MAX,
             window: 64 << 20,
             // 200,000 small messages at once. A healthy peer receives them within a second.
             qos0_queue: 32 << 20,
             message_memory: 512 << 20,
-            log_memory: 256 << 20,
+            log_memory: 32 << 20,
         }
     }
 }

@@ -9,7 +9,6 @@ pub(crate) mod checkpoint;
 pub(crate) mod data_directory;
 pub(crate) mod divergence;
 pub(crate) mod inspect;
-mod memtable;
 pub(crate) mod new_cluster;
 pub(crate) mod recovery;
 pub(crate) mod stale;

@@ -16,7 +16,7 @@ use quartet_member::Member;
 
 use crate::applying::performer::Performer;
 use crate::applying::state_machine::StateMachine;
-use crate::config::{Config, Timing};
+use crate::config::{Config, MemoryShares, Timing};
 use crate::counters::Counters;
 use crate::disk::data_directory::{self, Disk, Reach};
 use crate::disk::{blocking, stale};
@@ -67,7 +67,7 @@ impl Parts {
         Self {
             fate: Fate::new(Arc::clone(&view)),
             applier: Arc::new(Mutex::new(Applier::new(0))),
-            inlet: Arc::new(Inlet::new(config.limits.window, Arc::clone(&counters))),
+            inlet: Arc::new(Inlet::new(MemoryShares::of(&config).window, Arc::clone(&counters))),
             gates: Arc::new(Gates::new(config.access_list)),
             config: Arc::new(config),
             counters,

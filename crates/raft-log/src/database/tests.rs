@@ -91,7 +91,7 @@ async fn written_for_each_byte(kept: usize, memtable_bytes: usize) -> f64 {
     ratio
 }
 
-/// The sizes are those of a node divided by sixteen. More than half of the entries are written twice only if the memtable is flushed too
+/// With a memtable of twice the largest log, more than half of the entries are written twice only if the memtable is flushed too
 /// early.
 #[tokio::test]
 #[expect(clippy::print_stdout, reason = "the figures, with --nocapture")]

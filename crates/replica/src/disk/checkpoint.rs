@@ -43,6 +43,7 @@ use quartet_broker::{Message, MessageHandle};
 use quartet_raft_log::TypeConfig;
 
 use crate::Error;
+use crate::config::MemoryShares;
 use crate::counters::Counters;
 use crate::state::Applier;
 pub(crate) use database::{Database, RowFamily};
@@ -79,6 +80,7 @@ pub(crate) struct Checkpoints {
     counters: Arc<Counters>,
     /// For tests: read each checkpoint back.
     verify: bool,
+    memory: MemoryShares,
     /// Locked while a checkpoint is written or read back, and while the database is replaced.
     writing: Mutex<()>,
     current: Mutex<CurrentDatabase>,
@@ -103,20 +105,21 @@ impl Checkpoints {
         cluster_id: u128,
         counters: Arc<Counters>,
         verify: bool,
+        memory: MemoryShares,
     ) -> Result<(Self, Applier), Error> {
         fs::create_dir_all(dir).map_err(|error| failed(dir, "making the directory", &error))?;
         let number = directory::current(dir)?;
         let (mut database, mut applier, mut head) = (None, Applier::new(cluster_id), None);
         if let Some(number) = number {
             directory::remove_others(dir, number)?;
-            let opened = Database::open(&directory::database(dir, number))?;
+            let opened = Database::open(&directory::database(dir, number), memory)?;
             (applier, head) = load(&opened, cluster_id)?;
             database = Some(Arc::new(opened));
         }
         let current = Mutex::new(CurrentDatabase { database, head });
         let next = AtomicU64::new(number.unwrap_or(0) + 1);
         let (dir, writing) = (dir.to_owned(), Mutex::new(()));
-        Ok((Self { dir, cluster_id, counters, verify, writing, current, next }, applier))
+        Ok((Self { dir, cluster_id, counters, verify, memory, writing, current, next }, applier))
     }
 
     /// The database in use. It is created if there is none.
@@ -128,7 +131,7 @@ impl Checkpoints {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         // The name is written first: a database without one cannot come from a crash.
         directory::switch(&self.dir, number)?;
-        let database = Arc::new(Database::open(&directory::database(&self.dir, number))?);
+        let database = Arc::new(Database::open(&directory::database(&self.dir, number), self.memory)?);
         current.database = Some(Arc::clone(&database));
         Ok(database)
     }
@@ -189,7 +192,7 @@ impl Checkpoints {
     fn incoming(&self, cluster_id: Option<u128>) -> Result<IncomingCheckpoint, Error> {
         self.made()?;
         let number = self.next.fetch_add(1, Ordering::Relaxed);
-        IncomingCheckpoint::create(directory::database(&self.dir, number), number, cluster_id)
+        IncomingCheckpoint::create(directory::database(&self.dir, number), number, cluster_id, self.memory)
     }
 
     /// Replaces the database in use by a received one, and returns its state. Blocks.

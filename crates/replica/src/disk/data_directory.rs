@@ -21,11 +21,10 @@ use openraft::storage::RaftLogStorage;
 use quartet_raft_log::{Identity, OpenedLog, RaftLog};
 
 use crate::Error;
-use crate::config::Config;
+use crate::config::{Config, MemoryShares};
 use crate::counters::Counters;
 use crate::disk::checkpoint::Checkpoints;
 use crate::disk::divergence::DivergenceMark;
-use crate::disk::memtable::memtable_bytes;
 use crate::error::REBUILD;
 use crate::state::{Applier, TestHooks};
 
@@ -241,7 +240,9 @@ pub(crate) fn open(config: &Config, counters: &Arc<Counters>) -> Result<Option<D
     finish_recovery(config)?;
     let checkpoints = checkpoint_dir(config);
     let mut log = quartet_raft_log::Config::new(log_dir(config));
-    log.memtable_bytes = memtable_bytes(config);
+    let memory = MemoryShares::of(config);
+    (log.memtable_bytes, log.tail_bytes, log.queue_bytes) =
+        (memory.log_memtable, memory.log_tail, memory.log_queue);
     let OpenedLog { identity, log } = match quartet_raft_log::open(&log) {
         Ok(opened) => opened,
         Err(quartet_raft_log::Error::NotFormatted { .. }) => {
@@ -264,8 +265,8 @@ pub(crate) fn open(config: &Config, counters: &Arc<Counters>) -> Result<Option<D
     }
     let verify = config.verify_checkpoints;
     let (checkpoints, mut applier) =
-        Checkpoints::open(&checkpoints, identity.cluster_id, Arc::clone(counters), verify)?;
-    applier.message_memory = config.limits.message_memory;
+        Checkpoints::open(&checkpoints, identity.cluster_id, Arc::clone(counters), verify, memory)?;
+    applier.message_memory = memory.messages;
     applier.poisoned = Arc::new(log.poisoned()?.into_iter().collect());
     let topic = |hook: &Option<String>| hook.as_deref().map(Arc::from);
     applier.hooks = TestHooks {

@@ -22,7 +22,7 @@ use quartet_raft_log::{Identity, MemberRecord, StoredMembership};
 
 use super::contents::{BackupContents, BackupExaminer};
 use crate::Error;
-use crate::config::{Config, Seed};
+use crate::config::{Config, MemoryShares, Seed};
 use crate::disk::checkpoint::{CheckpointSource, Checkpoints, meta};
 use crate::disk::{blocking, data_directory, new_cluster};
 use crate::state::Applier;
@@ -86,7 +86,13 @@ fn check(config: &Config) -> Result<(), Error> {
 fn write(config: &Config, backup: impl Read) -> Result<RestoredCluster, Error> {
     let dir = data_directory::checkpoints_below(&new_cluster::begin(config)?);
     let cluster_id = rand::random();
-    let (checkpoints, _) = Checkpoints::open(&dir, cluster_id, Arc::default(), config.verify_checkpoints)?;
+    let (checkpoints, _) = Checkpoints::open(
+        &dir,
+        cluster_id,
+        Arc::default(),
+        config.verify_checkpoints,
+        MemoryShares::of(config),
+    )?;
     let (contents, mut applier) = read(&checkpoints, backup)?;
     let own = new_cluster::free_id(&applier);
     let closed = new_cluster::members(&applier);

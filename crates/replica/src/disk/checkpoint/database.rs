@@ -18,6 +18,7 @@ use rocksdb::{
 
 use super::held_files::HeldFiles;
 use crate::Error;
+use crate::config::MemoryShares;
 use crate::disk::checkpoint::CheckpointHead;
 use crate::error::REBUILD;
 use crate::state::Applier;
@@ -27,10 +28,8 @@ const MESSAGES: &str = "messages";
 
 /// Bytes that may stay in memtables after a checkpoint. An idle node would keep them for ever.
 const KEPT_BYTES: u64 = 4 << 20;
-/// Size of a memtable: a snapshot that is received makes few files.
-const WRITE_BUFFER_BYTES: usize = 32 << 20;
 /// Maximum bytes of RocksDB's write-ahead log that a restart has to replay.
-const WAL_BYTES: u64 = 256 << 20;
+const WAL_BYTES: u64 = 32 << 20;
 /// Bytes written in the background between two syncs, so that a sync of the Raft log does not wait for a gigabyte.
 const SYNC_EVERY: u64 = 1 << 20;
 /// Messages from this size on are in blob files, and are not copied when rows are merged.
@@ -97,13 +96,16 @@ fn options() -> Options {
     options
 }
 
-fn families() -> [ColumnFamilyDescriptor; 2] {
+fn families(memory: MemoryShares) -> [ColumnFamilyDescriptor; 2] {
+    let tables = quartet_raft_log::bounded_tables(memory.block_cache);
     let mut state = Options::default();
+    state.set_block_based_table_factory(&tables);
     state.set_compression_type(DBCompressionType::Lz4);
-    state.set_write_buffer_size(WRITE_BUFFER_BYTES);
+    state.set_write_buffer_size(memory.checkpoint_memtable);
     let mut messages = Options::default();
     messages.set_compression_type(DBCompressionType::None);
-    messages.set_write_buffer_size(WRITE_BUFFER_BYTES);
+    messages.set_write_buffer_size(memory.checkpoint_memtable);
+    messages.set_block_based_table_factory(&tables);
     messages.set_enable_blob_files(true);
     messages.set_min_blob_size(BLOB_BYTES);
     messages.set_enable_blob_gc(true);
@@ -112,8 +114,8 @@ fn families() -> [ColumnFamilyDescriptor; 2] {
 
 impl Database {
     /// Opens the database, or creates an empty one. The replay checks whether the Raft log allows an empty state.
-    pub(crate) fn open(path: &Path) -> Result<Self, Error> {
-        let db = DB::open_cf_descriptors(&options(), path, families())
+    pub(crate) fn open(path: &Path, memory: MemoryShares) -> Result<Self, Error> {
+        let db = DB::open_cf_descriptors(&options(), path, families(memory))
             .map_err(|error| explain(path, "opening it", &error))?;
         Ok(Self { db, path: path.to_owned(), _held: None })
     }
@@ -129,7 +131,7 @@ impl Database {
             .inspect_err(|error| tracing::debug!(%error, "files are not held open"))
             .ok();
         let at = held.as_ref().map_or(path, HeldFiles::path);
-        let db = DB::open_cf_descriptors_read_only(&options, at, families(), false)
+        let db = DB::open_cf_descriptors_read_only(&options, at, families(MemoryShares::default()), false)
             .map_err(|error| explain(path, "reading it", &error))?;
         Ok(Self { db, path: path.to_owned(), _held: held })
     }

@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use super::database::Database;
 use super::stream::SnapshotReader;
 use crate::Error;
+use crate::config::MemoryShares;
 use crate::disk::checkpoint::CheckpointHead;
 use crate::state::Applier;
 
@@ -85,9 +86,14 @@ impl ReceivedCheckpoint {
 }
 
 impl IncomingCheckpoint {
-    pub(super) fn create(path: PathBuf, number: u64, cluster_id: Option<u128>) -> Result<Self, Error> {
+    pub(super) fn create(
+        path: PathBuf,
+        number: u64,
+        cluster_id: Option<u128>,
+        memory: MemoryShares,
+    ) -> Result<Self, Error> {
         let place = ReceivingDirectory { number, path: path.clone(), adopted: false };
-        let database = Some(Database::open(&path)?);
+        let database = Some(Database::open(&path, memory)?);
         Ok(Self { database, place, cluster_id, reader: SnapshotReader::default() })
     }
 

@@ -157,7 +157,7 @@ impl Living {
 }
 
 fn open(dir: &Path) -> (Checkpoints, Applier) {
-    Checkpoints::open(dir, CLUSTER, Arc::default(), true).unwrap()
+    Checkpoints::open(dir, CLUSTER, Arc::default(), true, MemoryShares::default()).unwrap()
 }
 
 /// The directory as a crash would leave it. An old database may be removed meanwhile, so what has vanished is left out.
@@ -392,14 +392,18 @@ fn a_database_without_its_file_or_of_another_cluster_is_refused() {
     let (checkpoints, _) = open(dir.path());
     Living::new().checkpoint(&checkpoints);
     drop(checkpoints);
-    let other = Checkpoints::open(dir.path(), CLUSTER + 1, Arc::default(), true).err().unwrap();
+    let other = Checkpoints::open(dir.path(), CLUSTER + 1, Arc::default(), true, MemoryShares::default())
+        .err()
+        .unwrap();
     assert!(other.to_string().contains("is of cluster"), "{other}");
     for harm in [
         |path: &Path| fs::write(path, "quartet 1 9 00000000\n").unwrap(),
         |path: &Path| fs::remove_file(path).unwrap(),
     ] {
         harm(&dir.path().join("CURRENT"));
-        let error = Checkpoints::open(dir.path(), CLUSTER, Arc::default(), true).err().unwrap();
+        let error = Checkpoints::open(dir.path(), CLUSTER, Arc::default(), true, MemoryShares::default())
+            .err()
+            .unwrap();
         assert!(error.to_string().contains("CURRENT") && error.to_string().contains("rebuild"), "{error}");
     }
 }
@@ -489,7 +493,8 @@ fn a_whole_state_is_written_into_a_new_directory() {
 fn a_state_of_a_newer_behaviour_is_not_served() {
     let dir = tempfile::tempdir().unwrap();
     let mut living = Living::new();
-    let checkpoints = Checkpoints::open(dir.path(), CLUSTER, Arc::default(), false).unwrap().0;
+    let checkpoints =
+        Checkpoints::open(dir.path(), CLUSTER, Arc::default(), false, MemoryShares::default()).unwrap().0;
     living.apply(ClusterCommand::Upgrade(Upgrade { behaviour: NEWEST_BEHAVIOUR }));
     living.checkpoint(&checkpoints);
     living.is(&checkpoints.load_newest().unwrap());
@@ -497,7 +502,7 @@ fn a_state_of_a_newer_behaviour_is_not_served() {
     living.apply(ClusterCommand::Upgrade(Upgrade { behaviour: NEWEST_BEHAVIOUR + 1 }));
     living.checkpoint(&checkpoints);
     drop(checkpoints);
-    let opened = Checkpoints::open(dir.path(), CLUSTER, Arc::default(), false);
+    let opened = Checkpoints::open(dir.path(), CLUSTER, Arc::default(), false, MemoryShares::default());
     assert!(
         matches!(opened.map(|_| ()), Err(Error::Outdated { needed, .. }) if needed == NEWEST_BEHAVIOUR + 1)
     );

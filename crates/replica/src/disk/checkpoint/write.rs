@@ -10,6 +10,7 @@ use quartet_broker::{Changes, Message, MessageHandle};
 use super::database::{CheckpointBatch, Database};
 use super::{Checkpoints, Meta, directory, failed, meta};
 use crate::Error;
+use crate::config::MemoryShares;
 use crate::disk::checkpoint::CheckpointHead;
 use crate::state::Applier;
 
@@ -180,7 +181,7 @@ pub(crate) fn write_whole(
 ) -> Result<(), Error> {
     std::fs::create_dir_all(dir).map_err(|error| failed(dir, "making the directory", &error))?;
     directory::switch(dir, 1)?;
-    let database = Database::open(&directory::database(dir, 1))?;
+    let database = Database::open(&directory::database(dir, 1), MemoryShares::default())?;
     let mut batch = database.batch();
     applier.broker.all_rows().drain(|change| batch.change(&change));
     for handle in applier.broker.messages() {

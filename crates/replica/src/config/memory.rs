@@ -1,0 +1,83 @@
+//! How the node's memory is divided among the buffers and caches of its replica.
+
+use super::{Config, SMALLEST_WINDOW};
+
+/// The sizes in force, in bytes. With the defaults, those of the disk add up to about 170 MiB at their peak.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct MemoryShares {
+    /// Commands that are proposed and not yet applied.
+    pub(crate) window: usize,
+    /// Messages at the heads of queues.
+    pub(crate) messages: u64,
+    /// One memtable of the log. There are two while one is flushed.
+    pub(crate) log_memtable: usize,
+    /// The newest entries of the log.
+    pub(crate) log_tail: usize,
+    /// Entries that wait for the disk.
+    pub(crate) log_queue: usize,
+    /// One memtable of the checkpoints' database. Each of its two families has up to two.
+    pub(crate) checkpoint_memtable: usize,
+    /// That database's cache of blocks and indexes.
+    pub(crate) block_cache: usize,
+    /// Items and messages of backlogs that no checkpoint has written. Beyond it a checkpoint is due, and at twice as much `apply` waits.
+    pub(crate) unwritten_backlog: u64,
+}
+
+impl MemoryShares {
+    pub(crate) fn of(config: &Config) -> Self {
+        let limits = &config.limits;
+        // A part of the mark, but not so little that RocksDB makes a file for every few writes.
+        let share = |part: u64, usual: u64| (limits.memory / part).min(usual).max(1 << 20);
+        let size = |bytes: u64| usize::try_from(bytes).unwrap_or(usize::MAX);
+        let log = quartet_raft_log::Config::new("");
+        // More than twice the largest log would never be used.
+        let largest_log = config.log_kept.saturating_add(config.checkpoint_bytes);
+        let log_memtable = largest_log.saturating_mul(2).max(16 << 20).min(limits.log_memory);
+        Self {
+            window: limits.window.min(size(limits.memory / 8).max(SMALLEST_WINDOW)),
+            messages: limits.message_memory.min(limits.memory / 8),
+            log_memtable: size(share(16, log_memtable)),
+            log_tail: size(share(32, log.tail_bytes as u64)),
+            log_queue: size(share(16, log.queue_bytes as u64)),
+            checkpoint_memtable: size(share(64, 8 << 20)),
+            block_cache: size(share(64, 8 << 20)),
+            unwritten_backlog: share(32, 16 << 20),
+        }
+    }
+}
+
+impl Default for MemoryShares {
+    fn default() -> Self {
+        Self::of(&Config::new("", "", Vec::new()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The most that the disk's buffers and caches hold at once.
+    fn peak(shares: MemoryShares) -> u64 {
+        let MemoryShares { log_memtable, log_tail, checkpoint_memtable, block_cache, .. } = shares;
+        (2 * log_memtable + log_tail + 4 * checkpoint_memtable + block_cache) as u64
+            + 3 * shares.unwritten_backlog
+    }
+
+    #[test]
+    fn the_defaults_leave_room_in_300_megabytes() {
+        let usual = MemoryShares::default();
+        assert_eq!(usual.log_memtable, quartet_raft_log::Config::new("").memtable_bytes);
+        assert!(peak(usual) <= 170 << 20, "{usual:?}");
+    }
+
+    #[test]
+    fn every_share_follows_a_small_mark() {
+        let mut config = Config::new("n", "/n", Vec::new());
+        config.limits.memory = 128 << 20;
+        let small = MemoryShares::of(&config);
+        assert_eq!((small.window, small.messages), (16 << 20, 16 << 20));
+        assert!(peak(small) < config.limits.memory / 2, "{small:?}");
+        config.limits.memory = 0;
+        assert_eq!(MemoryShares::of(&config).window, SMALLEST_WINDOW, "a few commands always fit");
+    }
+}
