@@ -197,6 +197,7 @@ const FOLDERS: [(&str, &[&str]); 2] = [
             "applying",
             "formed",
             "members",
+            "upkeep",
             "driving",
             "start",
             "service",

@@ -115,6 +115,12 @@ counters! {
     messages_on_disk,
     /// Messages that were released before they were read from disk.
     messages_gone,
+    /// Files of backlogs that were found damaged or missing.
+    backlog_files_damaged,
+    /// Those that were mended from a peer.
+    backlog_files_mended,
+    /// Transfers of snapshots from this node that went on after a break.
+    snapshots_resumed,
     /// Snapshots received and installed.
     snapshots_installed,
     /// Bytes of received snapshots, including those that were not installed.

@@ -4,6 +4,7 @@
 //! A PUBLISH is on disk in the log first. When the member asks for a checkpoint, the changed sessions and the queued messages are written
 //! as rows ([`checkpoint`]), and the log behind them is purged.
 
+pub(crate) mod backlog;
 pub(crate) mod backup;
 pub(crate) mod checkpoint;
 pub(crate) mod data_directory;

@@ -38,6 +38,7 @@ mod start;
 mod state;
 mod status;
 mod tick;
+mod upkeep;
 mod view;
 
 pub use config::{ANY_ENTRY_SIZE, Config, Limits, Seed, Timing};

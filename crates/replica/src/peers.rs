@@ -18,6 +18,7 @@ pub(crate) mod peer_identity;
 pub(crate) mod qos0;
 mod rebuild;
 pub(crate) mod release;
+pub(crate) mod snapshot_sender;
 mod transfers;
 pub(crate) mod wire;
 

@@ -19,15 +19,16 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::config::Config;
-use crate::disk::checkpoint::{self, CheckpointData, Meta};
+use crate::disk::checkpoint::{self, CheckpointData, Meta, OfferAnswer, SnapshotOffer};
 use crate::formed::Formed;
 use crate::members::change::MemberAddresses;
 use crate::members::formation::Formation;
 use crate::members::{announce, leader_gone};
-use crate::peers::client::snapshot_part;
 use crate::peers::proto::peer_server::{Peer, PeerServer};
+use crate::peers::snapshot_sender::snapshot_part;
 use crate::peers::{proto, qos0, wire};
 use crate::tick::tick;
+use crate::upkeep::mend;
 
 /// Interval at which the leader confirms to a streaming node that it is alive.
 const LIVENESS: Duration = Duration::from_secs(1);
@@ -70,6 +71,7 @@ impl PeerService {
 impl Peer for PeerService {
     type AppendStream = Answers<proto::AppendResponse>;
     type FetchStateStream = Answers<proto::SnapshotRequest>;
+    type FetchBacklogStream = Answers<proto::BacklogBlock>;
     type ProposeStream = Answers<proto::ProposeResponse>;
 
     async fn hello(
@@ -190,30 +192,71 @@ impl Peer for PeerService {
         };
         let vote = wire::vote(&head.vote)?;
         let meta = wire::snapshot_meta(&head)?;
-        let failed = |error: crate::Error| Status::internal(error.to_string());
+        // This code tells the leader that it is no use to go on with this transfer.
+        let failed = |error: crate::Error| Status::data_loss(error.to_string());
         tracing::info!("receiving a snapshot of about {} bytes", head.length);
         let checkpoints = Arc::clone(&formed.checkpoints);
-        let mut incoming = blocking(move || checkpoints.receive()).await?.map_err(failed)?;
+        let attempt = blocking(move || checkpoints.begin_stream(head.transfer)).await?.map_err(failed)?;
         while let Some(request) = parts.message().await? {
             let Some(Part::Chunk(chunk)) = request.part else {
                 return Err(wire::malformed("a second head in a snapshot"));
             };
             formed.counters.snapshot_bytes_received.add(chunk.len() as u64);
             // On a blocking thread: a slow disk must not delay heartbeats.
-            incoming = blocking(move || incoming.write(&chunk).map(|()| incoming)).await?.map_err(failed)?;
+            let checkpoints = Arc::clone(&formed.checkpoints);
+            blocking(move || checkpoints.write_stream(attempt, &chunk)).await?.map_err(failed)?;
             formed.contact.hear();
         }
         // Raft would stop this node because of a damaged snapshot. Here it is refused, and the leader sends it again.
-        let received = blocking(move || incoming.finish()).await?.map_err(|error| {
+        let checkpoints = Arc::clone(&formed.checkpoints);
+        let received = blocking(move || checkpoints.finish_stream(attempt)).await?.map_err(|error| {
             if matches!(error, crate::Error::Outdated { .. }) {
                 formed.fate.fail(error.clone());
             }
+            tracing::warn!("a snapshot is refused: {error}");
             failed(error)
         })?;
         let snapshot = CheckpointData::Received(received);
         let answer = formed.raft.install_full_snapshot(vote, Snapshot { meta, snapshot }).await;
         let answer = answer.map_err(|fatal| Status::unavailable(fatal.to_string()))?;
         Ok(formed.peers.peer_check.answer(proto::SnapshotResponse { vote: wire::put_vote(&answer.vote) }))
+    }
+
+    async fn offer_snapshot(
+        &self,
+        request: Request<proto::OfferSnapshotRequest>,
+    ) -> Result<Response<proto::OfferSnapshotResponse>, Status> {
+        let (formed, _) = self.enter(&request)?;
+        let proto::OfferSnapshotRequest { transfer, index, has_backlog } = request.into_inner();
+        let checkpoints = Arc::clone(&formed.checkpoints);
+        let answer =
+            blocking(move || checkpoints.position(SnapshotOffer { transfer, index, has_backlog })).await?;
+        let answer = match answer.map_err(|error| Status::unavailable(error.to_string()))? {
+            OfferAnswer::AtLeast(at_least) => proto::OfferSnapshotResponse { at_least, ..Default::default() },
+            OfferAnswer::From(position) => {
+                let (family, key) = position
+                    .row
+                    .map(|(family, key)| (family.number().into(), key.into()))
+                    .unwrap_or_default();
+                proto::OfferSnapshotResponse {
+                    family,
+                    key,
+                    backlog_below: position.backlog_below,
+                    at_least: 0,
+                }
+            }
+        };
+        Ok(formed.peers.peer_check.answer(answer))
+    }
+
+    async fn fetch_backlog(
+        &self,
+        request: Request<proto::FetchBacklogRequest>,
+    ) -> Result<Response<Self::FetchBacklogStream>, Status> {
+        let (formed, _) = self.enter(&request)?;
+        let proto::FetchBacklogRequest { first, last } = request.into_inner();
+        let blocks = mend::supply(&formed, first..=last).await?;
+        Ok(formed.peers.peer_check.answer(ReceiverStream::new(blocks).boxed()))
     }
 
     async fn fetch_state(
@@ -240,7 +283,7 @@ impl Peer for PeerService {
         let vote = wire::put_vote(&Vote::new(0, formed.identity.node_id));
         let counters = Arc::clone(&formed.counters);
         tokio::task::spawn_blocking(move || {
-            let give = |part| parts.blocking_send(snapshot_part(part, &vote, &counters)).is_ok();
+            let give = |part| parts.blocking_send(snapshot_part(part, &vote, 0, &counters)).is_ok();
             if let Err(error) = checkpoint::send(&database, give) {
                 // The stream ends early, and the peer detects that.
                 tracing::warn!("a peer did not receive this node's state: {error}");

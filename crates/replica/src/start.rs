@@ -37,7 +37,7 @@ use crate::raft_rules::raft_rules;
 use crate::sink::Sink;
 use crate::state::Applier;
 use crate::view::View;
-use crate::{Error, long_work};
+use crate::{Error, long_work, upkeep};
 
 /// Maximum entries in one message to a follower. The log bounds them in bytes too.
 const ENTRIES_PER_MESSAGE: u64 = 1024;
@@ -197,6 +197,7 @@ async fn start(parts: Parts, sink: Arc<dyn Sink>, mut disk: Disk) -> Result<Arc<
         changes,
     });
     tokio::spawn(Driver { formed: formed.clone(), gates, sink, undelivered }.run());
+    tokio::spawn(upkeep::mend::run(formed.clone()));
     // These three wait for rare events, and then call peers.
     tokio::spawn(leader_gone::run(formed.clone()));
     tokio::spawn(announce::run(formed.clone()));

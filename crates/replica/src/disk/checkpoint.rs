@@ -16,8 +16,8 @@
 //! on, so that a checkpoint of a few rows does not become a table file. The payloads of long queues are therefore written twice here, and
 //! once in the Raft log.
 //!
-//! A peer that is far behind receives all rows of one database snapshot ([`stream`]) and writes them into a second database
-//! ([`incoming`]). Once that is complete, synced and loaded, one renamed file puts it in use ([`directory`]).
+//! A peer that is far behind receives all rows of one database snapshot ([`outgoing`], [`stream`]) and writes them into a second database
+//! ([`reception`], [`incoming`]). Once that is complete, synced and loaded, one renamed file puts it in use ([`directory`]).
 //!
 //! Damaged data stops the node: the log behind the checkpoint is purged, so only its peers still have the state. Only one checkpoint is
 //! kept: a second copy would double the disk space for data that the peers have anyway.
@@ -27,7 +27,10 @@ mod directory;
 mod head;
 mod held_files;
 mod incoming;
+mod outgoing;
 mod read_only;
+mod received_files;
+mod reception;
 mod stream;
 mod write;
 
@@ -49,8 +52,12 @@ use crate::state::Applier;
 pub(crate) use database::{Database, RowFamily};
 pub(crate) use head::CheckpointHead;
 pub(crate) use incoming::{IncomingCheckpoint, ReceivedCheckpoint};
+pub(crate) use outgoing::{OutgoingCheckpoint, SnapshotPart, StreamPosition, send};
 pub(crate) use read_only::open_read_only;
-pub(crate) use stream::{SnapshotPart, SnapshotReader, SnapshotWriter, send};
+use received_files::ReceivedFiles;
+use reception::Reception;
+pub(crate) use reception::{OfferAnswer, SnapshotOffer};
+pub(crate) use stream::{SnapshotReader, SnapshotWriter, StreamFamily};
 pub(crate) use write::{CheckpointSource, write_whole};
 
 pub(crate) type Meta = SnapshotMetaOf<TypeConfig>;
@@ -86,6 +93,7 @@ pub(crate) struct Checkpoints {
     current: Mutex<CurrentDatabase>,
     /// The number of the next database.
     next: AtomicU64,
+    reception: Mutex<Reception>,
 }
 
 struct CurrentDatabase {
@@ -114,12 +122,16 @@ impl Checkpoints {
             directory::remove_others(dir, number)?;
             let opened = Database::open(&directory::database(dir, number), memory)?;
             (applier, head) = load(&opened, cluster_id)?;
+            // They belong to a checkpoint that was not completed. The replay writes them again.
+            opened.files.remove_from(applier.broker.next_message().0)?;
+            opened.files.damage.report_to(Some(Arc::clone(&counters)));
             database = Some(Arc::new(opened));
         }
         let current = Mutex::new(CurrentDatabase { database, head });
         let next = AtomicU64::new(number.unwrap_or(0) + 1);
+        let reception = Mutex::new(Reception::with(ReceivedFiles::find(dir)?));
         let (dir, writing) = (dir.to_owned(), Mutex::new(()));
-        Ok((Self { dir, cluster_id, counters, verify, memory, writing, current, next }, applier))
+        Ok((Self { dir, cluster_id, counters, verify, memory, writing, current, next, reception }, applier))
     }
 
     /// The database in use. It is created if there is none.
@@ -132,6 +144,8 @@ impl Checkpoints {
         // The name is written first: a database without one cannot come from a crash.
         directory::switch(&self.dir, number)?;
         let database = Arc::new(Database::open(&directory::database(&self.dir, number), self.memory)?);
+        database.files.set_checked();
+        database.files.damage.report_to(Some(Arc::clone(&self.counters)));
         current.database = Some(Arc::clone(&database));
         Ok(database)
     }
@@ -215,6 +229,9 @@ impl Checkpoints {
         directory::switch(&self.dir, number)?;
         let (applier, database) = contents.adopted();
         let head = Some(received.head.clone());
+        database.files.set_checked();
+        database.files.damage.report_to(Some(Arc::clone(&self.counters)));
+        self.database().inspect(|old| old.files.damage.report_to(None));
         // A task that still sends rows of the old database finds its files gone, and sends the new one on its next attempt.
         *self.current.lock() = CurrentDatabase { database: Some(Arc::new(database)), head };
         // Databases that are being received now have higher numbers.

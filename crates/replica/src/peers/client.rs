@@ -10,7 +10,6 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{FutureExt, Stream, StreamExt};
@@ -22,15 +21,13 @@ use openraft::raft::{
 };
 use openraft::type_config::alias::SnapshotOf;
 use quartet_broker::{LogIndex, NodeId};
-use quartet_raft_log::codec::encode_stored_membership;
 use quartet_raft_log::{LogId, MemberRecord, TypeConfig, Vote};
-use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Status};
 
 use super::channels::{PeerChannels, Peers};
+use super::snapshot_sender::SnapshotSender;
 use super::{proto, wire};
-use crate::counters::Counters;
-use crate::disk::checkpoint::{self, CheckpointData, SnapshotPart};
+use crate::disk::checkpoint::CheckpointData;
 
 /// Interval between two attempts to reach a peer, so that it catches up soon after its return.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
@@ -169,26 +166,13 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         let send = async {
-            let mut client = self.channels()?.snapshot.clone();
-            let last = LogIndex(snapshot.meta.last_log_id.map_or(0, |last| last.index));
-            let _transfer = self.peers.transfers.begin(self.node, last);
             let CheckpointData::Own(database) = snapshot.snapshot else {
                 return Err(Status::internal("a snapshot that is not this node's own"));
             };
-            let (parts, requests) = tokio::sync::mpsc::channel(4);
-            let (vote, counters) = (wire::put_vote(&vote), Arc::clone(&self.peers.counters));
-            // Header and rows come from one snapshot of the database. It may belong to a later entry than the one that Raft expects.
-            let feed = tokio::task::spawn_blocking(move || {
-                checkpoint::send(&database, |part| {
-                    parts.blocking_send(snapshot_part(part, &vote, &counters)).is_ok()
-                })
-            });
-            let request = self.peers.request(ReceiverStream::new(requests));
-            let (fed, response) = tokio::join!(feed, client.snapshot(request));
-            let response = self.peers.answer(self.node, response)?;
-            fed.map_err(|error| Status::internal(error.to_string()))?.map_err(read_failed)?;
-            self.peers.counters.snapshots_sent.one();
-            wire::vote(&response.vote).map(SnapshotResponse::new)
+            let expected = LogIndex(snapshot.meta.last_log_id.map_or(0, |last| last.index));
+            let sender =
+                SnapshotSender { peers: &self.peers, node: self.node, channels: &|| self.channels() };
+            sender.send(database, expected, &vote).await.map(SnapshotResponse::new)
         };
         tokio::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),
@@ -241,38 +225,11 @@ fn without_overtaken_notices(
     })
 }
 
-/// Converts a part of a checkpoint to a message.
-pub(crate) fn snapshot_part(part: SnapshotPart, vote: &Bytes, counters: &Counters) -> proto::SnapshotRequest {
-    use proto::snapshot_request::Part as Sent;
-    let part = match part {
-        SnapshotPart::Head(head, length) => {
-            let mut membership = Vec::new();
-            encode_stored_membership(&head.membership, &mut membership);
-            let last = wire::put_log_id(head.last_log_id.as_ref());
-            Sent::Head(proto::SnapshotHead {
-                vote: vote.clone(),
-                last,
-                membership: membership.into(),
-                length,
-            })
-        }
-        SnapshotPart::Chunk(bytes) => {
-            counters.snapshot_bytes_sent.add(bytes.len() as u64);
-            Sent::Chunk(bytes)
-        }
-    };
-    proto::SnapshotRequest { part: Some(part) }
-}
-
-async fn within<T>(call: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
+pub(super) async fn within<T>(call: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
     match tokio::time::timeout(ANSWER, call).await {
         Ok(result) => result,
         Err(_) => Err(Status::deadline_exceeded("the peer did not answer in time")),
     }
-}
-
-fn read_failed(error: crate::Error) -> Status {
-    Status::internal(format!("the checkpoint to send cannot be read: {error}"))
 }
 
 /// After `Unreachable` Raft waits before it tries again. After other errors it tries at once.

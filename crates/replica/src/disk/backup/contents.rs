@@ -9,8 +9,9 @@ use quartet_codec::rows::{HEAD_KEY, behaviour, decode_row};
 
 use super::title::{BackupTitle, LONGEST, none};
 use crate::Error;
+use crate::disk::backlog::block::Block;
 use crate::disk::checkpoint::CheckpointHead;
-use crate::disk::checkpoint::{RowFamily, SnapshotReader};
+use crate::disk::checkpoint::{RowFamily, SnapshotReader, StreamFamily};
 use crate::tick::wall_clock;
 
 /// Sessions must have slots below this number. The state has a table up to the highest slot, even if few are left: 2 GiB for this number.
@@ -83,6 +84,8 @@ pub struct BackupExaminer {
     reader: SnapshotReader,
     /// Length of the first line in bytes.
     offset: u64,
+    /// The number after the last message of a backlog.
+    backlog_below: u64,
     contents: BackupContents,
 }
 
@@ -136,9 +139,19 @@ impl BackupExaminer {
         Ok(end.map_or(&[], |end| &bytes[end + 1..]))
     }
 
-    fn count(&mut self, family: RowFamily, key: &[u8], value: Bytes) -> Result<(), String> {
+    fn count(&mut self, family: StreamFamily, key: &[u8], value: Bytes) -> Result<(), String> {
         let contents = &mut self.contents;
-        if family == RowFamily::Messages {
+        if family == StreamFamily::Blocks {
+            let block = Block::parse(value)?;
+            if *block.numbers().start() < self.backlog_below || key != block.numbers().start().to_be_bytes() {
+                return Err("a block of messages is not in its place".to_owned());
+            }
+            countable([*block.numbers().end()])?;
+            self.backlog_below = block.numbers().end() + 1;
+            let decode = |(_, message)| decode_message(Bytes::copy_from_slice(message)).map(drop);
+            return block.messages().try_for_each(decode).map_err(|error| error.to_string());
+        }
+        if family == RowFamily::Messages.into() {
             return decode_message(value).map(drop).map_err(|error| error.to_string());
         }
         if key == HEAD_KEY {

@@ -5,6 +5,7 @@
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use quartet_broker::{BrokerBuilder, Message, MessageHandle, NEWEST_BEHAVIOUR, RowChange, RowKey};
@@ -19,12 +20,15 @@ use rocksdb::{
 use super::held_files::HeldFiles;
 use crate::Error;
 use crate::config::MemoryShares;
+use crate::disk::backlog::{MessageFile, MessageFiles};
 use crate::disk::checkpoint::CheckpointHead;
 use crate::error::REBUILD;
 use crate::state::Applier;
 
 const STATE: &str = "state";
 const MESSAGES: &str = "messages";
+/// The directory of message files, inside that of the database.
+const BACKLOG: &str = "backlog";
 
 /// Bytes that may stay in memtables after a checkpoint. An idle node would keep them for ever.
 const KEPT_BYTES: u64 = 4 << 20;
@@ -41,7 +45,7 @@ const INFO_LOGS: usize = 2;
 const INFO_LOG_BYTES: usize = 4 << 20;
 
 /// The two column families. They have numbers in snapshot streams.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum RowFamily {
     State,
     Messages,
@@ -74,6 +78,8 @@ impl RowFamily {
 pub(crate) struct Database {
     db: DB,
     path: PathBuf,
+    /// The messages of backlogs.
+    pub(crate) files: Arc<MessageFiles>,
     /// The files held open for a read-only database.
     _held: Option<HeldFiles>,
 }
@@ -117,7 +123,8 @@ impl Database {
     pub(crate) fn open(path: &Path, memory: MemoryShares) -> Result<Self, Error> {
         let db = DB::open_cf_descriptors(&options(), path, families(memory))
             .map_err(|error| explain(path, "opening it", &error))?;
-        Ok(Self { db, path: path.to_owned(), _held: None })
+        let files = MessageFiles::open(path.join(BACKLOG))?;
+        Ok(Self { db, path: path.to_owned(), files, _held: None })
     }
 
     /// Opens a database that a running node may be writing, without changing it.
@@ -133,7 +140,8 @@ impl Database {
         let at = held.as_ref().map_or(path, HeldFiles::path);
         let db = DB::open_cf_descriptors_read_only(&options, at, families(MemoryShares::default()), false)
             .map_err(|error| explain(path, "reading it", &error))?;
-        Ok(Self { db, path: path.to_owned(), _held: held })
+        let files = MessageFiles::open_read_only(path.join(BACKLOG))?;
+        Ok(Self { db, path: path.to_owned(), files, _held: held })
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -194,6 +202,17 @@ impl Database {
         DatabaseSnapshot { database: self, snapshot: self.db.snapshot() }
     }
 
+    /// Like [`snapshot`](Self::snapshot), with the message files of its checkpoint. They stay on disk until they are dropped.
+    pub(crate) fn hold(&self) -> Result<(DatabaseSnapshot<'_>, Vec<Arc<MessageFile>>), Error> {
+        // At one moment: a checkpoint lists its files before its batch, and a sweep removes files after a later batch.
+        let (mut files, snapshot) = self.files.hold(|| self.snapshot());
+        if !files.is_empty() {
+            let next = snapshot.next_message()?;
+            files.retain(|file| file.name.first < next);
+        }
+        Ok((snapshot, files))
+    }
+
     /// The path that RocksDB has opened.
     #[cfg(test)]
     pub(crate) fn opened_at(&self) -> &Path {
@@ -209,7 +228,7 @@ impl Database {
         }
     }
 
-    /// The approximate size of a snapshot stream in bytes.
+    /// The approximate size of its rows in bytes.
     pub(crate) fn estimate(&self) -> u64 {
         let sizes = [
             "rocksdb.estimate-live-data-size",
@@ -333,14 +352,25 @@ impl DatabaseSnapshot<'_> {
     pub(crate) fn rows(
         &self,
         family: RowFamily,
+        each: impl FnMut(&[u8], &[u8]) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        self.rows_between(family, (&[], None), each)
+    }
+
+    /// Like [`rows`](Self::rows), from one key on and below another.
+    pub(crate) fn rows_between(
+        &self,
+        family: RowFamily,
+        (from, below): (&[u8], Option<&[u8]>),
         mut each: impl FnMut(&[u8], &[u8]) -> Result<(), Error>,
     ) -> Result<(), Error> {
         let mut read = ReadOptions::default();
+        below.into_iter().for_each(|below| read.set_iterate_upper_bound(below));
         read.fill_cache(false);
         read.set_readahead_size(READ_AHEAD);
         let mut cursor: DBRawIterator<'_> =
             self.snapshot.raw_iterator_cf_opt(self.database.family(family), read);
-        cursor.seek_to_first();
+        cursor.seek(from);
         while let Some((key, value)) = cursor.item() {
             each(key, value)?;
             cursor.next();
@@ -355,6 +385,22 @@ impl DatabaseSnapshot<'_> {
         found
             .map(|value| CheckpointHead::decode(value.into()).map_err(|error| self.database.damaged(error)))
             .transpose()
+    }
+
+    /// All messages of the checkpoint have numbers below this one.
+    pub(crate) fn next_message(&self) -> Result<u64, Error> {
+        let mut key = Vec::new();
+        put_key(&RowKey::Header, &mut key);
+        let found = self.snapshot.get_cf(self.database.family(RowFamily::State), &key);
+        let found = found.map_err(|error| self.database.failed("reading its header", &error))?;
+        match found
+            .map(|value| decode_row(&key, value.into()))
+            .transpose()
+            .map_err(|error| self.database.damaged(error))?
+        {
+            Some(quartet_broker::Row::Header(header)) => Ok(header.next_message.0),
+            Some(_) | None => Ok(0),
+        }
     }
 
     /// Loads the state from the rows and checks it. Its messages stay on disk. `None` if there are no rows.

@@ -23,6 +23,11 @@ impl CheckpointHead {
         Self { cluster_id, last_log_id: applier.last_applied, membership: applier.membership.clone() }
     }
 
+    /// The index of its last entry.
+    pub(crate) fn index(&self) -> u64 {
+        self.last_log_id.map_or(0, |last| last.index)
+    }
+
     pub(crate) fn put(&self, out: &mut BytesMut) {
         let (mut last, mut membership) = (Vec::new(), Vec::new());
         self.last_log_id.iter().for_each(|id| encode_log_id(id, &mut last));

@@ -6,10 +6,13 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use super::database::Database;
-use super::stream::SnapshotReader;
+use super::StreamPosition;
+use super::database::{Database, RowFamily};
+use super::stream::{SnapshotReader, StreamFamily};
 use crate::Error;
 use crate::config::MemoryShares;
+use crate::disk::backlog::block::Block;
+use crate::disk::backlog::{FILE_BYTES, FilesWriter, MessageFiles};
 use crate::disk::checkpoint::CheckpointHead;
 use crate::state::Applier;
 
@@ -20,6 +23,11 @@ const BATCH: u64 = 4 << 20;
 pub(crate) struct IncomingCheckpoint {
     // Closed before its directory is removed.
     database: Option<Database>,
+    /// Where the messages of backlogs are collected: beside the database, or where they outlive a failed transfer.
+    files: Arc<MessageFiles>,
+    writer: FilesWriter,
+    /// The last row that was written.
+    reached: Option<(RowFamily, Vec<u8>)>,
     place: ReceivingDirectory,
     /// The cluster that it must come from; `None` for any cluster.
     cluster_id: Option<u128>,
@@ -93,22 +101,57 @@ impl IncomingCheckpoint {
         memory: MemoryShares,
     ) -> Result<Self, Error> {
         let place = ReceivingDirectory { number, path: path.clone(), adopted: false };
-        let database = Some(Database::open(&path, memory)?);
-        Ok(Self { database, place, cluster_id, reader: SnapshotReader::default() })
+        let database = Database::open(&path, memory)?;
+        let files = Arc::clone(&database.files);
+        let (writer, reader) = (FilesWriter::new(&files, FILE_BYTES), SnapshotReader::default());
+        Ok(Self { database: Some(database), files, writer, reached: None, place, cluster_id, reader })
     }
 
-    /// Adds the next bytes. Blocks.
+    /// Continues these files instead of beginning its own. Call it before the first bytes.
+    pub(super) fn collect_in(&mut self, files: &Arc<MessageFiles>) {
+        (self.files, self.writer) = (Arc::clone(files), FilesWriter::new(files, FILE_BYTES));
+    }
+
+    /// Ends a stream that broke, and says where the next one goes on. Blocks.
+    pub(super) fn interrupt(&mut self) -> Result<StreamPosition, Error> {
+        self.reader = SnapshotReader::default();
+        self.writer.end_file()?;
+        self.files.add(self.writer.take())?;
+        Ok(StreamPosition { row: self.reached.clone(), backlog_below: self.files.end() })
+    }
+
+    /// Adds the next bytes. After an error it must be dropped. Blocks.
     pub(crate) fn write(&mut self, chunk: &[u8]) -> Result<(), Error> {
         let Some(database) = &self.database else { return Err(Error::Stopped) };
         self.reader.push(chunk);
-        let mut batch = database.batch();
+        let (mut batch, mut reached) = (database.batch(), None);
         while let Some(record) = self.reader.next().map_err(|why| wrong(&self.place, why))? {
-            batch.raw(record.family, &record.key, &record.value);
+            let StreamFamily::Rows(family) = record.family else {
+                let block = Block::parse(record.value).map_err(|why| wrong(&self.place, why.to_owned()))?;
+                if *block.numbers().start()
+                    < self.writer.last().map_or_else(|| self.files.end(), |last| last + 1)
+                {
+                    return Err(wrong(&self.place, "its blocks are not in order".to_owned()));
+                }
+                block.messages().try_for_each(|(number, message)| self.writer.push(number, message))?;
+                continue;
+            };
+            batch.raw(family, &record.key, &record.value);
+            reached = Some((family, record.key));
             if batch.bytes() >= BATCH {
                 database.load_batch(std::mem::replace(&mut batch, database.batch()))?;
             }
         }
-        database.load_batch(batch)
+        database.load_batch(batch)?;
+        if let Some((family, key)) = reached {
+            self.reached = Some((family, key.to_vec()));
+        }
+        self.files.add(self.writer.take())
+    }
+
+    /// Whether the end of the stream has arrived.
+    pub(super) fn is_complete(&self) -> bool {
+        self.reader.is_complete()
     }
 
     /// All bytes were given: the database is synced and loaded, so that every fault is found now. Blocks.
@@ -118,6 +161,10 @@ impl IncomingCheckpoint {
             return Err(wrong(&self.place, "the peer sent less than all of it".to_owned()));
         }
         database.flush()?;
+        self.interrupt()?;
+        if !Arc::ptr_eq(&self.files, &database.files) {
+            database.files.link(&self.files.hold(|| ()).0)?;
+        }
         let head = database.head()?.ok_or_else(|| wrong(&self.place, "it has no head".to_owned()))?;
         let snapshot = database.snapshot();
         let applier = snapshot.load(self.cluster_id.unwrap_or(head.cluster_id))?;

@@ -7,16 +7,16 @@
 //!   length(4) crc32(4)  0 rows(8)                              the end, with the number of rows
 //! ```
 //!
-//! Numbers are big-endian. The bytes may be divided at any position.
+//! The families come in order: 1 is the state, 2 its messages, 3 the blocks of backlogs. Numbers are big-endian.
+//! The bytes may be divided at any position.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
-use super::database::{Database, RowFamily};
-use crate::Error;
-use crate::disk::checkpoint::CheckpointHead;
+use super::database::RowFamily;
 
 const VERSION: u8 = 1;
 const END: u8 = 0;
+const BLOCKS: u8 = 3;
 
 /// Bytes in one message: large enough to keep the disk busy, small compared to the limit of gRPC messages.
 pub(crate) const CHUNK: usize = 1 << 20;
@@ -24,33 +24,32 @@ pub(crate) const CHUNK: usize = 1 << 20;
 /// Maximum length of a row from a peer. A session with all subscriptions that the settings allow is far smaller.
 const MAXIMUM_ROW: usize = 512 << 20;
 
-pub(crate) enum SnapshotPart {
-    /// The header of the checkpoint, and the approximate number of bytes that follow.
-    Head(CheckpointHead, u64),
-    Chunk(Bytes),
+/// What a row of the stream is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum StreamFamily {
+    /// A row of the database.
+    Rows(RowFamily),
+    /// A block of a backlog's messages, under the number of the first.
+    Blocks,
 }
 
-/// Calls `give` with all parts until it returns false. Blocks.
-///
-/// # Errors
-/// [`Error::Checkpoint`], also if there is no checkpoint yet.
-pub(crate) fn send(database: &Database, mut give: impl FnMut(SnapshotPart) -> bool) -> Result<(), Error> {
-    let snapshot = database.snapshot();
-    let head = snapshot.head()?.ok_or_else(|| gone(database, "it holds no checkpoint yet"))?;
-    let hung_up = || gone(database, "the peer hung up");
-    if !give(SnapshotPart::Head(head, database.estimate())) {
-        return Err(hung_up());
+impl From<RowFamily> for StreamFamily {
+    fn from(family: RowFamily) -> Self {
+        Self::Rows(family)
     }
-    let mut writer = SnapshotWriter::new();
-    let mut give_chunk = |chunk| give(SnapshotPart::Chunk(chunk)).then_some(()).ok_or_else(hung_up);
-    for family in RowFamily::ALL {
-        snapshot.rows(family, |key, value| {
-            let written = writer.row(family, key, value);
-            written.ok_or_else(|| database.damaged("a row is longer than any that is written"))?;
-            writer.full_chunks().try_for_each(&mut give_chunk)
-        })?;
+}
+
+impl StreamFamily {
+    fn number(self) -> u8 {
+        match self {
+            Self::Rows(family) => family.number(),
+            Self::Blocks => BLOCKS,
+        }
     }
-    writer.finish().try_for_each(give_chunk)
+
+    fn of_number(number: u8) -> Option<Self> {
+        RowFamily::of_number(number).map(Self::Rows).or((number == BLOCKS).then_some(Self::Blocks))
+    }
 }
 
 /// Encodes rows as a stream.
@@ -67,11 +66,11 @@ impl SnapshotWriter {
     }
 
     /// Adds a row; `None` if it is too long.
-    pub(crate) fn row(&mut self, family: RowFamily, key: &[u8], value: &[u8]) -> Option<()> {
+    pub(crate) fn row(&mut self, family: impl Into<StreamFamily>, key: &[u8], value: &[u8]) -> Option<()> {
         let length = u16::try_from(key.len()).ok().filter(|_| value.len() <= MAXIMUM_ROW - 4096)?;
         self.rows += 1;
         put_body(&mut self.out, |out| {
-            out.put_u8(family.number());
+            out.put_u8(family.into().number());
             out.put_u16(length);
             out.put_slice(key);
             out.put_slice(value);
@@ -105,10 +104,6 @@ fn put_body(out: &mut BytesMut, body: impl FnOnce(&mut BytesMut)) {
     out[at + 4..at + 8].copy_from_slice(&checksum.to_be_bytes());
 }
 
-fn gone(database: &Database, why: &str) -> Error {
-    Error::Checkpoint { path: database.path().to_owned(), why: why.to_owned(), remedy: "it is sent again" }
-}
-
 /// Decodes the rows of a stream.
 #[derive(Default)]
 pub(crate) struct SnapshotReader {
@@ -121,7 +116,7 @@ pub(crate) struct SnapshotReader {
 }
 
 pub(crate) struct SnapshotRow {
-    pub(crate) family: RowFamily,
+    pub(crate) family: StreamFamily,
     pub(crate) key: Bytes,
     pub(crate) value: Bytes,
 }
@@ -177,7 +172,7 @@ impl SnapshotReader {
             return self.next();
         }
         let family =
-            RowFamily::of_number(family).ok_or_else(|| format!("a row of the unknown family {family}"))?;
+            StreamFamily::of_number(family).ok_or_else(|| format!("a row of the unknown family {family}"))?;
         let length = usize::from(body.try_get_u16().map_err(|_| short())?);
         if length > body.len() {
             return Err(short());

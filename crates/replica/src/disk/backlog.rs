@@ -1,0 +1,51 @@
+//! The messages of backlogs, in files that never change.
+//!
+//! ```text
+//!   checkpoint ─► FilesWriter ─► <database>/backlog/<first>-<last>.<generation> ─► MessageReader ─► connections and links
+//!                                  │        ▲                                 └──► blocks of a snapshot or a backup
+//!                                  └ sweep ─┘  deletes, rewrites and merges files
+//! ```
+//!
+//! A message has the same number and the same bytes on every node. How the messages are divided into files is each node's own matter.
+//! A message that no queue refers to never comes back, so the files for one checkpoint also serve every later state.
+
+pub(crate) mod block;
+mod damage;
+mod file;
+mod files;
+mod reader;
+mod writer;
+
+use std::fs::File;
+use std::io;
+use std::path::Path;
+
+use crate::Error;
+pub(crate) use damage::Damage;
+pub(crate) use file::MessageFile;
+pub(crate) use files::MessageFiles;
+pub(crate) use reader::MessageReader;
+pub(crate) use writer::{FILE_BYTES, FilesWriter};
+
+pub(crate) fn failed(path: &Path, doing: &str, error: &io::Error) -> Error {
+    let why = format!("{doing}: {error}");
+    Error::Checkpoint { path: path.to_owned(), why, remedy: "check the disk and start this node again" }
+}
+
+/// Makes the names in a directory durable.
+pub(crate) fn sync(dir: &Path) -> Result<(), Error> {
+    let synced = File::open(dir).and_then(|dir| dir.sync_all());
+    synced.map_err(|error| failed(dir, "syncing it", &error))
+}
+
+/// Creates a directory, durably, unless it exists.
+pub(crate) fn make_directory(dir: &Path) -> Result<(), Error> {
+    match std::fs::create_dir(dir) {
+        Ok(()) => dir.parent().map_or(Ok(()), sync),
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(()),
+        Err(error) => Err(failed(dir, "making the directory", &error)),
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,103 @@
+//! Reads a checkpoint as a snapshot stream: the rows of one snapshot of the database, and then the blocks of its message files.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::CheckpointHead;
+use super::database::{Database, DatabaseSnapshot, RowFamily};
+use super::stream::{SnapshotWriter, StreamFamily};
+use crate::Error;
+use crate::disk::backlog::MessageFile;
+
+pub(crate) enum SnapshotPart {
+    /// The header of the checkpoint, and the approximate number of bytes that follow.
+    Head(CheckpointHead, u64),
+    Chunk(Bytes),
+}
+
+/// What a receiver has already. The default is nothing.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct StreamPosition {
+    /// The last row.
+    pub(crate) row: Option<(RowFamily, Vec<u8>)>,
+    /// It needs no message of a backlog below this number.
+    pub(crate) backlog_below: u64,
+}
+
+/// One checkpoint. It can be sent again and again, whatever is written meanwhile; the disk keeps its data until it is dropped.
+pub(crate) struct OutgoingCheckpoint<'a> {
+    database: &'a Database,
+    snapshot: DatabaseSnapshot<'a>,
+    files: Vec<Arc<MessageFile>>,
+    pub(crate) head: CheckpointHead,
+}
+
+/// Calls `give` with all parts of the newest checkpoint until it returns false. Blocks.
+///
+/// # Errors
+/// [`Error::Checkpoint`], also if there is no checkpoint yet.
+pub(crate) fn send(database: &Database, give: impl FnMut(SnapshotPart) -> bool) -> Result<(), Error> {
+    OutgoingCheckpoint::of(database)?.send(&StreamPosition::default(), give)
+}
+
+impl<'a> OutgoingCheckpoint<'a> {
+    /// The newest checkpoint. Blocks.
+    pub(crate) fn of(database: &'a Database) -> Result<Self, Error> {
+        let (snapshot, files) = database.hold()?;
+        let head = snapshot.head()?.ok_or_else(|| gone(database, "it holds no checkpoint yet"))?;
+        Ok(Self { database, snapshot, files, head })
+    }
+
+    pub(crate) fn has_backlog(&self) -> bool {
+        !self.files.is_empty()
+    }
+
+    /// Calls `give` with a stream of everything after `from`, until it returns false. Blocks.
+    pub(crate) fn send(
+        &self,
+        from: &StreamPosition,
+        mut give: impl FnMut(SnapshotPart) -> bool,
+    ) -> Result<(), Error> {
+        let (database, wanted) = (self.database, from.backlog_below..=u64::MAX);
+        if let Some(damage) = database.files.damage.within(&wanted) {
+            return Err(damage.into());
+        }
+        let files = || self.files.iter().filter(|file| wanted.contains(&file.name.last));
+        let hung_up = || gone(database, "the peer hung up");
+        let about = database.estimate() + files().map(|file| file.bytes).sum::<u64>();
+        if !give(SnapshotPart::Head(self.head.clone(), about)) {
+            return Err(hung_up());
+        }
+        let mut writer = SnapshotWriter::new();
+        let mut give_chunk = |chunk| give(SnapshotPart::Chunk(chunk)).then_some(()).ok_or_else(hung_up);
+        let mut row = |family: StreamFamily, key: &[u8], value: &[u8]| {
+            let written = writer.row(family, key, value);
+            written.ok_or_else(|| database.damaged("a row is longer than any that is written"))?;
+            writer.full_chunks().try_for_each(&mut give_chunk)
+        };
+        for family in RowFamily::ALL {
+            let first = match &from.row {
+                Some((reached, _)) if *reached > family => continue,
+                // The lowest key after that one.
+                Some((reached, key)) if *reached == family => [key, &[0][..]].concat(),
+                Some(_) | None => Vec::new(),
+            };
+            self.snapshot
+                .rows_between(family, (&first, None), |key, value| row(family.into(), key, value))?;
+        }
+        for file in files() {
+            for block in file.blocks(from.backlog_below) {
+                let block = block.map_err(|damage| database.files.found(file, damage))?;
+                if let Some((first, bytes)) = block.part(&wanted) {
+                    row(StreamFamily::Blocks, &first.to_be_bytes(), &bytes)?;
+                }
+            }
+        }
+        writer.finish().try_for_each(give_chunk)
+    }
+}
+
+fn gone(database: &Database, why: &str) -> Error {
+    Error::Checkpoint { path: database.path().to_owned(), why: why.to_owned(), remedy: "it is sent again" }
+}

@@ -1,0 +1,201 @@
+//! Sends a checkpoint to a follower, and goes on where it was if the connection breaks.
+//!
+//! ```text
+//!   a thread holds one checkpoint ─► OfferSnapshot: what do you have? ─► Snapshot: the rest ─► Raft's answer
+//!                                          ▲────────────── it broke ◄────────┘
+//! ```
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use quartet_broker::{LogIndex, NodeId};
+use quartet_raft_log::Vote;
+use quartet_raft_log::codec::encode_stored_membership;
+use tokio::sync::{mpsc, oneshot};
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::{Code, Status};
+
+use super::channels::{PeerChannels, Peers};
+use super::client::within;
+use super::{proto, wire};
+use crate::Error;
+use crate::counters::Counters;
+use crate::disk::checkpoint::{Database, OutgoingCheckpoint, RowFamily, SnapshotPart, StreamPosition};
+
+/// A transfer is given up if it has not advanced for this long after a break. Until then the disk keeps its checkpoint and the log.
+const PATIENCE: Duration = Duration::from_secs(30);
+
+/// The pause before the next attempt.
+const PAUSE: Duration = Duration::from_millis(200);
+
+/// Chunks that wait for the connection.
+const WAITING: usize = 4;
+
+/// The transfer to one follower.
+pub(super) struct SnapshotSender<'a> {
+    pub(super) peers: &'a Peers,
+    pub(super) node: NodeId,
+    /// Its connections. They change with its address.
+    pub(super) channels: &'a (dyn Fn() -> Result<Arc<PeerChannels>, Status> + Sync),
+}
+
+/// One attempt, for the thread that holds the checkpoint.
+struct Job {
+    from: StreamPosition,
+    transfer: u64,
+    parts: mpsc::Sender<proto::SnapshotRequest>,
+}
+
+impl SnapshotSender<'_> {
+    /// Sends the newest checkpoint, and returns the follower's vote. It may be later than `expected`, from where Raft goes on.
+    pub(super) async fn send(
+        &self,
+        database: Arc<Database>,
+        expected: LogIndex,
+        vote: &Vote,
+    ) -> Result<Vote, Status> {
+        let (jobs, taken) = mpsc::channel(1);
+        let (tell, told) = oneshot::channel();
+        let (vote, counters) = (wire::put_vote(vote), Arc::clone(&self.peers.counters));
+        let mut reading = tokio::task::spawn_blocking(move || read(&database, tell, taken, &vote, &counters));
+        let attempts = async {
+            match told.await {
+                Ok(offer) => self.attempts(offer, expected, &jobs).await,
+                // The thread says why.
+                Err(_) => std::future::pending().await,
+            }
+        };
+        tokio::select! {
+            sent = attempts => sent,
+            ended = &mut reading => {
+                let why = ended.map_or_else(|error| error.to_string(), |read| read.err().unwrap_or(Error::Stopped).to_string());
+                Err(Status::unavailable(format!("the checkpoint to send cannot be read: {why}")))
+            }
+        }
+    }
+
+    async fn attempts(
+        &self,
+        offer: proto::OfferSnapshotRequest,
+        expected: LogIndex,
+        jobs: &mpsc::Sender<Job>,
+    ) -> Result<Vote, Status> {
+        let first = self.offer(offer).await?;
+        // Only now: a follower that does not answer must not keep the log.
+        let _transfer = self.peers.transfers.begin(self.node, expected);
+        let Some(mut from) = first else { return self.attempt(StreamPosition::default(), 0, jobs).await };
+        let mut advanced = None;
+        loop {
+            let mut broke = match self.attempt(from.clone(), offer.transfer, jobs).await {
+                // The follower has refused what it got, or this node.
+                Err(status) if !matches!(status.code(), Code::DataLoss | Code::PermissionDenied) => status,
+                ended => return ended,
+            };
+            tracing::info!(
+                "the snapshot for node {} broke off, and goes on where it was: {broke}",
+                self.node.0
+            );
+            let (since, broke_at) = (*advanced.get_or_insert_with(Instant::now), Instant::now());
+            let next = loop {
+                tokio::time::sleep(PAUSE).await;
+                match self.offer(offer).await {
+                    Ok(Some(next)) if next != from => {
+                        advanced = None;
+                        break next;
+                    }
+                    Ok(Some(next)) if since.elapsed() < PATIENCE => break next,
+                    Err(status) if broke_at.elapsed() < PATIENCE => broke = status,
+                    Ok(_) | Err(_) => return Err(broke),
+                }
+            };
+            from = next;
+            self.peers.counters.snapshots_resumed.one();
+        }
+    }
+
+    /// What the follower has already; `None` if its release cannot say.
+    async fn offer(&self, offer: proto::OfferSnapshotRequest) -> Result<Option<StreamPosition>, Status> {
+        let mut client = (self.channels)()?.snapshot.clone();
+        let ask =
+            async { self.peers.answer(self.node, client.offer_snapshot(self.peers.request(offer)).await) };
+        let proto::OfferSnapshotResponse { family, key, backlog_below, at_least } = match within(ask).await {
+            Err(status) if status.code() == Code::Unimplemented => return Ok(None),
+            answer => answer?,
+        };
+        if at_least > 0 {
+            self.peers.transfers.ask_for_checkpoint();
+            return Err(Status::unavailable(format!(
+                "the follower needs a checkpoint with entry {at_least}"
+            )));
+        }
+        let family = u8::try_from(family).ok().and_then(RowFamily::of_number);
+        Ok(Some(StreamPosition { row: family.map(|family| (family, key.to_vec())), backlog_below }))
+    }
+
+    async fn attempt(
+        &self,
+        from: StreamPosition,
+        transfer: u64,
+        jobs: &mpsc::Sender<Job>,
+    ) -> Result<Vote, Status> {
+        let mut client = (self.channels)()?.snapshot.clone();
+        let (parts, requests) = mpsc::channel(WAITING);
+        // If the thread has ended, the stream is empty, and the thread says why.
+        jobs.send(Job { from, transfer, parts }).await.ok();
+        let response = client.snapshot(self.peers.request(ReceiverStream::new(requests))).await;
+        let response = self.peers.answer(self.node, response)?;
+        self.peers.counters.snapshots_sent.one();
+        wire::vote(&response.vote)
+    }
+}
+
+/// Holds the newest checkpoint, and reads it for each job until there are no more. Blocks.
+fn read(
+    database: &Database,
+    tell: oneshot::Sender<proto::OfferSnapshotRequest>,
+    mut jobs: mpsc::Receiver<Job>,
+    vote: &Bytes,
+    counters: &Counters,
+) -> Result<(), Error> {
+    let outgoing = OutgoingCheckpoint::of(database)?;
+    let (transfer, index) = (rand::random::<u64>().max(1), outgoing.head.index());
+    tell.send(proto::OfferSnapshotRequest { transfer, index, has_backlog: outgoing.has_backlog() }).ok();
+    while let Some(Job { from, transfer, parts }) = jobs.blocking_recv() {
+        let sent = outgoing
+            .send(&from, |part| parts.blocking_send(snapshot_part(part, vote, transfer, counters)).is_ok());
+        if !parts.is_closed() {
+            sent?;
+        }
+    }
+    Ok(())
+}
+
+/// Converts a part of a checkpoint to a message.
+pub(crate) fn snapshot_part(
+    part: SnapshotPart,
+    vote: &Bytes,
+    transfer: u64,
+    counters: &Counters,
+) -> proto::SnapshotRequest {
+    use proto::snapshot_request::Part as Sent;
+    let part = match part {
+        SnapshotPart::Head(head, length) => {
+            let mut membership = Vec::new();
+            encode_stored_membership(&head.membership, &mut membership);
+            let last = wire::put_log_id(head.last_log_id.as_ref());
+            Sent::Head(proto::SnapshotHead {
+                vote: vote.clone(),
+                last,
+                membership: membership.into(),
+                length,
+                transfer,
+            })
+        }
+        SnapshotPart::Chunk(bytes) => {
+            counters.snapshot_bytes_sent.add(bytes.len() as u64);
+            Sent::Chunk(bytes)
+        }
+    };
+    proto::SnapshotRequest { part: Some(part) }
+}
