@@ -7,6 +7,8 @@
 //! A leader keeps more for a follower that is catching up. Otherwise the log behind a snapshot would be gone when the snapshot has
 //! arrived, and the follower would need one after the other for as long as the load lasts.
 
+pub(crate) mod freed;
+
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -14,6 +16,7 @@ use core::time::Duration;
 use quartet_broker::{LogIndex, Weakness};
 
 use crate::{Config, IDLE_TICK, Output, Report};
+use freed::FreedRule;
 
 /// The interval of checks while the log grows.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -45,6 +48,7 @@ pub(crate) struct CheckpointRule {
     marks: VecDeque<(u64, u64)>,
     /// The last entry at the last check.
     seen: LogIndex,
+    freed: FreedRule,
 }
 
 impl CheckpointRule {
@@ -59,6 +63,7 @@ impl CheckpointRule {
 
     pub(crate) fn begun(&mut self) {
         (self.log_bytes, self.backlog_bytes, self.changed) = (0, 0, 0);
+        self.freed.begun();
     }
 
     /// Returns the interval until the next check.
@@ -69,7 +74,10 @@ impl CheckpointRule {
         config: &Config,
         outputs: &mut Vec<Output>,
     ) -> Duration {
-        if self.log_bytes >= config.checkpoint_bytes
+        let has_freed =
+            report.waiting.is_some_and(|(at, waiting)| self.freed.look(at, waiting, report.checkpoint));
+        if has_freed
+            || self.log_bytes >= config.checkpoint_bytes
             || self.backlog_bytes >= config.backlog_bytes
             || self.changed >= CHANGED
         {

@@ -6,7 +6,7 @@ use core::time::Duration;
 use quartet_broker::{Boot, Broker, ClusterCommand, ConnectionId, LogIndex, NodeId, Refill, Timestamp};
 
 use crate::apply::EntryTimes;
-use crate::{Parcel, PeerAnswer, Proposals, Serving, StreamId, Ticket};
+use crate::{Moment, Parcel, PeerAnswer, Proposals, Serving, StreamId, Ticket, Waiting};
 
 /// An event for [`Member::handle`](crate::Member::handle).
 pub enum Input<'a> {
@@ -111,6 +111,8 @@ pub struct Report {
     pub followers: Vec<FollowerReport>,
     /// Whether a node of the cluster is short of disk.
     pub is_short_of_disk: bool,
+    /// What waits in the state, and when that was read; `None` while the state is busy.
+    pub waiting: Option<(Moment, Waiting)>,
 }
 
 /// The place in the log from which a follower goes on.

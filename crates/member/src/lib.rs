@@ -41,6 +41,7 @@ mod stream;
 mod tests;
 mod window;
 
+pub use checkpoints::freed::Waiting;
 pub use cluster_queue::CLUSTER_COMMANDS;
 pub use config::Config;
 pub use input::{AppliedEntry, FollowerReport, Input, MemberReport, Report};

@@ -115,6 +115,8 @@ counters! {
     messages_on_disk,
     /// Messages that were released before they were read from disk.
     messages_gone,
+    /// How often `apply` waited because backlogs grew faster than checkpoints wrote them.
+    backlog_waits,
     /// Files of backlogs that were found damaged or missing.
     backlog_files_damaged,
     /// Those that were mended from a peer.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
 use parking_lot::Mutex;
-use quartet_broker::{Broker, ClusterCommand, NodeId};
+use quartet_broker::{BacklogMeasure, Broker, ClusterCommand, NodeId};
 use quartet_member::{Input, Moment};
 use quartet_raft_log::{Identity, MemberRecord, RaftLog, TypeConfig};
 use tokio::sync::{Notify, watch};
@@ -51,6 +51,8 @@ pub(crate) struct Formed {
     pub(crate) peers: Arc<Peers>,
     pub(crate) qos0: QoS0Sender,
     pub(crate) qos0_receiver: Arc<QoS0Receiver>,
+    /// What the last sweep has found alive.
+    pub(crate) backlog_measure: Mutex<Option<BacklogMeasure>>,
     /// Allows one change of the members at a time.
     pub(crate) changes: tokio::sync::Mutex<()>,
 }

@@ -67,5 +67,5 @@ pub use replica::backup::{Backup, BackupChunk};
 pub use service::{PeerService, PeerServiceServer};
 pub use sink::{ChosenConsumer, QoS0Message, Sink};
 pub use state::connection_event::{ConnectionAction, ConnectionEvent};
-pub use status::{MemberStatus, ReplicaSizes, ReplicaTimes, Role, Status};
+pub use status::{BacklogFiles, MemberStatus, ReplicaSizes, ReplicaTimes, Role, Status};
 pub use tick::tick;

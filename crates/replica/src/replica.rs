@@ -3,6 +3,7 @@
 pub(crate) mod access;
 pub(crate) mod backup;
 mod lifetime;
+mod read_messages;
 mod read_status;
 mod removal;
 #[cfg(test)]
@@ -32,12 +33,9 @@ use crate::proposing::permit::ProposalPermit;
 use crate::service::{PeerService, PeerServiceServer};
 use crate::sink::{ChosenConsumer, Sink};
 use crate::start::{self, Parts};
-use crate::status::Status;
+use crate::status::{BacklogFiles, Status};
 use backup::Backup;
 use lifetime::Lifetime;
-
-/// Maximum bytes of messages that are read from disk in one call, except for the last message: they wait in memory.
-const READ_BYTES: usize = 4 << 20;
 
 /// This node's member of the cluster. Cloning it is cheap.
 ///
@@ -252,33 +250,28 @@ impl Replica {
     }
 
     /// Reads messages from disk that were delivered as [`DeliveryContent::OnDisk`](crate::DeliveryContent::OnDisk), in the given order:
-    /// at least the first one, and a few MiB at most. `None` for a message that was released in the meantime, which happens when the log
-    /// has already ended the connection. Blocks.
+    /// at least the first one, and a few MiB at most. Blocks.
+    ///
+    /// `None` for a message that was released in the meantime, which happens when the log has already ended the connection. Also for a
+    /// damaged one that no peer has supplied within some seconds: end the connection, and the message stays in its session.
     #[must_use]
     pub fn read_messages(&self, handles: &[MessageHandle]) -> Vec<Option<Arc<Message>>> {
         let Some(formed) = self.formation.formed() else { return vec![None; handles.len()] };
-        let read = |handle: &MessageHandle| match formed.checkpoints.message(*handle) {
-            Ok(Some(message)) => Some(Arc::new(message)),
-            Ok(None) => {
-                self.parts.counters.messages_gone.one();
-                None
-            }
-            Err(error) => {
-                self.parts.fate.fail(error);
-                None
-            }
-        };
-        let mut bytes = 0;
-        let mut messages = Vec::with_capacity(handles.len());
-        for handle in handles {
-            let message = read(handle);
-            bytes += message.as_ref().map_or(0, |message| message.payload.len());
-            messages.push(message);
-            if bytes >= READ_BYTES {
-                break;
-            }
+        read_messages::read(&formed, handles)
+    }
+
+    /// This node's files of backlogs.
+    #[must_use]
+    pub fn backlog_files(&self) -> BacklogFiles {
+        let Some(formed) = self.formation.formed() else { return BacklogFiles::default() };
+        let database = formed.checkpoints.database();
+        let files = database.as_ref().map(|database| &database.files);
+        BacklogFiles {
+            bytes: files.map_or(0, |files| files.size().1),
+            measure: *formed.backlog_measure.lock(),
+            mended: formed.counters.backlog_files_mended.get(),
+            damaged: files.map_or(0, |files| files.damage.unsupplied().len() as u64),
         }
-        messages
     }
 
     /// The behaviour in force. It does not wait for `apply`.

@@ -177,7 +177,7 @@ async fn start(parts: Parts, sink: Arc<dyn Sink>, mut disk: Disk) -> Result<Arc<
     let (after, runtime) = (view.qos0_after.clone(), tokio::runtime::Handle::current());
     let qos0 =
         QoS0Sender::new(peers.clone(), after, config.limits.qos0_queue, fate.stopping.clone(), runtime);
-    let (leadership, contact, changes) = Default::default();
+    let (leadership, contact, backlog_measure, changes) = Default::default();
     let formed = Arc::new(Formed {
         config,
         counters,
@@ -194,9 +194,11 @@ async fn start(parts: Parts, sink: Arc<dyn Sink>, mut disk: Disk) -> Result<Arc<
         peers,
         qos0,
         qos0_receiver,
+        backlog_measure,
         changes,
     });
     tokio::spawn(Driver { formed: formed.clone(), gates, sink, undelivered }.run());
+    tokio::spawn(upkeep::run(formed.clone()));
     tokio::spawn(upkeep::mend::run(formed.clone()));
     // These three wait for rare events, and then call peers.
     tokio::spawn(leader_gone::run(formed.clone()));
@@ -231,7 +233,7 @@ fn member_config(config: &Config, node: NodeId, log_at_start: LogIndex) -> quart
         system,
         upgrade_after,
         checkpoint_bytes: config.checkpoint_bytes,
-        backlog_bytes: 16 << 20,
+        backlog_bytes: MemoryShares::of(config).unwritten_backlog,
         log_kept: config.log_kept,
         weaknesses: Weaknesses::default(),
     }

@@ -30,7 +30,7 @@ pub(crate) struct Applier {
     pub(crate) hooks: TestHooks,
     /// Bytes of messages in memory, see [`Limits::message_memory`](crate::Limits::message_memory).
     pub(crate) message_memory: u64,
-    /// A command has panicked: this state must not be used any more.
+    /// A command has panicked, or a snapshot is being installed: this state must not be used any more.
     pub(crate) torn: bool,
     /// For a replay of the log by an operator: the effects of the last entry on connections. `None` on a running node.
     pub(crate) witness: Option<Vec<ConnectionEvent>>,

@@ -2,9 +2,22 @@
 
 use std::time::Duration;
 
-use quartet_broker::{DigestVerdict, Faults, LogIndex, NodeId, Origin, Statistics};
+use quartet_broker::{BacklogMeasure, DigestVerdict, Faults, LogIndex, NodeId, Origin, Statistics};
 
 use crate::{CounterValues, DurationCounts, Serving};
+
+/// One node's files with the messages of backlogs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct BacklogFiles {
+    /// Their size.
+    pub bytes: u64,
+    /// What the last sweep has found alive; `None` before the first.
+    pub measure: Option<BacklogMeasure>,
+    /// Damaged files that were mended from a peer since the start.
+    pub mended: u64,
+    /// Damaged or missing files that no peer has supplied so far.
+    pub damaged: u64,
+}
 
 /// This node's role in Raft.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

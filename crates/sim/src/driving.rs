@@ -150,6 +150,7 @@ impl Cluster {
             awaited: None,
             followers: Vec::new(),
             is_short_of_disk: false,
+            waiting: None,
             members: self
                 .nodes
                 .iter()

@@ -24,6 +24,7 @@ use quartet_raft_log::{Entry, EntryPayload, LogId, Poisoned, RaftLog, StoredMemb
 
 use super::entry_reader::EntryReader;
 use super::performer::Performer;
+use crate::disk::blocking;
 use crate::disk::checkpoint::{CheckpointData, CheckpointSource, Checkpoints, Meta};
 use crate::disk::divergence::DivergenceMark;
 use crate::fate::Fate;
@@ -55,7 +56,29 @@ impl StateMachine {
         Self { log, applier, checkpoints, entry_reader, member, fate, performer }
     }
 
+    /// Writes a checkpoint at once if backlogs grow faster than the usual ones write them. Publishers wait meanwhile, since their
+    /// windows fill. Raft and the member do not hear of it: their own checkpoints stay due, and purge the log.
+    async fn write_backlogs(&mut self) -> Result<(), Error> {
+        let most = 2 * self.checkpoints.memory.unwritten_backlog;
+        let is_full = move |applier: &Mutex<Applier>| applier.lock().messages.backlog.bytes() > most;
+        if !is_full(&self.applier) {
+            return Ok(());
+        }
+        let (checkpoints, applier, fate) =
+            (Arc::clone(&self.checkpoints), Arc::clone(&self.applier), self.fate.clone());
+        self.performer.counters.backlog_waits.one();
+        let write = move || {
+            checkpoints.wait_for_write();
+            if is_full(&applier) {
+                checkpoints.write(&CheckpointSource { applier: &applier, stopped: &|| fate.is_over() })?;
+            }
+            Ok(())
+        };
+        blocking(write).await?
+    }
+
     async fn apply_one(&mut self, entry: &Entry) -> Result<(), Error> {
+        self.write_backlogs().await?;
         let is_long =
             long_work::may_be_long(commands(entry), size(entry), self.performer.view.subscriptions());
         loop {
@@ -177,6 +200,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         };
         let checkpoints = Arc::clone(&self.checkpoints);
         let wanted = meta.clone();
+        // A checkpoint must not write the changes of this state into the new database. It waits for the state that replaces it.
+        self.applier.lock().torn = true;
         let adopted = tokio::task::spawn_blocking(move || checkpoints.adopt(&wanted, &snapshot)).await;
         let applier = match adopted.map_err(io::Error::other)? {
             Ok(applier) => applier,

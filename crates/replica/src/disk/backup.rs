@@ -17,6 +17,7 @@
 //! A backup always starts a *new* cluster. A restored disk under its old identity would vote again although it has forgotten its votes.
 //! With a new cluster id and new node ids, the old cluster may even keep running.
 
+mod backlog_check;
 mod contents;
 mod first_state;
 mod restore;

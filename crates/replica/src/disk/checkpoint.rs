@@ -16,12 +16,17 @@
 //! on, so that a checkpoint of a few rows does not become a table file. The payloads of long queues are therefore written twice here, and
 //! once in the Raft log.
 //!
+//! The items of backlogs are rows behind those of the state, and their messages are files beside the database ([`backlog`]). The files
+//! are synced before the batch. A start reads neither, and a sweep deletes both (`upkeep`).
+//!
 //! A peer that is far behind receives all rows of one database snapshot ([`outgoing`], [`stream`]) and writes them into a second database
 //! ([`reception`], [`incoming`]). Once that is complete, synced and loaded, one renamed file puts it in use ([`directory`]).
 //!
 //! Damaged data stops the node: the log behind the checkpoint is purged, so only its peers still have the state. Only one checkpoint is
 //! kept: a second copy would double the disk space for data that the peers have anyway.
 
+mod backlog;
+mod compaction;
 mod database;
 mod directory;
 mod head;
@@ -42,13 +47,13 @@ use std::{fs, io};
 use openraft::storage::SnapshotMeta;
 use openraft::type_config::alias::SnapshotMetaOf;
 use parking_lot::Mutex;
-use quartet_broker::{Message, MessageHandle};
 use quartet_raft_log::TypeConfig;
 
 use crate::Error;
 use crate::config::MemoryShares;
 use crate::counters::Counters;
 use crate::state::Applier;
+pub(crate) use backlog::{StoredMessages, check_file};
 pub(crate) use database::{Database, RowFamily};
 pub(crate) use head::CheckpointHead;
 pub(crate) use incoming::{IncomingCheckpoint, ReceivedCheckpoint};
@@ -87,7 +92,7 @@ pub(crate) struct Checkpoints {
     counters: Arc<Counters>,
     /// For tests: read each checkpoint back.
     verify: bool,
-    memory: MemoryShares,
+    pub(crate) memory: MemoryShares,
     /// Locked while a checkpoint is written or read back, and while the database is replaced.
     writing: Mutex<()>,
     current: Mutex<CurrentDatabase>,
@@ -179,12 +184,13 @@ impl Checkpoints {
         self.current.lock().database.clone()
     }
 
-    /// A message on disk; `None` if it has no row. Blocks.
-    ///
-    /// # Errors
-    /// [`Error::Checkpoint`].
-    pub(crate) fn message(&self, handle: MessageHandle) -> Result<Option<Message>, Error> {
-        self.database().map_or(Ok(None), |database| database.message(handle))
+    pub(crate) fn damaged(&self, why: impl ToString) -> Error {
+        database::damaged(&self.dir, why)
+    }
+
+    /// Waits until no checkpoint is being written. Blocks.
+    pub(crate) fn wait_for_write(&self) {
+        drop(self.writing.lock());
     }
 
     /// Starts to receive a checkpoint from a peer. Blocks.

@@ -18,7 +18,6 @@ use std::time::Duration;
 use openraft::Membership;
 use openraft::storage::{RaftLogReader, RaftLogStorage};
 use quartet_broker::{Effects, LogIndex, NodeId};
-use quartet_member::apply::MessageLocation;
 use quartet_raft_log::{Identity, LogId, MemberRecord, StoredMembership};
 
 use crate::Error;
@@ -110,7 +109,7 @@ pub async fn recover(config: &Config) -> Result<RecoveredCluster, Error> {
     }
     let write = config.clone();
     let written = identity.clone();
-    let build = move || build(&write, &written, &applier, &checkpoints, member, last);
+    let build = move || build(&write, &written, &mut applier, &checkpoints, member, last);
     blocking(build).await??;
     new_cluster::complete(config, &identity, term).await?;
     Ok(RecoveredCluster { identity, disk: disk_summary })
@@ -189,7 +188,7 @@ fn describe(config: &Config, identity: Identity, applier: &Applier, last: LogId)
 fn build(
     config: &Config,
     identity: &Identity,
-    applier: &Applier,
+    applier: &mut Applier,
     checkpoints: &Checkpoints,
     member: MemberRecord,
     last: LogId,
@@ -200,12 +199,7 @@ fn build(
     let membership = membership.map_err(|error| Error::Raft { why: error.to_string() })?;
     let membership = StoredMembership::new(Some(last), membership);
     let head = CheckpointHead { cluster_id: identity.cluster_id, last_log_id: Some(last), membership };
-    let message = |handle| match applier.messages.get(handle) {
-        MessageLocation::Memory(message) => Ok(Some(message)),
-        MessageLocation::Disk(handle) => Ok(checkpoints.message(handle)?.map(Arc::new)),
-        MessageLocation::Missing => Ok(None),
-    };
-    write_whole(&data_directory::checkpoints_below(&dir), &head, applier, message)
+    write_whole(&data_directory::checkpoints_below(&dir), &head, applier, checkpoints.database().as_deref())
 }
 
 fn nothing(config: &Config) -> Error {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver;
 use quartet_broker::{LogIndex, NEWEST_BEHAVIOUR, NodeId};
-use quartet_member::{FollowerReport, MemberReport, Report};
+use quartet_member::{FollowerReport, MemberReport, Report, Waiting};
 
 use crate::formed::Formed;
 use crate::proposing::gates::Gates;
@@ -17,6 +17,7 @@ use crate::{Error, tick};
 pub(super) fn read(formed: &Formed, gates: &Gates) -> Result<Report, Error> {
     let (own, checkpoint) = (formed.leadership.borrow().own, formed.checkpoints.index().map(LogIndex));
     let awaited = gates.awaited(&formed.view.access.borrow());
+    let waiting = formed.applier.try_lock().map(|applier| (tick::now(), Waiting::in_state(&applier.broker)));
     let heard = formed.contact.heard.lock().map(|heard| tick::now() - heard);
     let metrics = formed.raft.metrics();
     let metrics = metrics.borrow_watched();
@@ -48,6 +49,7 @@ pub(super) fn read(formed: &Formed, gates: &Gates) -> Result<Report, Error> {
         checkpoint,
         purged: LogIndex(metrics.purged.map_or(0, |purged| purged.index)),
         awaited,
+        waiting,
         followers: by_log.chain(by_snapshot).collect(),
         is_short_of_disk: formed.view.numbers.is_short_of_disk.load(Ordering::Relaxed),
         members: metrics.membership_config.membership().nodes().filter(|_| own).map(member).collect(),

@@ -50,6 +50,14 @@ impl MessageFiles {
         Ok(files)
     }
 
+    /// For a directory that another process changes. Blocks.
+    pub(crate) fn list_again(&self) -> Result<(), Error> {
+        *self.list.lock() = scan(&self.dir)?.0;
+        self.open.lock().clear();
+        self.damage.forget(&(0..=u64::MAX));
+        Ok(())
+    }
+
     fn new(dir: PathBuf, list: List) -> Arc<Self> {
         let generation = AtomicU64::new(list.values().map(|file| file.name.generation).max().unwrap_or(0));
         let most_open = usize::try_from(quartet_raft_log::max_open_files() / 4).unwrap_or(1);

@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use quartet_broker::{LogIndex, NEWEST_BEHAVIOUR, NodeId, Row};
+use quartet_codec::backlog::PIECE;
 use quartet_codec::message::decode_message;
 use quartet_codec::rows::{HEAD_KEY, behaviour, decode_row};
 
+use super::backlog_check::BacklogCheck;
 use super::title::{BackupTitle, LONGEST, none};
 use crate::Error;
-use crate::disk::backlog::block::Block;
 use crate::disk::checkpoint::CheckpointHead;
 use crate::disk::checkpoint::{RowFamily, SnapshotReader, StreamFamily};
 use crate::tick::wall_clock;
@@ -84,8 +85,7 @@ pub struct BackupExaminer {
     reader: SnapshotReader,
     /// Length of the first line in bytes.
     offset: u64,
-    /// The number after the last message of a backlog.
-    backlog_below: u64,
+    backlogs: BacklogCheck,
     contents: BackupContents,
 }
 
@@ -121,7 +121,7 @@ impl BackupExaminer {
     /// [`Error::Backup`] if the backup is incomplete.
     pub fn finish(self) -> Result<BackupContents, Error> {
         if self.titled && self.reader.is_complete() {
-            return Ok(self.contents);
+            return self.backlogs.finish().map(|()| self.contents).map_err(none);
         }
         Err(none(format!("it ends early, after {} bytes", self.contents.bytes)))
     }
@@ -142,17 +142,13 @@ impl BackupExaminer {
     fn count(&mut self, family: StreamFamily, key: &[u8], value: Bytes) -> Result<(), String> {
         let contents = &mut self.contents;
         if family == StreamFamily::Blocks {
-            let block = Block::parse(value)?;
-            if *block.numbers().start() < self.backlog_below || key != block.numbers().start().to_be_bytes() {
-                return Err("a block of messages is not in its place".to_owned());
-            }
-            countable([*block.numbers().end()])?;
-            self.backlog_below = block.numbers().end() + 1;
-            let decode = |(_, message)| decode_message(Bytes::copy_from_slice(message)).map(drop);
-            return block.messages().try_for_each(decode).map_err(|error| error.to_string());
+            return self.backlogs.block(key, value);
         }
         if family == RowFamily::Messages.into() {
             return decode_message(value).map(drop).map_err(|error| error.to_string());
+        }
+        if key.first() == Some(&PIECE) {
+            return self.backlogs.piece(key, &value);
         }
         if key == HEAD_KEY {
             let head = CheckpointHead::decode(value).map_err(|error| error.to_string())?;
@@ -169,7 +165,9 @@ impl BackupExaminer {
         if let Some(needed) = behaviour(key, &value).map_err(|error| error.to_string())? {
             contents.behaviour = needed;
         }
-        match decode_row(key, value).map_err(|error| error.to_string())? {
+        let row = decode_row(key, value).map_err(|error| error.to_string())?;
+        let on_disk = self.backlogs.row(&row)?;
+        match row {
             Row::Header(header) => {
                 let nodes = header.streams.iter().map(|(node, _)| node.0);
                 let next = [header.index.0, header.next_message.0, header.next_group.0, header.next_retained];
@@ -184,6 +182,7 @@ impl BackupExaminer {
             Row::Session(session) if session.ending => {}
             Row::Session(session) => {
                 contents.sessions += 1;
+                contents.queued_messages = contents.queued_messages.saturating_add(on_disk);
                 contents.subscriptions += session.subscriptions.len() as u64;
                 contents.inflight += session.inflight.len() as u64;
                 contents.unreleased += session.unreleased.len() as u64;
@@ -193,14 +192,15 @@ impl BackupExaminer {
                 let shown = !part.topic.as_str().starts_with("$SYS");
                 contents.retained_messages += u64::from(shown);
             }
-            Row::QueueRules(_) | Row::Group(_) | Row::Ended { .. } | Row::UsedKey(..) => {}
+            Row::Group(_) => contents.queued_messages = contents.queued_messages.saturating_add(on_disk),
+            Row::QueueRules(_) | Row::Ended { .. } | Row::UsedKey(..) => {}
         }
         Ok(())
     }
 }
 
 /// Refuses numbers that no cluster reaches: counting further from them could overflow.
-fn countable(numbers: impl IntoIterator<Item = u64>) -> Result<(), String> {
+pub(super) fn countable(numbers: impl IntoIterator<Item = u64>) -> Result<(), String> {
     match numbers.into_iter().find(|number| *number >= COUNTED) {
         None => Ok(()),
         Some(number) => Err(format!("it has counted up to {number}, as no cluster does")),

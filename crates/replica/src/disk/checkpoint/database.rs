@@ -8,15 +8,22 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use quartet_broker::{BrokerBuilder, Message, MessageHandle, NEWEST_BEHAVIOUR, RowChange, RowKey};
+use quartet_broker::{
+    BacklogId, BrokerBuilder, Message, MessageHandle, NEWEST_BEHAVIOUR, RowChange, RowKey, Statistics,
+};
+use quartet_codec::backlog::{PIECE, decode_piece_key, piece_key};
 use quartet_codec::message::{decode_message, encode_message};
 use quartet_codec::rows::{HEAD_KEY, behaviour, decode_row, is_session, put_key, put_row};
 use quartet_member::apply::MessageStore;
+use quartet_member::backlog::Piece;
 use rocksdb::{
-    ColumnFamily, ColumnFamilyDescriptor, DB, DBCompressionType, DBRawIterator, DBRecoveryMode, ErrorKind,
-    FlushOptions, Options, ReadOptions, Snapshot, WriteBatch, WriteOptions,
+    BottommostLevelCompaction, ColumnFamily, ColumnFamilyDescriptor, CompactOptions, DB, DBCompressionType,
+    DBRawIterator, DBRecoveryMode, ErrorKind, FlushOptions, Options, ReadOptions, Snapshot, WriteBatch,
+    WriteOptions,
 };
 
+use super::backlog::STATE_KEYS;
+use super::compaction::{Deleted, Garbage};
 use super::held_files::HeldFiles;
 use crate::Error;
 use crate::config::MemoryShares;
@@ -80,6 +87,7 @@ pub(crate) struct Database {
     path: PathBuf,
     /// The messages of backlogs.
     pub(crate) files: Arc<MessageFiles>,
+    garbage: Garbage,
     /// The files held open for a read-only database.
     _held: Option<HeldFiles>,
 }
@@ -124,7 +132,7 @@ impl Database {
         let db = DB::open_cf_descriptors(&options(), path, families(memory))
             .map_err(|error| explain(path, "opening it", &error))?;
         let files = MessageFiles::open(path.join(BACKLOG))?;
-        Ok(Self { db, path: path.to_owned(), files, _held: None })
+        Ok(Self { db, path: path.to_owned(), files, garbage: Garbage::unknown(), _held: None })
     }
 
     /// Opens a database that a running node may be writing, without changing it.
@@ -141,7 +149,7 @@ impl Database {
         let db = DB::open_cf_descriptors_read_only(&options, at, families(MemoryShares::default()), false)
             .map_err(|error| explain(path, "reading it", &error))?;
         let files = MessageFiles::open_read_only(path.join(BACKLOG))?;
-        Ok(Self { db, path: path.to_owned(), files, _held: held })
+        Ok(Self { db, path: path.to_owned(), files, garbage: Garbage::unknown(), _held: held })
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -161,6 +169,7 @@ impl Database {
     pub(crate) fn write(&self, batch: CheckpointBatch<'_>) -> Result<(), Error> {
         let mut durably = WriteOptions::default();
         durably.set_sync(true);
+        self.garbage.add(batch.deleted);
         self.db.write_opt(batch.batch, &durably).map_err(|error| self.failed("writing a checkpoint", &error))
     }
 
@@ -193,8 +202,8 @@ impl Database {
     }
 
     pub(crate) fn batch(&self) -> CheckpointBatch<'_> {
-        let (batch, key, value, rows) = Default::default();
-        CheckpointBatch { database: self, batch, key, value, rows }
+        let (batch, key, value, rows, deleted) = Default::default();
+        CheckpointBatch { database: self, batch, key, value, rows, deleted }
     }
 
     /// A consistent view of the database at this moment.
@@ -228,6 +237,68 @@ impl Database {
         }
     }
 
+    /// The families that hold much garbage, if the state has these `live` contents.
+    pub(crate) fn wasteful_families(&self, live: &Statistics) -> Vec<RowFamily> {
+        let sizes = [
+            "rocksdb.total-sst-files-size",
+            "rocksdb.total-blob-file-size",
+            "rocksdb.cur-size-all-mem-tables",
+        ];
+        let size = |family| sizes.map(|size| self.db.property_int_value_cf(self.family(family), size));
+        let is_wasteful = |family: &RowFamily| {
+            self.garbage.is_much(*family, size(*family).into_iter().flatten().flatten().sum(), live)
+        };
+        RowFamily::ALL.into_iter().filter(is_wasteful).collect()
+    }
+
+    /// Whether a transfer or a backup keeps deleted rows alive.
+    pub(crate) fn is_held(&self) -> bool {
+        self.db.property_int_value("rocksdb.num-snapshots").ok().flatten().is_some_and(|count| count > 0)
+    }
+
+    /// Rewrites a family without its garbage, with its blob files. The write-ahead log goes too. Blocks.
+    pub(crate) fn compact(&self, family: RowFamily) -> Result<(), Error> {
+        self.garbage.clear(family);
+        self.flush()?;
+        let family = self.family(family);
+        let move_blobs = |oldest| {
+            let set = self.db.set_options_cf(family, &[("blob_garbage_collection_age_cutoff", oldest)]);
+            set.map_err(|error| self.failed("compacting it", &error))
+        };
+        move_blobs("1.0")?;
+        let mut whole = CompactOptions::default();
+        whole.set_exclusive_manual_compaction(false);
+        whole.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
+        self.db.compact_range_cf_opt(family, None::<&[u8]>, None::<&[u8]>, &whole);
+        // RocksDB's default.
+        move_blobs("0.25")
+    }
+
+    /// Ends a compaction early, and all later ones. Only for a node that stops.
+    pub(crate) fn end_compactions(&self) {
+        self.db.cancel_all_background_work(false);
+    }
+
+    /// The first piece of a backlog that ends at this place or later.
+    pub(crate) fn piece(&self, backlog: BacklogId, place: u64) -> Result<Option<Piece>, Error> {
+        let mut read = ReadOptions::default();
+        read.set_iterate_upper_bound(piece_key(backlog, u64::MAX));
+        let mut cursor = self.db.raw_iterator_cf_opt(self.family(RowFamily::State), read);
+        cursor.seek(piece_key(backlog, place));
+        cursor.status().map_err(|error| self.failed("reading a piece", &error))?;
+        let piece = |(key, value)| {
+            Some(Piece { last: decode_piece_key(key)?.1, value: Bytes::copy_from_slice(value) })
+        };
+        Ok(cursor.item().and_then(piece))
+    }
+
+    /// Whether there is any piece or any message file.
+    pub(crate) fn has_backlog(&self) -> bool {
+        let mut cursor = self.db.raw_iterator_cf(self.family(RowFamily::State));
+        cursor.seek([PIECE]);
+        cursor.valid() || cursor.status().is_err() || self.files.end() > 0
+    }
+
     /// The approximate size of its rows in bytes.
     pub(crate) fn estimate(&self) -> u64 {
         let sizes = [
@@ -243,7 +314,7 @@ impl Database {
             .sum()
     }
 
-    /// One message; `None` if it has no row.
+    /// One message that is in no backlog; `None` if it has no row.
     pub(crate) fn message(&self, handle: MessageHandle) -> Result<Option<Message>, Error> {
         let found = self.db.get_cf(self.family(RowFamily::Messages), handle.0.to_be_bytes());
         let found = found.map_err(|error| self.failed("reading a message", &error))?;
@@ -269,6 +340,7 @@ pub(crate) struct CheckpointBatch<'a> {
     key: Vec<u8>,
     value: BytesMut,
     rows: u64,
+    deleted: Deleted,
 }
 
 impl CheckpointBatch<'_> {
@@ -293,6 +365,7 @@ impl CheckpointBatch<'_> {
             RowChange::Delete(key) => {
                 put_key(key, &mut self.key);
                 self.batch.delete_cf(state, &self.key);
+                self.deleted.rows += 1;
             }
             RowChange::DeleteQueued(session, places) => {
                 self.delete_places(places.clone(), |place| RowKey::Queued(*session, place));
@@ -306,6 +379,7 @@ impl CheckpointBatch<'_> {
     /// One by one: a range deletion is cheap to write, but makes later reads slow.
     fn delete_places(&mut self, places: Range<u64>, key: impl Fn(u64) -> RowKey) {
         self.rows += places.end - places.start;
+        self.deleted.rows += places.end - places.start;
         for place in places {
             self.key.clear();
             put_key(&key(place), &mut self.key);
@@ -324,6 +398,14 @@ impl CheckpointBatch<'_> {
     pub(crate) fn delete_message(&mut self, handle: MessageHandle) {
         self.batch.delete_cf(self.database.family(RowFamily::Messages), handle.0.to_be_bytes());
         self.rows += 1;
+        self.deleted.messages += 1;
+    }
+
+    /// Deletes a piece of `bytes`.
+    pub(crate) fn delete_piece(&mut self, key: &[u8], bytes: usize) {
+        self.batch.delete_cf(self.database.family(RowFamily::State), key);
+        self.rows += 1;
+        self.deleted.piece_bytes += bytes as u64;
     }
 
     /// Adds a row as it was in a snapshot stream.
@@ -348,6 +430,10 @@ pub(crate) struct DatabaseSnapshot<'a> {
 }
 
 impl DatabaseSnapshot<'_> {
+    pub(super) fn database(&self) -> &Database {
+        self.database
+    }
+
     /// Calls `each` with every row of a family in order, until it fails.
     pub(crate) fn rows(
         &self,
@@ -403,12 +489,12 @@ impl DatabaseSnapshot<'_> {
         }
     }
 
-    /// Loads the state from the rows and checks it. Its messages stay on disk. `None` if there are no rows.
+    /// Loads the state from the rows and checks it. Its messages and its pieces stay on disk. `None` if there are no rows.
     pub(crate) fn load(&self, cluster_id: u128) -> Result<Option<Applier>, Error> {
         let damaged = |why: String| self.database.damaged(why);
         let (mut found, mut thaw): (Option<CheckpointHead>, Option<BrokerBuilder>) = (None, None);
         let mut next = MessageHandle(0);
-        self.rows(RowFamily::State, |key, value| {
+        self.rows_between(RowFamily::State, STATE_KEYS, |key, value| {
             // A copy: the state must not refer to RocksDB's blocks.
             let value = Bytes::copy_from_slice(value);
             if found.is_none() {
@@ -446,7 +532,7 @@ impl DatabaseSnapshot<'_> {
 
     /// Calls `each` with the rows of sessions only.
     pub(crate) fn sessions(&self, mut each: impl FnMut(quartet_broker::Row)) -> Result<(), Error> {
-        self.rows(RowFamily::State, |key, value| {
+        self.rows_between(RowFamily::State, STATE_KEYS, |key, value| {
             if is_session(key) {
                 // A copy: the caller must not refer to RocksDB's blocks.
                 let row = decode_row(key, Bytes::copy_from_slice(value));
@@ -479,7 +565,7 @@ impl DatabaseSnapshot<'_> {
     }
 }
 
-fn damaged(path: &Path, why: impl ToString) -> Error {
+pub(super) fn damaged(path: &Path, why: impl ToString) -> Error {
     Error::Checkpoint { path: path.to_owned(), why: format!("damaged: {}", why.to_string()), remedy: REBUILD }
 }
 

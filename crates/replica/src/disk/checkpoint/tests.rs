@@ -228,9 +228,9 @@ fn each_checkpoint_builds_on_the_one_before() {
     let (checkpoints, _) = open(other.path());
     for handle in loaded.broker.messages() {
         assert!(matches!(loaded.messages.get(handle), quartet_member::apply::MessageLocation::Disk(_)));
-        assert_eq!(checkpoints.message(handle).unwrap().unwrap().payload.len(), 1000);
+        assert_eq!(checkpoints.database().unwrap().message(handle).unwrap().unwrap().payload.len(), 1000);
     }
-    assert_eq!(checkpoints.message(MessageHandle(u64::MAX)).unwrap(), None);
+    assert_eq!(checkpoints.database().unwrap().message(MessageHandle(1 << 40)).unwrap(), None);
 }
 
 #[test]
@@ -481,9 +481,14 @@ fn a_whole_state_is_written_into_a_new_directory() {
     assert_eq!(fs::read_dir(from.path()).unwrap().count(), 0, "nothing is made before there is something");
     let living = Living::new();
     living.checkpoint(&checkpoints);
-    let loaded = checkpoints.load_newest().unwrap();
-    let message = |handle| checkpoints.message(handle).map(|message| message.map(Arc::new));
-    write_whole(to.path(), &CheckpointHead::of(&loaded, CLUSTER), &loaded, message).unwrap();
+    let mut loaded = checkpoints.load_newest().unwrap();
+    write_whole(
+        to.path(),
+        &CheckpointHead::of(&loaded, CLUSTER),
+        &mut loaded,
+        checkpoints.database().as_deref(),
+    )
+    .unwrap();
     let (written, again) = open(to.path());
     living.is(&again);
     written.database().unwrap().snapshot().check_messages(&again).unwrap();

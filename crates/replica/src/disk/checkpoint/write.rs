@@ -6,8 +6,11 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use quartet_broker::{Changes, Message, MessageHandle};
+use quartet_member::apply::MessageLocation;
+use quartet_member::backlog::UnwrittenBacklog;
 
-use super::database::{CheckpointBatch, Database};
+use super::backlog::PIECE_KEYS;
+use super::database::{CheckpointBatch, Database, RowFamily};
 use super::{Checkpoints, Meta, directory, failed, meta};
 use crate::Error;
 use crate::config::MemoryShares;
@@ -21,6 +24,9 @@ const SESSIONS: usize = 256;
 const MESSAGES: usize = 512;
 
 const EVICTED: usize = 512;
+
+/// Bytes of pieces in one batch when they are copied to another database.
+const PIECES_AT_ONCE: u64 = 16 << 20;
 
 /// Interval between two checks of a state that is being rebuilt after a panic.
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
@@ -37,6 +43,7 @@ struct PendingRows {
     changes: Changes,
     deleted: Vec<MessageHandle>,
     messages: Vec<(MessageHandle, Arc<Message>)>,
+    backlog: Arc<UnwrittenBacklog>,
 }
 
 impl Checkpoints {
@@ -74,7 +81,13 @@ impl Checkpoints {
             let changes = applier.broker.begin_changes();
             let deleted = applier.messages.begin(applier.broker.next_message());
             let head = CheckpointHead::of(applier, self.cluster_id);
-            PendingRows { head, changes, deleted, messages: Vec::new() }
+            PendingRows {
+                head,
+                changes,
+                deleted,
+                messages: Vec::new(),
+                backlog: applier.messages.backlog.begin(),
+            }
         }) else {
             return Ok(None);
         };
@@ -90,12 +103,18 @@ impl Checkpoints {
                 break;
             }
         }
+        database.write_backlog(&taken.backlog, database, &mut batch)?;
         batch.head(&taken.head);
         let (rows, bytes) = (batch.rows(), batch.bytes());
         database.write(batch)?;
         self.current.lock().head = Some(taken.head.clone());
         // If a command has panicked in the meantime, the state is rebuilt from this checkpoint.
-        source.applier.lock().messages.written();
+        let mut applier = source.applier.lock();
+        applier.messages.written();
+        applier.messages.backlog.written();
+        drop(applier);
+        // Here the buffer is freed, without delaying `apply`.
+        drop(taken.backlog);
         let counters = &self.counters;
         counters.checkpoints_written.one();
         counters.checkpoint_rows.add(rows);
@@ -157,27 +176,37 @@ impl PendingRows {
     }
 }
 
-/// Reads the checkpoint back, and checks its digest and its messages.
+/// Reads the checkpoint back, and checks its digest, its messages and its backlogs.
 fn verify(database: &Database, cluster_id: u128) -> Result<(), Error> {
-    let snapshot = database.snapshot();
+    let (snapshot, files) = database.hold()?;
     let loaded = snapshot
         .load(cluster_id)?
         .ok_or_else(|| database.damaged("a checkpoint just written is not there"))?;
     if loaded.broker.digest() != loaded.broker.recompute_digest() {
         return Err(database.damaged("a checkpoint just written has a digest that is not its own"));
     }
-    snapshot.check_messages(&loaded)
+    snapshot.check_messages(&loaded)?;
+    // Files that are lost or damaged are no fault of this checkpoint, and are mended.
+    let is_sound = database.files.is_checked() && database.files.damage.all().is_empty();
+    match snapshot.check_backlog(&files)? {
+        Err(damage)
+            if is_sound && files.iter().flat_map(|file| file.blocks(0)).all(|block| block.is_ok()) =>
+        {
+            Err(damage.into())
+        }
+        Ok(()) | Err(_) => Ok(()),
+    }
 }
 
-/// Writes a complete state into a new directory of checkpoints. Blocks.
+/// Writes a complete state into a new directory of checkpoints. `old` has what the state does not hold in memory. Blocks.
 ///
 /// # Errors
 /// [`Error::Checkpoint`].
 pub(crate) fn write_whole(
     dir: &Path,
     head: &CheckpointHead,
-    applier: &Applier,
-    message: impl Fn(MessageHandle) -> Result<Option<Arc<Message>>, Error>,
+    applier: &mut Applier,
+    old: Option<&Database>,
 ) -> Result<(), Error> {
     std::fs::create_dir_all(dir).map_err(|error| failed(dir, "making the directory", &error))?;
     directory::switch(dir, 1)?;
@@ -185,10 +214,28 @@ pub(crate) fn write_whole(
     let mut batch = database.batch();
     applier.broker.all_rows().drain(|change| batch.change(&change));
     for handle in applier.broker.messages() {
-        let stored = message(handle)?
-            .ok_or_else(|| database.damaged(format!("the message {} is not there", handle.0)))?;
+        let stored = match (applier.messages.get(handle), old) {
+            (MessageLocation::Memory(message), _) => Some(message),
+            (MessageLocation::Disk(handle), Some(old)) => old.message(handle)?.map(Arc::new),
+            (MessageLocation::Disk(_) | MessageLocation::Missing, _) => None,
+        };
+        let stored =
+            stored.ok_or_else(|| database.damaged(format!("the message {} is not there", handle.0)))?;
         batch.message(handle, &stored);
     }
+    if let Some(old) = old {
+        let (snapshot, files) = old.hold()?;
+        database.files.link(&files)?;
+        snapshot.rows_between(RowFamily::State, PIECE_KEYS, |key, value| {
+            batch.raw(RowFamily::State, key, value);
+            if batch.bytes() < PIECES_AT_ONCE {
+                return Ok(());
+            }
+            // The directory is of no use before it is marked as complete.
+            database.write(std::mem::replace(&mut batch, database.batch()))
+        })?;
+    }
+    database.write_backlog(&applier.messages.backlog.begin(), old.unwrap_or(&database), &mut batch)?;
     batch.head(head);
     database.write(batch)
 }

@@ -12,12 +12,13 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use quartet_broker::{Broker, LogIndex};
+use quartet_broker::{Broker, LogIndex, Message, MessageHandle};
+use quartet_member::apply::MessageLocation;
 use quartet_raft_log::{Entries, Entry, Poisoned, ScannedEntry};
 
 use super::DiskInspector;
 use super::logged_entry::{LoggedEntry, members};
-use crate::disk::checkpoint::Database;
+use crate::disk::checkpoint::{Database, StoredMessages};
 use crate::state::Applier;
 use crate::state::connection_event::{ConnectionAction, ConnectionEvent};
 use crate::{Error, MemberStatus};
@@ -141,12 +142,28 @@ impl Replay<'_> {
         let mut events = self.applier.witness.take().unwrap_or_default();
         for event in &mut events {
             if let ConnectionAction::Sent { packet, message: message @ None } = &mut event.what
-                && let (Some(handle), Some(stored)) = (packet.handle(), &self.stored)
+                && let Some(handle) = packet.handle()
             {
-                *message = stored.message(handle)?.map(Arc::new);
+                *message = self.message(handle)?;
             }
         }
         Ok(Some(ReplayedEntry { entry: LoggedEntry::of(&entry, &self.poisoned), events }))
+    }
+
+    fn message(&self, handle: MessageHandle) -> Result<Option<Arc<Message>>, Error> {
+        let handle = match self.applier.messages.get(handle) {
+            MessageLocation::Memory(message) => return Ok(Some(message)),
+            MessageLocation::Disk(original) => original,
+            MessageLocation::Missing => handle,
+        };
+        let Some(stored) = &self.stored else { return Ok(None) };
+        let mut found = StoredMessages::of(stored).get(handle)?;
+        if found.is_err() {
+            // A running node may have rewritten the file, or deleted it.
+            stored.files.list_again()?;
+            found = StoredMessages::of(stored).get(handle)?;
+        }
+        Ok(found?.map(Arc::new))
     }
 
     fn apply(&mut self, told: bool) -> Result<Option<Entry>, Error> {

@@ -1,0 +1,67 @@
+//! When the checkpoints' database is compacted. RocksDB gives back the space of deleted rows only when later writes push them down, and a
+//! cluster that refuses messages for lack of disk has no later writes.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use quartet_broker::Statistics;
+
+use super::RowFamily;
+
+/// A smaller family is not worth a compaction.
+const SMALLEST: u64 = 2 << 20;
+
+/// About the bytes of a deleted row of the state, with its tombstone.
+const ROW_BYTES: u64 = 32;
+
+/// What was deleted since the last compaction.
+#[derive(Debug)]
+pub(super) struct Garbage {
+    state_bytes: AtomicU64,
+    messages: AtomicU64,
+}
+
+impl Garbage {
+    /// An earlier run may have deleted messages.
+    pub(super) fn unknown() -> Self {
+        Self { state_bytes: AtomicU64::new(0), messages: AtomicU64::new(1) }
+    }
+
+    pub(super) fn add(&self, deleted: Deleted) {
+        self.state_bytes.fetch_add(deleted.rows * ROW_BYTES + deleted.piece_bytes, Ordering::Relaxed);
+        self.messages.fetch_add(deleted.messages, Ordering::Relaxed);
+    }
+
+    /// Whether a family of `size` bytes is a quarter garbage. Then a compaction writes at most three bytes for each that it frees.
+    pub(super) fn is_much(&self, family: RowFamily, size: u64, live: &Statistics) -> bool {
+        let deleted = self.of(family).load(Ordering::Relaxed);
+        let is_much = match family {
+            RowFamily::State => deleted >= size / 4,
+            // The sizes of deleted messages are not known. Their number misleads if they were large, and the sum of the queues if they
+            // share messages.
+            RowFamily::Messages => {
+                let most = live.queued_bytes + live.retained_bytes + live.messages * ROW_BYTES;
+                deleted >= live.messages / 3 || size / 2 > most
+            }
+        };
+        is_much && deleted > 0 && size >= SMALLEST
+    }
+
+    pub(super) fn clear(&self, family: RowFamily) {
+        self.of(family).store(0, Ordering::Relaxed);
+    }
+
+    fn of(&self, family: RowFamily) -> &AtomicU64 {
+        match family {
+            RowFamily::State => &self.state_bytes,
+            RowFamily::Messages => &self.messages,
+        }
+    }
+}
+
+/// What one batch deletes.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Deleted {
+    pub(super) rows: u64,
+    pub(super) piece_bytes: u64,
+    pub(super) messages: u64,
+}

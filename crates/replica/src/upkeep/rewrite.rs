@@ -1,0 +1,102 @@
+//! Rewrites message files without their dead messages, and merges small ones.
+
+use std::sync::Arc;
+
+use quartet_member::backlog::{LiveMessages, Sweep};
+
+use crate::Error;
+use crate::disk::backlog::block::FRONT;
+use crate::disk::backlog::{FILE_BYTES, FilesWriter, MessageFile, MessageFiles};
+
+/// The most bytes that a message has in a file, beside its topic, properties and payload.
+const OVERHEAD: u64 = FRONT as u64 + 17;
+
+/// Less than a block of the file system is not worth a rewrite.
+const LEAST_GAIN: u64 = 4096;
+
+/// A file below this size is merged with its neighbours.
+const SMALL: u64 = FILE_BYTES / 4;
+
+/// Small files are merged once so many are side by side. With fewer, each new one would rewrite all before it.
+const NEIGHBOURS: usize = 8;
+
+/// A file, and what is needed of it.
+pub(super) struct LiveFile {
+    pub(super) file: Arc<MessageFile>,
+    pub(super) live: LiveMessages,
+}
+
+impl LiveFile {
+    /// Its size after a rewrite, at most.
+    fn needed(&self) -> u64 {
+        self.file.bytes.min(self.live.bytes + self.live.count * OVERHEAD)
+    }
+
+    /// Whether over a quarter of it is dead. Then a rewrite writes at most three bytes for each that it frees.
+    fn is_wasteful(&self) -> bool {
+        self.file.bytes - self.needed() > LEAST_GAIN.max(self.file.bytes / 4)
+    }
+}
+
+/// Divides the files, which are in order, into groups that become one file each. Those that stay as they are, are left out.
+pub(super) fn plan(alive: Vec<LiveFile>, files: &MessageFiles) -> Vec<Vec<LiveFile>> {
+    let (mut groups, mut group, mut bytes) = (Vec::new(), Vec::<LiveFile>::new(), 0);
+    let mut end = |group: &mut Vec<LiveFile>, is_wanted: bool| {
+        let group = std::mem::take(group);
+        if is_wanted || group.len() >= NEIGHBOURS || group.iter().any(LiveFile::is_wasteful) {
+            groups.push(group);
+        }
+    };
+    let unsupplied = files.damage.unsupplied();
+    for next in alive {
+        let is_damaged = files.damage.within(&next.file.numbers()).is_some();
+        let is_candidate = !is_damaged && (next.is_wasteful() || next.file.bytes < SMALL);
+        // A file must not cover the place of one that is missing.
+        let spans_damage = group
+            .last()
+            .is_some_and(|last| files.damage.within(&(last.file.name.last..=next.file.name.first)).is_some());
+        if !is_candidate || spans_damage || bytes + next.needed() > FILE_BYTES {
+            end(&mut group, false);
+            bytes = 0;
+        }
+        if is_candidate {
+            bytes += next.needed();
+            group.push(next);
+        } else if unsupplied.iter().any(|damage| damage.numbers == next.file.numbers()) {
+            // The damage may be among dead messages only, or it was a passing error.
+            end(&mut vec![next], true);
+        }
+    }
+    end(&mut group, false);
+    groups
+}
+
+/// Replaces a group by one file, if all its needed messages can be read. Blocks.
+pub(super) fn run(files: &Arc<MessageFiles>, group: Vec<LiveFile>, sweep: &Sweep) -> Result<(), Error> {
+    // One file: after a crash, it replaces all that it overlaps.
+    let mut writer = FilesWriter::new(files, u64::MAX);
+    for LiveFile { file, live } in &group {
+        let (mut found, mut damaged) = (0, None);
+        for block in file.blocks(0) {
+            match block {
+                Ok(block) => {
+                    for (number, message) in block.messages().filter(|(number, _)| sweep.is_live(*number)) {
+                        writer.push(number, message)?;
+                        found += 1;
+                    }
+                }
+                Err(damage) => damaged = Some(damage),
+            }
+        }
+        if found < live.count {
+            let lacking = || file.damage("it lacks messages that queues refer to".to_owned());
+            files.found(file, damaged.unwrap_or_else(lacking));
+            return Ok(());
+        }
+    }
+    let old: Vec<_> = group.into_iter().map(|live| live.file).collect();
+    if files.replace(&old, writer.finish()?) {
+        old.iter().for_each(|file| files.damage.forget(&file.numbers()));
+    }
+    Ok(())
+}
