@@ -148,9 +148,6 @@ impl Cluster {
             checkpoint: raft.map(|raft| LogIndex(raft.checkpoint_of(at))),
             purged: LogIndex(ends.and_then(|(purged, _)| purged).map_or(0, |purged| purged.index)),
             awaited: None,
-            followers: Vec::new(),
-            is_short_of_disk: false,
-            waiting: None,
             members: self
                 .nodes
                 .iter()
