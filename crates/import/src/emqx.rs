@@ -15,6 +15,7 @@ mod first_match;
 mod hash;
 mod hocon;
 mod pattern;
+mod queues;
 mod remainder;
 mod retained;
 mod rule;
@@ -43,6 +44,8 @@ pub struct Export {
     pub access_list: Option<String>,
     /// Whether the backup says that EMQX asked nobody for a password.
     pub anonymous: bool,
+    /// The most messages in a queue, if the backup has a limit.
+    pub longest_queue: Option<u32>,
     /// The retained messages, with the expiry that is left. None is expired or below `$SYS`.
     pub retained: Vec<Message>,
     /// What became of each part.
@@ -66,6 +69,10 @@ impl From<Export> for Installation {
         keys.extend(export.anonymous.then(|| ("anonymous", "allow".into())));
         if let Some(text) = export.access_list {
             installation.set_access_list(text.into_bytes());
+        }
+        if let Some(most) = export.longest_queue {
+            installation.set("settings", "maximum_queued_messages", i64::from(most));
+            installation.set("settings", "when_queue_full", "drop-oldest");
         }
         // A backup lacks most listeners, and whether they had TLS.
         let address = SocketAddr::new(Ipv4Addr::LOCALHOST.into(), 1883);
@@ -138,12 +145,14 @@ pub fn read(mut archive: impl Read, now: SystemTime) -> Result<Export, Error> {
     );
     let users = users::translate(&backup, now, &mut notes)?;
     let access_list = sources::translate(&backup, &users, &mut notes)?;
+    let longest_queue = queues::longest(&backup, &mut notes);
     remainder::report(&backup, &mut notes);
     let retained = retained::collect(backup.retained, &mut notes);
     Ok(Export {
         password_file: users.password_file()?,
         access_list,
         anonymous: users.anonymous,
+        longest_queue,
         retained,
         notes: notes.0,
     })

@@ -41,6 +41,7 @@ pub(super) fn report(backup: &Backup, notes: &mut Notes) {
                     missing(CONFIG, &format!("rule {name}"), &format!("Quartet has no rule engine; {LINKS}"));
                 }
             }
+            "mqtt" if value.entries().all(|(name, _)| name == "max_mqueue_len") => {}
             "dashboard" | "api_key" => missing(CONFIG, key, CONSOLE),
             "gateway" => missing(CONFIG, key, "Quartet speaks MQTT only"),
             _ => missing(CONFIG, key, "docs/configuration.md lists Quartet's settings"),

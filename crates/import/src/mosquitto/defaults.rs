@@ -27,7 +27,7 @@ pub(super) fn of_clients(general: &Section<'_>, security: &Security, has_tls: bo
         (
             lacks("max_queued_messages"),
             "max_queued_messages 1000",
-            "a session queues 100,000 messages; see settings.maximum_queued_messages",
+            "messages wait for as long as there is disk (docs/backlog.md); settings.maximum_queued_messages limits them",
         ),
         (
             lacks("allow_duplicate_messages"),

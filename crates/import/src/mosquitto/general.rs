@@ -17,15 +17,8 @@ const LARGEST_PACKET: i64 = (256 << 20) - 1;
 const BESIDE_PAYLOAD: i64 = 4096;
 
 pub(super) fn translate(general: &Section<'_>, import: &mut Import<'_>) -> Result<(), String> {
-    let most = i64::from(u32::MAX);
-    let counts = [
-        ("max_inflight_messages", "settings", "maximum_inflight", i64::from(u16::MAX)),
-        ("max_queued_messages", "settings", "maximum_queued_messages", most),
-    ];
-    for (option, section, key, most) in counts {
-        if let Some((line, count)) = limit(general, option, section, key)? {
-            import.carry(line, section, key, count.min(most));
-        }
+    if let Some((line, count)) = limit(general, "max_inflight_messages", "settings", "maximum_inflight")? {
+        import.carry(line, "settings", "maximum_inflight", count.min(u16::MAX.into()));
     }
     if general.get("max_inflight_messages").is_none() {
         let key = import.installation.set("settings", "maximum_inflight", INFLIGHT);
@@ -33,10 +26,7 @@ pub(super) fn translate(general: &Section<'_>, import: &mut Import<'_>) -> Resul
             format!("{key}; raise it for subscribers that get more than a few thousand messages a second");
         import.notes.add(defaults::PLACE, format!("max_inflight_messages {INFLIGHT}"), Outcome::Same, text);
     }
-    if let Some((line, bytes)) = limit(general, "max_queued_bytes", "settings", "maximum_queued_bytes")? {
-        let key = import.installation.set("settings", "maximum_queued_bytes", format!("{bytes} B"));
-        line.say(Outcome::Differs, format!("{key}; topics and properties count too"));
-    }
+    queues(general, import)?;
     if let Some(line) = general.get("queue_qos0_messages") {
         import.carry(line, "settings", "queue_qos0_messages", line.is_true()?);
         if line.is_true()? {
@@ -61,6 +51,27 @@ pub(super) fn translate(general: &Section<'_>, import: &mut Import<'_>) -> Resul
         }
     }
     packet_size(general, import)
+}
+
+/// The limits of queues. Mosquitto's bridges have them too, and drop the newest message where a link would refuse its publisher.
+fn queues(general: &Section<'_>, import: &mut Import<'_>) -> Result<(), String> {
+    let written = |option| {
+        let Some(line) = general.get(option) else { return Ok(None) };
+        line.say(Outcome::Same, "no limit but the budget of disk (docs/backlog.md)");
+        line.limit().map(|limit| limit.map(|limit| (line, limit)))
+    };
+    let (messages, bytes) = (written("max_queued_messages")?, written("max_queued_bytes")?);
+    if let Some((line, count)) = messages {
+        import.carry(line, "settings", "maximum_queued_messages", count.min(u32::MAX.into()));
+    }
+    if let Some((line, bytes)) = bytes {
+        let key = import.installation.set("settings", "maximum_queued_bytes", format!("{bytes} B"));
+        line.say(Outcome::Differs, format!("{key}; topics and properties count too"));
+    }
+    if messages.or(bytes).is_some() {
+        import.installation.set("settings", "when_link_queue_full", "same");
+    }
+    Ok(())
 }
 
 /// A line with its limit. Where it says that there is none, Quartet keeps its default.

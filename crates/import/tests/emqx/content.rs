@@ -100,3 +100,13 @@ fn retained_messages_keep_properties_and_expiry() {
     assert_eq!(messages[1].properties.iter().collect::<Vec<_>>(), expected);
     assert_eq!(after(3600).len(), 2);
 }
+
+#[test]
+fn a_limit_of_queues_is_kept() {
+    let longest = |config| configured(config, &[]).longest_queue;
+    assert_eq!(longest("mqtt { max_mqueue_len = 500 }"), Some(500));
+    assert_eq!(
+        [longest("mqtt { max_mqueue_len = infinity }"), longest("mqtt { max_inflight = 5 }")],
+        [None; 2]
+    );
+}

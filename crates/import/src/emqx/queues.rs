@@ -1,0 +1,17 @@
+//! The limit of queues that a backup names.
+
+use super::Notes;
+use super::archive::{Backup, CONFIG};
+use crate::Outcome;
+
+/// `mqtt.max_mqueue_len`, if it is written and is a limit.
+pub(super) fn longest(backup: &Backup, notes: &mut Notes) -> Option<u32> {
+    let written = backup.config.get("mqtt").text("max_mqueue_len")?;
+    let most = written.parse::<u32>().ok().filter(|most| *most > 0);
+    let text = match most {
+        Some(most) => format!("settings.maximum_queued_messages = {most}, and a full queue drops its oldest"),
+        None => "queues are limited only by the budget of disk (docs/backlog.md)".to_owned(),
+    };
+    notes.add(CONFIG, format!("mqtt.max_mqueue_len {written}"), Outcome::Same, text);
+    most
+}
