@@ -5,6 +5,8 @@ mod access_file;
 mod answers;
 mod attack;
 mod authentication;
+mod backlog_memory;
+mod backlog_operator;
 mod backup;
 mod bench;
 mod bridge;

@@ -66,7 +66,7 @@ fn a_full_queue_is_a_trouble_that_holds_up_nothing() -> Result<()> {
 fn a_node_above_its_memory_mark_is_not_ready() -> Result<()> {
     story(LIMIT, async {
         let cluster = one_node("[limits]\nmemory_mark = \"1 MiB\"\n").await?;
-        troubles_become(&cluster, &["memory-mark"]).await?;
+        troubles_become(&cluster, &["memory-mark", "publishers-slowed"]).await?;
         let told = http::get(cluster.http_address(0), "/readyz").await?;
         ensure!(told.status == 503 && told.body.contains("room: memory is above its mark"), "{told:?}");
         Ok(())

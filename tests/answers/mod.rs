@@ -100,7 +100,7 @@ fn steady(text: &str) -> String {
                 Vec::from_iter(line.split_whitespace().map(|word| if is_number(word) { "#" } else { word }))
                     .join(" ")
             };
-            Vec::from_iter(text.lines().map(line)).join("\n")
+            Vec::from_iter(text.lines().filter(|line| !line.starts_with("limits  ")).map(line)).join("\n")
         }
     }
 }
@@ -111,6 +111,8 @@ fn steady_json(key: &str, value: &mut Value) {
         Value::Object(fields) => {
             // Only nodes under test have them.
             fields.remove("test_switches");
+            // 0.3.0 lacks them. `tests/backlog_operator.rs` checks them.
+            fields.retain(|key, value| !(["backlog", "limits"].contains(&key.as_str()) && value.is_object()));
             // A link's runner starts and stops by itself. The size of a backup depends on its release.
             let own = match (fields.get("definition"), fields.get("made_milliseconds")) {
                 (Some(_), _) if fields["state"] == "paused" => "node last_error last_error_milliseconds_ago",

@@ -13,6 +13,11 @@ pub fn name_of(value: impl Serialize) -> String {
     json!(value).as_str().unwrap_or_default().to_owned()
 }
 
+/// For counts that are left out unless there is something to count.
+pub(crate) fn is_zero(count: &u64) -> bool {
+    *count == 0
+}
+
 /// The number of an enumeration `E`, as its name. A number of a newer release is `E`'s first value.
 pub(crate) struct Named<E>(PhantomData<E>);
 

@@ -18,7 +18,7 @@ use crate::table::Operation;
 pub use advice::advice;
 pub use health::Health;
 pub use majority::{check_stop, drain};
-pub use overview::{committed, overview, verdict};
+pub use overview::{backlog, committed, overview, verdict};
 
 /// A member and its status.
 #[derive(Clone, Debug)]

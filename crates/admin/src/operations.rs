@@ -9,6 +9,7 @@
 #![expect(missing_docs, reason = "a comment becomes a description in OpenAPI, where a plain name needs none")]
 
 pub mod access;
+pub mod backlog;
 pub mod exchanges;
 pub mod links;
 pub mod membership;
@@ -18,7 +19,7 @@ pub mod sessions;
 pub mod settings;
 pub mod troubles;
 
-crate::table::subjects!(nodes sessions retained links access settings membership);
+crate::table::subjects!(nodes sessions retained links backlog access settings membership);
 
 /// What the file of a subject needs.
 mod prelude {
@@ -27,7 +28,7 @@ mod prelude {
     pub(super) use serde::{Deserialize, Serialize};
     pub(super) use tonic::codegen::http::Method;
 
-    pub(super) use crate::fields::{Embedded, Named};
+    pub(super) use crate::fields::{Embedded, Named, is_zero};
     pub(super) use crate::row::Who::{Reader, Writer};
     pub(super) use crate::row::{ALL_TIMEOUT, ANSWER_TIMEOUT, LEADER_TIMEOUT, Parts, call, route, stream};
     pub(super) use crate::table::operations;

@@ -4,6 +4,7 @@
 //! standard error. 2: the command line is wrong, or (`cluster status`) the cluster acknowledges nothing.
 
 mod acl;
+mod backlog;
 mod backup;
 mod bench;
 pub(crate) mod calendar;
@@ -92,6 +93,8 @@ enum Command {
     Acl(acl::Command),
     #[command(subcommand)]
     Link(link::Command),
+    #[command(subcommand)]
+    Backlog(backlog::Command),
     Settings(settings::Arguments),
     #[command(subcommand)]
     Backup(backup::Command),
@@ -146,6 +149,7 @@ impl Arguments {
             Command::Subscription(command) => block_on(subscription::run(command)),
             Command::Acl(command) => block_on(acl::run(command)),
             Command::Link(command) => block_on(link::run(command)),
+            Command::Backlog(command) => block_on(backlog::run(command)),
             Command::Settings(arguments) => block_on(settings::run(arguments)),
             Command::Backup(command) => block_on(backup::run(command)),
             Command::Import(arguments) => block_on(import::run(*arguments)),
@@ -213,6 +217,9 @@ mod tests {
             &["quartet", "cluster", "status", "--dir", "a", "--address", "b:1"],
             &["quartet", "pub", "-t", "a"],
             &["quartet", "sub"],
+            &["quartet", "backlog", "limit", "--user", "ann"],
+            &["quartet", "backlog", "limit", "--age", "1d"],
+            &["quartet", "backlog", "reset", "--user", "ann", "--link", "db"],
             &["quartet", "passwd"],
             &["quartet", "passwd", "f"],
             &["quartet", "passwd", "f", "ann", "--list"],

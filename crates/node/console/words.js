@@ -50,9 +50,15 @@ function inUnits(value, units) {
   return `${number(value / size)} ${unit}`;
 }
 
-export const bytes = (value) => inUnits(value, { B: 1, KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30 });
+export const bytes = (value) => inUnits(value, { B: 1, KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30, TiB: 2 ** 40 });
 
 export const span = (milliseconds) => inUnits(milliseconds, { ms: 1, s: 1e3, min: 6e4, h: 36e5, d: 864e5 });
+
+/** The limits in force for a queue, and its rule. */
+export function queueLimits({ messages, bytes: size, age_seconds: age, when_full: rule }) {
+  const set = [messages && count(messages, "message"), size && bytes(size), age && `${span(age * 1000)} old`].filter(Boolean);
+  return `${set.join(", ") || "only the budget"}; when full: ${rule}`;
+}
 
 const CLOCK = new Intl.DateTimeFormat("en-GB", { hour: "2-digit", minute: "2-digit", second: "2-digit", fractionalSecondDigits: 3 });
 

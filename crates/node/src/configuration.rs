@@ -13,6 +13,7 @@
 
 pub(crate) mod access;
 pub mod access_file;
+mod amount;
 mod authentication;
 pub mod changes;
 mod check;

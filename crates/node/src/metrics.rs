@@ -4,6 +4,7 @@
 //! base unit, counters in `_total`. docs/metrics.md lists them all; a test compares.
 
 pub(crate) mod authentication;
+pub(crate) mod backlog;
 pub(crate) mod cluster_port;
 mod edge;
 pub(crate) mod handshakes;
@@ -329,7 +330,13 @@ impl Metrics {
     }
 
     /// All metrics of this node in the Prometheus text format (OpenMetrics). `uptime` is the time since the start.
-    pub(crate) fn text(&self, status: &Status, links: &[links::LinkReport], uptime: Duration) -> String {
+    pub(crate) fn text(
+        &self,
+        status: &Status,
+        links: &[links::LinkReport],
+        (backlog, files): (&quartet_admin::backlog::Backlog, &quartet_replica::BacklogFiles),
+        uptime: Duration,
+    ) -> String {
         let mut registry = Registry::with_prefix("quartet");
         let build = Info::new([("version", env!("CARGO_PKG_VERSION"))]);
         registry.register("build", "The release that runs", build);
@@ -337,6 +344,7 @@ impl Metrics {
         registry.register("uptime_seconds", help, ConstGauge::new(uptime.as_secs_f64()));
         self.register(&mut registry);
         replica::register(&mut registry, status);
+        backlog::register(&mut registry, backlog, files);
         links::register(&mut registry, links);
         let mut out = String::new();
         if text::encode(&mut out, &registry).is_err() {
@@ -362,7 +370,7 @@ impl Metrics {
         registry.register("memory_used_bytes", "Anonymous memory of this process", self.memory_used.clone());
         registry.register(
             "memory_mark_bytes",
-            "Memory above which no new clients are accepted",
+            "Memory above which only clients that resume a session are accepted",
             self.memory_mark.clone(),
         );
         registry.register("disk_room_bytes", "Free bytes on the disk with the data", self.disk_room.clone());

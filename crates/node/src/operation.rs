@@ -1,6 +1,7 @@
 //! The interfaces for operators: the admin service, HTTP, probes, troubles, reloads, log lines, reports for `$SYS`.
 
 pub mod admin;
+pub mod backlog;
 pub(crate) mod handle;
 pub mod http;
 pub(crate) mod life;

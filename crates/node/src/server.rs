@@ -171,6 +171,7 @@ pub async fn run(
         certificates: Arc::clone(&certificates),
         life: Arc::clone(&life),
         links: Arc::default(),
+        backlog: Arc::default(),
         troubles: Arc::new(Troubles::new(config.name.clone())),
     };
     let links = Supervisor::new(Arc::clone(&context), Arc::clone(&handle.links), &config);
@@ -186,11 +187,12 @@ pub async fn run(
     }
     tasks.spawn(release_orphaned(Arc::clone(&context), orphaned));
     tasks.spawn(links.run());
+    tasks.spawn(Arc::clone(&handle.backlog).watch(replica.clone()));
     tasks.spawn(troubles::watch(handle));
-    tasks.spawn(memory.watch());
+    tasks.spawn(Arc::clone(&memory).watch());
     tasks.spawn(certificates.follow());
     tasks.spawn(authentication.follow());
-    tasks.spawn(Arc::clone(&context.disk).watch(replica.clone()));
+    tasks.spawn(Arc::clone(&context.disk).watch(replica.clone(), memory));
     tasks.spawn(report_serving(replica.clone()));
     let access_file = config.access_file.clone().map(|path| AccessFile::new(path, replica.clone()).watch());
     let without_list = OptionFuture::from(access_file);

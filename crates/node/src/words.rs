@@ -25,6 +25,16 @@ pub fn bytes(count: u64) -> String {
     }
 }
 
+/// The same with tenths below ten, for sizes that are compared: `1.5 GiB`.
+pub fn size(count: u64) -> String {
+    let units = [("TiB", 1 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
+    let (name, size) = units.into_iter().find(|(_, size)| count >= *size).unwrap_or(("B", 1));
+    match (count / size, count % size * 10 / size) {
+        (whole @ ..10, tenths @ 1..) => format!("{whole}.{tenths} {name}"),
+        (whole, _) => format!("{whole} {name}"),
+    }
+}
+
 /// "1 message", "2 messages".
 pub fn count(number: u64, one: &str) -> String {
     if number == 1 { format!("1 {one}") } else { format!("{number} {one}s") }
@@ -52,6 +62,7 @@ mod tests {
     #[test]
     fn sizes_and_counts() {
         assert_eq!((bytes(512), bytes(3 << 20)), ("512 B".into(), "3 MiB".into()));
+        assert_eq!([0, 3 << 29, 2 << 40, (21 << 19) + 1].map(size), ["0 B", "1.5 GiB", "2 TiB", "10 MiB"]);
         assert_eq!((count(1, "node"), count(0, "node")), ("1 node".into(), "0 nodes".into()));
     }
 }

@@ -109,7 +109,7 @@ const steps = {
     const { paths } = await (await fetch(`${origin(1)}/openapi.json`)).json();
     for (const [route, methods] of Object.entries(paths)) {
       for (const method of Object.keys(methods).map((method) => method.toUpperCase())) {
-        const path = route.slice("/api/v1/".length).replace(/\{.*\}/, "kept");
+        const path = route.slice("/api/v1/".length).replace(/\{.*?\}/g, "kept");
         assert.equal((await api(path, { method, headers: {} })).status, 401, route);
         const changes = path === "backup" || (method !== "GET" && path !== "sign-in");
         assert.equal((await api(path, { method, headers: asReader })).status === 403, changes, `${method} ${route}`);

@@ -2,6 +2,7 @@
 
 use super::troubles::troubles;
 use super::{Health, Member, advice};
+use crate::backlog::Backlog;
 use crate::nodes::{Digests, Figures, ListedNode, Node, Nodes, Role};
 
 /// The answer of `quartet cluster status --json` and of the API.
@@ -32,6 +33,7 @@ pub fn overview(members: &[Member], health: &Health) -> Nodes {
         digests: verdict(members).unwrap_or_default(),
         nodes: members.iter().map(listed).collect(),
         troubles: troubles(members),
+        backlog: backlog(members).cloned(),
         advice: advice(members, health),
         received_per_second: newest.received_per_second,
         sent_per_second: newest.sent_per_second,
@@ -65,6 +67,12 @@ fn figures(status: Node, committed: u64) -> Figures {
         behaviour: status.behaviour.max(1),
         newest_behaviour: status.newest_behaviour.max(1),
     }
+}
+
+/// The backlog, from the node that has watched its growth longest, of those that serve.
+pub fn backlog(members: &[Member]) -> Option<&Backlog> {
+    let known = members.iter().flat_map(|member| &member.status).filter(|status| status.backlog.is_some());
+    known.max_by_key(|status| (status.serving, status.uptime_milliseconds))?.backlog.as_ref()
 }
 
 /// The highest commit index that any node knows. The lag of a node is its distance to it.

@@ -2,6 +2,7 @@
 
 use serde::Serializer;
 
+use super::backlog::QueueLimits;
 use super::prelude::*;
 use crate::described::LinkDefinition;
 
@@ -83,6 +84,15 @@ pub struct Link {
     pub last_error: Option<String>,
     #[prost(uint64, optional, tag = 14)]
     pub last_error_milliseconds_ago: Option<u64>,
+    /// Waiting messages that are on disk only, if there are any
+    #[prost(uint64, tag = 15)]
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub messages_on_disk: u64,
+    /// Nodes of 0.3.0 leave them out
+    #[prost(message, optional, tag = 16)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "QueueLimits")]
+    pub limits: Option<QueueLimits>,
 }
 
 fn tenths<S: Serializer>(number: &f64, to: S) -> Result<S::Ok, S::Error> {

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use super::backlog::Backlog;
 use super::prelude::*;
 use super::troubles::{LoginFile, Trouble, TroubleKind};
 
@@ -120,6 +121,9 @@ pub struct Node {
     #[prost(message, repeated, tag = 36)]
     #[serde(skip)]
     pub login_files: Vec<LoginFile>,
+    #[prost(message, optional, tag = 37)]
+    #[serde(skip)]
+    pub backlog: Option<Backlog>,
 }
 
 impl Node {
@@ -226,6 +230,10 @@ pub struct Nodes {
     /// What is wrong besides nodes that do not serve, if anything. With one of these the cluster is not healthy
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub troubles: Vec<Trouble>,
+    /// With the three longest queues. Left out if no node that answers has 0.4.0
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Backlog")]
+    pub backlog: Option<Backlog>,
     /// What to do
     pub advice: Vec<String>,
     /// Messages of the cluster, averaged over 1, 5 and 15 minutes; empty without reports for $SYS

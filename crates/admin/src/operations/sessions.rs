@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::access::Decision;
+use super::backlog::QueueLimits;
 use super::prelude::*;
 
 operations! {
@@ -254,6 +255,15 @@ pub struct Queue {
     #[prost(btree_map = "string, uint64", tag = 4)]
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub undelivered: BTreeMap<String, u64>,
+    /// Waiting messages that are on disk only, if there are any
+    #[prost(uint64, tag = 5)]
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub messages_on_disk: u64,
+    /// Nodes of 0.3.0 leave them out
+    #[prost(message, optional, tag = 6)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "QueueLimits")]
+    pub limits: Option<QueueLimits>,
 }
 
 #[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]

@@ -49,6 +49,9 @@ pub enum TroubleKind {
     LinkStuck = 14,
     StatesDiffer = 15,
     Stopping = 16,
+    BacklogRoom = 17,
+    BacklogDamaged = 18,
+    PublishersSlowed = 19,
 }
 
 /// The version in force of a file that decides who gets in. Nodes are compared by it
@@ -108,6 +111,9 @@ impl TroubleKind {
             Self::LinkFails => "a link fails",
             Self::LinkStuck => "a link is stuck",
             Self::StatesDiffer => "the states of the nodes differ",
+            Self::BacklogRoom => "the room for waiting messages runs out",
+            Self::BacklogDamaged => "waiting messages are damaged",
+            Self::PublishersSlowed => "publishers are slowed for lack of memory",
             Self::Stopping => "a stop has begun",
         }
     }

@@ -4,7 +4,7 @@ import { change, operator, queryText, read } from "../api.js";
 import { h } from "../dom.js";
 import { PAGE, live } from "../live.js";
 import { ask, button, card, empty, facts, link, table } from "../parts.js";
-import { bytes, count, name, number, span } from "../words.js";
+import { bytes, count, name, number, queueLimits, span } from "../words.js";
 import { whereabouts } from "./clients.js";
 
 const VERSIONS = { 3: "3.1", 4: "3.1.1", 5: "5.0" };
@@ -70,6 +70,8 @@ function summary(session, address) {
     MQTT: VERSIONS[session.protocol_level],
     "Session ends": left == null ? afterConnection : `in ${span(left)}`,
     Queue: `${count(queue.messages, "message")}, ${bytes(queue.bytes)}`,
+    "On disk": queue.messages_on_disk && count(queue.messages_on_disk, "message"),
+    Limits: queue.limits && queueLimits(queue.limits),
     "Dropped by its full queue": number(queue.overflowed),
     "Never delivered": queue.undelivered && byReason(queue.undelivered),
     Will: will && [name(will.topic), will.due_in_milliseconds != null && ` in ${span(will.due_in_milliseconds)}`],

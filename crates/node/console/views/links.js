@@ -4,7 +4,7 @@ import { change, operator, read } from "../api.js";
 import { h } from "../dom.js";
 import { live } from "../live.js";
 import { ask, button, card, empty, facts, state } from "../parts.js";
-import { bytes, count, escaped, name, number, span } from "../words.js";
+import { bytes, count, escaped, name, number, queueLimits, span } from "../words.js";
 
 const LEVELS = { running: "good", failing: "bad" };
 const EXAMPLE = "quartet link add readings --filter 'plant/#' --to postgresql://app@db/plant";
@@ -30,6 +30,8 @@ function describe(link) {
       Node: link.node ?? "–",
       Position: number(link.position),
       Waiting: `${number(link.waiting_messages)} (${bytes(link.waiting_bytes)})`,
+      "On disk": link.messages_on_disk && count(link.messages_on_disk, "message"),
+      Limits: link.limits && queueLimits(link.limits),
       Lag: span(link.oldest_milliseconds),
       "Messages a second": number(link.messages_per_second),
       "Dropped, refused": `${number(link.dropped)}, ${number(link.refused)}`,
@@ -51,7 +53,7 @@ function actions(link) {
     "div.row.pager",
     link.state === "paused"
       ? action("Resume", "POST", "/resume", `It continues with ${waiting}.`)
-      : action("Pause", "POST", "/pause", "Its messages wait. When its queue is full, new ones are dropped."),
+      : action("Pause", "POST", "/pause", "Its messages wait, within the limits of its queue."),
     action("Remove", "DELETE", "", `This drops ${waiting}. Nothing at its target is changed.`),
   );
 }

@@ -5,6 +5,7 @@ import { h } from "../dom.js";
 import { live } from "../live.js";
 import { card, facts, link, state, table } from "../parts.js";
 import { number, span } from "../words.js";
+import backlogCard from "./backlog.js";
 
 /** The chart has the last five minutes, in milliseconds. Nodes keep no history, so it begins when this view is opened. */
 const CHART_SPAN = 300_000;
@@ -29,6 +30,7 @@ export default function overview(_, signal) {
       totals(cluster.nodes),
       card("Messages a second", h("div.beside", chart(samples, at), averages(cluster, samples.at(-1)))),
       card("Nodes", nodeTable(cluster.nodes), h("small", "Lag: committed log entries that a node has not applied yet.")),
+      cluster.backlog && backlogCard(cluster.backlog),
     ];
   });
 }

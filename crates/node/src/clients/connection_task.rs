@@ -14,7 +14,7 @@
 mod authenticating;
 mod connecting;
 mod delivering;
-mod fetching;
+pub(crate) mod fetching;
 mod handshake_clock;
 mod log_lines;
 pub(crate) mod operator;

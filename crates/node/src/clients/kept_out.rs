@@ -81,10 +81,10 @@ impl KeptOut {
 }
 
 impl ClientContext {
-    /// Why a new client would have to wait now, whoever it is.
+    /// Why a client without a session would have to wait now, whoever it is.
     pub(crate) fn no_room(&self) -> Option<NoRoom> {
         let is_full = self.kept_out.full_listeners.load(Ordering::Relaxed) > 0;
-        self.memory.refuses_connects().then_some(NoRoom::Memory).or(is_full.then_some(NoRoom::Connections))
+        is_full.then_some(NoRoom::Connections).or(self.memory.refuses_connects().then_some(NoRoom::Memory))
     }
 }
 

@@ -127,7 +127,7 @@ impl Qos0Router {
 
     /// Whether memory is far above its mark. Counts the dropped message.
     fn drops(&self) -> bool {
-        let drops = self.memory.drops_qos0();
+        let drops = self.memory.is_far_above();
         if drops {
             self.metrics.dropped(MessageDropped::Memory);
         }

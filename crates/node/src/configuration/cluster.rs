@@ -106,7 +106,7 @@ impl Config {
                 "Most bytes in one message between nodes. One larger MQTT packet still fits.").or(ByteSize::mib(16)),
             proposal_window: section.key("proposal_window", Restart,
                 "Most bytes of this node's commands that are sent and not yet applied here. Beyond it, the node reads nothing from its \
-                 clients.")
+                 clients. It is at most an eighth of `limits.memory_mark`.")
                 .or(ByteSize::mib(64)),
         };
         config.check(reader);

@@ -177,13 +177,13 @@ impl Config {
             cluster.maximum_batch_size.0.min(cluster.maximum_message_size.0.saturating_sub(HEADERS));
         replica.limits.batch_bytes = count(gathered);
         replica.limits.older_message = count(cluster.maximum_message_size.0);
-        // The largest QoS 0 message has to fit.
-        let packet = count(u64::from(self.limits.packet_size()).saturating_add(2 * HEADERS));
-        replica.limits.qos0_queue = replica.limits.qos0_queue.max(packet);
         replica.limits.window = count(cluster.proposal_window.0);
         replica.limits.message_memory = self.storage.message_memory.0;
-        let log_memory = memory::for_the_log(self.limits.memory_mark.map(|size| size.0));
-        replica.limits.log_memory = replica.limits.log_memory.min(log_memory);
+        replica.limits.memory = memory::mark_or_usual(self.limits.memory_mark.map(|size| size.0));
+        // It follows the mark too, but the largest QoS 0 message has to fit.
+        let packet = count(u64::from(self.limits.packet_size()).saturating_add(2 * HEADERS));
+        replica.limits.qos0_queue =
+            replica.limits.qos0_queue.min(count(replica.limits.memory / 16)).max(packet);
         replica.checkpoint_bytes = self.storage.checkpoint_after.0;
         replica.log_kept = self.storage.log_kept.0;
         replica.timing.heartbeat = cluster.heartbeat_interval.0;

@@ -132,8 +132,9 @@ impl Config {
                  closes the oldest such socket of the address that has the most.")
                 .or_if(2_000, some_client),
             memory_mark: section.key("memory_mark", Restart,
-                "Anonymous memory of the process above which new clients are refused; an eighth above it, QoS 0 messages are dropped. \
-                 Without it, three quarters of the memory that the process may use.")
+                "Anonymous memory of the process above which clients are refused unless they resume a session; an eighth above it, QoS 0 \
+                 messages are dropped and publishers are slowed. Caches follow it. Without it, three quarters of the memory that the \
+                 machine and the control groups of the process allow.")
                 .optional_if(|size: &ByteSize| match size.0 {
                     0 => Err("zero would refuse every client; leave the key out for the usual mark".to_owned()),
                     _ => Ok(()),

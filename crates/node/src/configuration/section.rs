@@ -103,7 +103,7 @@ impl KeyReader<'_> {
     /// The number of the name that is written, or `default`: for a choice whose names come from a table.
     pub(crate) fn one_of(mut self, names: &[(&str, u64)], default: u64) -> u64 {
         let quoted = |(name, _): &(&str, u64)| format!("{name:?}");
-        let toml = |number: &u64| names.iter().filter(|name| name.1 == *number).map(quoted).collect();
+        let toml = |number: &u64| names.iter().find(|name| name.1 == *number).map(quoted).unwrap_or_default();
         let mut all: Vec<String> = names.iter().map(quoted).collect();
         let last = all.pop().unwrap_or_default();
         let expected = format!("write {} or {last}", all.join(", "));

@@ -3,9 +3,10 @@
 //! The section counts once, when the cluster is formed. After that the settings in force are those in the log, the same on every node.
 //! `quartet settings` reads and changes them by the same code, so keys, units and rules are the same.
 
-use quartet_broker::{SETTINGS, Setting, SettingKind, Settings, release_with};
+use quartet_broker::{BACKLOG_SINCE, SETTINGS, Setting, SettingKind, Settings, WhenQueueFull, release_with};
 use quartet_units::{ByteSize, Span};
 
+use super::amount::{Amount, Limit};
 use super::field::{self, Field};
 use super::key::Applies::Formation;
 use super::key::Key;
@@ -71,12 +72,18 @@ pub(crate) fn changed(settings: &Settings, assignments: &[String]) -> Result<Set
 /// # Errors
 /// The setting, and the release that it needs.
 pub(crate) fn check_known(settings: &Settings, behaviour: u16) -> Result<(), String> {
-    let Some((Setting { key, since, .. }, _)) =
-        settings.changed().find(|(setting, _)| setting.since > behaviour)
-    else {
-        return Ok(());
-    };
-    let release = release_with(*since).unwrap_or("the newest release");
+    let (key, since) =
+        match (settings.changed().find(|(setting, _)| setting.since > behaviour), settings.when_queue_full) {
+            (Some((setting, _)), _) => (setting.key, setting.since),
+            (None, WhenQueueFull::Keep) if behaviour < BACKLOG_SINCE => {
+                ("when_queue_full=keep", BACKLOG_SINCE)
+            }
+            (None, WhenQueueFull::DropOldest) if behaviour < BACKLOG_SINCE => {
+                ("when_queue_full=drop-oldest", BACKLOG_SINCE)
+            }
+            (None, _) => return Ok(()),
+        };
+    let release = release_with(since).unwrap_or("the newest release");
     Err(format!(
         "not all nodes know {key} yet: it needs {release} on every member; then quartet cluster upgrade, or wait"
     ))
@@ -97,7 +104,17 @@ pub(super) fn read_over(reader: &mut ConfigReader, defaults: &Settings) -> Setti
 /// The value of one setting as a number.
 fn read(key: KeyReader<'_>, setting: &Setting, default: u64) -> u64 {
     let may_be_zero = setting.kind == SettingKind::Count;
+    // What new clusters do not limit.
+    let may_be_unlimited = (setting.get)(&Settings::of_new_clusters()) == setting.most;
     match setting.kind {
+        SettingKind::CountAboveZero if may_be_unlimited && setting.most == u64::from(u32::MAX) => {
+            amount(key, default as u32, 0).into()
+        }
+        SettingKind::CountAboveZero if may_be_unlimited => amount(key, default, 0),
+        SettingKind::Bytes | SettingKind::BytesAboveZero if may_be_unlimited => {
+            amount(key, ByteSize(default), ByteSize(0)).0
+        }
+        SettingKind::Count if setting.key.ends_with("_percent") => key.or_if(default as u16, percent).into(),
         SettingKind::Flag => key.or(default != 0).into(),
         SettingKind::Count | SettingKind::CountAboveZero => match setting.most {
             0xffff => count(key, default as u16, may_be_zero),
@@ -117,6 +134,18 @@ fn count<T: Field + Copy + Into<u64>>(key: KeyReader<'_>, default: T, may_be_zer
         _ => Ok(()),
     };
     key.or_if(default, rule).into()
+}
+
+fn amount<T: Limit>(key: KeyReader<'_>, default: T, zero: T) -> T {
+    let rule = |amount: &Amount<T>| match amount.0 == zero {
+        true => Err("zero would let nothing wait; write at least 1, or \"unlimited\"".to_owned()),
+        false => Ok(()),
+    };
+    key.or_if(Amount(default), rule).0
+}
+
+fn percent(share: &u16) -> Result<(), String> {
+    if *share <= 100 { Ok(()) } else { Err("it is a share in percent; write 100 at most".to_owned()) }
 }
 
 fn some_bytes(size: &ByteSize) -> Result<(), String> {
@@ -158,8 +187,8 @@ fn session_expiry(key: KeyReader<'_>, default: u32) -> u32 {
     };
     let rule = |expiry: &Expiry| match seconds(expiry) {
         Some(1..) => Ok(()),
-        Some(0) => Err("less than a second would end every session; write at least \"1s\"".to_owned()),
-        None => Err("longer than 136 years; leave the key out for sessions that never expire".to_owned()),
+        Some(0) => Err("less than a second would keep nothing; write at least \"1s\"".to_owned()),
+        None => Err("longer than 136 years; write \"never\"".to_owned()),
     };
     let expiry = match default {
         u32::MAX => key.optional_if(rule),
@@ -202,6 +231,19 @@ mod tests {
     }
 
     #[test]
+    fn limits_of_queues_may_be_unlimited() {
+        let names = ["messages", "bytes"]
+            .map(|of| [format!("maximum_queued_{of}"), format!("maximum_user_queued_{of}")]);
+        for name in names.as_flattened() {
+            let lifted = change(&Settings::default(), &[&format!("{name}=unlimited")]).expect("valid");
+            let shown = keys(&lifted).into_iter().find(|key| key.name == name).and_then(|key| key.value);
+            assert_eq!(shown.expect("written").0, "\"unlimited\"");
+            assert_eq!(change(&Settings::default(), &[&format!("{name}=default")]), Ok(lifted));
+        }
+        assert!(change(&Settings::default(), &["maximum_sessions=unlimited"]).is_err());
+    }
+
+    #[test]
     fn a_fault_is_said_as_the_configuration_says_it() {
         let fault = |text| change(&Settings::of_new_clusters(), &[text]).expect_err("refused");
         assert!(fault("maximum_session=5").contains("did you mean maximum_sessions?"));
@@ -209,9 +251,11 @@ mod tests {
         assert!(fault("maximum_sessions=0").contains("write at least 1"));
         assert!(fault("maximum_session_expiry=10").contains("the unit is missing"));
         assert!(fault("maximum_sessions").contains("write it as"));
+        assert!(fault("backlog_disk_percent=101").contains("write 100 at most"));
         assert!(fault("maximum_inflight=65536").contains("from 0 to 65535"));
         assert!(
-            fault("when_queue_full=refuze").contains(r#"did you mean "refuse"?; write "drop" or "refuse""#)
+            fault("when_queue_full=refuze")
+                .contains(r#"did you mean "refuse"?; write "drop", "drop-newest", "#)
         );
     }
 
@@ -221,5 +265,15 @@ mod tests {
         let refused = check_known(&wanted, 2).expect_err("too early");
         assert!(refused.starts_with("not all nodes know events yet: it needs 0.3.0"), "{refused}");
         assert_eq!(check_known(&wanted, 3), Ok(()));
+        for (rule, is_old) in
+            [("drop-newest", true), ("refuse", true), ("keep", false), ("drop-oldest", false)]
+        {
+            let wanted = change(&Settings::default(), &[&format!("when_queue_full={rule}")]).expect("valid");
+            assert_eq!(
+                [3, 4].map(|behaviour| check_known(&wanted, behaviour).is_ok()),
+                [is_old, true],
+                "{rule}"
+            );
+        }
     }
 }

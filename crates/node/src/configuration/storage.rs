@@ -33,7 +33,8 @@ impl Config {
                 "Bytes of log kept behind the newest checkpoint. A node that has missed no more than that needs no snapshot.")
                 .or(ByteSize::mib(64)),
             message_memory: section.key("message_memory", Restart,
-                "Bytes of queued messages kept in memory. Beyond it, the messages that wait longest are only on disk.")
+                "Bytes of messages kept in memory, and at most an eighth of `limits.memory_mark`. Beyond it, the messages that wait longest \
+                 are only on disk.")
                 .or(ByteSize::mib(512)),
             disk_reserve: section.key("disk_reserve", Restart,
                 "Bytes to leave free on the disk of `data_dir`. While a node has less, the cluster accepts nothing that makes its state \

@@ -2,12 +2,14 @@
 
 mod check_interval;
 pub(crate) mod connects;
+mod control_group;
 pub(crate) mod disk;
 pub(crate) mod half_open;
 pub(crate) mod keyed_table;
 pub(crate) mod memory;
 pub mod open_files;
 pub(crate) mod rate;
+mod room;
 pub(crate) mod uploads;
 
 use std::time::Duration;

@@ -5,16 +5,15 @@ use std::sync::Arc;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use quartet_broker::{
-    Ack, Acknowledge, ClusterCommand, ConnectionCommand, LinkView, LogIndex, Message, Publish, ServerPacket,
-    TakeLink,
+    Ack, Acknowledge, ClusterCommand, ConnectionCommand, LinkView, LogIndex, Publish, ServerPacket, TakeLink,
 };
 use quartet_connection::Connection;
 use quartet_link::{BridgeCommand, Record, SessionEvent};
 use quartet_link_runner::{LinkLost, LinkSession};
 use quartet_packet::{PacketId, PublishProperties, Topic};
-use tokio::task::JoinHandle;
 
 use crate::clients::connection_task::disconnect;
+use crate::clients::connection_task::fetching::{self, Fetching};
 use crate::clients::context::ClientContext;
 use crate::clients::internal_connection::{InternalConnection, check_message};
 use crate::clients::mailbox::MailboxItem;
@@ -28,7 +27,7 @@ pub(super) struct TakenLink {
     link: LinkView,
     connection: InternalConnection,
     /// The messages of the first stored items, while they are read from disk.
-    reading: Option<JoinHandle<Vec<Option<Arc<Message>>>>>,
+    reading: Option<Fetching>,
 }
 
 impl TakenLink {
@@ -47,18 +46,10 @@ impl TakenLink {
         }
     }
 
-    /// Reads the next messages that are on disk only.
+    /// Reads the next messages that are on disk only: one bounded read at a time, so that a long backlog leaves the disk to others too.
     async fn read_stored(&mut self) -> Result<(), LinkLost> {
         let items = &mut self.connection.items;
-        let reading = self.reading.get_or_insert_with(|| {
-            let stored = |item: &MailboxItem| {
-                if let MailboxItem::Stored { handle, .. } = item { Some(*handle) } else { None }
-            };
-            let (handles, replica): (Vec<_>, _) =
-                (items.iter().filter_map(stored).collect(), self.context.replica.clone());
-            tokio::task::spawn_blocking(move || replica.read_messages(&handles))
-        });
-        let found = reading.await;
+        let found = self.reading.get_or_insert_with(|| fetching::start(&self.context, items)).await;
         self.reading = None;
         let mut found = found.map_err(|_| LinkLost)?.into_iter();
         for item in items {

@@ -285,6 +285,8 @@ fn disk(registry: &mut Registry, status: &Status) {
     one("checkpoint_bytes", "Bytes written by checkpoints", counted.checkpoint_bytes);
     one("snapshots_installed", "Snapshots installed", counted.snapshots_installed);
     one("snapshots_sent", "Snapshots sent to peers", counted.snapshots_sent);
+    one("snapshots_resumed", "Those of them that went on after a break", counted.snapshots_resumed);
+    one("backlog_waits", "Times that applying waited until backlogs were written", counted.backlog_waits);
     one("snapshot_sent_bytes", "Bytes of snapshots sent", counted.snapshot_bytes_sent);
     one("snapshot_received_bytes", "Bytes of snapshots received", counted.snapshot_bytes_received);
     one("backups_made", "Backups that this node has made", counted.backups_made);

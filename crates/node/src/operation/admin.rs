@@ -2,6 +2,7 @@
 
 mod access;
 pub mod address;
+mod backlog;
 mod backup;
 mod cluster;
 mod connections;
@@ -19,9 +20,11 @@ mod settings;
 mod status;
 mod trace;
 
+pub use backlog::shown as queue_rule;
 pub(crate) use service::TABLE;
 pub use service::{Service, services};
 pub use session::session;
+pub(crate) use status::node_name;
 
 /// The admin service, in two forms.
 #[derive(Default)]

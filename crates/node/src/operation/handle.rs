@@ -9,6 +9,8 @@ use crate::clients::context::ClientContext;
 use crate::edge::tls::Certificates;
 use crate::links::RunningLinks;
 use crate::metrics::Metrics;
+use crate::metrics::backlog::RANKED;
+use crate::operation::backlog::BacklogHistory;
 use crate::operation::life::Life;
 use crate::operation::troubles::Troubles;
 
@@ -27,12 +29,20 @@ pub struct Handle {
     /// The phase of the process. A stop is requested here.
     pub(crate) life: Arc<Life>,
     pub(crate) links: Arc<RunningLinks>,
+    pub(crate) backlog: Arc<BacklogHistory>,
     pub(crate) troubles: Arc<Troubles>,
 }
 
 impl Handle {
     /// All metrics of this node; see [`Metrics::text`].
     pub(crate) fn metrics_text(&self, status: &Status) -> String {
-        self.metrics.text(status, &self.links.reports(&self.replica), self.started.elapsed())
+        let (backlog, files) =
+            (self.backlog.report(&self.replica, &status.members, RANKED), self.replica.backlog_files());
+        self.metrics.text(
+            status,
+            &self.links.reports(&self.replica),
+            (&backlog, &files),
+            self.started.elapsed(),
+        )
     }
 }

@@ -21,10 +21,11 @@ use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use parking_lot::Mutex;
-use quartet_replica::{Replica, Serving};
+use quartet_replica::{Replica, Role, Serving};
 use tokio::runtime::Handle;
 
 use crate::clients::context::ClientContext;
+use crate::clients::kept_out::NoRoom;
 use crate::operation::life::Life;
 use check::Check;
 use heartbeat::Heartbeat;
@@ -113,6 +114,16 @@ impl Probes {
     /// Whether balancers should send clients here.
     pub(crate) fn ready(&self) -> Vec<Check> {
         let serving = self.serving.lock().reported(Instant::now());
-        check::readiness(self.life.phase(), serving, self.context.get().and_then(|context| context.no_room()))
+        let no_room = |context: &Arc<ClientContext>| {
+            context.no_room().filter(|lack| *lack != NoRoom::Memory || !is_way_to_queues(&context.replica))
+        };
+        check::readiness(self.life.phase(), serving, self.context.get().and_then(no_room))
     }
+}
+
+/// All nodes hold the same state, so all may be above their memory marks at once. While messages wait, the leader then stays ready:
+/// behind a balancer, clients could otherwise not come back for them.
+fn is_way_to_queues(replica: &Replica) -> bool {
+    let status = replica.status();
+    status.role == Role::Leader && status.statistics.queued_messages > 0
 }

@@ -14,6 +14,7 @@ mod recent;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use quartet_admin::backlog::Backlog;
 use quartet_admin::troubles::Trouble;
 use quartet_replica::{Status, tick};
 
@@ -36,9 +37,10 @@ impl Troubles {
     }
 
     /// All troubles that this node has or sees now.
-    pub(crate) fn present(&self, handle: &Handle, status: &Status) -> Vec<Trouble> {
+    pub(crate) fn present(&self, handle: &Handle, status: &Status, backlog: &Backlog) -> Vec<Trouble> {
         let mut troubles = self.look(handle);
         troubles.extend(conditions::of(handle, status).into_iter().map(|trouble| trouble.on(&self.node)));
+        troubles.extend(conditions::of_room(backlog));
         troubles
     }
 

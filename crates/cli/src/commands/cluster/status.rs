@@ -5,13 +5,14 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use clap::Args;
-use quartet_admin::members::{Health, Member, advice, committed, overview, verdict};
+use quartet_admin::members::{Health, Member, advice, backlog, committed, overview, verdict};
 use quartet_admin::name_of;
 use quartet_admin::nodes::{Digests, Node, Role, Verdict};
 use quartet_node::words;
 use serde_json::json;
 
 use super::behaviour::Behaviour;
+use crate::commands::backlog::describe;
 use crate::commands::style::{self, FAINT, WARNING};
 use crate::commands::table::{Align, Cell, Table};
 use crate::commands::target::Target;
@@ -28,9 +29,9 @@ use crate::commands::target::Target;
 ///   behaviour  the version of the rules that all nodes follow
 ///
 /// The cluster is degraded while a node does not serve, messages are refused or dropped, clients are
-/// kept out, a link is stuck, or the nodes have different password files. Each trouble has a line with
-/// its cause and what to do. A refusal or a drop is shown for a minute after the last one. To wait for
-/// the nodes in a script, use `quartet cluster wait`.
+/// kept out, a link is stuck, the room for waiting messages lasts less than an hour, or the nodes have
+/// different password files. Each trouble has a line with its cause and what to do. A refusal or a drop
+/// is shown for a minute after the last one. To wait for the nodes in a script, use `quartet cluster wait`.
 ///
 /// Exit codes: 0 healthy; 1 degraded; 2 nothing is acknowledged, or no node answers.
 ///
@@ -65,7 +66,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
                 writeln!(out, "{} {error}", member.name)?;
             }
         }
-        if let Some(line) = access_list(&members) {
+        for line in backlog(&members).and_then(describe::summary).into_iter().chain(access_list(&members)) {
             writeln!(out, "{line}")?;
         }
         if let Some(behaviour) = Behaviour::of(&members) {

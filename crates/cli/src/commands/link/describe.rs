@@ -5,6 +5,7 @@ use quartet_admin::name_of;
 use quartet_node::words;
 use serde_json::{Map, Value};
 
+use crate::commands::backlog::describe;
 use crate::commands::table::{Align, Cell, Table, escaped};
 
 /// A table, with the errors below it.
@@ -61,9 +62,10 @@ pub(super) fn details(link: &Link) -> String {
         (
             "waiting",
             format!(
-                "{}, {}",
+                "{}, {}{}",
                 words::count(link.waiting_messages, "message"),
-                words::bytes(link.waiting_bytes)
+                words::bytes(link.waiting_bytes),
+                describe::on_disk(link.messages_on_disk)
             ),
         ),
         ("oldest", oldest(link)),
@@ -73,6 +75,7 @@ pub(super) fn details(link: &Link) -> String {
         ("last error", last_error(link).unwrap_or_else(|| "-".to_owned())),
     ];
     text.extend(facts.iter().map(|(name, fact)| line(name, fact)));
+    text.extend(link.limits.as_ref().map(|limits| line("limits", &describe::limits(limits))));
     text
 }
 

@@ -1,6 +1,10 @@
 //! Cluster commands in words. No client has sent them.
 
-use quartet_broker::{ClusterCommand, LinkChange, Origin};
+use quartet_admin::backlog::QueueRule;
+use quartet_admin::name_of;
+use quartet_broker::{ClusterCommand, LinkChange, Origin, Refill};
+use quartet_node::operation::admin;
+use quartet_node::words;
 
 pub(super) fn describe(command: &ClusterCommand) -> String {
     let boot = |origin: Origin| (origin.node.0, origin.boot.0);
@@ -53,13 +57,40 @@ pub(super) fn describe(command: &ClusterCommand) -> String {
         ClusterCommand::ReportRefusal(report) => {
             format!("· {:?} was refused to {}: {}", report.client_id.as_str(), report.action, report.reason)
         }
-        ClusterCommand::Refill(refill) => format!("· {} queues are refilled from disk", refill.parts.len()),
-        ClusterCommand::ReportRoom(report) => format!("· node {} reports its room", report.origin.node.0),
-        ClusterCommand::SetQueueRule(_) => "· an operator sets limits for a queue".to_owned(),
+        ClusterCommand::Refill(refill) => {
+            let messages = words::count(refilled(refill), "message");
+            format!("· {messages} of {} back from disk", words::count(refill.parts.len() as u64, "queue"))
+        }
+        ClusterCommand::ReportRoom(report) => {
+            let (node, disk) = (report.origin.node.0, words::size(report.disk));
+            let measured = report.measured.map(|measure| {
+                format!(", which used {} at entry {}", words::size(measure.live), measure.index.0)
+            });
+            let memory = if report.short_of_memory { ", and is short of memory" } else { "" };
+            format!("· node {node} has {disk} of disk for backlogs{}{memory}", measured.unwrap_or_default())
+        }
+        ClusterCommand::SetQueueRule(set) => {
+            let QueueRule { holder, name, values } = admin::queue_rule(&set.holder, set.rule);
+            let all = [
+                ("messages", values.messages),
+                ("bytes", values.bytes),
+                ("age", values.age),
+                ("when full", values.when_full),
+            ];
+            let set: Vec<_> =
+                all.into_iter().filter_map(|(what, value)| Some(format!("{what} {}", value?))).collect();
+            let limits = if set.is_empty() { "none".to_owned() } else { set.join(", ") };
+            format!("· an operator sets the limits of the {} {name:?}: {limits}", name_of(holder))
+        }
         ClusterCommand::RemoveRetained(remove) => {
             format!("· an operator removes {} retained messages", remove.messages.len())
         }
     }
+}
+
+/// The messages of all its queues.
+pub(super) fn refilled(refill: &Refill) -> u64 {
+    refill.parts.iter().map(|part| part.items.len() as u64).sum()
 }
 
 pub(super) fn link_change(change: &LinkChange) -> &'static str {

@@ -108,9 +108,23 @@ fn of_cluster(command: &ClusterCommand) -> Value {
             "kind": "report-refusal", "client_id": report.client_id.as_str(), "action": report.action.as_str(),
             "reason": report.reason.as_str(),
         }),
-        ClusterCommand::Refill(refill) => json!({ "kind": "refill", "queues": refill.parts.len() }),
-        ClusterCommand::ReportRoom(report) => json!({ "kind": "report-room", "disk": report.disk }),
-        ClusterCommand::SetQueueRule(_) => json!({ "kind": "set-queue-rule" }),
+        ClusterCommand::Refill(refill) => {
+            json!({ "kind": "refill", "queues": refill.parts.len(), "messages": super::cluster::refilled(refill) })
+        }
+        ClusterCommand::ReportRoom(report) => {
+            let mut what = of_node("report-room", report.origin);
+            (what["disk_bytes"], what["short_of_memory"]) =
+                (report.disk.into(), report.short_of_memory.into());
+            what["measured"] = json!(
+                report.measured.map(|measure| json!({ "index": measure.index.0, "bytes": measure.live }))
+            );
+            what
+        }
+        ClusterCommand::SetQueueRule(set) => {
+            let mut what = json!(quartet_node::operation::admin::queue_rule(&set.holder, set.rule));
+            what["kind"] = "set-queue-rule".into();
+            what
+        }
         ClusterCommand::RemoveRetained(remove) => {
             let topics: Vec<&str> = remove.messages.iter().map(|(topic, _)| topic.as_str()).collect();
             json!({ "kind": "remove-retained", "topics": topics })

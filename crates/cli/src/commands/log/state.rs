@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use quartet_admin::sessions::{Session, SessionState};
-use quartet_broker::{ClusterCommand, Command, LogIndex, NodeId, Statistics, Timestamp};
+use quartet_broker::{ClusterCommand, Command, LogIndex, NodeId, QueueName, Statistics, Timestamp};
 use quartet_node::operation::admin;
 use quartet_node::words;
 use quartet_replica::{DiskInspector, LoggedContent, MemberStatus, Replay};
@@ -42,7 +42,11 @@ impl ReplayedState {
         let members = replay.members();
         let session = client.map(|client| {
             let view = broker.session(client);
-            (client.to_owned(), view.map(|view| admin::session(&view, broker.time(), &members)))
+            let queue = view.as_ref().and_then(|view| broker.long_queue(QueueName::Session(view.slot)));
+            (
+                client.to_owned(),
+                view.map(|view| admin::session(&view, queue.as_ref(), broker.time(), &members)),
+            )
         });
         Self {
             node: look.identity().to_string(),

@@ -11,6 +11,7 @@ use quartet_broker::Undelivered;
 use quartet_node::words;
 use serde_json::json;
 
+use crate::commands::backlog::describe;
 use crate::commands::style::{FAINT, STRONG, WARNING};
 use crate::commands::table::{Align, Cell, Table, escaped_name};
 use crate::commands::target::Target;
@@ -135,13 +136,17 @@ pub(crate) fn text(session: &SessionState) -> Result<String, std::fmt::Error> {
     let queue = &session.queue;
     write!(
         text,
-        "queue       {} waiting, {}",
+        "queue       {} waiting, {}{}",
         words::count(queue.messages, "message"),
-        words::bytes(queue.bytes)
+        words::bytes(queue.bytes),
+        describe::on_disk(queue.messages_on_disk)
     )?;
     match queue.overflowed {
         0 => writeln!(text)?,
         lost => writeln!(text, "; {WARNING}{lost} not enqueued, the queue was full{WARNING:#}")?,
+    }
+    if let Some(limits) = &queue.limits {
+        writeln!(text, "limits      {}", describe::limits(limits))?;
     }
     let shares = session
         .subscriptions
@@ -258,7 +263,7 @@ mod tests {
                 identifier: 7,
                 share: None,
             }],
-            queue: Queue { messages: 3, bytes: 2048, overflowed: 0, undelivered: [].into() },
+            queue: Queue { messages: 3, bytes: 2048, ..Queue::default() },
             handshakes: vec![
                 Handshake { packet_id: 7, step: Step::AwaitingPubrel.into() },
                 Handshake { packet_id: 12, step: Step::AwaitingPubcomp.into() },

@@ -53,7 +53,8 @@ impl Task {
             return None;
         }
         let mut held = None;
-        if let Some(refusal) = self.context.refusal() {
+        // Clean Start is judged later, with the whole CONNECT.
+        if let Some(refusal) = self.context.refusal(&credentials.client_id, false) {
             held = self.context.hold();
             if held.is_none() {
                 return Some(Input::ConnectRefused(refusal));
@@ -64,7 +65,7 @@ impl Task {
         let context = Arc::clone(&self.context);
         self.authenticating = Authenticating::AtMechanism(Box::pin(async move {
             if let Some(_held) = held
-                && let Err(refusal) = context.wait_until_accepting().await
+                && let Err(refusal) = context.wait_until_accepting(&login.credentials.client_id).await
             {
                 return (None, AuthAnswer::Refused(refusal));
             }

@@ -69,19 +69,20 @@ pub(super) async fn wait(
 }
 
 impl ClientContext {
-    /// Why no CONNECT can be accepted now, if so.
-    pub(super) fn refusal(&self) -> Option<ConnectRefusal> {
+    /// Why a CONNECT cannot be accepted now, if so. A client that resumes its session is let in above the memory mark: it empties a queue.
+    pub(super) fn refusal(&self, client_id: &Utf8String, clean_start: bool) -> Option<ConnectRefusal> {
+        let resumes = || !clean_start && self.replica.has_lasting_session(client_id);
         match (self.serves(), self.memory.refuses_connects()) {
             (false, _) => Some(ConnectRefusal::NotServing),
-            (true, true) => Some(ConnectRefusal::Memory),
-            (true, false) => None,
+            (true, true) if !resumes() => Some(ConnectRefusal::Memory),
+            (true, _) => None,
         }
     }
 
-    /// Waits until CONNECTs are accepted again, for at most [`CONNECT_PATIENCE`].
-    pub(super) async fn wait_until_accepting(&self) -> Result<(), ConnectRefusal> {
+    /// Waits until this client could be accepted again, for at most [`CONNECT_PATIENCE`].
+    pub(super) async fn wait_until_accepting(&self, client_id: &Utf8String) -> Result<(), ConnectRefusal> {
         let until = Instant::now() + CONNECT_PATIENCE;
-        while let Some(refusal) = self.refusal() {
+        while let Some(refusal) = self.refusal(client_id, false) {
             if Instant::now() >= until {
                 return Err(refusal);
             }
@@ -99,8 +100,13 @@ impl ClientContext {
         place
     }
 
-    fn admit(&self, client_id: &Utf8String, address: IpAddr) -> Result<Option<AddressSlot>, ConnectRefusal> {
-        match self.refusal() {
+    fn admit(
+        &self,
+        client_id: &Utf8String,
+        clean_start: bool,
+        address: IpAddr,
+    ) -> Result<Option<AddressSlot>, ConnectRefusal> {
+        match self.refusal(client_id, clean_start) {
             Some(refusal) => Err(refusal),
             None => self.connect_limiter.admit(client_id.as_bytes(), address, std::time::Instant::now()),
         }
@@ -144,7 +150,7 @@ impl Task {
             SendWindow::new(connect.receive_maximum.min(self.context.replica.maximum_inflight()));
         let seen = RecentConnection { serial: self.id.serial, finish: Arc::clone(&self.mailbox.finish) };
         let before = self.context.recent.see(connect.client_id.as_bytes(), seen);
-        let admitted = self.context.admit(&connect.client_id, self.peer.address.ip());
+        let admitted = self.context.admit(&connect.client_id, connect.clean_start, self.peer.address.ip());
         let place = match admitted {
             Ok(place) => Some(place),
             Err(refusal) => match self.context.hold() {
@@ -193,7 +199,7 @@ impl Task {
         admitted: Result<Option<AddressSlot>, OwnedSemaphorePermit>,
     ) -> BoxFuture<'static, Result<ConnectPermit, ConnectRefusal>> {
         let (context, address) = (Arc::clone(&self.context), self.peer.address.ip());
-        let client_id = connect.client_id.clone();
+        let (client_id, clean_start) = (connect.client_id.clone(), connect.clean_start);
         let will = connect.will.as_ref().map_or(0, |will| will.message.payload.len());
         Box::pin(async move {
             let place = match admitted {
@@ -202,7 +208,7 @@ impl Task {
                     let until = Instant::now() + CONNECT_PATIENCE;
                     loop {
                         tokio::time::sleep(AGAIN).await;
-                        match context.admit(&client_id, address) {
+                        match context.admit(&client_id, clean_start, address) {
                             Ok(place) => break place,
                             Err(refusal) if Instant::now() >= until => return Err(refusal),
                             Err(_) => {}
@@ -231,9 +237,8 @@ impl Task {
         if self.has_left(transport) {
             return self.input(Input::PeerClosed);
         }
-        let refusal = self.context.refusal();
         let Some(connecting) = &mut self.connecting else { return };
-        if refusal == Some(ConnectRefusal::NotServing) {
+        if !self.context.serves() {
             // The node has just stopped serving.
             return self.input(Input::ConnectRefused(ConnectRefusal::NotServing));
         }

@@ -11,13 +11,17 @@ use quartet_connection::StopReason;
 use tokio::task::JoinHandle;
 
 use super::Task;
+use crate::clients::context::ClientContext;
 use crate::clients::mailbox::MailboxItem;
 
-/// The most messages that are read at once for one connection: they wait in memory.
-const MESSAGES: usize = 32;
+/// The most messages that are read at once for one receiver: they wait in memory. The replica also bounds their bytes.
+const MESSAGES: usize = 1024;
+
+/// The same above the memory mark, where many clients may come back for their queues at once.
+const MESSAGES_ABOVE_MARK: usize = 32;
 
 /// The messages that are being read for the first items, in order.
-pub(super) type Fetching = JoinHandle<Vec<Option<Arc<Message>>>>;
+pub(crate) type Fetching = JoinHandle<Vec<Option<Arc<Message>>>>;
 
 /// Waits for the messages; `None` if the reader failed.
 pub(super) async fn wait(fetching: &mut Option<Fetching>) -> Option<Vec<Option<Arc<Message>>>> {
@@ -27,13 +31,18 @@ pub(super) async fn wait(fetching: &mut Option<Fetching>) -> Option<Vec<Option<A
     }
 }
 
+/// Starts to read the messages of the first stored items.
+pub(crate) fn start(context: &ClientContext, items: &VecDeque<MailboxItem>) -> Fetching {
+    let most = if context.memory.refuses_connects() { MESSAGES_ABOVE_MARK } else { MESSAGES };
+    let (handles, replica) = (stored(items, most), context.replica.clone());
+    tokio::task::spawn_blocking(move || replica.read_messages(&handles))
+}
+
 impl Task {
     /// Whether the next item has to wait for its message. Starts the read if necessary.
     pub(super) fn fetch(&mut self) -> bool {
         if self.fetching.is_none() && matches!(self.items.front(), Some(MailboxItem::Stored { .. })) {
-            let handles = stored(&self.items);
-            let replica = self.context.replica.clone();
-            self.fetching = Some(tokio::task::spawn_blocking(move || replica.read_messages(&handles)));
+            self.fetching = Some(start(&self.context, &self.items));
         }
         self.fetching.is_some()
     }
@@ -45,12 +54,12 @@ impl Task {
     }
 }
 
-fn stored(items: &VecDeque<MailboxItem>) -> Vec<MessageHandle> {
+fn stored(items: &VecDeque<MailboxItem>, most: usize) -> Vec<MessageHandle> {
     let handles = items.iter().filter_map(|item| match item {
         MailboxItem::Stored { handle, .. } => Some(*handle),
         MailboxItem::Packet { .. } | MailboxItem::Close(_) | MailboxItem::Stop(_) => None,
     });
-    handles.take(MESSAGES).collect()
+    handles.take(most).collect()
 }
 
 /// A message that is missing was deleted by a later log entry. At QoS 0 it is skipped. Otherwise that entry has ended this connection too,
@@ -127,7 +136,7 @@ mod tests {
             publish(Some(2), 7),
             publish(Some(3), 8),
         ]);
-        assert_eq!(stored(&items), [5, 6, 7, 8].map(MessageHandle));
+        assert_eq!(stored(&items, MESSAGES), [5, 6, 7, 8].map(MessageHandle));
         fill(&mut items, vec![message("five"), None, message("seven")]);
         assert_eq!(told(&items), ["five", "answer", "seven", "unread 8"], "at QoS 0 one may be missing");
         fill(&mut items, vec![None]);

@@ -17,6 +17,8 @@ use quartet_broker::{ClusterCommand, ReportDisk};
 use quartet_replica::{Replica, TestSwitch};
 
 use crate::edge::limits::check_interval::CheckInterval;
+use crate::edge::limits::memory::MemoryMark;
+use crate::edge::limits::room::RoomReports;
 use crate::metrics::Metrics;
 
 /// A report that is not applied after this time is repeated.
@@ -24,6 +26,9 @@ const AGAIN: Duration = Duration::from_secs(2);
 
 /// A shortage ends when one quarter of the reserve is free above the reserve. Otherwise the state would change with each message.
 const PART: u64 = 4;
+
+/// The bytes that stand for a disk whose free space the system does not report: more than any other node has.
+const UNKNOWN_ROOM: u64 = 1 << 52;
 
 /// The free disk space of this node, and the state of the cluster.
 #[derive(Debug)]
@@ -51,15 +56,20 @@ impl DiskReserve {
         self.cluster_short.load(Ordering::Relaxed)
     }
 
-    /// Watches the disk and the state of the cluster until dropped.
-    pub(crate) async fn watch(self: Arc<Self>, replica: Replica) {
-        let mut interval = CheckInterval::default();
-        let mut short = self.look(false);
+    /// Watches the disk and the state of the cluster until dropped, and reports the room of this node.
+    pub(crate) async fn watch(self: Arc<Self>, replica: Replica, memory: Arc<MemoryMark>) {
+        let (mut interval, mut reports) = (CheckInterval::default(), RoomReports::default());
+        let (mut short, mut origin) = (self.look(self.room(), false), replica.origin());
         let mut reported: Option<Instant> = None;
         loop {
-            interval.after(self.metrics.disk_room.get()).await;
-            short = self.look(short);
-            let Some(origin) = *replica.origin().borrow() else { continue };
+            tokio::select! {
+                () = interval.after(self.metrics.disk_room.get()) => {}
+                // A new cluster has no budget until its nodes have reported.
+                Ok(()) = origin.changed() => {}
+            }
+            let room = self.room();
+            short = self.look(room, short);
+            let Some(origin) = *origin.borrow_and_update() else { continue };
             let look = move |broker: &quartet_broker::Broker| {
                 (broker.is_short_of_disk(), broker.short_of_disk().any(|node| node == origin.node))
             };
@@ -73,12 +83,16 @@ impl DiskReserve {
                 replica.propose_cluster(&ClusterCommand::ReportDisk(ReportDisk { origin, short }));
                 reported = Some(Instant::now());
             }
+            // A disk that has just filled up first stops publishers. Without a budget before that, their messages would be dropped.
+            if said || !short {
+                reports.look(&replica, origin, &memory, room.unwrap_or(UNKNOWN_ROOM), self.reserve).await;
+            }
         }
     }
 
     /// Whether this node is short of disk space. `was` is the previous answer.
-    fn look(&self, was: bool) -> bool {
-        let Some(room) = self.room().filter(|_| self.reserve > 0) else { return false };
+    fn look(&self, room: Option<u64>, was: bool) -> bool {
+        let Some(room) = room else { return false };
         self.metrics.disk_room.set(room);
         let short = is_short(room, self.reserve, was);
         if short != was {

@@ -1,19 +1,20 @@
-//! The memory mark: above it a node accepts no new clients, and far above it drops QoS 0.
+//! The memory mark: above it a node accepts only clients that resume a session, and far above it drops QoS 0 and slows publishers.
 //!
 //! ```text
-//!                mark                       mark + 1/8
-//!   ───── normal ──┼── CONNECT refused (0x89) ─┼── QoS 0 dropped too ─────
+//!                mark                     mark + 1/8
+//!   ───── normal ──┼── new sessions refused ─┼── QoS 0 dropped too, and publishers slowed on all nodes ─────
 //! ```
 //! QoS 1 and 2 are never dropped for lack of memory. Windows, queues and the proposal window bound what waits of them, and their publishers
-//! are slowed down. Refused clients find another node.
+//! are slowed down. Refused clients find another node. Those that resume a session are let in, since they empty the queues.
 //!
 //! The measured value is the anonymous memory of the process (`RssAnon` in `/proc/self/status`). Cached pages of files do not count, since
 //! the system can take them back. Freed memory that the allocator keeps does count.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 
 use crate::edge::limits::check_interval::CheckInterval;
+use crate::edge::limits::control_group;
 use crate::edge::limits::uploads::Uploads;
 use crate::metrics::Metrics;
 use crate::metrics::process_memory::kibibytes;
@@ -67,13 +68,8 @@ impl Level {
 }
 
 /// The configured mark, or the default. Without a limit if the system reports no size.
-fn mark_or_usual(configured: Option<u64>) -> u64 {
+pub(crate) fn mark_or_usual(configured: Option<u64>) -> u64 {
     configured.unwrap_or_else(|| allowed().map_or(u64::MAX, |allowed| allowed / 100 * USUAL_PERCENT))
-}
-
-/// Memory for log entries that are not yet in a checkpoint: one eighth of the mark.
-pub(crate) fn for_the_log(configured: Option<u64>) -> u64 {
-    mark_or_usual(configured) / PART
 }
 
 /// Compares the memory of the process with the mark.
@@ -83,6 +79,8 @@ pub(crate) struct MemoryMark {
     /// Large packets that are incomplete.
     pub(crate) uploads: Arc<Uploads>,
     level: AtomicU8,
+    /// Whether any live node is far above its mark, as of the entries applied here.
+    cluster_short: AtomicBool,
     metrics: Arc<Metrics>,
 }
 
@@ -92,7 +90,13 @@ impl MemoryMark {
         let mark = mark_or_usual(mark);
         metrics.memory_mark.set(mark);
         let uploads = Arc::new(Uploads::new(mark / UPLOADS));
-        Self { mark, uploads, level: AtomicU8::new(Level::Usual as u8), metrics }
+        Self {
+            mark,
+            uploads,
+            level: AtomicU8::new(Level::Usual as u8),
+            cluster_short: AtomicBool::new(false),
+            metrics,
+        }
     }
 
     /// Measures until dropped.
@@ -122,10 +126,10 @@ impl MemoryMark {
                 tracing::info!("memory: {used} MiB, below the mark of {mark} MiB again; clients are accepted")
             }
             Level::RefusesConnects => tracing::warn!(
-                "memory: {used} MiB, above the mark of {mark} MiB (limits.memory_mark); new clients are refused"
+                "memory: {used} MiB, above the mark of {mark} MiB (limits.memory_mark); clients are refused unless they resume a session"
             ),
             Level::DropsQos0 => tracing::warn!(
-                "memory: {used} MiB, far above the mark of {mark} MiB (limits.memory_mark); QoS 0 is dropped too"
+                "memory: {used} MiB, far above the mark of {mark} MiB (limits.memory_mark); QoS 0 is dropped too, and publishers are slowed"
             ),
         }
     }
@@ -144,8 +148,25 @@ impl MemoryMark {
         self.level() >= Level::RefusesConnects
     }
 
-    pub(crate) fn drops_qos0(&self) -> bool {
+    /// Whether QoS 0 is dropped.
+    pub(crate) fn is_far_above(&self) -> bool {
         self.level() >= Level::DropsQos0
+    }
+
+    /// Every node keeps what any node accepts, so one that is short slows the publishers of all.
+    pub(crate) fn slows_publishers(&self) -> bool {
+        self.is_far_above() || self.cluster_short.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn set_cluster_short(&self, short: bool) {
+        if self.cluster_short.swap(short, Ordering::Relaxed) != short {
+            match short {
+                true => tracing::warn!(
+                    "a node is far above its memory mark: publishers at QoS 1 and 2 are slowed"
+                ),
+                false => tracing::info!("no node is far above its memory mark any more"),
+            }
+        }
     }
 }
 
@@ -160,19 +181,12 @@ pub(crate) fn used() -> Option<u64> {
     kibibytes(&std::fs::read_to_string("/proc/self/status").ok()?, "RssAnon:")
 }
 
-/// What this process may use: the memory of the machine, or of its control group if that is less.
+/// What this process may use: the memory of the machine, or of its control groups if that is less.
 fn allowed() -> Option<u64> {
     let machine =
         std::fs::read_to_string("/proc/meminfo").ok().and_then(|text| kibibytes(&text, "MemTotal:"));
-    [machine, control_group()].into_iter().flatten().min()
-}
-
-/// The limit of the process's control group (version 2); `None` for `max`. Inside a container the group is the root.
-fn control_group() -> Option<u64> {
-    let groups = std::fs::read_to_string("/proc/self/cgroup").ok()?;
-    let path = groups.lines().find_map(|line| line.strip_prefix("0::"))?;
-    let file = format!("/sys/fs/cgroup{}/memory.max", path.trim_end_matches('/'));
-    std::fs::read_to_string(file).ok()?.trim().parse().ok()
+    let group = control_group::memory_limit(|path| std::fs::read_to_string(path).ok());
+    [machine, group].into_iter().flatten().min()
 }
 
 #[cfg(test)]
@@ -186,7 +200,7 @@ mod tests {
         let memory = MemoryMark::new(Some(80 * MIB), Arc::default());
         let told = [79, 81, 75, 71, 69, 91, 85, 78, 71, 69].map(|used| {
             memory.measured(used * MIB);
-            (memory.refuses_connects(), memory.drops_qos0())
+            (memory.refuses_connects(), memory.is_far_above())
         });
         let (usual, refuses, drops) = ((false, false), (true, false), (true, true));
         assert_eq!(told, [usual, refuses, refuses, refuses, usual, drops, drops, refuses, refuses, usual]);

@@ -6,7 +6,7 @@ use quartet_admin::links::{
 };
 use quartet_admin::{Perform, everywhere};
 use quartet_broker::{
-    Broker, ClusterCommand, LINKS_SINCE, LinkChange, LinkView, MAXIMUM_LINKS, link_client_id, release_with,
+    Broker, ClusterCommand, LINKS_SINCE, LinkChange, LinkView, MAXIMUM_LINKS, QueueName, link_client_id,
 };
 use quartet_link::{LinkDefinition, LinkPlan};
 use quartet_link_runner::RunnerState;
@@ -14,11 +14,12 @@ use quartet_packet::Utf8String;
 use quartet_replica::Replica;
 use tonic::Status;
 
-use super::service::{Service, refused};
+use super::service::{Service, check_behaviour, refused};
 use super::status::{milliseconds, node_name};
 use crate::clients::internal_connection::ANSWER_TIMEOUT;
 use crate::links::stream_name;
 use crate::metrics::links::LinkReport;
+use crate::operation::backlog;
 use crate::operation::handle::Handle;
 use crate::words;
 
@@ -90,7 +91,10 @@ fn list(handle: &Handle) -> Vec<Link> {
         };
         let progress = progress.unwrap_or_default();
         let (last_error, at) = progress.last_error.unzip();
+        let queue = handle.replica.read(|broker| broker.long_queue(QueueName::Session(view.slot)));
         Link {
+            messages_on_disk: queue.as_ref().map_or(0, |queue| queue.on_disk),
+            limits: queue.map(|queue| backlog::limits(queue.limits)),
             name: view.name.as_str().to_owned(),
             definition: view.link.definition.to_string(),
             stream: stream_name(status.cluster_id, &view),
@@ -110,24 +114,13 @@ fn list(handle: &Handle) -> Vec<Link> {
     handle.links.reports(&handle.replica).into_iter().map(link).collect()
 }
 
-/// Refuses what belongs to the behaviour of links, until that is in force.
-pub(super) fn check_behaviour(replica: &Replica, what: &str) -> Result<(), Status> {
-    if replica.behaviour() >= LINKS_SINCE {
-        return Ok(());
-    }
-    let release = release_with(LINKS_SINCE).unwrap_or("the newest release");
-    Err(refused(format!(
-        "{what} wait for behaviour {LINKS_SINCE}: every member has to run {release} or newer; then quartet cluster upgrade, or wait"
-    )))
-}
-
 /// Changes a link, and waits until that is applied here. Repeating a request changes nothing.
 async fn change(handle: &Handle, request: ChangeLink) -> Result<ChangedLink, Status> {
     let (replica, name) = (&handle.replica, request.name.as_str());
     if !handle.context.serves() {
         return Err(refused("this node has no leader or lags behind; see quartet cluster status"));
     }
-    check_behaviour(replica, "links")?;
+    check_behaviour(replica, LINKS_SINCE, "links")?;
     let (read_at, before) = replica.read(|broker| (broker.index(), broker.link(name)));
     let change = match (request.action(), &before) {
         (LinkAction::Unknown, _) => {

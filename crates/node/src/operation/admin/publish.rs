@@ -8,8 +8,8 @@ use quartet_codec::message::encode_message;
 use quartet_packet::RESERVED_LEVELS;
 use tonic::Status;
 
-use super::links::check_behaviour;
 use super::service::Service;
+use super::service::check_behaviour;
 use crate::clients::internal_connection::{InternalConnection, check_message};
 use aws_lc_rs::digest::{SHA256, digest};
 
@@ -31,7 +31,7 @@ impl Service {
         if !context.serves() {
             return Ok(None);
         }
-        check_behaviour(&context.replica, "messages over HTTP")?;
+        check_behaviour(&context.replica, quartet_broker::LINKS_SINCE, "messages over HTTP")?;
         self.check(&message).map_err(Status::invalid_argument)?;
         let (mut connection, mut encoded) = (InternalConnection::new(context), BytesMut::new());
         encode_message(&message, &mut encoded);

@@ -4,6 +4,7 @@ use std::fmt::Display;
 use std::sync::{Arc, LazyLock};
 
 use quartet_admin::Table;
+use quartet_broker::release_with;
 use quartet_packet::{Topic, TopicFilter};
 use quartet_replica::Replica;
 use tonic::Status;
@@ -48,6 +49,17 @@ impl Service {
 /// The state of the cluster does not allow a request: FAILED_PRECONDITION with one line that says why and what to do.
 pub(super) fn refused(error: impl Display) -> Status {
     Status::failed_precondition(error.to_string())
+}
+
+/// Refuses what belongs to the behaviour `since`, until that is in force.
+pub(super) fn check_behaviour(replica: &Replica, since: u16, what: &str) -> Result<(), Status> {
+    if replica.behaviour() >= since {
+        return Ok(());
+    }
+    let release = release_with(since).unwrap_or("the newest release");
+    Err(refused(format!(
+        "{what} wait for behaviour {since}: every member has to run {release} or newer; then quartet cluster upgrade, or wait"
+    )))
 }
 
 /// The topic of a request.

@@ -3,17 +3,23 @@
 use std::collections::BTreeMap;
 
 use quartet_admin::sessions::{Connection, Handshake, Queue, SessionState, Share, Step, Subscription, Will};
-use quartet_broker::{GroupView, Inflight, Principal, SessionView, Timestamp, UndeliveredCounts};
+use quartet_broker::{GroupView, Inflight, LongQueue, Principal, SessionView, Timestamp, UndeliveredCounts};
 use quartet_packet::TopicFilter;
 use quartet_replica::MemberStatus;
 
 use super::status::node_name;
+use crate::operation::backlog;
 
 /// Most handshakes, and most subscriptions, in one answer: more than anybody reads, and far less than a gRPC message may have.
 const MAXIMUM_LISTED: usize = 10_000;
 
-/// A session for operators. `now` is the replicated time.
-pub fn session(view: &SessionView, now: Timestamp, members: &[MemberStatus]) -> SessionState {
+/// A session for operators. `queue` is its queue with the limits, and `now` the replicated time.
+pub fn session(
+    view: &SessionView,
+    queue: Option<&LongQueue>,
+    now: Timestamp,
+    members: &[MemberStatus],
+) -> SessionState {
     let connection = view.connection.map(|connection| Connection {
         node_id: connection.node.0,
         boot: connection.boot.0,
@@ -49,6 +55,8 @@ pub fn session(view: &SessionView, now: Timestamp, members: &[MemberStatus]) -> 
             bytes: view.queued_bytes,
             overflowed: view.overflowed,
             undelivered: by_reason(&view.undelivered),
+            messages_on_disk: queue.map_or(0, |queue| queue.on_disk),
+            limits: queue.map(|queue| backlog::limits(queue.limits)),
         },
         handshakes: inbound.chain(outbound).take(MAXIMUM_LISTED).collect(),
         handshakes_left_out: left_out(handshakes),
@@ -207,7 +215,7 @@ mod tests {
     fn a_session_with_every_kind_of_handshake() {
         let broker = broker();
         let view = broker.session("alice").expect("there");
-        let session = session(&view, broker.time(), &members());
+        let session = session(&view, None, broker.time(), &members());
         let connection = session.connection.expect("connected");
         assert_eq!((connection.node.as_str(), connection.since), ("node-2", 3));
         let handshakes: Vec<_> = session.handshakes.iter().map(|one| (one.packet_id, one.step())).collect();
@@ -236,7 +244,7 @@ mod tests {
         broker.apply(ConnectionCommand::Disconnect(gone), &mut Effects::all());
         broker.end_entry(&mut Effects::all());
         let view = broker.session("alice").expect("there");
-        let session = session(&view, Timestamp(12_000), &[]);
+        let session = session(&view, None, Timestamp(12_000), &[]);
         assert!(session.connection.is_none());
         assert_eq!(session.expires_in_milliseconds, Some(50_000));
         assert_eq!(session.will.expect("kept").due_in_milliseconds, Some(10_000));

@@ -8,7 +8,7 @@ use quartet_admin::sessions::{
     Order, Session, SessionSummary, Sessions, SubscriptionOfClient, Subscriptions, page_size,
 };
 use quartet_broker::{
-    Broker, SessionOrder, SessionQuery, SessionSearch, SubscriptionSummary, Timestamp, link_name,
+    Broker, QueueName, SessionOrder, SessionQuery, SessionSearch, SubscriptionSummary, Timestamp, link_name,
 };
 use quartet_packet::Topic;
 use quartet_replica::MemberStatus;
@@ -72,9 +72,13 @@ fn summary(
 
 impl Perform<FindSession> for Service {
     async fn perform(&self, request: FindSession) -> Result<FoundSession, Status> {
-        let read = move |broker: &Broker| (broker.index(), broker.time(), broker.session(&request.client_id));
-        let (index, time, view) = self.replica().inspect(read).await;
-        let state = view.map(|view| session(&view, time, &self.replica().status().members));
+        let read = move |broker: &Broker| {
+            let view = broker.session(&request.client_id);
+            let queue = view.as_ref().and_then(|view| broker.long_queue(QueueName::Session(view.slot)));
+            (broker.index(), broker.time(), view, queue)
+        };
+        let (index, time, view, queue) = self.replica().inspect(read).await;
+        let state = view.map(|view| session(&view, queue.as_ref(), time, &self.replica().status().members));
         Ok(FoundSession { cluster_id: self.cluster_id(), applied: index.0, state })
     }
 }

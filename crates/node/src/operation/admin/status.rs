@@ -14,6 +14,9 @@ use tonic::Status;
 use super::Service;
 use crate::operation::handle::Handle;
 
+/// The longest queues that a status names. `quartet backlog show` has more.
+const QUEUES: usize = 3;
+
 impl Perform<GetNode> for Service {
     async fn perform(&self, _: GetNode) -> Result<Node, Status> {
         Ok(node(&self.handle, self.cluster_id()))
@@ -52,6 +55,7 @@ fn node(handle: &Handle, cluster_id: String) -> Node {
         stays_learner: member.stays_learner,
         client_address: member.client_address.clone(),
     });
+    let backlog = handle.backlog.report(&handle.replica, &status.members, QUEUES);
     let traffic = handle.metrics.traffic.sum();
     let per_second = |loads: [u64; 3]| loads.map(|load| (load / 600_000) as f64 / 100.0).to_vec();
     let [received_per_second, sent_per_second] =
@@ -90,7 +94,8 @@ fn node(handle: &Handle, cluster_id: String) -> Node {
         received_per_second,
         sent_per_second,
         test_switches: quartet_replica::test_switches().into_iter().map(str::to_owned).collect(),
-        troubles: handle.troubles.present(handle, &status),
+        troubles: handle.troubles.present(handle, &status, &backlog),
+        backlog: Some(backlog),
         login_files: [handle.context.authentication.versions(), handle.certificates.revocation_lists()]
             .concat(),
     }
@@ -114,7 +119,7 @@ pub(super) fn milliseconds(span: Duration) -> u64 {
 }
 
 /// The name of the node with this Raft id.
-pub(super) fn node_name(members: &[MemberStatus], id: u64) -> String {
+pub(crate) fn node_name(members: &[MemberStatus], id: u64) -> String {
     let member = members.iter().find(|member| member.node.0 == id);
     member.map_or_else(|| format!("node id {id}"), |member| member.name.clone())
 }

@@ -1,20 +1,43 @@
-//! The troubles of this node that end with their cause.
+//! The troubles that end with their cause.
 
 use std::time::Duration;
 
+use quartet_admin::backlog::Backlog;
 use quartet_admin::troubles::{Trouble, TroubleKind};
 use quartet_link_runner::RunnerState;
 use quartet_replica::Status;
 
 use crate::clients::kept_out::NoRoom;
+use crate::operation::backlog::receiver;
 use crate::operation::handle::Handle;
 use crate::words;
 
 /// A sync that takes this long hangs. Disks that need a second work.
 const HANGS_AFTER: Duration = Duration::from_secs(5);
 
+/// Room for waiting messages that lasts less than this needs somebody now.
+const ROOM_ENDS_SOON: Duration = Duration::from_secs(3600);
+
 pub(super) fn of(handle: &Handle, status: &Status) -> Vec<Trouble> {
     let mut troubles = Vec::from_iter(no_room(handle));
+    if handle.context.memory.is_far_above() {
+        let cause = "it is far above its memory mark, so publishers at QoS 1 and 2 are slowed";
+        troubles.push(Trouble::new(
+            TroubleKind::PublishersSlowed,
+            "",
+            cause,
+            "give it more memory, or stop it",
+        ));
+    }
+    let damaged = handle.replica.backlog_files().damaged;
+    if damaged > 0 {
+        let cause = format!(
+            "no peer has given it a good copy of {} of waiting messages",
+            words::count(damaged, "damaged file")
+        );
+        let remedy = "bring back the nodes that are missing, and check its disk; its log names the files";
+        troubles.push(Trouble::new(TroubleKind::BacklogDamaged, "", cause, remedy));
+    }
     if status.log.syncing_for >= HANGS_AFTER {
         let cause = format!("a write to its log is not synced after {} s", status.log.syncing_for.as_secs());
         troubles.push(Trouble::new(TroubleKind::DiskHangs, "", cause, "check the disk of node.data_dir"));
@@ -57,18 +80,36 @@ pub(super) fn of(handle: &Handle, status: &Status) -> Vec<Trouble> {
     troubles
 }
 
+/// The trouble of the whole cluster whose room for waiting messages ends.
+pub(super) fn of_room(backlog: &Backlog) -> Option<Trouble> {
+    let left = backlog.lasts_milliseconds.filter(|left| Duration::from_millis(*left) < ROOM_ENDS_SOON)?;
+    let budget = words::size(backlog.budget_bytes?);
+    let when = match left {
+        0 => "is used up".to_owned(),
+        _ => format!("lasts {} more at the present rate", words::span(left)),
+    };
+    let longest = backlog
+        .queues
+        .first()
+        .map(|queue| format!(", and {} has {}", receiver(queue), words::size(queue.bytes)));
+    let cause = format!("the budget of {budget} for waiting messages {when}{}", longest.unwrap_or_default());
+    let remedy = "let the receiver catch up, or make room: see quartet backlog show";
+    Some(Trouble::new(TroubleKind::BacklogRoom, "", cause, remedy))
+}
+
 fn no_room(handle: &Handle) -> Option<Trouble> {
     Some(match handle.context.no_room()? {
         NoRoom::Memory => {
             let [used, mark] = [&handle.metrics.memory_used, &handle.metrics.memory_mark]
                 .map(|bytes| words::bytes(bytes.get()));
-            let cause =
-                format!("it uses {used} and has passed its mark of {mark}, so new clients are refused");
+            let cause = format!(
+                "it uses {used} and has passed its mark of {mark}, so clients are refused unless they resume a session"
+            );
             Trouble::new(
                 TroubleKind::MemoryMark,
                 "",
                 cause,
-                "give it more memory (limits.memory_mark), or lower storage.message_memory",
+                "give it more memory (limits.memory_mark), or remove sessions and retained messages",
             )
         }
         NoRoom::Connections => {

@@ -14,7 +14,7 @@ use crate::operation::handle::Handle;
 /// A kind, a subject, what is counted, and the remedy.
 type Words = (TroubleKind, &'static str, &'static str, &'static str);
 
-const LONGEST_QUEUES: &str = "quartet client list --all shows the queues, and quartet settings their limits";
+const LONGEST_QUEUES: &str = "quartet backlog show has the longest queues, their limits and the budget";
 const SETTINGS: &str = "quartet settings shows the limit and changes it";
 const CONFIGURATION: &str = "raise that limit, or add a node";
 
@@ -79,11 +79,11 @@ fn at_limits(statistics: &Statistics) -> impl Iterator<Item = (Words, u64)> {
             // A session's own.
             Limit::Subscriptions | Limit::SharedSubscriptions => return None,
             // Their messages are counted, and a short disk shows while it lasts.
-            Limit::SessionQueue
-            | Limit::SharedQueue
-            | Limit::UserQueue
-            | Limit::DiskReserve
-            | Limit::BacklogBudget => return None,
+            Limit::SessionQueue | Limit::SharedQueue | Limit::UserQueue | Limit::DiskReserve => return None,
+            Limit::BacklogBudget => {
+                let cause = "times that the budget of all queues made one refuse or drop messages";
+                return Some(((TroubleKind::BacklogRoom, limit.name(), cause, LONGEST_QUEUES), total));
+            }
         };
         Some(((kind, limit.name(), cause, SETTINGS), total))
     });

@@ -1,0 +1,192 @@
+//! The backlog: the room for messages that wait on disk, who uses it, and the limits of single queues.
+
+use serde::Deserializer;
+use serde_json::Value;
+
+use super::prelude::*;
+
+operations! {
+    GetBacklog => Backlog: route(GET, "/backlog", Reader);
+    ListQueueRules => QueueRules: route(GET, "/backlog/limits", Reader);
+    ChangeQueueRule => QueueRule: route(PATCH, "/backlog/limits/{holder}/{name}", Writer).or_in_query().refuses(404).refuses(409);
+    RemoveQueueRule => QueueRule: route(DELETE, "/backlog/limits/{holder}/{name}", Writer).or_in_query().refuses(404).refuses(409);
+}
+
+/// The room for waiting messages, how long it lasts, and the longest queues
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct GetBacklog {}
+
+/// The backlog. Rates are those that this node has seen lately
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+pub struct Backlog {
+    /// A message for many receivers counts once
+    #[prost(uint64, tag = 1)]
+    pub used_bytes: u64,
+    /// null: there is no budget
+    #[prost(uint64, optional, tag = 2)]
+    pub budget_bytes: Option<u64>,
+    /// Present if the budget is a share of a disk, and not the setting backlog_budget
+    #[prost(message, optional, tag = 3)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub budget_disk: Option<BudgetDisk>,
+    /// In all queues, in memory and on disk
+    #[prost(uint64, tag = 4)]
+    pub messages: u64,
+    #[prost(uint64, tag = 5)]
+    pub messages_on_disk: u64,
+    /// Below 0 while it shrinks
+    #[prost(sint64, tag = 6)]
+    pub bytes_per_second: i64,
+    /// Until the budget stops the longest queue, at the present rate; 0: it does; null: no end is in sight
+    #[prost(uint64, optional, tag = 7)]
+    pub lasts_milliseconds: Option<u64>,
+    /// The longest first
+    #[prost(message, repeated, tag = 8)]
+    pub queues: Vec<LongQueue>,
+}
+
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+pub struct BudgetDisk {
+    /// The node with the least room
+    #[prost(string, tag = 1)]
+    pub node: String,
+    /// What backlogs could use there, above its reserve
+    #[prost(uint64, tag = 2)]
+    pub room_bytes: u64,
+    /// The setting backlog_disk_percent
+    #[prost(uint32, tag = 3)]
+    pub percent: u32,
+}
+
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+pub struct LongQueue {
+    #[prost(enumeration = "ReceiverKind", tag = 1)]
+    #[serde(with = "Named::<ReceiverKind>")]
+    pub kind: i32,
+    /// A client id, the name of a link, or the filter of a shared subscription
+    #[prost(string, tag = 2)]
+    pub name: String,
+    #[prost(uint64, tag = 3)]
+    pub messages: u64,
+    #[prost(uint64, tag = 4)]
+    pub bytes: u64,
+    #[prost(uint64, tag = 5)]
+    pub messages_on_disk: u64,
+    #[prost(message, required, tag = 6)]
+    pub limits: QueueLimits,
+    /// Below 0 while it shrinks
+    #[prost(sint64, tag = 7)]
+    pub bytes_per_second: i64,
+    /// Until it reaches a limit of its own or the budget, at the present rate; 0: it has; null: no end is in sight
+    #[prost(uint64, optional, tag = 8)]
+    pub lasts_milliseconds: Option<u64>,
+}
+
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Enumeration, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "kebab-case")]
+#[schemars(inline)]
+pub enum ReceiverKind {
+    Session = 0,
+    Link = 1,
+    SharedSubscription = 2,
+}
+
+/// The limits in force for one queue; null: unlimited
+#[derive(Clone, PartialEq, Eq, Message, Serialize, Deserialize, JsonSchema)]
+pub struct QueueLimits {
+    #[prost(uint64, optional, tag = 1)]
+    pub messages: Option<u64>,
+    #[prost(uint64, optional, tag = 2)]
+    pub bytes: Option<u64>,
+    #[prost(uint32, optional, tag = 3)]
+    pub age_seconds: Option<u32>,
+    /// keep, drop-newest, drop-oldest or refuse
+    #[prost(string, tag = 4)]
+    pub when_full: String,
+}
+
+/// The limits that are set for single users, sessions and links
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ListQueueRules {}
+
+/// The limits
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct QueueRules {
+    pub limits: Vec<QueueRule>,
+}
+
+/// The limits of one user, session or link
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct QueueRule {
+    pub holder: Holder,
+    pub name: String,
+    #[serde(flatten)]
+    pub values: RuleValues,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+#[schemars(inline)]
+pub enum Holder {
+    User,
+    Session,
+    Link,
+}
+
+/// Values are written as those of settings. In a change, `default` removes one, and null leaves it as it is. In an answer, null is not set
+#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+#[schemars(inline)]
+pub struct RuleValues {
+    /// A number, or `unlimited`
+    #[serde(deserialize_with = "text")]
+    pub messages: Option<String>,
+    /// A size such as `10 GiB`, or `unlimited`
+    #[serde(deserialize_with = "text")]
+    pub bytes: Option<String>,
+    /// A span such as `7d`, or `never`
+    #[serde(deserialize_with = "text")]
+    pub age: Option<String>,
+    /// `keep`, `drop-newest` or `drop-oldest`
+    #[serde(deserialize_with = "text")]
+    pub when_full: Option<String>,
+}
+
+/// A number needs no quotes.
+fn text<'de, D: Deserializer<'de>>(from: D) -> Result<Option<String>, D::Error> {
+    Ok(Option::<Value>::deserialize(from)?.map(|value| match value {
+        Value::String(text) => text,
+        other => other.to_string(),
+    }))
+}
+
+/// A misspelt limit must not pass for a change that was made.
+fn only_known<'de, D: Deserializer<'de>>(from: D) -> Result<RuleValues, D::Error> {
+    const FIELDS: &[&str] = &["messages", "bytes", "age", "when_full"];
+    let fields = serde_json::Map::deserialize(from)?;
+    match fields.keys().find(|name| !FIELDS.contains(&name.as_str())) {
+        Some(name) => Err(serde::de::Error::unknown_field(name, FIELDS)),
+        None => serde_json::from_value(fields.into()).map_err(serde::de::Error::custom),
+    }
+}
+
+/// Set limits for the queues of a user, or for that of a session or link. Its other limits stay
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ChangeQueueRule {
+    pub holder: Holder,
+    /// The name of the user or link, or the client id
+    pub name: String,
+    #[serde(deserialize_with = "only_known")]
+    pub body: RuleValues,
+}
+
+/// Remove all limits of a user, session or link. The settings of the cluster hold for it again
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct RemoveQueueRule {
+    pub holder: Holder,
+    /// The name of the user or link, or the client id
+    pub name: String,
+}

@@ -1,0 +1,180 @@
+//! `quartet backlog limit`, `limits` and `reset`.
+
+use std::io::Write;
+
+use anyhow::anyhow;
+use clap::Args;
+use quartet_admin::backlog::{
+    ChangeQueueRule, Holder, ListQueueRules, QueueRule, RemoveQueueRule, RuleValues,
+};
+use quartet_admin::{Error, Operation, name_of};
+use serde_json::{Value, json};
+
+use crate::commands::table::{Align, Cell, Table};
+use crate::commands::target::Target;
+
+/// Set limits for the queues of one user, or for the queue of one session or link
+///
+/// Limits that are not named stay. The value `default` removes one. A session's limits come before
+/// those of its user, and these before the settings of the cluster. A user's messages and bytes count
+/// for all its sessions together. Limits of a session may be set before it exists, and outlive it.
+/// Those of a link go with the link.
+///
+/// Exit codes: 0 the limits are in force; 1 refused, or no node answers.
+///
+/// Examples:
+///   quartet backlog limit --session dashboard --messages 1000 --when-full drop-oldest
+///   quartet backlog limit --user sensors --bytes 10GiB --age 7d
+///   quartet backlog limit --link readings --bytes unlimited --when-full keep
+#[derive(Args, Debug)]
+#[command(verbatim_doc_comment)]
+pub(crate) struct Change {
+    #[command(flatten)]
+    whose: Whose,
+
+    #[command(flatten)]
+    values: Values,
+
+    #[command(flatten)]
+    flags: Flags,
+}
+
+/// List the limits that are set for single users, sessions and links
+///
+/// `quartet settings` shows those of the cluster, and `quartet session show` those in force for a client.
+///
+/// Exit codes: 0 listed; 1 no node answers.
+///
+/// Examples:
+///   quartet backlog limits
+#[derive(Args, Debug)]
+#[command(verbatim_doc_comment)]
+pub(crate) struct List {
+    #[command(flatten)]
+    flags: Flags,
+}
+
+/// Remove all limits of one user, session or link, so that the settings of the cluster hold for it
+///
+/// Exit codes: 0 removed; 1 it had none, or no node answers.
+///
+/// Examples:
+///   quartet backlog reset --session dashboard
+#[derive(Args, Debug)]
+#[command(verbatim_doc_comment)]
+pub(crate) struct Remove {
+    #[command(flatten)]
+    whose: Whose,
+
+    #[command(flatten)]
+    flags: Flags,
+}
+
+#[derive(Args, Debug)]
+#[group(required = true, multiple = false)]
+struct Whose {
+    /// The queues of this user's sessions
+    #[arg(long, value_name = "NAME")]
+    user: Option<String>,
+
+    /// The queue of this client id
+    #[arg(long, value_name = "ID")]
+    session: Option<String>,
+
+    /// The queue of this link
+    #[arg(long, value_name = "NAME")]
+    link: Option<String>,
+}
+
+/// The node reads them, so that the API has the same spellings and errors.
+#[derive(Args, Debug)]
+#[group(required = true, multiple = true)]
+struct Values {
+    /// Most waiting messages, or `unlimited`
+    #[arg(long, value_name = "N")]
+    messages: Option<String>,
+
+    /// Most bytes of them, as 10GiB, or `unlimited`
+    #[arg(long, value_name = "SIZE")]
+    bytes: Option<String>,
+
+    /// How long a message that is queued from now on may wait, as 7d, or `never` to expire
+    #[arg(long, value_name = "SPAN")]
+    age: Option<String>,
+
+    /// What happens at a limit: keep (publishers are refused), drop-newest or drop-oldest
+    #[arg(long, value_name = "RULE")]
+    when_full: Option<String>,
+}
+
+#[derive(Args, Debug)]
+struct Flags {
+    #[command(flatten)]
+    target: Target,
+
+    /// Print JSON for programs
+    #[arg(long)]
+    json: bool,
+}
+
+pub(super) async fn change(Change { whose, values, flags }: Change) -> anyhow::Result<()> {
+    let ((holder, name), Values { messages, bytes, age, when_full }) = (whose.named(), values);
+    let body = RuleValues { messages, bytes, age, when_full };
+    let rule = flags.ask(ChangeQueueRule { holder, name, body }).await?;
+    flags.print(&json!(rule), &table(&[rule]))
+}
+
+pub(super) async fn list(List { flags }: List) -> anyhow::Result<()> {
+    let rules = flags.ask(ListQueueRules {}).await?;
+    let none =
+        "no user, session or link has limits of its own; quartet settings shows those of the cluster\n";
+    flags.print(&json!(rules), &if rules.limits.is_empty() { none.to_owned() } else { table(&rules.limits) })
+}
+
+pub(super) async fn remove(Remove { whose, flags }: Remove) -> anyhow::Result<()> {
+    let (holder, name) = whose.named();
+    let rule = flags.ask(RemoveQueueRule { holder, name }).await?;
+    flags.print(&json!(rule), &format!("the limits of the {} {:?} are removed\n", name_of(holder), rule.name))
+}
+
+impl Whose {
+    fn named(self) -> (Holder, String) {
+        match (self.user, self.link) {
+            (Some(name), _) => (Holder::User, name),
+            (None, Some(name)) => (Holder::Link, name),
+            (None, None) => (Holder::Session, self.session.unwrap_or_default()),
+        }
+    }
+}
+
+impl Flags {
+    async fn ask<O: Operation>(&self, request: O) -> anyhow::Result<O::Answer> {
+        let member = self.target.newest().await?;
+        member.address.ask(request).await.map_err(|error| match error {
+            Error::Absent(why) | Error::Declined(why) => anyhow!(why),
+            _ => anyhow!("{} {error}", member.name),
+        })
+    }
+
+    fn print(&self, json: &Value, for_people: &str) -> anyhow::Result<()> {
+        let text = if self.json { &format!("{json:#}\n") } else { for_people };
+        Ok(write!(anstream::stdout(), "{text}")?)
+    }
+}
+
+fn table(rules: &[QueueRule]) -> String {
+    let mut table = Table::new(&[
+        ("for", Align::Left),
+        ("name", Align::Left),
+        ("messages", Align::Right),
+        ("bytes", Align::Right),
+        ("age", Align::Right),
+        ("when full", Align::Left),
+    ]);
+    for QueueRule { holder, name, values: RuleValues { messages, bytes, age, when_full } } in rules {
+        let values =
+            [messages, bytes, age, when_full].map(|value| Cell::plain(value.as_deref().unwrap_or("-")));
+        table.row([Cell::plain(name_of(holder)), Cell::plain(name)].into_iter().chain(values).collect());
+    }
+    table.to_string()
+}

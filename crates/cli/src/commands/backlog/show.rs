@@ -1,0 +1,38 @@
+//! `quartet backlog show`.
+
+use std::io::Write;
+
+use clap::Args;
+use quartet_admin::backlog::GetBacklog;
+use serde_json::json;
+
+use super::describe;
+use crate::commands::target::Target;
+
+/// Show how much disk waiting messages use, how long the room lasts, and the longest queues
+///
+/// The head of a queue is in memory. The rest, its backlog, waits on the disks of all nodes, within a
+/// budget. A message for many receivers counts once for the budget, and in full for each queue. Rates
+/// are those of the last half minute, or of the last six minutes if messages come in bursts.
+///
+/// Exit codes: 0 shown; 1 no node answers.
+///
+/// Examples:
+///   quartet backlog show
+///   quartet backlog show --address 10.0.0.7:2884 --json
+#[derive(Args, Debug)]
+#[command(verbatim_doc_comment)]
+pub(crate) struct Arguments {
+    #[command(flatten)]
+    target: Target,
+
+    /// Print JSON for programs
+    #[arg(long)]
+    json: bool,
+}
+
+pub(super) async fn run(arguments: Arguments) -> anyhow::Result<()> {
+    let backlog = arguments.target.newest().await?.ask(GetBacklog {}).await?;
+    let text = if arguments.json { format!("{:#}\n", json!(backlog)) } else { describe::details(&backlog) };
+    Ok(write!(anstream::stdout(), "{text}")?)
+}

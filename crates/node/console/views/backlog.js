@@ -1,0 +1,55 @@
+// The room for waiting messages, and who uses it.
+
+import { h } from "../dom.js";
+import { card, clientLink, facts, link, state, table } from "../parts.js";
+import { bytes, name, number, span } from "../words.js";
+
+/**
+ * @typedef {{ bytes_per_second: number, lasts_milliseconds: number | null }} Outlook
+ * @typedef {Outlook & { kind: string, name: string, messages: number, bytes: number, limits: { when_full: string } }} Queue
+ * @typedef {Outlook & { used_bytes: number, budget_bytes: number | null, messages_on_disk: number, queues: Queue[] }} Backlog
+ */
+
+/** With less time left, in milliseconds, the cluster has a trouble. */
+const SOON = 3_600_000;
+
+/** @param {Outlook} outlook */
+const growth = ({ bytes_per_second: rate }) => `${rate < 0 ? "−" : ""}${bytes(Math.abs(rate))}/s`;
+
+/** @param {Outlook} outlook */
+function timeLeft({ lasts_milliseconds: left }) {
+  if (left === null) return "–";
+  if (left === 0) return state("bad", "full");
+  return left < SOON ? state("warning", span(left)) : span(left);
+}
+
+/** @param {Queue} queue */
+function receiver(queue) {
+  if (queue.kind === "session") return clientLink(queue.name);
+  return queue.kind === "link" ? ["Link ", link("links", {}, name(queue.name))] : name(queue.name);
+}
+
+/** @param {Backlog} backlog */
+export default function backlogCard(backlog) {
+  /** @type {Record<string, (queue: Queue) => unknown>} */
+  const columns = {
+    "Longest queues": receiver,
+    "#Messages": (queue) => number(queue.messages),
+    "#Size": (queue) => bytes(queue.bytes),
+    "#Growth": growth,
+    "#Full in": timeLeft,
+    "When full": (queue) => queue.limits.when_full,
+  };
+  const key = (/** @type {Queue} */ queue) => `${queue.kind} ${queue.name}`;
+  return card(
+    "Waiting messages",
+    facts({
+      Used: bytes(backlog.used_bytes),
+      Budget: backlog.budget_bytes === null ? "none" : bytes(backlog.budget_bytes),
+      "On disk": number(backlog.messages_on_disk),
+      Growth: growth(backlog),
+      "Full in": timeLeft(backlog),
+    }),
+    backlog.queues.length > 0 && h("div.pager", table(backlog.queues, key, columns, "")),
+  );
+}
