@@ -88,14 +88,41 @@ groups:
           summary: "A certificate of {{ $labels.instance }} holds for {{ $value | humanizeDuration }}."
           description: Put a renewed one in its place (`quartet cert renew`, cert-manager); the node takes it up by itself.
 
+      - alert: QuartetBacklogRoomEnds
+        # Six hours leave time to repair a receiver. The status has a trouble only in the last hour.
+        expr: min by (job) (quartet_backlog_seconds_left) < 6 * 3600
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The room for waiting messages in the cluster {{ $labels.job }} lasts {{ $value | humanizeDuration }} at the present rate."
+          description: Then publishers are refused, or messages dropped. `quartet backlog show` says whose queues use it.
+
+      - alert: QuartetPublishersRefused
+        expr: increase(max by (job) (quartet_messages_refused_total)[10m:30s]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: A full queue in the cluster {{ $labels.job }} keeps its messages, and new ones are refused.
+          description: Let its receiver catch up, or give it more room. `quartet backlog show` says which it is.
+
+      - alert: QuartetBacklogDamaged
+        expr: quartet_backlog_damaged_files > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} has a damaged file of waiting messages, and no peer has given it a good copy."
+          description: Its receivers wait. Bring back the nodes that are missing, and check this disk.
+
       - alert: QuartetMessagesNotQueued
         # Of the cluster, not of each node: one that joins gets all that was ever counted at once.
         expr: increase(max by (job) (quartet_messages_overflowed_total)[10m:30s]) > 0
         labels:
           severity: warning
         annotations:
-          summary: Queues in the cluster {{ $labels.job }} are full, and the newest messages are not kept for their sessions.
-          description: Find the clients that stay away or do not keep up, or raise `maximum_queued_messages` (`quartet settings`).
+          summary: Queues in the cluster {{ $labels.job }} are full, and drop messages.
+          description: Find the clients that stay away or do not keep up, or give them more room (`quartet backlog show`).
 
       - alert: QuartetMessagesUndelivered
         # Full queues have the alert above. The other reasons are those that clients or operators ask for.
@@ -147,7 +174,7 @@ groups:
           severity: warning
         annotations:
           summary: Messages wait for the link {{ $labels.link }} of the cluster {{ $labels.job }}.
-          description: They are dropped when its queue is full. quartet link show says why they wait.
+          description: quartet link show says why they wait, and quartet backlog show how long the room lasts.
 
       - alert: QuartetLinkLeavesMessagesOut
         expr: max by (job, link) (increase(quartet_link_dropped_total[10m]) + increase(quartet_link_refused_total[10m])) > 0

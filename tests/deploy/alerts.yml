@@ -97,8 +97,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: q}
             exp_annotations:
-              summary: Queues in the cluster q are full, and the newest messages are not kept for their sessions.
-              description: Find the clients that stay away or do not keep up, or raise `maximum_queued_messages` (`quartet settings`).
+              summary: Queues in the cluster q are full, and drop messages.
+              description: Find the clients that stay away or do not keep up, or give them more room (`quartet backlog show`).
 
   - name: a session expires with its messages, and other messages expire
     interval: 15s
@@ -207,7 +207,7 @@ tests:
           - exp_labels: {severity: warning, job: q, link: db}
             exp_annotations:
               summary: Messages wait for the link db of the cluster q.
-              description: They are dropped when its queue is full. quartet link show says why they wait.
+              description: quartet link show says why they wait, and quartet backlog show how long the room lasts.
       - alertname: QuartetLinkLeavesMessagesOut
         eval_time: 7m
         exp_alerts:
@@ -215,3 +215,36 @@ tests:
             exp_annotations:
               summary: Messages have not reached the target of the link db of the cluster q.
               description: Its queue was full, or the target refused them. See quartet link show.
+
+  - name: a backlog grows until publishers are refused, and one of its files is damaged
+    interval: 15s
+    input_series:
+      - {series: 'quartet_backlog_seconds_left{job="q", instance="a"}', values: "Inf Inf Inf Inf 90000x16 7200x40"}
+      - {series: 'quartet_backlog_seconds_left{job="q", instance="b"}', values: "90000x61"}
+      - {series: 'quartet_messages_refused_total{job="q", instance="a"}', values: "3x40 4+1x20"}
+      - {series: 'quartet_backlog_damaged_files{job="q", instance="b"}', values: "0x10 1 0x29 1x20"}
+    alert_rule_test:
+      - {alertname: QuartetBacklogRoomEnds, eval_time: 5m, exp_alerts: []}
+      - {alertname: QuartetPublishersRefused, eval_time: 9m, exp_alerts: []}
+      - {alertname: QuartetBacklogDamaged, eval_time: 3m, exp_alerts: []}
+      - alertname: QuartetBacklogRoomEnds
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: q}
+            exp_annotations:
+              summary: The room for waiting messages in the cluster q lasts 2h 0m 0s at the present rate.
+              description: Then publishers are refused, or messages dropped. `quartet backlog show` says whose queues use it.
+      - alertname: QuartetPublishersRefused
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: q}
+            exp_annotations:
+              summary: A full queue in the cluster q keeps its messages, and new ones are refused.
+              description: Let its receiver catch up, or give it more room. `quartet backlog show` says which it is.
+      - alertname: QuartetBacklogDamaged
+        eval_time: 13m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: q, instance: b}
+            exp_annotations:
+              summary: b has a damaged file of waiting messages, and no peer has given it a good copy.
+              description: Its receivers wait. Bring back the nodes that are missing, and check this disk.

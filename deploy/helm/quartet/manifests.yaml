@@ -411,10 +411,33 @@ spec:
       expr: quartet_certificate_not_after_seconds - time() < 7 * 86400
       labels:
         severity: warning
+    - alert: QuartetBacklogRoomEnds
+      annotations:
+        description: Then publishers are refused, or messages dropped. `quartet backlog show` says whose queues use it.
+        summary: The room for waiting messages in the cluster {{ $labels.job }} lasts {{ $value | humanizeDuration }} at the present rate.
+      expr: min by (job) (quartet_backlog_seconds_left) < 6 * 3600
+      for: 2m
+      labels:
+        severity: warning
+    - alert: QuartetPublishersRefused
+      annotations:
+        description: Let its receiver catch up, or give it more room. `quartet backlog show` says which it is.
+        summary: A full queue in the cluster {{ $labels.job }} keeps its messages, and new ones are refused.
+      expr: increase(max by (job) (quartet_messages_refused_total)[10m:30s]) > 0
+      labels:
+        severity: warning
+    - alert: QuartetBacklogDamaged
+      annotations:
+        description: Its receivers wait. Bring back the nodes that are missing, and check this disk.
+        summary: '{{ $labels.instance }} has a damaged file of waiting messages, and no peer has given it a good copy.'
+      expr: quartet_backlog_damaged_files > 0
+      for: 1m
+      labels:
+        severity: critical
     - alert: QuartetMessagesNotQueued
       annotations:
-        description: Find the clients that stay away or do not keep up, or raise `maximum_queued_messages` (`quartet settings`).
-        summary: Queues in the cluster {{ $labels.job }} are full, and the newest messages are not kept for their sessions.
+        description: Find the clients that stay away or do not keep up, or give them more room (`quartet backlog show`).
+        summary: Queues in the cluster {{ $labels.job }} are full, and drop messages.
       expr: increase(max by (job) (quartet_messages_overflowed_total)[10m:30s]) > 0
       labels:
         severity: warning
@@ -457,7 +480,7 @@ spec:
         severity: warning
     - alert: QuartetLinkLags
       annotations:
-        description: They are dropped when its queue is full. quartet link show says why they wait.
+        description: quartet link show says why they wait, and quartet backlog show how long the room lasts.
         summary: Messages wait for the link {{ $labels.link }} of the cluster {{ $labels.job }}.
       expr: max by (job, link) (quartet_link_lag_seconds) > 60
       for: 1m
