@@ -188,7 +188,11 @@ impl Connection {
                 Some(_) | None => Reading::Buffered,
             },
             Phase::Deferred | Phase::AwaitConnAck => Reading::Ahead,
-            Phase::Connected { .. } if self.in_flight.is_full() || self.pause.until.is_some() => {
+            Phase::Connected { .. }
+                if self.in_flight.is_full()
+                    || self.pause.until.is_some()
+                    || self.deferred.pauses_reading() =>
+            {
                 Reading::Paused
             }
             Phase::Connected { .. } if self.may_hold_packets => Reading::Buffered,

@@ -8,7 +8,6 @@
 //!                  └──────────► 0x96, closed                  │
 //!   before 5.0, QoS 1 or 2, while disk is short: paused, left unread, and tried again after a second
 //!   before 5.0, QoS 1 or 2, after a message that met a full queue: the same, once
-//!   before 5.0, QoS 1 or 2, while messages are deferred (`deferred.rs`): the same
 //!   QoS 1 or 2, while a node is short of memory: accepted, then paused
 //! ```
 //!
@@ -22,7 +21,7 @@ use bytes::Bytes;
 use quartet_broker::{Message, PublishVerdict, ServerPacket};
 use quartet_packet::{Packet, PublishProperties, QoS, ReasonCode};
 
-use crate::{Connection, Error, MonotonicTime, Output, deferred};
+use crate::{Connection, Error, MonotonicTime, Output};
 
 /// What happens to a client that publishes too fast.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -143,15 +142,12 @@ impl Connection {
     pub(crate) fn leaves_unread(&mut self, now: MonotonicTime, buffer: &[u8]) -> bool {
         self.pause.crowded_until = self.pause.crowded_until.filter(|until| now < *until);
         let short = self.pause.short_of_disk.then(|| now.plus(RETRY));
-        let deferred = (!self.deferred.is_empty()).then(|| now.plus(deferred::AGAIN));
-        let Some(until) = short.or(self.pause.crowded_until).or(deferred).filter(|_| !self.is_v5()) else {
+        if self.is_v5() || !buffer.first().is_some_and(|first| first >> 4 == 3 && first & 0b0110 != 0) {
             return false;
-        };
-        let waits = buffer.first().is_some_and(|first| first >> 4 == 3 && first & 0b0110 != 0);
-        if waits {
-            self.pause.until = Some(until);
         }
-        waits
+        let Some(until) = short.or(self.pause.crowded_until) else { return self.deferred.stops_publish() };
+        self.pause.until = Some(until);
+        true
     }
 
     /// Before 5.0 "queue full" is answered with success, because the message was accepted. The next message stays unread for a while.

@@ -123,3 +123,46 @@ fn a_full_queue_delays_clients_before_5_0() {
     pair.pass(Duration::from_secs(1));
     assert_eq!((published(&pair).len(), pair.connection.reading()), (2, Reading::Open));
 }
+
+/// Gives all proposed messages back, as the core does at a queue that keeps.
+fn defer(pair: &mut Pair) {
+    let all: Vec<Publish> = published(pair).into_iter().cloned().collect();
+    pair.forget();
+    for (at, publish) in all.into_iter().enumerate() {
+        pair.deliver(ServerPacket::Deferred { publish: Box::new(publish), is_first: at == 0 });
+    }
+}
+
+fn proposed_ids(pair: &Pair) -> Vec<u16> {
+    published(pair).iter().filter_map(|publish| publish.packet_id).map(|id| id.get()).collect()
+}
+
+#[test]
+fn deferred_messages_get_no_answer_and_are_proposed_again_in_order() {
+    let mut pair = Pair::usual(Version::V3_1_1);
+    (1..=3).for_each(|number| pair.send(publish(1, number, "t")));
+    defer(&mut pair);
+    pair.send(Packet::PingReq(PingReq));
+    assert!(matches!(pair.received[..], [Packet::PingResp(_)]), "it is still read: {:?}", pair.received);
+    pair.pass(Duration::from_secs(1));
+    assert_eq!(proposed_ids(&pair), [1], "only the first is tried");
+    defer(&mut pair);
+    pair.pass(Duration::from_secs(1));
+    pair.send(publish(1, 4, "t"));
+    assert_eq!(
+        (proposed_ids(&pair), pair.connection.reading()),
+        (vec![1], Reading::Paused),
+        "4 would overtake"
+    );
+    pair.deliver(ServerPacket::PubAck(id(1), ReasonCode::Success));
+    assert_eq!((proposed_ids(&pair), pair.received.len(), pair.ending), (vec![1, 2, 3, 4], 1, None));
+}
+
+#[test]
+fn publishers_are_slowed_while_a_node_is_short_of_memory() {
+    let mut pair = Pair::usual(Version::V5);
+    pair.connection.set_slowed(true);
+    (1..=20).for_each(|number| pair.send(publish(1, number, "t")));
+    pair.pass(Duration::from_millis(95));
+    assert_eq!(published(&pair).len(), 10);
+}
