@@ -13,8 +13,8 @@ use crate::{
 /// Most of the longest queues that are asked to give way for one message. Only those that keep say no, and links are fewer.
 const ASKED: usize = 256;
 
-/// For a queue that keeps, any queue above this part of the budget gives way: refusing its publishers would harm more.
-const LARGE_PART: u64 = 16;
+/// For a queue that keeps, any queue above this part of the budget gives way too, even if it is shorter.
+const LARGE_PART: u64 = 4;
 
 /// A queue that is read and lighter than this is in no index of sizes: its size changes with every message.
 const LIGHT: u64 = 256 << 10;

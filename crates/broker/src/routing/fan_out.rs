@@ -185,6 +185,7 @@ impl FanOut {
             unstored,
             in_backlogs: None,
             references: 0,
+            holds_reference: !is_new,
         };
         for receiver in self.matched.denied.into_iter().filter(|_| !self.system) {
             run.broker.count_matched(1);
@@ -261,6 +262,8 @@ struct FanOutRun<'a> {
     in_backlogs: Option<MessageHandle>,
     /// New references to the message in the state.
     references: u32,
+    /// Whether the fan-out has one itself, which it gives up at its end.
+    holds_reference: bool,
 }
 
 impl FanOutRun<'_> {
@@ -357,6 +360,11 @@ impl FanOutRun<'_> {
 
     /// The limit that keeps the message out of a queue.
     fn limit(&mut self, name: QueueName) -> Option<Limit> {
+        // A queue that gives way may drop a copy that it has just got, so the references must be counted by then.
+        if self.references > 0 {
+            let own = u32::from(!core::mem::replace(&mut self.holds_reference, true));
+            self.broker.messages.refer(self.handle, self.size, core::mem::take(&mut self.references) + own);
+        }
         if self.broker.limits_of(name).when_full != WhenQueueFull::Keep {
             return self.broker.queue_limit(name, self.load(), 0, self.effects);
         }
@@ -521,7 +529,7 @@ impl FanOutRun<'_> {
         if self.references > 0 {
             messages.refer(handle, size, self.references);
         }
-        if !is_new {
+        if self.holds_reference {
             messages.release(handle, self.effects);
         } else if self.references == 0 {
             self.effects.push(Effect::Release { handle });

@@ -68,6 +68,12 @@ pub(crate) enum Step {
         queue: u32,
         inflight: u16,
         queue_qos0: bool,
+        in_memory: u32,
+        budget: u64,
+    },
+    /// The leader proposes the refills that are due, or an earlier one again.
+    Refill {
+        again: Option<usize>,
     },
     Vote {
         node: u64,
@@ -150,8 +156,10 @@ pub(crate) fn step() -> impl Strategy<Value = Step> {
             .prop_map(|(whose, filters, identifier)| Step::Subscribe { whose, filters, identifier }),
         1 => (whose.clone(), 0_usize..10).prop_map(|(whose, filter)| Step::Unsubscribe { whose, filter }),
         3 => (0_u64..3_000).prop_map(|milliseconds| Step::Wait { milliseconds }),
-        1 => (0_u32..6, 0_u16..4, any::<bool>())
-            .prop_map(|(queue, inflight, queue_qos0)| Step::Configure { queue, inflight, queue_qos0 }),
+        2 => (0_u32..12, 0_u16..4, any::<bool>(), 0_u32..24, 20_u64..200).prop_map(|(queue, inflight, queue_qos0, in_memory, budget)| {
+            Step::Configure { queue, inflight, queue_qos0, in_memory, budget }
+        }),
+        5 => prop::option::weighted(0.2, 0_usize..64).prop_map(|again| Step::Refill { again }),
         1 => (1_u64..4, 0_u64..40, 0_u64..2).prop_map(|(node, back, digest)| Step::Vote { node, back, digest }),
         2 => (1_u64..4, 1_u64..3, 1_u64..3, 1_u64..9)
             .prop_map(|(node, boot, since, number)| Step::Report { node, boot, since, number }),

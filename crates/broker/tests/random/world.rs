@@ -6,12 +6,13 @@ use bytes::Bytes;
 use proptest::prelude::*;
 use quartet_access::{Action, Subject};
 use quartet_broker::{
-    Ack, AckKind, Acknowledge, AdvanceTime, Boot, Broker, Changes, ClusterCommand, Command, Configure,
-    Connect, ConnectionCommand, ConnectionId, Disconnect, Effect, Effects, EndSession, FilterRequest,
-    LoadAccess, LogIndex, Message, MessageCopy, MessageHandle, NEWEST_BEHAVIOUR, NodeCounts, NodeDown,
-    NodeGauges, NodeId, NodeUp, Origin, Principal, Publish, PublishSystem, PublishVerdict, RemoveRetained,
-    ReportDisk, ReportNode, Routes, Rows, ServerPacket, SessionSlot, Settings, Subscribe, Timestamp,
-    Unsubscribe, Upgrade, VoteDigest, WhenQueueFull, Will, invariants,
+    Ack, AckKind, Acknowledge, AdvanceTime, BacklogId, Boot, Broker, Changes, ClusterCommand, Command,
+    Configure, Connect, ConnectionCommand, ConnectionId, Delivery, Disconnect, Effect, Effects, EndSession,
+    FilterRequest, LoadAccess, LogIndex, Message, MessageCopy, MessageHandle, NEWEST_BEHAVIOUR, NodeCounts,
+    NodeDown, NodeGauges, NodeId, NodeUp, Origin, Principal, Publish, PublishSystem, PublishVerdict, Refill,
+    RefillPart, RefillRequest, RemoveRetained, ReportDisk, ReportNode, Routes, Rows, ServerPacket,
+    SessionSlot, Settings, Subscribe, Timestamp, Unsubscribe, Upgrade, VoteDigest, WhenQueueFull, Will,
+    invariants,
 };
 use quartet_packet::{
     PacketId, PublishProperties, QoS, ReasonCode, RetainHandling, SubscriptionOptions, Topic, TopicFilter,
@@ -56,6 +57,9 @@ pub(crate) struct World {
     unanswered: BTreeMap<ConnectionId, Vec<Ack>>,
     closed: BTreeSet<ConnectionId>,
     store: BTreeMap<MessageHandle, Topic>,
+    /// The items of all backlogs that there ever were, and all refills.
+    spilled: BTreeMap<(BacklogId, u64), Delivery>,
+    refills: Vec<Refill>,
     /// Principal and client id of each connection.
     clients: BTreeMap<ConnectionId, (&'static str, &'static str)>,
     /// Wills, which are stored before they are published.
@@ -91,6 +95,7 @@ impl World {
             work_per_entry,
             remembered_ends: 2,
             return_shared_messages_after: 2,
+            queued_in_memory: work_per_entry * 4,
             ..Settings::of_new_clusters()
         };
         let mut one = Broker::new(42, settings);
@@ -107,6 +112,8 @@ impl World {
             unanswered: BTreeMap::new(),
             closed: BTreeSet::new(),
             store: BTreeMap::new(),
+            spilled: BTreeMap::new(),
+            refills: Vec::new(),
             clients: BTreeMap::new(),
             kept: BTreeSet::new(),
             rows: Rows::default(),
@@ -373,21 +380,36 @@ impl World {
                 .into()
             }
             Step::Wait { .. } => ClusterCommand::AdvanceTime(AdvanceTime).into(),
-            Step::Configure { queue, inflight, queue_qos0 } => ClusterCommand::Configure(Configure::new(
-                Settings {
-                    queue_qos0_messages: *queue_qos0,
-                    maximum_queued_messages: *queue,
-                    maximum_inflight: *inflight,
-                    copy_for_each_identifier: inflight % 2 == 1,
-                    when_queue_full: match queue % 3 {
-                        0 => WhenQueueFull::Drop,
-                        _ => WhenQueueFull::Refuse,
+            Step::Refill { again: Some(again) } => {
+                ClusterCommand::Refill(self.refills.get(again % self.refills.len().max(1))?.clone()).into()
+            }
+            Step::Refill { again: None } => {
+                let part = |RefillRequest { queue, backlog, from, count }| {
+                    let items =
+                        (from..from + count).map(|place| self.spilled[&(backlog, place)].clone()).collect();
+                    RefillPart { queue, backlog, from, items }
+                };
+                let refill = Refill { parts: self.one.refill_requests(None).map(part).collect() };
+                self.refills.push(refill.clone());
+                ClusterCommand::Refill(refill).into()
+            }
+            Step::Configure { queue, inflight, queue_qos0, in_memory, budget } => {
+                ClusterCommand::Configure(Configure::new(
+                    Settings {
+                        queue_qos0_messages: *queue_qos0,
+                        maximum_queued_messages: *queue,
+                        maximum_inflight: *inflight,
+                        copy_for_each_identifier: inflight % 2 == 1,
+                        when_queue_full: WhenQueueFull::of_number(budget % 4)?,
+                        queued_in_memory: *in_memory,
+                        backlog_budget: *budget,
+                        maximum_queued_age: if in_memory % 4 == 0 { 1 } else { u32::MAX },
+                        ..self.one.settings().clone()
                     },
-                    ..self.one.settings().clone()
-                },
-                NEWEST_BEHAVIOUR,
-            ))
-            .into(),
+                    NEWEST_BEHAVIOUR,
+                ))
+                .into()
+            }
             Step::Vote { node, back, digest } => ClusterCommand::VoteDigest(VoteDigest {
                 node: NodeId(*node),
                 index: LogIndex(self.index.saturating_sub(*back)),
@@ -460,7 +482,14 @@ impl World {
                         effect
                     );
                 }
-                Effect::Spill { delivery, .. } => prop_assert!(self.store.contains_key(&delivery.handle)),
+                Effect::Spill { backlog, place, delivery } => {
+                    prop_assert!(self.store.contains_key(&delivery.handle));
+                    prop_assert!(
+                        self.spilled.insert((*backlog, *place), delivery.clone()).is_none(),
+                        "{:?} again",
+                        effect
+                    );
+                }
                 Effect::Route(change) => self.routes.apply(change),
                 Effect::EndedByOperator { client_id, last_connect } => {
                     let now = self.one.last_connect(client_id.as_str());
@@ -515,7 +544,8 @@ impl World {
         invariants::check_all(&self.one).map_err(fails)?;
         invariants::publishing_order_is_kept::check(&self.one, &self.kept).map_err(fails)?;
         invariants::boots_and_cursors_never_go_back::check(before, &self.one).map_err(fails)?;
-        prop_assert_eq!(self.one.statistics().messages, self.store.len() as u64, "stored messages");
+        let stored = self.store.keys().copied().filter(|handle| !handle.is_in_backlog());
+        prop_assert_eq!(Vec::from_iter(self.one.messages()), Vec::from_iter(stored), "stored messages");
         let fresh = self.one.routes();
         for topic in TOPICS {
             let topic = Topic::try_from(topic).expect("a topic");

@@ -2,11 +2,13 @@
 
 use bytes::Bytes;
 use quartet_broker::{
-    Ack, AckKind, Acknowledge, AdvanceTime, Boot, ChangeLink, ClusterCommand, Command, Configure, Connect,
-    ConnectionCommand, ConnectionId, Disconnect, EndSession, FilterRequest, LinkChange, LoadAccess, LogIndex,
-    Message, NEWEST_BEHAVIOUR, NodeCounts, NodeDown, NodeGauges, NodeId, NodeUp, Origin, Principal, Publish,
-    PublishKey, PublishOnce, PublishSystem, PublishVerdict, RemoveRetained, ReportDisk, ReportNode, SETTINGS,
-    SessionSlot, SettingKind, Subscribe, TakeLink, Timestamp, Unsubscribe, Upgrade, VoteDigest, Will,
+    Ack, AckKind, Acknowledge, AdvanceTime, BacklogMeasure, Boot, ChangeLink, ClusterCommand, Command,
+    Configure, Connect, ConnectionCommand, ConnectionId, Disconnect, EndSession, FilterRequest, LinkChange,
+    LoadAccess, LogIndex, Message, NEWEST_BEHAVIOUR, NodeCounts, NodeDown, NodeGauges, NodeId, NodeUp,
+    Origin, Principal, Publish, PublishKey, PublishOnce, PublishSystem, PublishVerdict, QueueRule, Refill,
+    RefillPart, RefillRequest, RemoveRetained, ReportDisk, ReportNode, ReportRoom, RuleHolder, SETTINGS,
+    SessionSlot, SetQueueRule, SettingKind, Subscribe, TakeLink, Timestamp, Unsubscribe, Upgrade, VoteDigest,
+    WhenQueueFull, Will,
 };
 use quartet_packet::{
     PacketId, PublishProperties, QoS, ReasonCode, RetainHandling, SubscriptionOptions, Topic, TopicFilter,
@@ -30,6 +32,9 @@ impl Stage {
             })
             .into()),
             "settings" => self.settings(line),
+            "refill" => Ok(self.refill(line)),
+            "limit" => self.limit(line),
+            "room" => self.room(line),
             "report" => report(line),
             "acl" => self.load_access(line),
             "link" => self.change_link(line),
@@ -61,6 +66,42 @@ impl Stage {
             (setting.set)(&mut settings, number).ok_or(format!("{key} cannot be {value}"))?;
         }
         Ok(ClusterCommand::Configure(Configure::new(settings, NEWEST_BEHAVIOUR)).into())
+    }
+
+    fn refill(&mut self, line: &Line) -> Command {
+        let part = |RefillRequest { queue, backlog, from, count }| {
+            let items = (from..from + count).map(|place| self.spilled[&(backlog, place)].clone()).collect();
+            RefillPart { queue, backlog, from, items }
+        };
+        if !line.has("again") {
+            self.refill = Refill { parts: self.broker.refill_requests(None).map(part).collect() };
+        }
+        ClusterCommand::Refill(self.refill.clone()).into()
+    }
+
+    fn limit(&self, line: &Line) -> Outcome<Command> {
+        let name = text(line.word(2)?)?;
+        let holder = if line.word(1)? == "user" { RuleHolder::User(name) } else { RuleHolder::Session(name) };
+        let rules = [
+            ("keep", WhenQueueFull::Keep),
+            ("drop-oldest", WhenQueueFull::DropOldest),
+            ("drop-newest", WhenQueueFull::Drop),
+        ];
+        let rule = QueueRule {
+            messages: line.option("messages")?,
+            bytes: line.option("bytes")?,
+            age: line.option("age")?.map(small).transpose()?,
+            when_full: rules.into_iter().find(|(name, _)| line.has(name)).map(|(_, rule)| rule),
+        };
+        let read_at = line.option("read_at")?.map_or(self.broker.index(), LogIndex);
+        Ok(ClusterCommand::SetQueueRule(SetQueueRule { holder, rule, read_at }).into())
+    }
+
+    fn room(&self, line: &Line) -> Outcome<Command> {
+        let (origin, disk) = (self.origin(line.word(1)?)?, line.number(2)?);
+        let (index, balance) = (self.broker.index(), self.broker.freeze().header().room.balance);
+        let measured = line.option("live")?.map(|live| BacklogMeasure { index, live, balance });
+        Ok(ClusterCommand::ReportRoom(ReportRoom { origin, disk, short_of_memory: false, measured }).into())
     }
 
     fn load_access(&self, line: &Line) -> Outcome<Command> {

@@ -19,11 +19,14 @@
 //! db TAKE [node=B] [window=2] [read_at=3]      a runner takes the link, and is the connection `db` from then on
 //! web ONCE t "hi" key=1 [content=2] [retain] [valid_until=0]   a message with an idempotency key
 //! disk A short    disk A room                  node A's report about its disk
+//! room A 1000 [live=30]                        its room for backlogs, and what it has measured of them
+//! refill [again]  the leader proposes the refills that are due, or the last ones again
+//! limit session bob [messages=2] [bytes=9] [age=5] [keep|drop-oldest|drop-newest] [read_at=3]    also `limit user`
 //! sys [term=1] [leader=A] [interval=10000]     the leader updates $SYS; 0: deletes it
 //! lose …command…  the command gets its number, but is lost
 //! resend A        node A sends all its commands beyond its cursor again
 //! replay A        node A sends all commands of its boot again
-//! show alice      her session                  show $share/g/t: the group
+//! show alice      her session                  show $share/g/t: the group      show backlog
 //! trace           also shows what is stored, released and routed
 //! cycle 100 alice t qos=1 bob                  alice publishes and bob answers, so many times, without output
 //! fill 300 alice home/   alice sets so many retained messages at QoS 1, home/0000 and so on, without output

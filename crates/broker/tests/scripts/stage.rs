@@ -5,8 +5,9 @@ mod commands;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quartet_broker::{
-    Admission, Broker, Command, CommandNumber, ConnectionCommand, ConnectionId, Effect, Effects, LogIndex,
-    Message, MessageHandle, Origin, Rows, ServerPacket, SessionSlot, Settings, Timestamp, invariants,
+    Admission, BacklogId, Broker, Command, CommandNumber, ConnectionCommand, ConnectionId, Delivery, Effect,
+    Effects, LogIndex, Message, MessageHandle, Origin, Refill, Rows, ServerPacket, SessionSlot, Settings,
+    Timestamp, invariants,
 };
 use quartet_packet::TopicFilter;
 
@@ -31,6 +32,10 @@ pub(crate) struct Stage {
     store: BTreeMap<MessageHandle, Message>,
     /// Wills, which are stored before they are published.
     kept: BTreeSet<MessageHandle>,
+    /// The items of all backlogs that there ever were.
+    spilled: BTreeMap<(BacklogId, u64), Delivery>,
+    /// The last refill.
+    refill: Refill,
     /// The stored form of the state, updated by its changes.
     rows: Rows,
 }
@@ -51,6 +56,8 @@ impl Stage {
             proposed: BTreeMap::new(),
             store: BTreeMap::new(),
             kept: BTreeSet::new(),
+            spilled: BTreeMap::new(),
+            refill: Refill::default(),
             rows: Rows::default(),
         };
         for node in ["A", "B", "C"] {
@@ -82,6 +89,14 @@ impl Stage {
             "show" => {
                 self.finish_quietly();
                 let name = line.word(1)?;
+                if name == "backlog" {
+                    let all = self.broker.backlog_use();
+                    said.push(format!(
+                        "{} on disk, {} bytes used of {:?}",
+                        all.messages_on_disk, all.used, all.budget
+                    ));
+                    return Ok(said);
+                }
                 if let Some(filter) = name.starts_with("$share/").then(|| TopicFilter::try_from(name)) {
                     let filter = filter.map_err(|error| error.to_string())?;
                     let group = self.broker.group(&filter);
@@ -202,6 +217,12 @@ impl Stage {
         for effect in effects {
             if let Effect::Store { handle, message } = effect {
                 self.store.insert(*handle, message.clone());
+            }
+            if let Effect::Copy { from, to } = effect {
+                self.store.insert(*to, self.store[from].clone());
+            }
+            if let Effect::Spill { backlog, place, delivery } = effect {
+                self.spilled.insert((*backlog, *place), delivery.clone());
             }
             if let Effect::Send { to, packet: ServerPacket::ConnAck { session, .. } } = effect {
                 self.slots.insert(*to, *session);
