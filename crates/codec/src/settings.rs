@@ -90,7 +90,7 @@ mod tests {
         apply(&mut broker, ClusterCommand::Upgrade(Upgrade { behaviour: 4 }));
         let (new, digest) = (stored(&broker), broker.digest().to_be_bytes());
         assert!(new.starts_with(b"\0\0\0\0\0\0\0\x07\x04\x02\x01\x05\x1a\x01\0\0\x01\x01"), "{new:x}");
-        assert!(new.ends_with(&[&digest[..], &[0; 8]].concat()), "{new:x}");
+        assert!(new.ends_with(&[&digest[..], &[0; 15]].concat()), "{new:x}");
     }
 
     #[test]

@@ -69,9 +69,18 @@ impl Bench {
     fn entry(&mut self, change: impl FnOnce(&mut Broker)) -> Vec<Output> {
         self.broker.begin_entry(LogIndex(self.broker.index().0 + 1), Timestamp(1));
         change(&mut self.broker);
-        let (bytes, is_stamped, has_own_gap, released_messages, times) = Default::default();
+        let (bytes, is_stamped, has_own_gap, released_messages, backlog_bytes, times) = Default::default();
         let (broker, voters) = (&self.broker, &Vec::new);
-        let entry = AppliedEntry { broker, voters, bytes, is_stamped, has_own_gap, released_messages, times };
+        let entry = AppliedEntry {
+            broker,
+            voters,
+            bytes,
+            is_stamped,
+            has_own_gap,
+            released_messages,
+            backlog_bytes,
+            times,
+        };
         let mut outputs = Vec::new();
         self.member.handle(self.now, Input::Applied(entry), &mut outputs);
         outputs

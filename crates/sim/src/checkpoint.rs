@@ -11,9 +11,11 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quartet_broker::{Changes, Message, MessageHandle, RowChange};
+use quartet_broker::{Changes, Message, MessageHandle, RowChange, Weaknesses};
 use quartet_member::Input;
+use quartet_member::backlog::{UnwrittenBacklog, UnwrittenMessage};
 
+use crate::backlog::StoredBacklogs;
 use crate::cluster::Cluster;
 use crate::finding::Finding;
 use crate::snapshot::{encoded, through_codec};
@@ -24,6 +26,9 @@ pub(crate) struct CheckpointChange {
     pub(crate) rows: Vec<RowChange>,
     /// `None` for a message that was released.
     pub(crate) messages: Vec<(MessageHandle, Option<Bytes>)>,
+    pub(crate) backlogs: StoredBacklogs,
+    /// Those of the sweep that follows it.
+    pub(crate) weaknesses: Weaknesses,
 }
 
 /// A checkpoint that is being taken.
@@ -33,6 +38,7 @@ pub(crate) struct CheckpointInProgress {
     has_more_rows: bool,
     messages: Vec<(MessageHandle, Arc<Message>)>,
     released: Vec<MessageHandle>,
+    backlogs: Arc<UnwrittenBacklog>,
 }
 
 impl Cluster {
@@ -50,6 +56,7 @@ impl Cluster {
             has_more_rows: true,
             messages: Vec::new(),
             released,
+            backlogs: process.messages.backlog.begin(),
         });
         self.tell(at, Input::CheckpointBegun)
     }
@@ -69,7 +76,19 @@ impl Cluster {
         let is_complete = !taking.has_more_rows && !process.messages.fetch(most, &mut taking.messages);
         let Some(mut taken) = process.taking.take_if(|_| is_complete) else { return Ok(()) };
         process.messages.written();
-        let mut change = CheckpointChange::default();
+        process.messages.backlog.written();
+        let mut change =
+            CheckpointChange { weaknesses: process.broker.weaknesses, ..CheckpointChange::default() };
+        change.backlogs.add_pieces(taken.backlogs.pieces());
+        for (number, message) in taken.backlogs.messages() {
+            let bytes = match message {
+                UnwrittenMessage::Encoded(bytes) => Some(bytes.clone()),
+                UnwrittenMessage::CopyOf(handle) => {
+                    self.nodes[at].checkpoint.message(*handle).as_ref().map(encoded)
+                }
+            };
+            change.backlogs.messages.extend(bytes.map(|bytes| (number, bytes)));
+        }
         taken.changes.drain(|row| change.rows.push(through_codec(row)));
         change.messages.extend(taken.released.into_iter().map(|handle| (handle, None)));
         change

@@ -219,6 +219,7 @@ impl Cluster {
                 let load = LoadAccess { text, replaces, from_file: false };
                 self.propose_anywhere(&ClusterCommand::LoadAccess(load))?;
             }
+            StepKind::OperatorLimits => self.operator_limits()?,
             StepKind::OperatorRemoves => self.operator_removes()?,
             StepKind::TimePasses => self.now += self.random.between(1, self.options.time_step) as u64,
         }

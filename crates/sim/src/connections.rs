@@ -38,6 +38,8 @@ pub(crate) struct NodeConnection {
     pending: Option<PendingConnect>,
     /// The connection's time. It passes only while the client is held up.
     now: MonotonicTime,
+    /// A message was deferred since its last timer.
+    has_deferred: bool,
 }
 
 /// A CONNECT that has no answer.
@@ -66,9 +68,14 @@ impl NodeProcess {
         let Some(serial) = socket.serial.or_else(|| self.accept(socket, plan)) else { return Ok(false) };
         let (has_room, applied) = (self.has_room(), self.applied());
         let Some(connection) = self.connections.get_mut(&serial) else { return Ok(false) };
-        if connection.driven.connection.reading() == Reading::Paused {
-            connection.now = connection.now.plus(HELD_UP);
-            connection.handle(Input::Timer { drained: true });
+        let reading = connection.driven.connection.reading();
+        let is_idle = reading == Reading::Open && socket.up.is_empty() && !socket.end_arrived;
+        if reading == Reading::Paused || is_idle && connection.has_deferred {
+            (connection.now, connection.has_deferred) = (connection.now.plus(HELD_UP), false);
+            let outputs = connection.handle(Input::Timer { drained: true });
+            if outputs.iter().any(|output| matches!(output, Output::Propose(_))) {
+                return self.carry_out(serial, Some(socket), outputs).map(|()| true);
+            }
         }
         let reading = connection.driven.connection.reading();
         let outputs = match reading {
@@ -108,6 +115,7 @@ impl NodeProcess {
             driven,
             pending: None,
             now: BEGINNING,
+            has_deferred: false,
         };
         self.connections.insert(self.serials, connection);
         socket.serial
@@ -170,6 +178,7 @@ impl NodeProcess {
         let Some(connection) = self.connections.get_mut(&serial) else { return Ok(()) };
         let mut socket = sockets.get(connection.socket).filter(|socket| socket.node_open);
         let mut outputs = Vec::new();
+        connection.has_deferred |= matches!(packet, ServerPacket::Deferred { .. });
         if let ServerPacket::ConnAck { .. } = &packet {
             connection.pending = None;
             // As the node's task does, it looks at the socket once more before CONNACK counts.

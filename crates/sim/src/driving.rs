@@ -102,6 +102,11 @@ impl Cluster {
                     self.forget_disconnects(node_id(at));
                 }
                 Output::Checkpoint => self.begin_checkpoint(at)?,
+                Output::ReadBacklog(requests) => {
+                    process.inbox.push(Input::BacklogRead(
+                        node.checkpoint.backlogs.read(&process.messages.backlog, requests),
+                    ));
+                }
                 Output::Purge(upto) => self.purge(at, upto)?,
                 Output::AskPeer(ticket, connection) => self.ask_peer(at, ticket, connection),
                 Output::ReadToEnd(ticket, serial) => process.finishing.push((ticket, serial)),
@@ -111,7 +116,7 @@ impl Cluster {
                     return Err(Finding::new("no node has to stop", format!("node {at}: {failure:?}")));
                 }
                 // The window is bounded by a count here, and all nodes have the newest behaviour.
-                Output::ReadBacklog(_) | Output::Free(_) | Output::Upgrade | Output::Notice(_) => {}
+                Output::Free(_) | Output::Upgrade | Output::Notice(_) => {}
             }
         }
         Ok(())

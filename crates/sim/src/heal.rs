@@ -9,8 +9,8 @@ use crate::finding::Finding;
 /// rounds.
 const ROUNDS: u64 = 600;
 
-/// More rounds for each message of the run: with a window of one message, a queue takes a whole handshake for each.
-const ROUNDS_A_MESSAGE: u64 = 16;
+/// More rounds for each message of the run: with a window of one message, a queue takes a refill and a whole handshake for each.
+const ROUNDS_A_MESSAGE: u64 = 24;
 
 /// Percent of runs over Raft whose first phase ends with a power failure of all machines.
 const BLACKOUT: usize = 25;
@@ -63,7 +63,7 @@ impl Cluster {
             if is_at_rest && self.log.tip().link_count() == 0 {
                 return Ok(());
             }
-            self.link_round(is_at_rest)?;
+            self.link_round(is_at_rest, round)?;
         }
         Err(Finding::new("everything that has begun finishes", self.what_is_left(rounds, &left)))
     }
@@ -119,6 +119,7 @@ impl Cluster {
         };
         self.flights.is_empty()
             && !self.log.tip().has_work()
+            && self.log.tip().refill_requests(None).next().is_none()
             && self.nodes.iter().all(|node| node.process.as_ref().is_none_or(quiet))
             && self.members_run()
             && self.clients.iter().all(crate::client::SimulatedClient::is_idle)

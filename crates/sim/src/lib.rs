@@ -14,6 +14,7 @@
 //! lose what was not synced, snapshots and members that change. The ideal log stays because it reaches more of the upper layers in the same
 //! time.
 
+mod backlog;
 mod checkers;
 mod checkpoint;
 mod client;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quartet_broker::{
     Acknowledge, Broker, ChangeLink, ClusterCommand, ConnectionCommand, ConnectionId, LinkChange, LinkView,
-    LogIndex, ServerPacket, TakeLink,
+    LogIndex, ServerPacket, TakeLink, WhenQueueFull,
 };
 use quartet_connection::Input;
 use quartet_link::{Backlog, LastBatch, Record};
@@ -180,19 +180,22 @@ impl Cluster {
         command.map_or(Ok(()), |command| self.tell(node, quartet_member::Input::Cluster(&command)))
     }
 
-    /// In the second phase: one runner continues. The link is removed once it has carried everything and the cluster `is_at_rest`.
-    pub(crate) fn link_round(&mut self, is_at_rest: bool) -> Result<(), Finding> {
+    /// In the second phase: one runner continues. The link is removed once it has carried everything and the cluster `is_at_rest`. If
+    /// publishers wait for it, it is brought back to work before that.
+    pub(crate) fn link_round(&mut self, is_at_rest: bool, round: u64) -> Result<(), Finding> {
         let tip = self.log.tip();
+        let is_needed =
+            is_at_rest || (tip.settings().when_queue_full == WhenQueueFull::Keep && round.is_multiple_of(16));
         let Some((database, link)) = self.database.as_mut().zip(tip.link(NAME)) else { return Ok(()) };
         let mut processes: Vec<_> = self.nodes.iter_mut().filter_map(|node| node.running()).collect();
         let mut takes: Vec<_> =
-            processes.iter_mut().filter_map(|process| process.runner_step(database, is_at_rest)).collect();
-        let command = match is_at_rest {
-            true if link.queued + link.inflight == 0 => Some(change(tip, LinkChange::Remove)),
+            processes.iter_mut().filter_map(|process| process.runner_step(database, is_needed)).collect();
+        let command = match is_needed {
+            true if is_at_rest && link.queued + link.inflight == 0 => Some(change(tip, LinkChange::Remove)),
             true if link.link.paused => Some(change(tip, LinkChange::Resume)),
             _ => None,
         };
-        if is_at_rest && takes.is_empty() && !processes.iter().any(|process| process.owns_link(tip)) {
+        if is_needed && takes.is_empty() && !processes.iter().any(|process| process.owns_link(tip)) {
             takes.extend(processes.first_mut().and_then(|process| process.take_link(database, None)));
         }
         takes

@@ -114,6 +114,7 @@ impl Log {
     /// Loads a checkpoint, and compares it with the tip's state at its index.
     pub(crate) fn compare(&self, snapshot: &Snapshot) -> Result<(), Finding> {
         let (broker, _) = snapshot.thaw(Weaknesses::default())?;
+        snapshot.measure()?;
         let known = self.get(broker.index()).map(|known| known.applied.digest);
         if known.is_some_and(|digest| digest != broker.digest()) {
             let detail = format!("the checkpoint of {:?} differs from the tip", broker.index());

@@ -1,7 +1,9 @@
-//! An operator who ends sessions and removes retained messages. The commands name what the operator saw. Like every proposal they may come
+//! An operator who ends sessions, removes retained messages and limits queues. The commands name what the operator saw. Like every proposal they may come
 //! late and twice, and must then change nothing.
 
-use quartet_broker::{ClusterCommand, EndSession, RemoveRetained};
+use quartet_broker::{
+    ClusterCommand, EndSession, QueueRule, RemoveRetained, ReportRoom, RuleHolder, SetQueueRule,
+};
 
 use crate::cluster::Cluster;
 use crate::finding::Finding;
@@ -18,6 +20,25 @@ impl Cluster {
         };
         self.trace.note(self.step, &("operator", &command));
         command.map_or(Ok(()), |command| self.propose_anywhere(&command))
+    }
+
+    /// The operator limits the queue of a session, or a node reports what its last checkpoint needs of the budget.
+    pub(crate) fn operator_limits(&mut self) -> Result<(), Finding> {
+        let node = &self.nodes[self.random.below(self.nodes.len())];
+        let command = match &node.process {
+            Some(process) if self.random.chance(70) => {
+                let (origin, measured) = (process.origin(), Some(node.checkpoint.measure()?));
+                ClusterCommand::ReportRoom(ReportRoom { origin, disk: 0, short_of_memory: false, measured })
+            }
+            _ => {
+                let holder = RuleHolder::Session(client_id(self.random.below(self.clients.len())));
+                let messages = self.random.chance(70).then(|| self.random.between(1, 12) as u64);
+                let rule = QueueRule { messages, ..QueueRule::default() };
+                ClusterCommand::SetQueueRule(SetQueueRule { holder, rule, read_at: self.log.last() })
+            }
+        };
+        self.trace.note(self.step, &("operator", &command));
+        self.propose_anywhere(&command)
     }
 
     fn ends_session(&mut self) -> Option<ClusterCommand> {

@@ -8,9 +8,10 @@ use std::time::Duration;
 use quartet_broker::{LogIndex, NodeId, Settings, Weaknesses, WhenQueueFull};
 use quartet_packet::{QoS, Version};
 
+use crate::checkers::wills::is_will;
 use crate::raft::RaftOptions;
 use crate::seed::Random;
-use crate::socket::{FIRST_RETAINED, Filter};
+use crate::socket::{FIRST_RETAINED, Filter, MessageId};
 
 /// Percent of runs over Raft.
 const OVER_RAFT: usize = 40;
@@ -25,8 +26,8 @@ const WITH_RIGHTS: u8 = 25;
 const WITH_OPERATOR: u8 = 60;
 /// Percent of runs with a copy of a message for each subscription identifier.
 const COPIES: u8 = 50;
-/// Percent of runs with full queues in which publishers are refused because of them.
-const REFUSES: u8 = 50;
+/// Percent of runs whose queues keep only a few messages in memory. In the others they keep none.
+const BACKLOGS: u8 = 60;
 /// Percent of runs in which some publishers publish released messages again. With the feature `weakened`, all messages count as equal there
 /// when repetitions are looked for.
 const ALIKE: u8 = 25;
@@ -63,6 +64,12 @@ pub(crate) struct ClientPlan {
 }
 
 impl ClientPlan {
+    /// Versions before 5.0 have none of these properties.
+    fn speak_3_1_1(&mut self) {
+        (self.version, self.receive_maximum, self.takes_large) = (Version::V3_1_1, u16::MAX, true);
+        self.will_delays = self.will_delays.first().map_or(&[], |_| &[0]);
+    }
+
     /// Whether its QoS 2 messages must come only once: it keeps its session and follows the standard.
     pub(crate) fn publishes_once(&self) -> bool {
         self.session_expiry == u32::MAX && !self.publishes_again
@@ -117,12 +124,13 @@ pub(crate) struct Weights {
     pub(crate) time_passes: usize,
     pub(crate) access_changes: usize,
     pub(crate) operator_removes: usize,
+    pub(crate) operator_limits: usize,
     pub(crate) client_returns: usize,
 }
 
 impl Weights {
     /// Each kind of step and its weight.
-    pub(crate) fn table(&self) -> [(StepKind, usize); 23] {
+    pub(crate) fn table(&self) -> [(StepKind, usize); 24] {
         [
             (StepKind::ClientActs, self.client_acts),
             (StepKind::NodeReads, self.node_reads),
@@ -146,6 +154,7 @@ impl Weights {
             (StepKind::TimePasses, self.time_passes),
             (StepKind::AccessChanges, self.access_changes),
             (StepKind::OperatorRemoves, self.operator_removes),
+            (StepKind::OperatorLimits, self.operator_limits),
             (StepKind::ClientReturns, self.client_returns),
         ]
     }
@@ -176,6 +185,7 @@ pub(crate) enum StepKind {
     TimePasses,
     AccessChanges,
     OperatorRemoves,
+    OperatorLimits,
     ClientReturns,
 }
 
@@ -224,10 +234,18 @@ impl RunOptions {
         plan.version.is_v5() && self.settings.copy_for_each_identifier
     }
 
+    /// Whether a message that was acknowledged may be dropped for a full queue. Wills cannot be refused, and a client before 5.0 does not
+    /// wait for its own queue.
+    pub(crate) fn may_drop(&self, id: MessageId, receiver: Option<usize>) -> bool {
+        let is_own = receiver == Some(usize::from(id.publisher))
+            && !self.clients[usize::from(id.publisher)].version.is_v5();
+        self.overflows && (self.settings.when_queue_full != WhenQueueFull::Keep || is_will(id) || is_own)
+    }
+
     /// Draws the options of a run.
     pub(crate) fn draw(random: &mut Random) -> Self {
         let sessions_end = random.chance(20);
-        let overflows = !sessions_end && random.chance(8);
+        let overflows = !sessions_end && random.chance(15);
         let topics = random.between(1, 3) as u8;
         let clients = random.between(2, 5);
         let mut clients: Vec<ClientPlan> =
@@ -269,8 +287,17 @@ impl RunOptions {
         settings.queue_qos0_messages = own.chance(usize::from(QUEUES_QOS0));
         let mut own = Random::new(random.clone().next() ^ u64::from(COPIES));
         settings.copy_for_each_identifier = own.chance(usize::from(COPIES));
-        if overflows && own.chance(usize::from(REFUSES)) {
-            settings.when_queue_full = WhenQueueFull::Refuse;
+        let mut own = Random::new(random.clone().next() ^ u64::from(BACKLOGS));
+        draw_backlogs(&mut own, &mut settings, (overflows, sessions_end));
+        if overflows {
+            weights.operator_limits = own.between(1, 6);
+        }
+        if settings.when_queue_full == WhenQueueFull::Keep {
+            for plan in
+                clients.iter_mut().filter(|plan| plan.lasting() && !plan.is_consumer() && own.chance(50))
+            {
+                plan.speak_3_1_1();
+            }
         }
         let mut own = Random::new(random.clone().next() ^ u64::from(WITH_RIGHTS));
         // Consumers need all rights: the workload does not look at reason codes, and a refused consumer would go unnoticed.
@@ -298,6 +325,7 @@ impl RunOptions {
             // Checkpoints allow purges, and purges cause snapshots.
             weights.checkpoint *= 4;
         }
+        let has_budget = settings.backlog_budget < u64::MAX;
         Self {
             nodes,
             topics,
@@ -309,7 +337,8 @@ impl RunOptions {
             sessions_end,
             overflows,
             expiring: if random.chance(15) { 20 } else { 0 },
-            large: if random.chance(15) { 20 } else { 0 },
+            // A message above the whole budget would wait for ever.
+            large: if random.chance(15) && !has_budget { 20 } else { 0 },
             repeated: *random.pick(&[0, 20, 50]).unwrap_or(&20),
             poisoned: if random.chance(15) { 2 } else { 0 },
             silent: *random.pick(&[0, 30, 90]).unwrap_or(&30),
@@ -318,6 +347,24 @@ impl RunOptions {
             alike,
             keeps,
             raft,
+        }
+    }
+}
+
+/// Heads are tiny, so that every run has backlogs.
+fn draw_backlogs(random: &mut Random, settings: &mut Settings, (overflows, sessions_end): (bool, bool)) {
+    settings.queued_in_memory =
+        if random.chance(usize::from(BACKLOGS)) { random.between(8, 40) as u32 } else { 0 };
+    if sessions_end && random.chance(30) {
+        settings.maximum_queued_age = 2;
+    }
+    if overflows {
+        let rules =
+            [WhenQueueFull::Drop, WhenQueueFull::Refuse, WhenQueueFull::DropOldest, WhenQueueFull::Keep];
+        settings.when_queue_full = rules[random.below(rules.len() + 1).min(rules.len() - 1)];
+        if random.chance(40) {
+            (settings.maximum_queued_messages, settings.backlog_budget) =
+                (u32::MAX, random.between(60, 300) as u64);
         }
     }
 }
@@ -335,7 +382,7 @@ fn draw_member(random: &mut Random) -> quartet_member::Config {
         system: Duration::ZERO,
         upgrade_after: Duration::ZERO,
         checkpoint_bytes: random.between(200, 5000) as u64,
-        backlog_bytes: 4000,
+        backlog_bytes: random.between(500, 5000) as u64,
         log_kept: 0,
         weaknesses: Weaknesses::default(),
     }
@@ -381,10 +428,8 @@ fn draw_plan(random: &mut Random, index: usize, topics: u8, sessions_end: bool) 
         session_expiry: if sessions_end { [0, 1, 3, 60, u32::MAX][random.below(5)] } else { u32::MAX },
         will_delays: wills[random.below(wills.len())],
     };
-    // Versions before 5.0 have none of these properties.
     if plan.lasting() && random.chance(25) {
-        (plan.version, plan.receive_maximum, plan.takes_large) = (Version::V3_1_1, u16::MAX, true);
-        plan.will_delays = plan.will_delays.first().map_or(&[], |_| &[0]);
+        plan.speak_3_1_1();
     }
     plan
 }
@@ -439,6 +484,7 @@ fn draw_weights(random: &mut Random) -> Weights {
         time_passes: random.between(5, 30),
         access_changes: 0,
         operator_removes: 0,
+        operator_limits: 0,
         client_returns: 0,
     }
 }

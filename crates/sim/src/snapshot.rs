@@ -4,11 +4,12 @@
 use std::collections::BTreeMap;
 
 use bytes::{Bytes, BytesMut};
-use quartet_broker::{Broker, Message, MessageHandle, RowChange, Rows, Weaknesses};
+use quartet_broker::{BacklogMeasure, Broker, Message, MessageHandle, RowChange, Rows, Weaknesses};
 use quartet_codec::message::{decode_message, encode_message};
 use quartet_codec::rows::{decode_row, put_key, put_row};
 use quartet_member::apply::MessageStore;
 
+use crate::backlog::StoredBacklogs;
 use crate::checkpoint::CheckpointChange;
 use crate::finding::Finding;
 
@@ -19,6 +20,7 @@ const PROPERTY: &str = "a checkpoint can be loaded";
 pub(crate) struct Snapshot {
     rows: Rows,
     messages: BTreeMap<MessageHandle, Bytes>,
+    pub(crate) backlogs: StoredBacklogs,
 }
 
 impl Snapshot {
@@ -32,6 +34,7 @@ impl Snapshot {
     /// Writes changes.
     pub(crate) fn write(&mut self, change: CheckpointChange) {
         change.rows.into_iter().for_each(|row| self.rows.apply(row));
+        self.backlogs.write(change.backlogs, &self.rows, change.weaknesses);
         for (handle, message) in change.messages {
             match message {
                 Some(message) => self.messages.insert(handle, message),
@@ -42,18 +45,28 @@ impl Snapshot {
 
     /// Reads a message.
     pub(crate) fn message(&self, handle: MessageHandle) -> Option<Message> {
-        decode_message(self.messages.get(&handle)?.clone()).ok()
+        let found = if handle.is_in_backlog() {
+            self.backlogs.messages.get(&handle.number())
+        } else {
+            self.messages.get(&handle)
+        };
+        decode_message(found?.clone()).ok()
+    }
+
+    /// The size of its backlogs, if nothing of them is missing.
+    pub(crate) fn measure(&self) -> Result<BacklogMeasure, Finding> {
+        self.backlogs.measure(&self.rows).map_err(|missing| Finding::new(PROPERTY, missing))
     }
 
     /// Loads the state, as a starting node does.
     pub(crate) fn thaw(&self, weaknesses: Weaknesses) -> Result<(Broker, MessageStore), Finding> {
         let mut broker = self.rows.thaw().map_err(|error| Finding::new(PROPERTY, error.to_string()))?;
-        let (needed, stored) = (broker.statistics().messages, self.messages.len() as u64);
+        let (needed, stored) = (broker.messages().count(), self.messages.len());
         if needed != stored {
             return Err(Finding::new(PROPERTY, format!("it has {stored} messages, its state {needed}")));
         }
         let mut messages = MessageStore::on_disk(broker.next_message());
-        (broker.weaknesses, messages.weaknesses) = (weaknesses, weaknesses);
+        [broker.weaknesses, messages.weaknesses, messages.backlog.weaknesses] = [weaknesses; 3];
         Ok((broker, messages))
     }
 }

@@ -5,12 +5,13 @@ use core::num::NonZeroU32;
 use bytes::{Bytes, BytesMut};
 use proptest::prelude::*;
 use quartet_broker::{
-    Ack, AckKind, Acknowledge, AdvanceTime, Boot, ChangeLink, ClusterCommand, Command, Configure, Connect,
-    ConnectionCommand, ConnectionId, Disconnect, EndSession, FilterRequest, LinkChange, LoadAccess, LogIndex,
-    Message, NodeCounts, NodeDown, NodeGauges, NodeId, NodeUp, Origin, Principal, Publish, PublishKey,
-    PublishOnce, PublishSystem, PublishVerdict, RemoveRetained, ReportDisk, ReportNode, ReportRefusal,
-    SessionSlot, Settings, Subscribe, TakeLink, Timestamp, Unsubscribe, Upgrade, VoteDigest,
-    WhenPublishDenied, WhenQueueFull, Will,
+    Ack, AckKind, Acknowledge, AdvanceTime, BacklogId, BacklogMeasure, Boot, ChangeLink, ClusterCommand,
+    Command, Configure, Connect, ConnectionCommand, ConnectionId, Delivery, Disconnect, EndSession,
+    FilterRequest, LinkChange, LoadAccess, LogIndex, Message, MessageHandle, NodeCounts, NodeDown,
+    NodeGauges, NodeId, NodeUp, Origin, Principal, Publish, PublishKey, PublishOnce, PublishSystem,
+    PublishVerdict, QueueName, QueueRule, Refill, RefillPart, RemoveRetained, ReportDisk, ReportNode,
+    ReportRefusal, ReportRoom, RuleHolder, SessionSlot, SetQueueRule, Settings, Subscribe, TakeLink,
+    Timestamp, Unsubscribe, Upgrade, VoteDigest, WhenPublishDenied, WhenQueueFull, Will,
 };
 use quartet_packet::{
     PacketId, PublishProperties, PublishProperty, QoS, ReasonCode, RetainHandling, SubscriptionOptions,
@@ -353,6 +354,35 @@ fn commands_of_links() {
     );
 }
 
+#[test]
+fn commands_of_backlogs() {
+    let items =
+        [5, 7].map(|number| Delivery::new(MessageHandle(number).in_backlog(), QoS::AtLeastOnce, 3)).into();
+    let part =
+        RefillPart { queue: QueueName::Session(SessionSlot(4)), backlog: BacklogId(2), from: 9, items };
+    golden(
+        ClusterCommand::Refill(Refill { parts: vec![part] }),
+        b"\x21\x01\x01\x04\x02\x09\x02\x01\x0a\x03\x01\x04\x03",
+    );
+    let (origin, measured) = (
+        Origin { node: NodeId(1), boot: Boot(2) },
+        Some(BacklogMeasure { index: LogIndex(3), live: 4, balance: 5 }),
+    );
+    golden(
+        ClusterCommand::ReportRoom(ReportRoom { origin, disk: 300, short_of_memory: true, measured }),
+        b"\x22\x01\x02\xac\x02\x01\x01\x03\x04\x05",
+    );
+    let rule = QueueRule { messages: Some(7), when_full: Some(WhenQueueFull::Keep), ..QueueRule::default() };
+    golden(
+        ClusterCommand::SetQueueRule(SetQueueRule {
+            holder: RuleHolder::User(text("u")),
+            rule,
+            read_at: LogIndex(8),
+        }),
+        b"\x23\x01\x01u\x01\x07\0\0\x01\x03\x08",
+    );
+}
+
 proptest! {
     #[test]
     fn any_command_comes_back(command in connection_command()) {
@@ -367,7 +397,7 @@ proptest! {
     }
 
     #[test]
-    fn hostile_bytes_are_refused_or_are_a_command(bytes in proptest::collection::vec(any::<u8>(), 0..64), kind in 0..33_u8) {
+    fn hostile_bytes_are_refused_or_are_a_command(bytes in proptest::collection::vec(any::<u8>(), 0..64), kind in 0..36_u8) {
         let mut hostile = vec![kind];
         hostile.extend(bytes);
         let hostile = Bytes::from(hostile);

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use core::mem;
 
 use bytes::{Bytes, BytesMut};
-use quartet_broker::{BacklogId, Delivery, Message, MessageHandle, PagedMap};
+use quartet_broker::{BacklogId, Delivery, Message, MessageHandle, PagedMap, Weakness, Weaknesses};
 use quartet_codec::backlog::{PieceWriter, piece_key};
 use quartet_codec::message::encode_message;
 
@@ -49,6 +49,8 @@ pub struct BacklogBuffer {
     next: UnwrittenBacklog,
     writing: Option<Arc<UnwrittenBacklog>>,
     block: BytesMut,
+    /// Guards that a test has removed.
+    pub weaknesses: Weaknesses,
 }
 
 impl UnwrittenBacklog {
@@ -143,7 +145,10 @@ impl BacklogBuffer {
 
     /// A checkpoint begins. What it has to write stays readable here until [`written`](Self::written).
     pub fn begin(&mut self) -> Arc<UnwrittenBacklog> {
-        Arc::clone(self.writing.insert(Arc::new(mem::take(&mut self.next))))
+        let unwritten = Arc::new(mem::take(&mut self.next));
+        self.writing =
+            (!self.weaknesses.has(Weakness::BacklogFreedBeforeWritten)).then(|| Arc::clone(&unwritten));
+        unwritten
     }
 
     /// The checkpoint is on disk.

@@ -106,7 +106,7 @@ fn judge(
             && owed(cluster, &client.plan, fate, filters)
         {
             missing += 1;
-            if !cluster.options.overflows {
+            if !cluster.options.may_drop(*id, Some(client.index)) {
                 return Err(Finding::new("no acknowledged message is lost", who("never got")));
             }
         }

@@ -46,7 +46,10 @@ pub(crate) fn check(cluster: &Cluster, finished: bool) -> Result<(), Finding> {
         .messages
         .iter()
         .filter(|(_, fate)| fate.acknowledged.is_some() && fate.message.expiry.is_none());
-    match owed.find(|(id, _)| finished && !cluster.options.overflows && !written.contains(id)) {
+    let has_age_limit = cluster.options.settings.maximum_queued_age < u32::MAX;
+    match owed.find(|(id, _)| {
+        finished && !has_age_limit && !cluster.options.may_drop(**id, None) && !written.contains(id)
+    }) {
         Some((_, fate)) => Err(Finding::new(
             "no acknowledged message is lost",
             format!("the link's target never got {fate:?}"),

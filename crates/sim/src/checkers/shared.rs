@@ -35,11 +35,12 @@ pub(crate) fn check(cluster: &Cluster, finished: bool) -> Result<(), Finding> {
             }
         }
         if finished
+            && cluster.options.settings.maximum_queued_age == u32::MAX
             && given.is_empty()
             && consumers.iter().any(|consumer| owed(cluster, &consumers, consumer, fate))
         {
             missing += 1;
-            if !cluster.options.overflows {
+            if !cluster.options.may_drop(*id, None) {
                 let detail = format!("no member got {fate:?}");
                 return Err(Finding::new("no shared message is lost", detail));
             }

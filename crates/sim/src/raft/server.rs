@@ -150,7 +150,8 @@ impl RaftServer {
     pub(crate) fn write_checkpoint(&self, position: &Position, mut change: CheckpointChange) {
         let mut machine = self.machine();
         if machine.planted == Some(StandInBug::CheckpointNotAtomic) {
-            let rows = CheckpointChange { rows: std::mem::take(&mut change.rows), messages: Vec::new() };
+            let rows =
+                CheckpointChange { rows: std::mem::take(&mut change.rows), ..CheckpointChange::default() };
             machine.disk.state.write(StateRow::Change(position.clone(), rows));
         }
         machine.disk.state.write(StateRow::Change(position.clone(), change));
