@@ -47,8 +47,6 @@ weaknesses! {
         18 DeferredOvertaken,
         /// A refill counts whatever place it names.
         21 RefillRepeated,
-        /// A late refill counts for a later backlog of its queue.
-        21 RefillOfAnotherBacklog,
         /// Messages that give way for others are not counted.
         20 GivingWayUncounted,
         /// A PUBLISH under a held identifier is published again.

@@ -152,13 +152,14 @@ impl Cluster {
             last: ends.map_or(self.log.last(), |(_, last)| LogIndex(last.map_or(0, |last| last.index))),
             checkpoint: raft.map(|raft| LogIndex(raft.checkpoint_of(at))),
             purged: LogIndex(ends.and_then(|(purged, _)| purged).map_or(0, |purged| purged.index)),
-            awaited: None,
             members: self
                 .nodes
                 .iter()
                 .filter(|_| leader == Some(node_id(at)))
                 .map(|node| member(node.id))
                 .collect(),
+            // No log is kept for followers, so that snapshots are frequent.
+            ..Report::default()
         }
     }
 }

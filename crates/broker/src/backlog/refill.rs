@@ -57,10 +57,9 @@ impl Refill {
 impl RefillPart {
     fn apply(self, broker: &mut Broker, effects: &mut Effects) {
         let Self { queue, backlog, from, mut items } = self;
-        let is_same = |wanted: &RefillRequest| {
-            wanted.backlog == backlog || broker.weaknesses.has(Weakness::RefillOfAnotherBacklog)
+        let Some(wanted) = broker.refill_request(queue).filter(|wanted| wanted.backlog == backlog) else {
+            return;
         };
-        let Some(wanted) = broker.refill_request(queue).filter(is_same) else { return };
         // The first items may have been dropped or refilled since they were read.
         let gone = if broker.weaknesses.has(Weakness::RefillRepeated) {
             Some(0)
