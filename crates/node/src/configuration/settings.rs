@@ -114,7 +114,7 @@ fn read(key: KeyReader<'_>, setting: &Setting, default: u64) -> u64 {
         SettingKind::Bytes | SettingKind::BytesAboveZero if may_be_unlimited => {
             amount(key, ByteSize(default), ByteSize(0)).0
         }
-        SettingKind::Count if setting.key.ends_with("_percent") => key.or_if(default as u16, percent).into(),
+        SettingKind::Count if setting.key.ends_with("_percent") => key.or(Percent(default)).0,
         SettingKind::Flag => key.or(default != 0).into(),
         SettingKind::Count | SettingKind::CountAboveZero => match setting.most {
             0xffff => count(key, default as u16, may_be_zero),
@@ -144,14 +144,25 @@ fn amount<T: Limit>(key: KeyReader<'_>, default: T, zero: T) -> T {
     key.or_if(Amount(default), rule).0
 }
 
-fn percent(share: &u16) -> Result<(), String> {
-    if *share <= 100 { Ok(()) } else { Err("it is a share in percent; write 100 at most".to_owned()) }
-}
-
 fn some_bytes(size: &ByteSize) -> Result<(), String> {
     match size.0 {
         0 => Err("zero would refuse all of them; write at least \"1 KiB\"".to_owned()),
         _ => Ok(()),
+    }
+}
+
+/// A share.
+struct Percent(u64);
+
+impl Field for Percent {
+    const EXPECTED: &'static str = "write a whole number from 0 to 100";
+
+    fn read(value: &Value) -> Result<Self, String> {
+        Some(u64::read(value)?).filter(|share| *share <= 100).map(Self).ok_or_else(String::new)
+    }
+
+    fn toml(&self) -> String {
+        self.0.toml()
     }
 }
 
@@ -251,7 +262,7 @@ mod tests {
         assert!(fault("maximum_sessions=0").contains("write at least 1"));
         assert!(fault("maximum_session_expiry=10").contains("the unit is missing"));
         assert!(fault("maximum_sessions").contains("write it as"));
-        assert!(fault("backlog_disk_percent=101").contains("write 100 at most"));
+        assert!(fault("backlog_disk_percent=101").contains("from 0 to 100"));
         assert!(fault("maximum_inflight=65536").contains("from 0 to 65535"));
         assert!(
             fault("when_queue_full=refuze")

@@ -315,7 +315,7 @@ fn session_expiry_and_server_reference() {
     );
     assert_eq!(
         with("[settings]\nsession_expiry_before_v5 = \"0s\""),
-        "dir/q.toml:12:28: settings.session_expiry_before_v5 = \"0s\": less than a second would end every session; write \
+        "dir/q.toml:12:28: settings.session_expiry_before_v5 = \"0s\": less than a second would keep nothing; write \
          at least \"1s\""
     );
 }

@@ -314,6 +314,7 @@ mod tests {
                 bytes: 5,
                 overflowed: 9,
                 undelivered: [("expired".to_owned(), 2)].into(),
+                ..Queue::default()
             },
             will: session().will.map(|will| Will { due_in_milliseconds: Some(9_000), ..will }),
             ..session()
