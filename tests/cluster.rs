@@ -5,6 +5,7 @@ mod access_file;
 mod answers;
 mod attack;
 mod authentication;
+mod backlog;
 mod backlog_memory;
 mod backlog_operator;
 mod backup;

@@ -246,6 +246,7 @@ fn configuration(
          [node]\nname = \"node-{number}\"\ndata_dir = \"data\"\n\n\
          [[listener]]\naddress = \"{mqtt}\"\nanonymous = \"allow\"\n\n\
          [cluster]\naddress = \"{grpc}\"\nseeds = [{seeds}]\n{settings}\n\
-         [storage]\ncheckpoint_after = \"1 MiB\"\nlog_kept = \"1 MiB\"\nmessage_memory = \"1 MiB\"\n"
+         [storage]\ncheckpoint_after = \"1 MiB\"\nlog_kept = \"1 MiB\"\nmessage_memory = \"1 MiB\"\n\n\
+         [settings]\n# So few that every run has backlogs on disk.\nqueued_in_memory = 16\n"
     )
 }

@@ -1,0 +1,137 @@
+//! Queues that are on disk: they survive the death of nodes, and at a limit each does what was chosen for it.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use quartet_tests::{
+    AckKind, Client, Cluster, ClusterOptions, Connect, Expected, History, LIMIT, Publisher, Subscriber,
+    Version, frame, numbered, story, until,
+};
+
+async fn cluster(nodes: usize, settings: &str) -> Result<Cluster> {
+    let toml =
+        format!("[storage]\ncheckpoint_after = \"64 KiB\"\n[settings]\nqueued_in_memory = 64\n{settings}\n");
+    Cluster::start_with(ClusterOptions { nodes, toml, ..ClusterOptions::default() }).await
+}
+
+/// A subscriber that has subscribed and left.
+async fn absent(cluster: &Cluster, name: &str, filter: &str) -> Result<Subscriber> {
+    let mut subscriber =
+        Subscriber::new(Connect { receive_maximum: Some(20), ..Connect::kept(Version::V5, name) });
+    subscriber.join(cluster.address(0)).await?;
+    subscriber.subscribe(filter, 2).await?;
+    drop(subscriber.detach());
+    cluster.has_left(name).await?;
+    Ok(subscriber)
+}
+
+/// Publishes numbered messages of 200 bytes at QoS 2, under the name of their topic.
+async fn publish(cluster: &Cluster, topic: &str, count: u64) -> Result<()> {
+    let mut publisher = Publisher::new(Connect::clean(Version::V5, format!("of-{topic}")));
+    publisher.join(cluster.address(0)).await?;
+    for number in 1..=count {
+        publisher.publish(topic, numbered(topic, number, 200), 2).await?;
+        publisher.finish_down_to(50).await?;
+    }
+    publisher.finish_down_to(0).await
+}
+
+async fn queued(cluster: &Cluster, name: &str) -> Result<u64> {
+    cluster.session(name).await?["queue"]["messages"].as_u64().context("the session has no queue")
+}
+
+#[test]
+fn a_backlog_is_read_once_and_in_order_while_nodes_die() -> Result<()> {
+    story(LIMIT, async {
+        let mut cluster = cluster(3, "").await?;
+        let mut readers =
+            [absent(&cluster, "alone", "t").await?, absent(&cluster, "member", "$share/g/t").await?];
+        publish(&cluster, "t", 1500).await?;
+        cluster.kill_all()?;
+        cluster.restart_all().await?;
+        for reader in &mut readers {
+            let leader = cluster.leader().await?;
+            reader.join(cluster.address(leader)).await?;
+            while reader.delivered().len() < 500 {
+                reader.turn().await?;
+            }
+            cluster.kill(leader)?;
+            reader.join(cluster.address((leader + 1) % 3)).await?;
+            reader.drain(1500).await?;
+            History::of(reader.delivered()).judge("t", Expected::ExactlyOnce(1500))?;
+            cluster.restart(leader)?;
+            cluster.serves().await?;
+        }
+        cluster.agrees_and_is_drained().await
+    })
+}
+
+#[test]
+fn a_forgotten_subscriber_costs_nobody_else_a_message() -> Result<()> {
+    story(LIMIT, async {
+        let cluster = cluster(1, "backlog_budget = \"200 KiB\"").await?;
+        absent(&cluster, "forgotten", "#").await?;
+        let mut device = absent(&cluster, "device", "own").await?;
+        publish(&cluster, "other", 1500).await?;
+        let before = queued(&cluster, "forgotten").await?;
+        ensure!((700..1000).contains(&before), "{before} messages are not most of the budget");
+        publish(&cluster, "own", 300).await?;
+        ensure!(queued(&cluster, "forgotten").await? < before, "it has not given way");
+        device.join(cluster.address(0)).await?;
+        device.drain(300).await?;
+        History::of(device.delivered()).judge("own", Expected::ExactlyOnce(300))?;
+        cluster.logs(0, &["forgotten", "queue_full"]).await.map(drop)
+    })
+}
+
+#[test]
+fn a_queue_that_drops_its_oldest_has_exactly_the_newest() -> Result<()> {
+    story(LIMIT, async {
+        let cluster = cluster(1, "maximum_queued_messages = 100\nwhen_queue_full = \"drop-oldest\"").await?;
+        let mut reader = absent(&cluster, "reader", "t").await?;
+        publish(&cluster, "t", 700).await?;
+        reader.join(cluster.address(0)).await?;
+        reader.drain(100).await?;
+        let payloads = reader.delivered().iter().map(|delivery| delivery.payload.clone());
+        ensure!(payloads.eq((601..=700).map(|number| numbered("t", number, 200))), "not the last hundred");
+        cluster.agrees_and_is_drained().await
+    })
+}
+
+#[test]
+fn a_queue_that_keeps_acknowledges_nothing_that_it_has_no_room_for() -> Result<()> {
+    story(LIMIT, async {
+        let cluster = cluster(1, "maximum_queued_messages = 30\nwhen_queue_full = \"keep\"").await?;
+        let mut reader = absent(&cluster, "reader", "t").await?;
+        let mut old = Client::connect(cluster.address(0), &Connect::clean(Version::V311, "old")).await?;
+        for id in 1..=100 {
+            old.send(&frame::publish(
+                Version::V311,
+                "t",
+                &numbered("old", id.into(), 20),
+                1,
+                Some(id),
+                false,
+            ))
+            .await?;
+        }
+        for id in 1..=30 {
+            old.receive_ack(AckKind::PubAck, id).await?;
+        }
+        let refusals =
+            async || cluster.metric(0, "quartet_cluster_limits_reached_total{limit=\"session_queue\"}").await;
+        until("it is tried again", || async { Ok(refusals().await? >= 3.0) }).await?;
+        old.silence().await?;
+
+        let mut new = Client::connect(cluster.address(0), &Connect::clean(Version::V5, "new")).await?;
+        new.send(&frame::publish(Version::V5, "t", b"refused", 1, Some(1), false)).await?;
+        ensure!(new.receive_ack(AckKind::PubAck, 1).await? == 0x97, "a client of 5.0 is told");
+
+        reader.join_within(cluster.address(0), Duration::ZERO).await?;
+        reader.drain(100).await?;
+        for id in 31..=100 {
+            old.receive_ack(AckKind::PubAck, id).await?;
+        }
+        History::of(reader.delivered()).judge("old", Expected::ExactlyOnce(100))
+    })
+}
