@@ -10,6 +10,7 @@
 
 mod handshakes;
 mod packets;
+mod queues;
 mod stored;
 mod traveller;
 
