@@ -58,10 +58,30 @@ impl Load {
         qos: u8,
         window: usize,
     ) -> Self {
+        Self::paced(addresses, publisher, (topic, qos), window, Duration::ZERO)
+    }
+
+    /// The same with one message in each `interval`. After a stall it catches up.
+    pub fn paced(
+        addresses: Vec<SocketAddr>,
+        publisher: Publisher,
+        (topic, qos): (&str, u8),
+        window: usize,
+        interval: Duration,
+    ) -> Self {
         let (stop, stopped) = watch::channel(false);
         let (count, acknowledged) = watch::channel(0);
-        let load =
-            Running { addresses, publisher, topic: topic.to_owned(), qos, window, sent: 0, reconnects: 0 };
+        let load = Running {
+            addresses,
+            publisher,
+            topic: topic.to_owned(),
+            qos,
+            window,
+            interval,
+            due: Instant::now(),
+            sent: 0,
+            reconnects: 0,
+        };
         let gap = Arc::new(Mutex::new(Gap { last: Instant::now(), longest: Duration::ZERO }));
         let task = tokio::spawn(load.run(stopped, count, Arc::clone(&gap)));
         Self { stop, acknowledged, gap, task }
@@ -110,6 +130,9 @@ struct Running {
     topic: String,
     qos: u8,
     window: usize,
+    interval: Duration,
+    /// When the next message is due.
+    due: Instant,
     sent: u64,
     reconnects: u32,
 }
@@ -147,6 +170,13 @@ impl Running {
 
     async fn step(&mut self, stop: bool) -> Result<()> {
         while !stop && self.publisher.unfinished() < self.window {
+            if self.due > Instant::now() {
+                if self.publisher.unfinished() > 0 {
+                    break;
+                }
+                tokio::time::sleep_until(self.due).await;
+            }
+            self.due += self.interval;
             self.sent += 1;
             let payload = numbered(self.publisher.name(), self.sent, 64);
             self.publisher.publish(&self.topic, payload, self.qos).await?;

@@ -58,7 +58,6 @@ pub(crate) async fn endure(
     network: &Network,
 ) -> Result<Vec<LoadReport>> {
     use Fault::*;
-    stage.run("settings set maximum_queued_messages=5000000").await?;
     let seed = std::env::var("QUARTET_SEED").map_or(Ok(rand::random()), |seed| seed.parse())?;
     let mut random = StdRng::seed_from_u64(seed);
     let all = [

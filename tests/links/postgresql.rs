@@ -1,16 +1,17 @@
 //! Links to PostgreSQL.
 
 use std::fs;
+use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use quartet_tests::{SOON, eventually};
+use quartet_tests::{Cluster, Connect, Load, Publisher, SOON, Version, eventually, size, tell, unique};
 use serde_json::json;
 use tokio::process::Command;
 
 use crate::links::faults::{Target, endure, judge};
 use crate::links::network::Network;
 use crate::links::server::{Server, output};
-use crate::links::stage::{PASSWORD, Stage, on_stage};
+use crate::links::stage::{PASSWORD, Stage, on_stage, on_stage_with};
 
 async fn start(stage: &Stage) -> Result<Server> {
     let server = Server::script(stage, "postgresql.sh", 5432).await?;
@@ -60,6 +61,58 @@ fn every_message_is_one_row_through_all_faults() -> Result<()> {
             "t",
         )
         .await
+    })
+}
+
+/// Default settings. The long tests have 30 minutes and 3,600,000 messages.
+#[test]
+fn an_outage_costs_no_message_while_nodes_die_and_one_is_replaced() -> Result<()> {
+    on_stage_with("", async |mut stage| {
+        let mut server = start(&stage).await?;
+        stage.add("rows", &flags(&stage, 5432)).await?;
+        server.kill().await?;
+        let (seconds, begun) = (size(12, 1800), Instant::now());
+        let mut loads = [0, 1].map(|node| {
+            let publisher = Publisher::new(Connect::kept(Version::V5, unique("load")));
+            Load::paced(
+                stage.cluster.addresses_from(node),
+                publisher,
+                ("plant/t", 2),
+                100,
+                Duration::from_millis(1),
+            )
+        });
+        for quarter in 1..=4 {
+            while loads[0].count() < seconds * 250 * quarter {
+                loads[0].acknowledged(loads[0].count() + 100).await?;
+            }
+            let node = stage.cluster.leader().await?;
+            stage.cluster.kill(node)?;
+            if quarter == 3 {
+                fs::remove_dir_all(stage.cluster.data_directory(node))?;
+            }
+            stage.cluster.restart(node)?;
+            if quarter == 3 {
+                let replace = ["cluster", "replace", &Cluster::name(node), "--timeout", "120s"];
+                stage.cluster.run((node + 1) % 3, &replace).await?.expect_code(0)?;
+            }
+            stage.cluster.serves().await?;
+        }
+        let mut reports = Vec::new();
+        for load in loads {
+            reports.push(load.stop().await?);
+        }
+        let (away, sent) = (begun.elapsed(), reports.iter().map(|report| report.sent).sum::<u64>());
+        server.restart().await?;
+        let back = Instant::now();
+        for part in 1..=20 {
+            stage.link_where("rows", |link| link["position"].as_u64() >= Some(sent * part / 20)).await?;
+        }
+        tell(format!("    away for {away:.0?}: {sent} messages, carried in {:.0?}", back.elapsed()));
+        judge(
+            &reports,
+            sql(&stage, "SELECT convert_from(payload, 'UTF8') FROM rows ORDER BY position").await?.lines(),
+        )
     })
 }
 

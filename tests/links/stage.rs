@@ -19,7 +19,16 @@ const TOKEN: &str = "0f1e2d3c4b5a69788796a5b4";
 
 /// Runs a test with a new stage.
 pub(crate) fn on_stage(test: impl AsyncFnOnce(Stage) -> Result<()>) -> Result<()> {
-    quartet_tests::story(Duration::from_secs(size(400, 2400)), async { test(Stage::start().await?).await })
+    // So little that links also read from disk, and that nodes start from checkpoints.
+    let toml = "[storage]\ncheckpoint_after = \"256 KiB\"\nmessage_memory = \"1 MiB\"\n[settings]\nqueued_in_memory = 64\n";
+    on_stage_with(toml, test)
+}
+
+/// The same with this configuration of the nodes.
+pub(crate) fn on_stage_with(toml: &str, test: impl AsyncFnOnce(Stage) -> Result<()>) -> Result<()> {
+    quartet_tests::story(Duration::from_secs(size(400, 2400)), async {
+        test(Stage::start(toml).await?).await
+    })
 }
 
 pub(crate) struct Stage {
@@ -31,7 +40,7 @@ pub(crate) struct Stage {
 }
 
 impl Stage {
-    async fn start() -> Result<Self> {
+    async fn start(toml: &str) -> Result<Self> {
         let (loopback, directory) = (Loopback::take()?, tempfile::tempdir()?);
         let authority = Authority::new(directory.path()).await?;
         authority.issue("server", "/CN=target", &format!("IP:{}", loopback.port(0).ip())).await?;
@@ -39,8 +48,7 @@ impl Stage {
         fs::write(directory.path().join("tokens"), format!("service {TOKEN}\n"))?;
         let files = directory.path().display();
         let options = ClusterOptions {
-            // So little that links also read from disk, and that nodes start from checkpoints.
-            toml: "[storage]\ncheckpoint_after = \"256 KiB\"\nmessage_memory = \"1 MiB\"\n".to_owned(),
+            toml: toml.to_owned(),
             environment: vec![
                 ("QUARTET_SECRET_RIGHT".to_owned(), PASSWORD.to_owned()),
                 ("QUARTET_SECRET_WRONG".to_owned(), "guessed".to_owned()),
