@@ -10,7 +10,7 @@ export PYTHONDONTWRITEBYTECODE := 1
 CARGO := cargo
 QUARTET := $(CARGO_TARGET_DIR)/release/quartet
 
-TARGETS := help run build release setup setup-tests quick core test test-long test-kubernetes test-install lint fix bench bench-links \
+TARGETS := help run build release setup setup-tests quick core test test-long test-kubernetes test-install lint fix bench bench-backlog bench-links \
   chaos-table screenshots clean
 .PHONY: $(TARGETS)
 .DEFAULT_GOAL := help
@@ -89,6 +89,9 @@ bench: build ## Three nodes beside Mosquitto, NATS and RabbitMQ, in one run (doc
 
 screenshots: setup-tests build ## Take the pictures of docs/console.md again
 	@NODE_PATH=$$(tests/clients/setup.sh browser) node tests/browser/console/screenshots.cjs $(QUARTET) 4883 $(ARGS)
+
+bench-backlog: build ## Memory and speed with long queues (docs/measurements.md)
+	@benches/backlog.py $(QUARTET) $(ARGS)
 
 bench-links: setup-tests build ## Links to PostgreSQL, Kafka and a second cluster (docs/measurements.md)
 	@benches/links.py $(QUARTET) $(ARGS)

@@ -156,7 +156,6 @@ def main():
     print("| --- | --- | --- | --- | --- |")
     for name in [arguments.only] if arguments.only else targets:
         with Quartet("Quartet", arguments.program).running(None) as cluster, targets[name](cluster) as (flags, payloads):
-            quartet(cluster, "settings set maximum_queued_messages=20000000 maximum_queued_bytes=4GiB")
             seconds = arguments.seconds
             median, slowest = end_to_end(cluster, flags, payloads, seconds)
             turns = [(rate_under_full_load(cluster, flags, seconds), *catch_up(cluster, flags, seconds)) for _ in range(arguments.turns)]
