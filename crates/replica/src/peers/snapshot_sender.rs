@@ -29,6 +29,9 @@ const PATIENCE: Duration = Duration::from_secs(30);
 /// The pause before the next attempt.
 const PAUSE: Duration = Duration::from_millis(200);
 
+/// The pause after a snapshot that could not be read, or was refused. Each new transfer costs the follower a new database.
+const AFTER_DAMAGE: Duration = Duration::from_secs(1);
+
 /// Chunks that wait for the connection.
 const WAITING: usize = 4;
 
@@ -66,13 +69,18 @@ impl SnapshotSender<'_> {
                 Err(_) => std::future::pending().await,
             }
         };
-        tokio::select! {
+        let sent = tokio::select! {
             sent = attempts => sent,
             ended = &mut reading => {
                 let why = ended.map_or_else(|error| error.to_string(), |read| read.err().unwrap_or(Error::Stopped).to_string());
-                Err(Status::unavailable(format!("the checkpoint to send cannot be read: {why}")))
+                Err(Status::data_loss(format!("the checkpoint to send cannot be read: {why}")))
             }
+        };
+        drop(jobs);
+        if sent.as_ref().is_err_and(|status| status.code() == Code::DataLoss) {
+            tokio::time::sleep(AFTER_DAMAGE).await;
         }
+        sent
     }
 
     async fn attempts(

@@ -46,7 +46,9 @@ pub(super) fn run(
     drop(snapshot);
     if sweep.missing_items() > 0 {
         // Without these items it is not known which messages are needed.
-        return Err(database.damaged(format!("{} items of backlogs have no piece", sweep.missing_items())));
+        let why = format!("{} items of backlogs have no piece, so no file is deleted", sweep.missing_items());
+        let remedy = "report this; if only this node says so, replace it by an empty one";
+        return Err(Error::Checkpoint { path: database.path().to_owned(), why, remedy });
     }
     if next > 0 {
         measured(sweep.measure());

@@ -170,12 +170,12 @@ impl IncomingCheckpoint {
         let applier = snapshot.load(self.cluster_id.unwrap_or(head.cluster_id))?;
         let applier = applier.ok_or_else(|| wrong(&self.place, "it has no rows".to_owned()))?;
         snapshot.check_messages(&applier)?;
+        database.files.remove_from(applier.broker.next_message().0)?;
         if let Err(damage) = snapshot.check_backlog(&database.files.hold(|| ()).0)? {
             // The next transfer brings the files from there on.
             self.files.remove_from(*damage.numbers.start())?;
             return Err(wrong(&self.place, damage.to_string()));
         }
-        database.files.remove_from(applier.broker.next_message().0)?;
         drop(snapshot);
         let contents = ReceivedState { applier, database, place: self.place };
         Ok(ReceivedCheckpoint { head, contents: Arc::new(Mutex::new(Some(contents))) })

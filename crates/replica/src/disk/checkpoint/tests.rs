@@ -1,6 +1,8 @@
 //! Tests that checkpoints are read back unchanged, incrementally and from a stream, and that crashes and damage are handled at every
 //! step.
 
+mod transfers;
+
 use bytes::Bytes;
 use quartet_broker::{
     Ack, AckKind, Acknowledge, Boot, Broker, ClusterCommand, Command, CommandNumber, Connect,
@@ -70,6 +72,9 @@ impl Living {
             match effect {
                 Effect::Store { handle, message } => applier.messages.store(*handle, message.clone()),
                 Effect::Release { handle } => applier.messages.release(*handle),
+                Effect::Spill { backlog, place, delivery } => {
+                    applier.messages.backlog.add_item(*backlog, *place, delivery)
+                }
                 _ => {}
             }
         }
