@@ -32,7 +32,7 @@ impl<'a> MessageReader<'a> {
             }
         }
         if !is_checked {
-            let damage = files.missing(number, number);
+            let damage = files.missing(number, files.end().max(number));
             files.damage.note(&damage);
             return Err(damage);
         }
