@@ -29,7 +29,7 @@ pub struct Config {
 }
 
 impl Config {
-    /// The defaults: any cluster, 16 MiB in memory, 64 MiB of queue, 4 MiB for each write, 32 MiB of memtable.
+    /// The defaults: any cluster, 16 MiB in memory, 64 MiB of queue, 4 MiB for each write, 16 MiB of memtable.
     #[must_use]
     pub fn new(dir: impl Into<PathBuf>) -> Self {
         let sync_delay = TestSwitch::SyncDelay.value().and_then(|milliseconds| milliseconds.parse().ok());
@@ -39,7 +39,7 @@ impl Config {
             tail_bytes: 16 << 20,
             queue_bytes: 64 << 20,
             batch_bytes: 4 << 20,
-            memtable_bytes: 32 << 20,
+            memtable_bytes: 16 << 20,
             sync_delay: Duration::from_millis(sync_delay.unwrap_or(0)),
         }
     }

@@ -2,7 +2,7 @@
 //!
 //! An entry goes to the write-ahead log, and a second time to a table file if it is still there when its memtable is flushed. So a
 //! memtable is flushed right after a purge. With one that is twice as large as the log, 1.4 bytes reach the disk for each byte of
-//! entries. With the default, which saves memory, it is about 2.4. No commit waits for the second write.
+//! entries. With the default, which saves memory, it is 2 to 3. No commit waits for the second write.
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
@@ -29,10 +29,10 @@ const RECYCLED_WALS: usize = 1;
 const FEW_BYTES: usize = 1 << 20;
 /// The cache holds little more than indexes: entries on disk are read once.
 const CACHE_BYTES: usize = 2 << 20;
-/// Files at level 0 that start a compaction. It removes purged entries.
-const LEVEL0_FILES: i32 = 4;
+/// Files at level 0 that start a compaction. It removes purged entries, and most of those in so many files are purged by then.
+const LEVEL0_FILES: i32 = 8;
 /// With more files, compaction is behind. RocksDB slows down writes from 20 files on.
-const MOST_LEVEL0_FILES: u64 = 12;
+const MOST_LEVEL0_FILES: u64 = 14;
 /// The number of RocksDB's own diagnostic log files, each of at most [`INFO_LOG_BYTES`].
 const INFO_LOGS: usize = 4;
 const INFO_LOG_BYTES: usize = 4 << 20;
@@ -191,6 +191,22 @@ impl Database {
             && number(&properties::num_files_at_level(0)).is_some_and(|files| files < MOST_LEVEL0_FILES);
         if is_due && is_free {
             self.flush(false);
+        }
+    }
+
+    /// Removes the entries below `first` from the table files, if they take `least` bytes there. Blocks.
+    pub(crate) fn compact_below(&self, first: u64, least: u64) {
+        let (log, [from, to]) = (self.family(LOG), [0, first].map(|index| Key::Entry(index).bytes()));
+        if self
+            .db
+            .get_approximate_sizes_cf(log, &[rocksdb::Range::new(from.as_ref(), to.as_ref())])
+            .iter()
+            .sum::<u64>()
+            >= least
+        {
+            // The last purge may still be in the memtable.
+            self.flush(true);
+            self.db.compact_range_cf(log, Some(from), Some(to));
         }
     }
 

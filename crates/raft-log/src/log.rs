@@ -31,6 +31,9 @@ pub const SLOTS: u8 = 16;
 /// Maximum length of a slot's value in bytes. Slots are for marks and settings, not for data.
 pub const SLOT_BYTES: usize = 64 << 10;
 
+/// Fewer bytes of purged entries are not worth a compaction, which also rewrites entries that stay.
+const WORTH_FREEING: u64 = 16 << 20;
+
 /// Opens a formatted directory: checks it, replays RocksDB's write-ahead log, and starts the writer thread. Blocks, so do not call it in
 /// async code. The directory is closed when the last [`RaftLog`] and the last [`LogReader`] are dropped.
 ///
@@ -177,6 +180,12 @@ impl RaftLog {
     pub fn statistics(&self) -> Statistics {
         let tail = self.shared.tail.read().bytes();
         self.shared.counters.read(u64::try_from(tail).unwrap_or(u64::MAX))
+    }
+
+    /// Gives back the disk of the purged entries below `first`, if that is much. Under load RocksDB does so by itself, but not once
+    /// little is written. Blocks.
+    pub fn free_purged(&self, first: u64) {
+        self.shared.database.compact_below(first, WORTH_FREEING);
     }
 
     /// Whether Raft has never written here: no vote, no entry, nothing purged. Only such a node may take part in forming a cluster.

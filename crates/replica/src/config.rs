@@ -214,7 +214,7 @@ impl Default for Limits {
             // 200,000 small messages at once. A healthy peer receives them within a second.
             qos0_queue: 32 << 20,
             message_memory: 512 << 20,
-            log_memory: 32 << 20,
+            log_memory: 16 << 20,
         }
     }
 }

@@ -199,6 +199,7 @@ async fn start(parts: Parts, sink: Arc<dyn Sink>, mut disk: Disk) -> Result<Arc<
     });
     tokio::spawn(Driver { formed: formed.clone(), gates, sink, undelivered }.run());
     tokio::spawn(upkeep::run(formed.clone()));
+    tokio::spawn(upkeep::purged_log::run(formed.clone()));
     tokio::spawn(upkeep::mend::run(formed.clone()));
     // These three wait for rare events, and then call peers.
     tokio::spawn(leader_gone::run(formed.clone()));

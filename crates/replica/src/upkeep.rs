@@ -8,6 +8,7 @@
 //! One thread at a time does the first two lines, and rests nine times as long as it has worked.
 
 pub(crate) mod mend;
+pub(crate) mod purged_log;
 mod rewrite;
 mod scrub;
 mod sweep;

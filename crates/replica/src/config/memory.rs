@@ -2,7 +2,8 @@
 
 use super::{Config, SMALLEST_WINDOW};
 
-/// The sizes in force, in bytes. With the defaults, those of the disk add up to about 170 MiB at their peak.
+/// The sizes in force, in bytes. With the defaults, those of the disk add up to about 150 MiB at their peak, and the allocator
+/// keeps up to half as much again for a second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct MemoryShares {
     /// Commands that are proposed and not yet applied.
@@ -30,13 +31,10 @@ impl MemoryShares {
         let share = |part: u64, usual: u64| (limits.memory / part).min(usual).max(1 << 20);
         let size = |bytes: u64| usize::try_from(bytes).unwrap_or(usize::MAX);
         let log = quartet_raft_log::Config::new("");
-        // More than twice the largest log would never be used.
-        let largest_log = config.log_kept.saturating_add(config.checkpoint_bytes);
-        let log_memtable = largest_log.saturating_mul(2).max(16 << 20).min(limits.log_memory);
         Self {
             window: limits.window.min(size(limits.memory / 8).max(SMALLEST_WINDOW)),
             messages: limits.message_memory.min(limits.memory / 8),
-            log_memtable: size(share(16, log_memtable)),
+            log_memtable: size(share(16, limits.log_memory)),
             log_tail: size(share(32, log.tail_bytes as u64)),
             log_queue: size(share(16, log.queue_bytes as u64)),
             checkpoint_memtable: size(share(64, 8 << 20)),
@@ -60,14 +58,14 @@ mod tests {
     fn peak(shares: MemoryShares) -> u64 {
         let MemoryShares { log_memtable, log_tail, checkpoint_memtable, block_cache, .. } = shares;
         (2 * log_memtable + log_tail + 4 * checkpoint_memtable + block_cache) as u64
-            + 3 * shares.unwritten_backlog
+            + 4 * shares.unwritten_backlog
     }
 
     #[test]
     fn the_defaults_leave_room_in_300_megabytes() {
         let usual = MemoryShares::default();
         assert_eq!(usual.log_memtable, quartet_raft_log::Config::new("").memtable_bytes);
-        assert!(peak(usual) <= 170 << 20, "{usual:?}");
+        assert!(peak(usual) <= 152 << 20, "{usual:?}");
     }
 
     #[test]

@@ -1,0 +1,29 @@
+//! Gives back the disk of purged log entries when the load has ended. A node that refuses messages for lack of disk writes too little for
+//! RocksDB to do so.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use openraft::async_runtime::WatchReceiver;
+
+use crate::disk::blocking;
+use crate::formed::Formed;
+use crate::tick::tick;
+
+/// A period of this length with fewer bytes of entries is quiet.
+const PERIOD: Duration = Duration::from_secs(4);
+const QUIET_BYTES: u64 = 1 << 20;
+
+/// Runs until the replica stops.
+pub(crate) async fn run(formed: Arc<Formed>) {
+    let (mut written, mut freed) = (0, None);
+    while formed.fate.stopping.run_until_cancelled(tick(PERIOD)).await.is_some() {
+        let bytes = formed.log.statistics().bytes;
+        let purged = formed.raft.metrics().borrow_watched().purged.map(|last| last.index);
+        if bytes - std::mem::replace(&mut written, bytes) < QUIET_BYTES && purged > freed {
+            freed = purged;
+            let log = formed.log.clone();
+            blocking(move || purged.inspect(|last| log.free_purged(last + 1))).await.ok();
+        }
+    }
+}
