@@ -197,7 +197,7 @@ fn a_transfer_that_is_cut_again_and_again_goes_on_where_it_was() -> Result<()> {
         for number in 0..8 {
             let retained = quartet_tests::frame::publish_with(
                 Version::V5,
-                &format!("r/{number}"),
+                format!("r/{number}"),
                 vec![7; 900 << 10],
                 0,
                 None,
