@@ -23,6 +23,9 @@ PAYLOAD = "x" * 200
 # Sessions that are made at once: far below the limits of a node's half-open sockets and of this process's files.
 AT_ONCE = 200
 
+# Nodes that use less than so many hundredths of a second in five seconds are at rest.
+IDLE_TICKS = 50
+
 Rows = Iterator[tuple[str, str]]
 
 
@@ -56,9 +59,15 @@ class Cluster:
             done.set()
             thread.join()
 
+    def processor_ticks(self) -> int:
+        return sum(int(ticks) for pid in self.nodes.pids for ticks in Path(f"/proc/{pid}/stat").read_text().split()[13:15])
+
     def memory_at_rest(self) -> float:
-        # The allocator gives memory back within some seconds.
-        time.sleep(8)
+        """Waits until the nodes have applied and written everything, and their allocators have given memory back."""
+        before, deadline = -IDLE_TICKS, time.monotonic() + 600
+        while (ticks := self.processor_ticks()) - before >= IDLE_TICKS and time.monotonic() < deadline:
+            before = ticks
+            time.sleep(5)
         return self.megabytes()
 
     def queued(self, client: str) -> int:
@@ -133,6 +142,7 @@ def one_session(program: Path, scale: float) -> Rows:
 def many_sessions(program: Path, sessions: int, messages: int) -> Rows:
     with cluster_of(program) as cluster:
         cluster.add_absent(sessions, "all")
+        cluster.memory_at_rest()
         start_before, before = cluster.start_seconds(), cluster.memory_at_rest()
         with cluster.watched():
             cluster.publish(messages, "all")

@@ -105,15 +105,8 @@ fn a_queue_that_keeps_acknowledges_nothing_that_it_has_no_room_for() -> Result<(
         let mut reader = absent(&cluster, "reader", "t").await?;
         let mut old = Client::connect(cluster.address(0), &Connect::clean(Version::V311, "old")).await?;
         for id in 1..=100 {
-            old.send(&frame::publish(
-                Version::V311,
-                "t",
-                &numbered("old", id.into(), 20),
-                1,
-                Some(id),
-                false,
-            ))
-            .await?;
+            old.send(&frame::publish(Version::V311, "t", numbered("old", id.into(), 20), 1, Some(id), false))
+                .await?;
         }
         for id in 1..=30 {
             old.receive_ack(AckKind::PubAck, id).await?;
