@@ -72,6 +72,7 @@ impl Driver {
                 message_expiry: None,
                 properties: PublishProperties::default(),
                 payload: Bytes::from_static(&[7; 64]),
+                published_by: None,
             },
         };
         let origin = driver.origin;

@@ -57,6 +57,7 @@ impl Core {
                 message_expiry: None,
                 properties: PublishProperties::default(),
                 payload: Bytes::from_static(b"21.5"),
+                published_by: None,
             },
             verdict: PublishVerdict::Admit,
             dup: false,

@@ -142,6 +142,7 @@ impl Broker {
                 ConnectionCommand::Acknowledge(acknowledge) => acknowledge.apply(self, effects),
                 ConnectionCommand::Subscribe(subscribe) => subscribe.apply(self, effects),
                 ConnectionCommand::Unsubscribe(unsubscribe) => unsubscribe.apply(self, effects),
+                ConnectionCommand::Relay(relay) => relay.apply(self, effects),
             },
             Command::Cluster(command) => match command {
                 ClusterCommand::NodeUp(node_up) => node_up.apply(self, effects),

@@ -10,6 +10,7 @@ pub(crate) mod disconnect;
 pub(crate) mod link;
 pub(crate) mod publish;
 pub(crate) mod publish_once;
+pub(crate) mod relay;
 pub(crate) mod subscribe;
 pub(crate) mod unsubscribe;
 
@@ -19,7 +20,7 @@ use quartet_packet::ReasonCode;
 
 use crate::{
     AckKind, Acknowledge, AdvanceTime, ChangeLink, Configure, Connect, ConnectionId, DOUBTS_SINCE,
-    Disconnect, EndSession, LoadAccess, NodeDown, NodeUp, Publish, PublishOnce, PublishSystem, Refill,
+    Disconnect, EndSession, LoadAccess, NodeDown, NodeUp, Publish, PublishOnce, PublishSystem, Refill, Relay,
     RemoveRetained, ReportDisk, ReportNode, ReportRefusal, ReportRoom, SetQueueRule, Subscribe, TakeLink,
     Unsubscribe, Upgrade, VoteDigest,
 };
@@ -51,6 +52,8 @@ pub enum ConnectionCommand {
     Subscribe(Subscribe),
     /// Filters to remove.
     Unsubscribe(Unsubscribe),
+    /// The runner of a link moves messages inside the cluster.
+    Relay(Relay),
 }
 
 /// A command of the cluster. It may be dropped: the proposer checks whether it was applied, and proposes it again.
@@ -107,6 +110,7 @@ impl ConnectionCommand {
             Self::Acknowledge(command) => command.connection,
             Self::Subscribe(command) => command.connection,
             Self::Unsubscribe(command) => command.connection,
+            Self::Relay(command) => command.connection,
         }
     }
 
@@ -138,7 +142,8 @@ impl ConnectionCommand {
             | Self::Publish(_)
             | Self::Acknowledge(_)
             | Self::Subscribe(_)
-            | Self::Unsubscribe(_) => return Cow::Borrowed(self),
+            | Self::Unsubscribe(_)
+            | Self::Relay(_) => return Cow::Borrowed(self),
         })
     }
 }

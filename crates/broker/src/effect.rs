@@ -12,7 +12,7 @@ use quartet_packet::{PacketId, QoS, ReasonCode, TopicFilter, Utf8String};
 
 use crate::{
     BacklogId, ConnectionId, Delivery, Limit, LinkDelivery, LogIndex, Message, MessageHandle, Origin,
-    Publish, PublishOutcome, Receiver, Undelivered,
+    Publish, PublishOutcome, Receiver, Relayed, Undelivered,
 };
 pub use effects::Effects;
 
@@ -162,6 +162,8 @@ pub enum ServerPacket {
     Linked(LinkDelivery),
     /// No packet. The answer to a [`PublishOnce`](crate::PublishOnce).
     Published(PublishOutcome),
+    /// No packet. The answer to a [`Relay`](crate::Relay).
+    Relayed(Relayed),
 }
 
 impl ServerPacket {

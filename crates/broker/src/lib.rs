@@ -103,6 +103,7 @@ pub use command::disconnect::Disconnect;
 pub use command::link::{ChangeLink, LinkChange, TakeLink};
 pub use command::publish::{Publish, PublishVerdict};
 pub use command::publish_once::{PublishOnce, PublishOutcome};
+pub use command::relay::{RELAY_SINCE, Relay, RelaySink, RelaySource, RelayStep, Relayed};
 pub use command::subscribe::{FilterRequest, Subscribe};
 pub use command::unsubscribe::Unsubscribe;
 pub use command::{ClusterCommand, Command, ConnectionCommand, REMOVALS_SINCE};
@@ -121,7 +122,7 @@ pub use message::publish_keys::{PublishKey, UsedKey};
 pub use message::retained::RetainedMessage;
 pub use message::stored::StoredMessage;
 pub use message::undelivered::{Undelivered, UndeliveredCounts};
-pub use message::{Message, MessageHandle};
+pub use message::{Message, MessageHandle, PublishedBy};
 pub use paged_map::{NumberKey, PagedMap};
 pub use routing::access::{AccessState, substitution_in, text_digest};
 pub use routing::routes::{MessageCopy, Routes};
@@ -130,10 +131,12 @@ pub use session::doubts::id_count::{IdCount, RecentIds};
 pub use session::doubts::{DOUBTS_SINCE, DoubtTimes, Doubts, KnownMessage};
 pub use session::inflight::{Inflight, InflightMessage};
 pub use session::link::{
-    LINKS_SINCE, Link, LinkDelivery, LinkView, MAXIMUM_LINKS, link_client_id, link_name,
+    LINKS_SINCE, Link, LinkDelivery, LinkMarks, LinkView, MAXIMUM_LINKS, MAXIMUM_PARTITIONS, Partition,
+    link_client_id, link_name,
 };
 pub use session::queue::full::{FullQueue, QueueName};
 pub use session::queue::{Delivery, QueueItem};
+pub use session::refused::{RefusedPage, refused_queue_name};
 pub use session::repetitions::packet_id_run::PacketIdRun;
 pub use session::repetitions::{RememberedMessage, Repetitions};
 pub use session::replays::Replay;

@@ -11,10 +11,14 @@ pub(crate) mod retained;
 pub(crate) mod stored;
 pub(crate) mod undelivered;
 
+use alloc::sync::Arc;
 use core::cmp::Ordering;
 
 use bytes::Bytes;
-use quartet_packet::{PublishProperties, QoS, Topic};
+use quartet_packet::{PublishProperties, QoS, Topic, Utf8String};
+
+/// Bytes of a client id and a user that do not count towards the size of a message. Few have more.
+const USUAL_NAMES: usize = 256;
 
 /// The content of a PUBLISH, the same for every subscriber.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -31,6 +35,19 @@ pub struct Message {
     pub properties: PublishProperties,
     /// The payload.
     pub payload: Bytes,
+    /// Stored only if a link gets the message. No client sees it.
+    pub published_by: Option<Arc<PublishedBy>>,
+}
+
+/// Who has published a message.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct PublishedBy {
+    /// Empty for a request over HTTP.
+    pub client_id: Utf8String,
+    /// Empty for an anonymous client.
+    pub user: Utf8String,
+    /// Whether a link has made it from another message of the cluster. No link republishes it again.
+    pub is_republished: bool,
 }
 
 impl Message {
@@ -38,7 +55,11 @@ impl Message {
     #[must_use]
     pub fn size(&self) -> u32 {
         let bytes = self.topic.as_bytes().len() + self.properties.as_bytes().len() + self.payload.len();
-        u32::try_from(bytes).unwrap_or(u32::MAX)
+        let names = self
+            .published_by
+            .as_ref()
+            .map_or(0, |by| by.client_id.as_bytes().len() + by.user.as_bytes().len());
+        u32::try_from(bytes + names.saturating_sub(USUAL_NAMES)).unwrap_or(u32::MAX)
     }
 
     /// A copy in its own buffers, which does not keep a log entry in memory.
@@ -48,6 +69,9 @@ impl Message {
             topic: self.topic.detach(),
             properties: self.properties.detach(),
             payload: Bytes::copy_from_slice(&self.payload),
+            published_by: self.published_by.as_ref().map(|by| {
+                Arc::new(PublishedBy { client_id: by.client_id.detach(), user: by.user.detach(), ..**by })
+            }),
             ..*self
         }
     }

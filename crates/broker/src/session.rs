@@ -22,6 +22,7 @@ pub(crate) mod ownership;
 pub(crate) mod pulls;
 pub(crate) mod pump_context;
 pub(crate) mod queue;
+pub(crate) mod refused;
 pub(crate) mod repetitions;
 pub(crate) mod replays;
 pub(crate) mod slab;
@@ -29,6 +30,7 @@ pub(crate) mod users;
 pub(crate) mod will;
 
 use alloc::boxed::Box;
+use alloc::sync::Arc;
 
 use quartet_packet::{PacketId, Utf8String, Version};
 
@@ -36,7 +38,7 @@ use crate::message::accounts::mix_counts;
 use crate::routing::access::ClientIdentity;
 use crate::session::users::{ANONYMOUS, user};
 use crate::stored::digest::{DigestHasher, DigestKind, length};
-use crate::{ConnectionId, Link, LogIndex, Principal, Timestamp, UndeliveredCounts};
+use crate::{ConnectionId, Link, LogIndex, Principal, PublishedBy, Timestamp, UndeliveredCounts};
 use filters::Filters;
 use inbound::Inbound;
 use outbound::Outbound;
@@ -130,6 +132,11 @@ impl Session {
             client_id: &self.client_id,
             is_link: self.link.is_some(),
         }
+    }
+
+    pub(crate) fn as_publisher(&self) -> Arc<PublishedBy> {
+        let (client_id, user) = (self.client_id.clone(), self.principal.0.clone());
+        Arc::new(PublishedBy { client_id, user, is_republished: false })
     }
 
     /// Whether a client of this user may have it.

@@ -49,6 +49,8 @@ weaknesses! {
         21 RefillRepeated,
         /// Messages that give way for others are not counted.
         20 GivingWayUncounted,
+        /// A message in flight does not remember that it was set aside.
+        22 SetAsideUnmarked,
         /// A PUBLISH under a held identifier is published again.
         20 HeldIdentifierRouted,
         /// A PUBLISH counts as repeated if its identifier is in doubt, however its client chooses identifiers.
@@ -111,6 +113,10 @@ weaknesses! {
     link {
         /// A runner writes records again that its target has.
         19 PositionIgnored,
+        /// A message that fails is set aside, although no later one has succeeded.
+        22 BlamedWithoutWitness,
+        /// The target's position passes a refused message before the log has it.
+        22 PassedBeforeSetAside,
     }
 }
 

@@ -158,6 +158,7 @@ fn a_reused_slot_keeps_nothing_of_its_earlier_session() {
                 message_expiry: None,
                 properties: PublishProperties::default(),
                 payload: Bytes::new(),
+                published_by: None,
             };
             let (session, verdict) = (SessionSlot(1), PublishVerdict::Admit);
             next(

@@ -116,6 +116,7 @@ impl Cluster {
                     message_expiry: None,
                     properties: PublishProperties::default(),
                     payload: Bytes::from(payload.to_string()),
+                    published_by: None,
                 },
                 verdict: PublishVerdict::Admit,
                 dup: false,

@@ -3,7 +3,7 @@
 //! ```text
 //!   kind(1)  fields
 //!      │
-//!      ├  1 Connect   2 Disconnect   3 Publish   4 Acknowledge   5 Subscribe   6 Unsubscribe
+//!      ├  1 Connect   2 Disconnect   3 Publish   4 Acknowledge   5 Subscribe   6 Unsubscribe   7 Relay
 //!      │     of a connection: node and boot are those of the segment, so only the serial is written
 //!      └ 16 NodeUp   17 NodeDown   18 AdvanceTime   19 Configure (before behaviour 4)   20 Upgrade   21 VoteDigest
 //!        22 ReportNode   23 PublishSystem   24 LoadAccess   25 ReportDisk
@@ -17,8 +17,8 @@
 //!
 //! A new kind or field belongs to a new behaviour (`quartet_broker::NEWEST_BEHAVIOUR`) and is written only while
 //! [`Broker::behaviour`](quartet_broker::Broker::behaviour) says that it is in force: until then nodes of the previous release read the
-//! same log. The version of batches ([`super::batch::VERSION`]) stays, since older nodes could not read any batch otherwise. New kinds have
-//! no number: a node stops at an unknown command of the cluster, but would skip an unknown one of a connection.
+//! same log. The version of batches ([`super::batch::VERSION`]) stays, since older nodes could not read any batch otherwise. A node would
+//! skip an unknown command of a connection, but stops before that, at the `Upgrade` to a behaviour that it does not know.
 
 mod backlog;
 mod cluster;
@@ -26,6 +26,7 @@ mod connection;
 #[cfg(test)]
 mod golden;
 mod link;
+mod relay;
 mod removal;
 #[cfg(test)]
 pub(crate) mod strategy;
@@ -37,6 +38,7 @@ use quartet_broker::{ClusterCommand, ConnectionCommand, Origin};
 use super::{Malformed, Reader, Writer};
 pub(crate) use cluster::text;
 pub(crate) use connection::{filter, pack_options, unpack_options};
+pub(crate) use relay::{partition, put_partition};
 pub(crate) use system::{counts, gauges, put_counts, put_gauges};
 
 /// The kinds of commands on the network and on disk. Never reuse a number.
@@ -47,6 +49,7 @@ mod kind {
     pub(super) const ACKNOWLEDGE: u8 = 4;
     pub(super) const SUBSCRIBE: u8 = 5;
     pub(super) const UNSUBSCRIBE: u8 = 6;
+    pub(super) const RELAY: u8 = 7;
     pub(super) const NODE_UP: u8 = 16;
     pub(super) const NODE_DOWN: u8 = 17;
     pub(super) const ADVANCE_TIME: u8 = 18;
@@ -69,10 +72,10 @@ mod kind {
     pub(super) const SET_QUEUE_RULE: u8 = 35;
 }
 
-/// Whether an encoded command is a PUBLISH, the only kind that may reach thousands of clients.
+/// Whether an encoded command is a PUBLISH or a relay, the only kinds that may reach thousands of clients.
 #[must_use]
 pub fn is_publish(command: &[u8]) -> bool {
-    command.first() == Some(&kind::PUBLISH)
+    matches!(command.first(), Some(&(kind::PUBLISH | kind::RELAY)))
 }
 
 /// Whether an encoded command is a refill, which may have thousands of items.
@@ -97,6 +100,7 @@ pub fn encode_connection_command(command: &ConnectionCommand, out: &mut BytesMut
         ConnectionCommand::Acknowledge(c) => connection::put_acknowledge(out, c),
         ConnectionCommand::Subscribe(c) => connection::put_subscribe(out, c),
         ConnectionCommand::Unsubscribe(c) => connection::put_unsubscribe(out, c),
+        ConnectionCommand::Relay(c) => relay::put_relay(out, c),
     }
 }
 
@@ -139,6 +143,7 @@ pub fn decode_connection_command(origin: Origin, bytes: Bytes) -> Result<Connect
         kind::ACKNOWLEDGE => ConnectionCommand::Acknowledge(connection::acknowledge(origin, &mut reader)?),
         kind::SUBSCRIBE => ConnectionCommand::Subscribe(connection::subscribe(origin, &mut reader)?),
         kind::UNSUBSCRIBE => ConnectionCommand::Unsubscribe(connection::unsubscribe(origin, &mut reader)?),
+        kind::RELAY => ConnectionCommand::Relay(relay::relay(origin, &mut reader)?),
         _ => return Err(reader.malformed("not a kind that has a number")),
     };
     reader.end()?;

@@ -1,15 +1,19 @@
 //! The bytes of an Application Message.
 //!
 //! ```text
-//!   flags(1)   bits 0-1 QoS, bit 2 RETAIN, bit 3 expiry follows, bit 4 properties follow
+//!   flags(1)   bits 0-1 QoS, bit 2 RETAIN, bit 3 expiry follows, bit 4 properties follow,
+//!              bit 5 the publisher follows, bit 6 it is republished
 //!   topic      length, bytes
 //!   [expiry]   seconds
 //!   [properties] length, bytes as in a packet
 //!   payload    length, bytes
+//!   [publisher] client id and user, each length and bytes
 //! ```
 
+use alloc::sync::Arc;
+
 use bytes::{Bytes, BytesMut};
-use quartet_broker::Message;
+use quartet_broker::{Message, PublishedBy};
 use quartet_packet::{PublishProperties, QoS};
 
 use super::{Malformed, Reader, Writer};
@@ -17,6 +21,8 @@ use super::{Malformed, Reader, Writer};
 const RETAIN: u8 = 1 << 2;
 const EXPIRY: u8 = 1 << 3;
 const PROPERTIES: u8 = 1 << 4;
+const PUBLISHER: u8 = 1 << 5;
+const REPUBLISHED: u8 = 1 << 6;
 
 /// Appends a message to `out`.
 pub fn encode_message(message: &Message, out: &mut BytesMut) {
@@ -35,11 +41,15 @@ pub fn decode_message(bytes: Bytes) -> Result<Message, Malformed> {
 }
 
 pub(crate) fn put_message(out: &mut Writer<'_>, message: &Message) {
-    let Message { topic, qos, retain, message_expiry, properties, payload } = message;
+    let Message { topic, qos, retain, message_expiry, properties, payload, published_by } = message;
     let mut flags = qos.value();
-    for (set, flag) in
-        [(*retain, RETAIN), (message_expiry.is_some(), EXPIRY), (!properties.is_empty(), PROPERTIES)]
-    {
+    for (set, flag) in [
+        (*retain, RETAIN),
+        (message_expiry.is_some(), EXPIRY),
+        (!properties.is_empty(), PROPERTIES),
+        (published_by.is_some(), PUBLISHER),
+        (published_by.as_ref().is_some_and(|by| by.is_republished), REPUBLISHED),
+    ] {
         if set {
             flags |= flag;
         }
@@ -53,11 +63,16 @@ pub(crate) fn put_message(out: &mut Writer<'_>, message: &Message) {
         out.bytes(properties.as_bytes());
     }
     out.bytes(payload);
+    if let Some(by) = published_by {
+        out.bytes(by.client_id.as_bytes());
+        out.bytes(by.user.as_bytes());
+    }
 }
 
 pub(crate) fn message(reader: &mut Reader) -> Result<Message, Malformed> {
     let flags = reader.u8()?;
-    if flags & !(3 | RETAIN | EXPIRY | PROPERTIES) != 0 {
+    let of_publisher = if flags & PUBLISHER == 0 { 0 } else { PUBLISHER | REPUBLISHED };
+    if flags & !(3 | RETAIN | EXPIRY | PROPERTIES | of_publisher) != 0 {
         return Err(reader.malformed("unknown message flags"));
     }
     let qos = QoS::from_u8(flags & 3).ok_or_else(|| reader.malformed("qos 3"))?;
@@ -71,5 +86,11 @@ pub(crate) fn message(reader: &mut Reader) -> Result<Message, Malformed> {
             .map_err(|_| reader.malformed("message properties are not valid"))?
     };
     let payload = reader.bytes()?;
-    Ok(Message { topic, qos, retain: flags & RETAIN != 0, message_expiry, properties, payload })
+    let published_by = if flags & PUBLISHER == 0 {
+        None
+    } else {
+        let (client_id, user) = (reader.string()?, reader.string()?);
+        Some(Arc::new(PublishedBy { client_id, user, is_republished: flags & REPUBLISHED != 0 }))
+    };
+    Ok(Message { topic, qos, retain: flags & RETAIN != 0, message_expiry, properties, payload, published_by })
 }

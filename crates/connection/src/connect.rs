@@ -119,6 +119,7 @@ pub(crate) fn will(will: &quartet_packet::Will) -> Will {
             message_expiry: will.message_expiry,
             properties: will.properties.clone(),
             payload: will.payload.clone(),
+            published_by: None,
         },
         delay_interval: will.delay_interval,
     }

@@ -105,7 +105,7 @@ impl Connection {
         let objection = rules.into_iter().find_map(|(is_broken, objection)| is_broken.then_some(objection));
         let retain = retain && !is_bridge_state(&topic);
         Ok(Checked {
-            message: Message { topic, qos, retain, message_expiry, properties, payload },
+            message: Message { topic, qos, retain, message_expiry, properties, payload, published_by: None },
             objection,
             bad_character,
         })

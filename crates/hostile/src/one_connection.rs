@@ -273,6 +273,7 @@ impl JudgedConnection {
             message_expiry: None,
             properties: PublishProperties::default(),
             payload: Bytes::from(vec![b'x'; usize::from(choices.word()) % 3000]),
+            published_by: None,
         };
         let packet = ServerPacket::Publish {
             handle: MessageHandle(1),

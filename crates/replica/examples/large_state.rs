@@ -203,6 +203,7 @@ impl Node {
                 message_expiry: None,
                 properties: PublishProperties::default(),
                 payload: payload.into(),
+                published_by: None,
             };
             let (packet_id, verdict) = (PacketId::MIN, PublishVerdict::Admit);
             self.propose(ConnectionCommand::Publish(Publish {

@@ -77,6 +77,7 @@ impl Driver {
             message_expiry: None,
             properties: PublishProperties::default(),
             payload: self.payload.clone(),
+            published_by: None,
         };
         let (connection, session) = (self.connection(serial), self.session(serial));
         ConnectionCommand::Publish(Publish {
@@ -182,7 +183,8 @@ impl Driver {
                     | ServerPacket::Replaying
                     | ServerPacket::Deferred { .. }
                     | ServerPacket::Linked(_)
-                    | ServerPacket::Published(_) => {}
+                    | ServerPacket::Published(_)
+                    | ServerPacket::Relayed(_) => {}
                 }
             }
             commands.extend(acks.into_iter().map(|(serial, acks)| {

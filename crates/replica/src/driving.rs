@@ -1,7 +1,7 @@
 //! The loop that drives the member: it gives it time, commands and Raft's news, and does the I/O that it asks for.
 
 mod calls;
-mod refill;
+pub(crate) mod refill;
 mod report;
 
 use std::pin::pin;

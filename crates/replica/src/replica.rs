@@ -260,6 +260,23 @@ impl Replica {
         read_messages::read(&formed, handles)
     }
 
+    /// The first items of a request that this node still has, from memory or from disk.
+    ///
+    /// # Errors
+    /// [`Error::Checkpoint`].
+    pub async fn read_items(
+        &self,
+        request: quartet_broker::RefillRequest,
+    ) -> Result<Vec<quartet_broker::Delivery>, Error> {
+        let Some(formed) = self.formation.formed() else { return Ok(Vec::new()) };
+        Ok(crate::driving::refill::read(&formed, vec![request])
+            .await?
+            .parts
+            .into_iter()
+            .flat_map(|part| part.items)
+            .collect())
+    }
+
     /// This node's files of backlogs.
     #[must_use]
     pub fn backlog_files(&self) -> BacklogFiles {

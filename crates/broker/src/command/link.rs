@@ -13,6 +13,7 @@ use crate::session::{NEVER, Session};
 use crate::{
     Broker, CloseReason, ConnectionId, Effect, Effects, LINKS_SINCE, Link, LogIndex, MAXIMUM_LINKS,
     Principal, QueueRule, RouteChange, RuleHolder, ServerPacket, SessionSlot, Subscription,
+    refused_queue_name,
 };
 
 /// An operator adds, changes or removes a link.
@@ -42,8 +43,24 @@ pub enum LinkChange {
     Pause,
     /// Lets a node run it again.
     Resume,
-    /// Ends its session.
+    /// Ends its session, and drops the messages that it has set aside.
     Remove,
+    /// Lets the next runner set aside the messages up to this position that its target does not have.
+    Skip(u64),
+}
+
+impl LinkChange {
+    /// Its kind in one word.
+    #[must_use]
+    pub fn name(&self) -> &'static str {
+        match self {
+            Self::Define { .. } => "define",
+            Self::Pause => "pause",
+            Self::Resume => "resume",
+            Self::Remove => "remove",
+            Self::Skip(_) => "skip",
+        }
+    }
 }
 
 impl ChangeLink {
@@ -62,24 +79,18 @@ impl ChangeLink {
                 LinkChange::Define { definition, .. } => link.definition = Arc::clone(definition),
                 LinkChange::Pause => link.paused = true,
                 LinkChange::Resume => link.paused = false,
-                // The end of the session remembers this index, and refuses a late `Define` by it.
-                LinkChange::Remove => session.last_connect = index,
+                LinkChange::Skip(until) => Arc::make_mut(&mut link.marks).skipped = *until,
+                LinkChange::Remove => {}
             }
         });
         match self.change {
             LinkChange::Define { filters, options, .. } => {
                 set_filters(broker, slot, &filters, options, effects)
             }
-            LinkChange::Pause | LinkChange::Resume => {}
+            LinkChange::Pause | LinkChange::Resume | LinkChange::Skip(_) => {}
             LinkChange::Remove => {
-                broker.links.remove(&self.name);
-                let holder = link_client_id(self.name.as_str()).map(RuleHolder::Session);
-                if let Some(holder) = holder.filter(|holder| broker.queue_rules.get(holder).is_some()) {
-                    broker.set_queue_rule(holder, QueueRule::default());
-                }
-                effects.push(Effect::Route(RouteChange::Link { session: slot, exists: false }));
-                broker.end_session(slot, SessionEnd::Operator, effects);
-                broker.release_session(slot, effects);
+                broker.remove_link(self.name.as_str(), effects);
+                broker.remove_link(&refused_queue_name(self.name.as_str()), effects);
             }
         }
     }
@@ -89,23 +100,55 @@ impl ChangeLink {
         let LinkChange::Define { definition, .. } = &self.change else { return None };
         let client_id = link_client_id(self.name.as_str())?;
         if broker.behaviour < LINKS_SINCE
-            || broker.links.len() >= MAXIMUM_LINKS
+            || broker.link_count() >= MAXIMUM_LINKS
             || broker.sessions.find(client_id.as_bytes()).is_some()
             || broker.ends.supersedes(client_id.as_bytes(), self.read_at)
         {
             return None;
         }
-        broker.ends.remove(client_id.as_bytes());
-        let (definition, index) = (Arc::clone(definition), broker.index);
+        broker.add_link(&self.name, Arc::clone(definition), effects)
+    }
+}
+
+impl Broker {
+    /// Creates the session of a link. No session may have its client id.
+    pub(crate) fn add_link(
+        &mut self,
+        name: &Utf8String,
+        definition: Arc<str>,
+        effects: &mut Effects,
+    ) -> Option<SessionSlot> {
+        let (client_id, index) = (link_client_id(name.as_str())?, self.index);
+        self.ends.remove(client_id.as_bytes());
         let mut session =
-            Session::new(broker.seed, client_id, Principal(Utf8String::default()), Version::V5, 0);
+            Session::new(self.seed, client_id, Principal(Utf8String::default()), Version::V5, 0);
         session.session_expiry = NEVER;
         session.last_connect = index;
-        session.set_link(Box::new(Link { definition, paused: false, added_at: index, changed_at: index }));
-        let slot = broker.sessions.insert(session);
-        broker.links.insert(self.name.detach(), slot);
+        session.set_link(Box::new(Link {
+            definition,
+            paused: false,
+            added_at: index,
+            changed_at: index,
+            marks: Arc::default(),
+        }));
+        let slot = self.sessions.insert(session);
+        self.links.insert(name.detach(), slot);
         effects.push(Effect::Route(RouteChange::Link { session: slot, exists: true }));
         Some(slot)
+    }
+
+    fn remove_link(&mut self, name: &str, effects: &mut Effects) {
+        let (Some(slot), index) = (self.links.remove(name.as_bytes()), self.index) else { return };
+        self.take_from_owner(slot, CloseReason::AdministrativeAction, effects);
+        // The end of the session remembers this index, and refuses a late `Define` by it.
+        self.sessions.change(slot, |session| session.last_connect = index);
+        let holder = link_client_id(name).map(RuleHolder::Session);
+        if let Some(holder) = holder.filter(|holder| self.queue_rules.get(holder).is_some()) {
+            self.set_queue_rule(holder, QueueRule::default());
+        }
+        effects.push(Effect::Route(RouteChange::Link { session: slot, exists: false }));
+        self.end_session(slot, SessionEnd::Operator, effects);
+        self.release_session(slot, effects);
     }
 }
 

@@ -153,6 +153,7 @@ impl Broker {
             message_expiry: None,
             properties: PublishProperties::default(),
             payload: json.finish().into(),
+            published_by: None,
         })
     }
 

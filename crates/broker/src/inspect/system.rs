@@ -309,5 +309,6 @@ fn value(topic: Topic, payload: Bytes) -> Message {
         message_expiry: None,
         properties: PublishProperties::default(),
         payload,
+        published_by: None,
     }
 }

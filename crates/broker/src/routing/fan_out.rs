@@ -21,13 +21,14 @@ use crate::faults::{FaultKind, Faults};
 use crate::message::retained::{self, RetainedMessage};
 use crate::message::stored::StoredMessage;
 use crate::routing::routes::{MatchedSubscriptions, MessageCopy, merge};
+use crate::session::Session;
 use crate::session::queue::Delivery;
 use crate::session::queue::room::QueueLoad;
 use crate::session::users::ANONYMOUS;
 use crate::shared::consumers::ConsumerChoice;
 use crate::{
     BACKLOG_SINCE, Broker, ConnectionId, Effect, Effects, GroupId, Limit, Message, MessageHandle, QueueName,
-    ServerPacket, SessionSlot, Timestamp, Undelivered, WhenQueueFull,
+    RELAY_SINCE, ServerPacket, SessionSlot, Timestamp, Undelivered, WhenQueueFull,
 };
 use filtered_share::ShareReceiver;
 use refusal::Admitted;
@@ -47,6 +48,8 @@ pub(crate) struct FanOut {
     /// See [`QueueLoad`].
     takes_reserve: bool,
     admitted: Option<Admitted>,
+    /// The time of publishing for a link, if that is not now.
+    link_time: Option<Timestamp>,
 }
 
 /// The receivers of a message.
@@ -58,6 +61,7 @@ struct Matched {
     groups: Vec<GroupId>,
     /// The receivers that may not read its topic.
     denied: Vec<QueueName>,
+    has_link: bool,
     faults: Faults,
 }
 
@@ -107,23 +111,40 @@ enum MessageBytes {
 
 impl FanOut {
     /// A message of a PUBLISH. `publisher` is its session, for No Local ([MQTT-3.8.3-3]).
-    pub(crate) fn of_message(broker: &Broker, message: Message, publisher: Option<SessionSlot>) -> Self {
+    pub(crate) fn of_message(broker: &Broker, mut message: Message, publisher: Option<SessionSlot>) -> Self {
+        let matched = matching(broker, &message.topic, publisher);
+        if matched.has_link && broker.behaviour >= RELAY_SINCE && message.published_by.is_none() {
+            message.published_by =
+                publisher.and_then(|slot| broker.sessions.get(slot)).map(Session::as_publisher);
+        }
+        let retention =
+            Retention::of(broker, (message.retain, !message.payload.is_empty()), &message.topic, publisher);
+        Self::new(message, matched, retention)
+    }
+
+    /// A message for one link alone, whatever its filters. It was published at `time`.
+    pub(crate) fn for_link(broker: &Broker, message: Message, link: SessionSlot, time: Timestamp) -> Self {
+        let subscription = broker.sessions.get(link).and_then(|session| session.filters.iter().next());
+        let qos = subscription.map_or(QoS::AtLeastOnce, |(_, subscription)| subscription.options.qos);
+        let copy = MessageCopy { qos, retain_as_published: true, subscription_identifiers: Vec::new() };
+        let matched = Matched { sessions: [(link, copy)].into(), ..Matched::default() };
+        let qos = message.qos.max(QoS::AtLeastOnce);
+        Self { qos, link_time: Some(time), ..Self::new(message, matched, Retention::Unchanged) }
+    }
+
+    fn new(message: Message, matched: Matched, retention: Retention) -> Self {
         Self {
-            matched: matching(broker, &message.topic, publisher),
+            matched,
             qos: message.qos,
             retain: message.retain,
             message_expiry: message.message_expiry,
             size: message.size(),
-            retention: Retention::of(
-                broker,
-                (message.retain, !message.payload.is_empty()),
-                &message.topic,
-                publisher,
-            ),
+            retention,
             bytes: MessageBytes::Brought(message),
             system: false,
             takes_reserve: false,
             admitted: None,
+            link_time: None,
         }
     }
 
@@ -145,6 +166,7 @@ impl FanOut {
             system: false,
             takes_reserve: false,
             admitted: None,
+            link_time: None,
         }
     }
 
@@ -181,6 +203,7 @@ impl FanOut {
             system: self.system,
             takes_reserve: self.takes_reserve,
             admitted: self.admitted,
+            link_time: self.link_time,
             is_new,
             unstored,
             in_backlogs: None,
@@ -227,6 +250,7 @@ fn matching(broker: &Broker, topic: &Topic, publisher: Option<SessionSlot>) -> M
         let session = matched.faults.expect(broker.sessions.get(slot), FaultKind::Subscription);
         match session.filter(|session| !session.ending && !session.expired(broker.time)) {
             Some(session) if broker.access.receives(session.client(), topic) => {
+                matched.has_link |= session.link.is_some();
                 matched.sessions.push((slot, merged))
             }
             Some(_) => matched.denied.push(QueueName::Session(slot)),
@@ -255,6 +279,7 @@ struct FanOutRun<'a> {
     system: bool,
     takes_reserve: bool,
     admitted: Option<Admitted>,
+    link_time: Option<Timestamp>,
     /// Whether its handle is the next one, and not used up yet.
     is_new: bool,
     unstored: Option<Message>,
@@ -336,7 +361,7 @@ impl FanOutRun<'_> {
         let Some(session) = broker.faults.expect(broker.sessions.get(slot), FaultKind::Session) else {
             return;
         };
-        let link_time = session.outbound.link_time(now);
+        let link_time = session.outbound.link_time(self.link_time.unwrap_or(now));
         let waits = to.is_none() || !session.outbound.sends_at_once();
         if waits && self.broker.expires_at_once(self.expires_at) {
             return self.broker.count_expired(QueueName::Session(slot), 1, self.effects);

@@ -9,19 +9,24 @@
 //!
 //! The core does not read a link's definition.
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::sync::Arc;
 
 use quartet_packet::{PacketId, Utf8String};
 
+use super::refused::{is_refused_queue, refused_queue_name};
 use crate::stored::digest::{DigestHasher, DigestKind, length};
-use crate::{Broker, ConnectionId, LogIndex, MessageHandle, SessionSlot, Timestamp};
+use crate::{Broker, ConnectionId, LogIndex, MessageHandle, SessionSlot, Timestamp, Undelivered};
 
 /// The first behaviour with links, events and [`PublishOnce`](crate::PublishOnce).
 pub const LINKS_SINCE: u16 = 3;
 
 /// Most links of a cluster. Each has a connection to its target, metrics, and a window of messages in memory.
 pub const MAXIMUM_LINKS: usize = 128;
+
+/// Most partitions of Kafka that one link reads. Each checkpoint writes all their offsets.
+pub const MAXIMUM_PARTITIONS: usize = 4096;
 
 /// No further message is sent to a runner that has this many bytes unacknowledged: it holds them in memory.
 pub(crate) const LINK_WINDOW_BYTES: u64 = 16 << 20;
@@ -39,6 +44,44 @@ pub struct Link {
     pub added_at: LogIndex,
     /// The entry of the last change by an operator.
     pub changed_at: LogIndex,
+    /// What each runner has to know of the ones before it.
+    pub marks: Arc<LinkMarks>,
+}
+
+/// The progress of a link beside its session. It is empty before behaviour 4.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct LinkMarks {
+    /// An operator has skipped the messages up to this position.
+    pub skipped: u64,
+    /// Positions in flight whose messages are kept as refused. The link's window bounds them.
+    pub set_aside: BTreeSet<u64>,
+    /// The next offset of each partition that the link reads.
+    pub offsets: BTreeMap<Partition, u64>,
+}
+
+/// A partition of Kafka.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Partition {
+    /// The name of its topic.
+    pub topic: Utf8String,
+    /// Its number there.
+    pub number: u32,
+}
+
+impl LinkMarks {
+    /// Whether it has no mark.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    fn mix(&self, hasher: DigestHasher) -> DigestHasher {
+        let hasher = hasher.word(self.skipped).word(length(self.set_aside.len()));
+        let hasher = self.set_aside.iter().copied().fold(hasher, DigestHasher::word);
+        self.offsets.iter().fold(hasher, |hasher, (partition, next)| {
+            hasher.bytes(partition.topic.as_bytes()).word(partition.number.into()).word(*next)
+        })
+    }
 }
 
 impl Link {
@@ -46,7 +89,9 @@ impl Link {
     pub(crate) fn element(&self) -> u64 {
         let hasher =
             DigestHasher::new(DigestKind::Link).word(length(self.definition.len())).flag(self.paused);
-        hasher.word(self.added_at.0).word(self.changed_at.0).finish()
+        let hasher = hasher.word(self.added_at.0).word(self.changed_at.0);
+        // Left out while empty, so that older releases get the same digest.
+        if self.marks.is_empty() { hasher } else { self.marks.mix(hasher) }.finish()
     }
 }
 
@@ -82,6 +127,8 @@ pub struct LinkView {
     pub taken_at: LogIndex,
     /// The last position that a message has.
     pub last_position: u64,
+    /// The lowest position that is not acknowledged, or the next one.
+    pub first_open: u64,
     /// Messages that have a position and are not acknowledged.
     pub inflight: u64,
     /// Messages in the queue, which have no position yet.
@@ -90,6 +137,10 @@ pub struct LinkView {
     pub waiting_bytes: u64,
     /// Messages that were not queued because of the session's limits.
     pub overflowed: u64,
+    /// Messages that expired in its queue.
+    pub expired: u64,
+    /// Refused messages that are kept.
+    pub set_aside: u64,
     /// An identifier that no message in flight has.
     pub free_packet_id: PacketId,
 }
@@ -118,12 +169,16 @@ impl Broker {
     /// The number of links.
     #[must_use]
     pub fn link_count(&self) -> usize {
-        self.links.len()
+        self.link_names().count()
     }
 
     /// All links, ordered by name.
     pub fn links(&self) -> impl Iterator<Item = LinkView> {
-        self.links.keys().filter_map(|name| self.link(name.as_str()))
+        self.link_names().filter_map(|name| self.link(name))
+    }
+
+    fn link_names(&self) -> impl Iterator<Item = &str> {
+        self.links.keys().map(Utf8String::as_str).filter(|name| !is_refused_queue(name))
     }
 
     /// The link with this name.
@@ -132,6 +187,8 @@ impl Broker {
         let (name, slot) = self.links.get_key_value(name.as_bytes())?;
         let session = self.sessions.get(*slot)?;
         let outbound = &session.outbound;
+        let first = outbound.inflight().values().map(|message| message.sequence).min();
+        let refused = self.links.get(refused_queue_name(name.as_str()).as_bytes());
         Some(LinkView {
             name: name.clone(),
             link: session.link.as_deref()?.clone(),
@@ -139,10 +196,13 @@ impl Broker {
             runner: self.live(session),
             taken_at: session.last_connect,
             last_position: outbound.next_sequence(),
+            first_open: first.unwrap_or(outbound.next_sequence()) + 1,
             inflight: length(outbound.inflight().len()),
             queued: outbound.queue().len(),
             waiting_bytes: outbound.queue().bytes() + outbound.held().bytes,
             overflowed: session.overflowed,
+            expired: session.undelivered.as_ref().map_or(0, |counts| counts.of(Undelivered::Expired)),
+            set_aside: refused.and_then(|slot| self.sessions.get(*slot)).map_or(0, super::Session::waiting),
             free_packet_id: outbound.free_packet_id(),
         })
     }
@@ -160,7 +220,7 @@ impl Broker {
 
     /// Pauses all links of a state that begins a new cluster: it may be a copy, which must not write to the targets of its original.
     pub fn pause_links(&mut self) {
-        for slot in self.links.values() {
+        for (_, slot) in self.links.iter().filter(|(name, _)| !is_refused_queue(name.as_str())) {
             self.sessions
                 .change(*slot, |session| session.link.iter_mut().for_each(|link| link.paused = true));
         }

@@ -65,6 +65,7 @@ mod tests {
             message_expiry: None,
             properties: PublishProperties::default(),
             payload: "x".into(),
+            published_by: None,
         };
         let connect = Connect {
             connection,

@@ -592,6 +592,7 @@ fn message(topic: usize, qos: u8, retain: bool, message_expiry: Option<u32>) -> 
         message_expiry,
         properties: PublishProperties::default(),
         payload: Bytes::from_static(b"payload"),
+        published_by: None,
     }
 }
 

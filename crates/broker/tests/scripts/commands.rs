@@ -5,10 +5,10 @@ use quartet_broker::{
     Ack, AckKind, Acknowledge, AdvanceTime, BacklogMeasure, Boot, ChangeLink, ClusterCommand, Command,
     Configure, Connect, ConnectionCommand, ConnectionId, Disconnect, EndSession, FilterRequest, LinkChange,
     LoadAccess, LogIndex, Message, NEWEST_BEHAVIOUR, NodeCounts, NodeDown, NodeGauges, NodeId, NodeUp,
-    Origin, Principal, Publish, PublishKey, PublishOnce, PublishSystem, PublishVerdict, QueueRule, Refill,
-    RefillPart, RefillRequest, RemoveRetained, ReportDisk, ReportNode, ReportRoom, RuleHolder, SETTINGS,
-    SessionSlot, SetQueueRule, SettingKind, Subscribe, TakeLink, Timestamp, Unsubscribe, Upgrade, VoteDigest,
-    WhenQueueFull, Will,
+    Origin, Partition, Principal, Publish, PublishKey, PublishOnce, PublishSystem, PublishVerdict, QueueRule,
+    Refill, RefillPart, RefillRequest, Relay, RelaySink, RelaySource, RelayStep, RemoveRetained, ReportDisk,
+    ReportNode, ReportRoom, RuleHolder, SETTINGS, SessionSlot, SetQueueRule, SettingKind, Subscribe,
+    TakeLink, Timestamp, Unsubscribe, Upgrade, VoteDigest, WhenQueueFull, Will,
 };
 use quartet_packet::{
     PacketId, PublishProperties, QoS, ReasonCode, RetainHandling, SubscriptionOptions, Topic, TopicFilter,
@@ -179,6 +179,10 @@ impl Stage {
                 })
                 .into())
             }
+            "RELAY" => {
+                Ok(ConnectionCommand::Relay(Relay { connection, session, steps: vec![relay_step(line)?] })
+                    .into())
+            }
             "SUBSCRIBE" => subscribe(connection, session, line),
             "UNSUBSCRIBE" => {
                 let filters = line.words[2..].iter();
@@ -239,6 +243,7 @@ impl Stage {
             "pause" => LinkChange::Pause,
             "resume" => LinkChange::Resume,
             "remove" => LinkChange::Remove,
+            "skip" => LinkChange::Skip(number(line.word(3)?)?),
             other => return Err(format!("no change {other}")),
         };
         Ok(ClusterCommand::ChangeLink(ChangeLink {
@@ -321,6 +326,26 @@ impl Stage {
     }
 }
 
+/// `RELAY TOPIC PAYLOAD to=SINK`, with the source `id=`, `position=` or `offset=`. Without any it asks for the retained messages.
+fn relay_step(line: &Line) -> Outcome<RelayStep> {
+    let source = match (line.option("id")?, line.option("position")?, line.option("offset")?) {
+        (Some(id), ..) => RelaySource::Message(packet_id(id)?),
+        (_, Some(position), _) => RelaySource::Position(position),
+        (.., Some(offset)) => RelaySource::Offset(Partition { topic: text("k")?, number: 0 }, offset),
+        _ => RelaySource::Retained,
+    };
+    let sink = match line.text("to") {
+        Some("refused") => RelaySink::Refused,
+        Some("link") => RelaySink::Link(Timestamp(line.option("time")?.unwrap_or(1))),
+        _ => RelaySink::Subscribers,
+    };
+    Ok(RelayStep {
+        source,
+        sink,
+        messages: line.words.get(2).map(|_| message(line)).into_iter().collect::<Outcome<_>>()?,
+    })
+}
+
 fn message(line: &Line) -> Outcome<Message> {
     Ok(Message {
         topic: Topic::try_from(line.word(2)?).map_err(|error| error.to_string())?,
@@ -329,6 +354,7 @@ fn message(line: &Line) -> Outcome<Message> {
         message_expiry: line.option("expiry")?.map(small).transpose()?,
         properties: PublishProperties::default(),
         payload: line.words.get(3).cloned().map(Bytes::from).unwrap_or_default(),
+        published_by: None,
     })
 }
 
@@ -420,6 +446,7 @@ fn will(line: &Line) -> Outcome<Option<Will>> {
             message_expiry: line.option("will_expiry")?.map(small).transpose()?,
             properties: PublishProperties::default(),
             payload: Bytes::copy_from_slice(line.text("will_text").unwrap_or("gone").as_bytes()),
+            published_by: None,
         },
         delay_interval: small(line.option("delay")?.unwrap_or(0))?,
     }))

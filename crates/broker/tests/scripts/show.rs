@@ -104,13 +104,23 @@ fn outgoing(packet: &ServerPacket, store: &BTreeMap<MessageHandle, Message>) -> 
         ServerPacket::UnsubAck(id, codes) => format!("UNSUBACK {id}:{}", all(codes)),
         ServerPacket::Linked(LinkDelivery { handle, packet_id, position, time, dup, .. }) => {
             let (message, dup) = (&store[handle], if *dup { " dup" } else { "" });
+            let by = message
+                .published_by
+                .as_ref()
+                .map(|by| format!(" by={}/{}", by.client_id, by.user))
+                .unwrap_or_default();
             format!(
-                "position {position}: {} {} id={packet_id} time={}{dup}",
+                "position {position}: {} {} id={packet_id} time={}{dup}{by}",
                 message.topic,
                 text(&message.payload),
                 time.0
             )
         }
+        ServerPacket::Relayed(relayed) => format!(
+            "(relayed {}{})",
+            relayed.steps,
+            relayed.limit.map(|limit| format!(", {}", limit.name())).unwrap_or_default()
+        ),
         ServerPacket::Published(outcome) => format!("({outcome:?})"),
         ServerPacket::Routed => "(routed)".into(),
         ServerPacket::Deferred { publish, .. } => format!("(deferred {:?})", text(&publish.message.payload)),

@@ -44,17 +44,17 @@ const REFUSED: u8 = 0xff;
 /// Most acknowledgements in one command: the limit of [`Acknowledge`]. Bounds the memory that a run can expand to.
 const MAX_ACKS: usize = 65_535;
 
-fn put_head(out: &mut Writer<'_>, kind: u8, connection: ConnectionId, session: SessionSlot) {
+pub(super) fn put_head(out: &mut Writer<'_>, kind: u8, connection: ConnectionId, session: SessionSlot) {
     out.u8(kind);
     out.u64(connection.serial);
     out.u32(session.0);
 }
 
-fn connection(origin: Origin, reader: &mut Reader) -> Result<ConnectionId, Malformed> {
+pub(super) fn connection(origin: Origin, reader: &mut Reader) -> Result<ConnectionId, Malformed> {
     Ok(ConnectionId { node: origin.node, boot: origin.boot, serial: reader.u64()? })
 }
 
-fn slot(reader: &mut Reader) -> Result<SessionSlot, Malformed> {
+pub(super) fn slot(reader: &mut Reader) -> Result<SessionSlot, Malformed> {
     reader.u32().map(SessionSlot)
 }
 

@@ -85,6 +85,7 @@ fn connect() {
         message_expiry: None,
         properties: PublishProperties::default(),
         payload: Bytes::from_static(b"gone"),
+        published_by: None,
     };
     golden(
         ConnectionCommand::Connect(Connect { will: Some(Will { message, delay_interval: 130 }), ..connect }),
@@ -118,6 +119,7 @@ fn publish() {
         message_expiry: None,
         properties: PublishProperties::default(),
         payload: Bytes::from_static(b"hello"),
+        published_by: None,
     };
     let publish = Publish {
         connection: CONNECTION,
@@ -324,6 +326,7 @@ fn commands_of_links() {
     golden(change(LinkChange::Pause), b"\x1c\x02db\x05\x02");
     golden(change(LinkChange::Resume), b"\x1c\x02db\x05\x03");
     golden(change(LinkChange::Remove), b"\x1c\x02db\x05\x04");
+    golden(change(LinkChange::Skip(9)), b"\x1c\x02db\x05\x05\x09");
     let runner = ConnectionId { node: NodeId(1), boot: Boot(2), serial: 3 };
     golden(
         ClusterCommand::TakeLink(TakeLink { name: text("db"), runner, read_at: LogIndex(5), window: 300 }),
@@ -336,6 +339,7 @@ fn commands_of_links() {
         message_expiry: None,
         properties: Default::default(),
         payload: "hi".into(),
+        published_by: None,
     };
     golden(
         ClusterCommand::PublishOnce(PublishOnce {
@@ -432,4 +436,35 @@ fn false_counts_reserve_no_memory() {
     for hostile in [&acknowledge[..], &subscribe[..]] {
         assert!(decode_connection_command(ORIGIN, Bytes::copy_from_slice(hostile)).is_err());
     }
+}
+
+#[test]
+fn relays() {
+    use quartet_broker::{Partition, PublishedBy, Relay, RelaySink, RelaySource, RelayStep};
+    let message = Message {
+        topic: "t".try_into().unwrap(),
+        qos: QoS::AtLeastOnce,
+        retain: false,
+        message_expiry: None,
+        properties: Default::default(),
+        payload: "p".into(),
+        published_by: Some(
+            PublishedBy { client_id: text("c"), user: text("u"), is_republished: true }.into(),
+        ),
+    };
+    let step = |source, sink, messages| RelayStep { source, sink, messages };
+    let steps = vec![
+        step(RelaySource::Message(id(9)), RelaySink::Link(Timestamp(7)), vec![message]),
+        step(RelaySource::Position(6), RelaySink::Refused, Vec::new()),
+        step(
+            RelaySource::Offset(Partition { topic: text("k"), number: 2 }, 8),
+            RelaySink::Subscribers,
+            Vec::new(),
+        ),
+        step(RelaySource::Retained, RelaySink::Subscribers, Vec::new()),
+    ];
+    golden(
+        ConnectionCommand::Relay(Relay { connection: CONNECTION, session: SESSION, steps }),
+        b"\x07\xac\x02\x05\x04\x01\x00\x09\x03\x07\x01\x61\x01t\x01p\x01c\x01u\x02\x06\x02\x00\x03\x01k\x02\x08\x01\x00\x04\x01\x00",
+    );
 }

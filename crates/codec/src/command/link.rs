@@ -1,7 +1,8 @@
 //! Commands that link the cluster with other programs.
 //!
 //! ```text
-//!   ChangeLink      name read-at change(1: 1 define, 2 pause, 3 resume, 4 remove) [definition options(1) count filter*]
+//!   ChangeLink      name read-at change(1: 1 define, 2 pause, 3 resume, 4 remove, 5 skip)
+//!                   [definition options(1) count filter* | position]
 //!   TakeLink        name node boot serial read-at window
 //!   PublishOnce     node boot serial key(16) content(8) valid-until message
 //!   ReportRefusal   client-id user address action reason
@@ -21,6 +22,7 @@ const DEFINE: u8 = 1;
 const PAUSE: u8 = 2;
 const RESUME: u8 = 3;
 const REMOVE: u8 = 4;
+const SKIP: u8 = 5;
 
 pub(super) fn put_change_link(out: &mut Writer<'_>, command: &ChangeLink) {
     let ChangeLink { name, read_at, change } = command;
@@ -38,6 +40,10 @@ pub(super) fn put_change_link(out: &mut Writer<'_>, command: &ChangeLink) {
         LinkChange::Pause => out.u8(PAUSE),
         LinkChange::Resume => out.u8(RESUME),
         LinkChange::Remove => out.u8(REMOVE),
+        LinkChange::Skip(until) => {
+            out.u8(SKIP);
+            out.u64(*until);
+        }
     }
 }
 
@@ -53,6 +59,7 @@ pub(super) fn change_link(reader: &mut Reader) -> Result<ChangeLink, Malformed> 
         PAUSE => LinkChange::Pause,
         RESUME => LinkChange::Resume,
         REMOVE => LinkChange::Remove,
+        SKIP => LinkChange::Skip(reader.u64()?),
         _ => return Err(reader.malformed("no such change of a link")),
     };
     Ok(ChangeLink { name, read_at, change })

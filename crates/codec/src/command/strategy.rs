@@ -63,6 +63,7 @@ pub(crate) fn message() -> impl Strategy<Value = Message> {
             message_expiry,
             properties,
             payload: payload.into(),
+            published_by: None,
         })
 }
 

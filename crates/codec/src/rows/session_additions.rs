@@ -2,13 +2,15 @@
 //! empty. So the row of an earlier behaviour has none.
 
 use alloc::boxed::Box;
+use alloc::sync::Arc;
 use core::num::NonZeroU64;
 
 use bytes::BytesMut;
-use quartet_broker::{DoubtTimes, Doubts, IdCount, KnownMessage, RecentIds, SessionPart};
+use quartet_broker::{DoubtTimes, Doubts, IdCount, KnownMessage, LinkMarks, RecentIds, SessionPart};
 
 use super::backlog::{backlog, put_backlog};
 use super::undelivered::{put_undelivered, undelivered};
+use crate::command::{partition, put_partition};
 use crate::{Malformed, Reader, Writer};
 
 /// A message for each held identifier, in their order.
@@ -18,6 +20,7 @@ const UNDELIVERED: u8 = 3;
 const MAXIMUM_PACKET_SIZE: u8 = 4;
 const BACKLOG: u8 = 5;
 const DEFERRED: u8 = 6;
+const LINK_MARKS: u8 = 7;
 
 pub(super) fn put_additions(session: &SessionPart) -> BytesMut {
     let mut bytes = BytesMut::new();
@@ -46,6 +49,10 @@ pub(super) fn put_additions(session: &SessionPart) -> BytesMut {
         out.u8(DEFERRED);
         out.packet_id(first);
     }
+    if let Some(link) = session.link.as_ref().filter(|link| !link.marks.is_empty()) {
+        out.u8(LINK_MARKS);
+        put_marks(out, &link.marks);
+    }
     bytes
 }
 
@@ -63,10 +70,30 @@ pub(super) fn additions(reader: &mut Reader, session: &mut SessionPart) -> Resul
             MAXIMUM_PACKET_SIZE => session.maximum_packet_size = Some(reader.u32()?),
             BACKLOG => session.backlog = Some(backlog(reader)?),
             DEFERRED => session.deferred = Some(reader.packet_id()?),
+            LINK_MARKS if let Some(link) = &mut session.link => link.marks = Arc::new(marks(reader)?),
             _ => return Err(reader.malformed("unknown addition; run a newer release")),
         }
     }
     Ok(())
+}
+
+fn put_marks(out: &mut Writer<'_>, LinkMarks { skipped, set_aside, offsets }: &LinkMarks) {
+    out.u64(*skipped);
+    out.length(set_aside.len());
+    set_aside.iter().for_each(|position| out.u64(*position));
+    out.length(offsets.len());
+    for (partition, next) in offsets {
+        put_partition(out, partition);
+        out.u64(*next);
+    }
+}
+
+fn marks(reader: &mut Reader) -> Result<LinkMarks, Malformed> {
+    Ok(LinkMarks {
+        skipped: reader.u64()?,
+        set_aside: reader.list(1, Reader::u64)?.into_iter().collect(),
+        offsets: reader.list(3, |reader| Ok((partition(reader)?, reader.u64()?)))?.into_iter().collect(),
+    })
 }
 
 fn put_known_message(out: &mut Writer<'_>, KnownMessage { content, begun, answered }: KnownMessage) {

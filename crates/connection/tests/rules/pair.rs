@@ -351,6 +351,7 @@ pub(crate) fn message_to(to: &str, payload: Vec<u8>) -> Arc<Message> {
         message_expiry: None,
         properties: quartet_packet::PublishProperties::default(),
         payload: payload.into(),
+        published_by: None,
     })
 }
 

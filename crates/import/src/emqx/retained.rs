@@ -43,6 +43,7 @@ pub(super) fn add(retained: &mut Retained, record: &Record, now: i64) -> Option<
             message_expiry: (*expiry != 0).then_some(seconds),
             properties: properties(headers.get("properties").unwrap_or(&Term::Other))?,
             payload: payload.bytes().filter(|payload| !payload.is_empty())?.into(),
+            published_by: None,
         })
     };
     let found = if is_reserved(key.iter().copied()) {

@@ -318,6 +318,7 @@ fn message(stored: &StoredMessage, now: u64) -> Option<Message> {
         message_expiry: (stored.expires_at != 0).then_some(left),
         properties: properties(&stored.properties)?.0,
         payload: stored.payload.clone(),
+        published_by: None,
     })
 }
 

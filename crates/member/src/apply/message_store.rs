@@ -246,6 +246,7 @@ mod tests {
             message_expiry: None,
             properties: PublishProperties::default(),
             payload: Bytes::from_static(payload.as_bytes()),
+            published_by: None,
         }
     }
 

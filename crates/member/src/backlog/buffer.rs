@@ -104,8 +104,8 @@ impl BacklogBuffer {
 
     /// Adds a message, whose number is above all earlier ones.
     pub fn add_message(&mut self, number: u64, message: &Message) {
-        // Its flags and lengths have 24 bytes at most.
-        let most = message.size() as usize + 24;
+        // Its flags and lengths have 24 bytes at most, and a publisher 262 more.
+        let most = message.size() as usize + 24 + message.published_by.as_ref().map_or(0, |_| 262);
         if self.block.capacity() < most {
             self.block = BytesMut::with_capacity(most.max(BLOCK_BYTES));
         }

@@ -47,6 +47,26 @@ impl InternalConnection {
         }
     }
 
+    /// Waits for the first item that `pick` takes, and leaves the others. `None` if the connection is closed before.
+    pub(crate) async fn pick<T>(&mut self, pick: impl Fn(&ServerPacket) -> Option<T>) -> Option<T> {
+        let mut seen = 0;
+        loop {
+            self.mailbox.take(&mut self.items);
+            if seen == self.items.len() {
+                self.mailbox.arrived().await;
+            }
+            for place in std::mem::replace(&mut seen, self.items.len())..self.items.len() {
+                match &self.items[place] {
+                    MailboxItem::Packet { packet, .. } if let Some(found) = pick(packet) => {
+                        return self.items.remove(place).map(|_| found);
+                    }
+                    MailboxItem::Packet { .. } | MailboxItem::Stored { .. } => {}
+                    MailboxItem::Close(_) | MailboxItem::Stop(_) => return None,
+                }
+            }
+        }
+    }
+
     /// Takes everything from the mailbox, and waits until there is an item. Cancelling it loses nothing.
     pub(crate) async fn fill(&mut self) {
         loop {

@@ -283,6 +283,7 @@ mod tests {
             message_expiry: None,
             properties: PublishProperties::default(),
             payload: vec![0; size].into(),
+            published_by: None,
         };
         let packet = ServerPacket::Publish {
             handle: MessageHandle(0),

@@ -23,7 +23,7 @@ impl From<Malformed> for ReadFailure {
 
 /// # Errors
 /// [`Error::Checkpoint`]: this node stops, and another leader reads its own disk.
-pub(super) async fn read(formed: &Formed, requests: Vec<RefillRequest>) -> Result<Refill, Error> {
+pub(crate) async fn read(formed: &Formed, requests: Vec<RefillRequest>) -> Result<Refill, Error> {
     let (applier, checkpoints) = (Arc::clone(&formed.applier), Arc::clone(&formed.checkpoints));
     let part = move |request: RefillRequest| {
         let mut in_memory = |place| Ok(applier.lock().messages.backlog.piece(request.backlog, place));

@@ -396,5 +396,6 @@ pub fn message(topic: &str, payload: impl Into<Bytes>) -> Message {
         message_expiry: None,
         properties: PublishProperties::default(),
         payload: payload.into(),
+        published_by: None,
     }
 }

@@ -472,7 +472,8 @@ impl ModelState {
             | ServerPacket::Replaying
             | ServerPacket::Deferred { .. }
             | ServerPacket::Linked(_)
-            | ServerPacket::Published(_) => {}
+            | ServerPacket::Published(_)
+            | ServerPacket::Relayed(_) => {}
         }
     }
 

@@ -312,5 +312,6 @@ fn message_of(number: u8, bounds: &Bounds) -> Message {
         message_expiry: None,
         properties: PublishProperties::default(),
         payload: Bytes::from(vec![number]),
+        published_by: None,
     }
 }

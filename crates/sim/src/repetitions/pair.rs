@@ -271,6 +271,7 @@ impl PublisherAndBroker {
                 message_expiry: None,
                 properties: PublishProperties::default(),
                 payload: bytes::Bytes::from_static(b"the same"),
+                published_by: None,
             },
             verdict: PublishVerdict::Admit,
             dup,

@@ -55,6 +55,11 @@ impl FanOut {
         }
     }
 
+    /// The same for a message that has passed [`queue_admission`](Self::queue_admission) together with others.
+    pub(crate) fn admitted(self) -> Self {
+        Self { admitted: (self.qos > QoS::AtMostOnce).then_some(Admitted { exempt: None }), ..self }
+    }
+
     /// The limit of a full queue that keeps, for a publisher before 5.0.
     pub(crate) fn kept_out(
         &self,

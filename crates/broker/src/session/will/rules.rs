@@ -18,9 +18,12 @@ impl Broker {
     /// A connection gets the session: its will replaces the previous one, which is dropped.
     pub(crate) fn replace_will(&mut self, slot: SessionSlot, will: Option<Will>, effects: &mut Effects) {
         self.drop_will(slot, effects);
-        let Some(Will { message, delay_interval }) = will else {
+        let Some(Will { mut message, delay_interval }) = will else {
             return;
         };
+        if !self.links.is_empty() && self.behaviour >= crate::RELAY_SINCE {
+            message.published_by = self.sessions.get(slot).map(|session| session.as_publisher());
+        }
         let handle = self.messages.name();
         let stored = StoredMessage::new(handle, &message);
         self.messages.refer(handle, stored.size, 1);

@@ -2,7 +2,7 @@
 
 use quartet_admin::backlog::QueueRule;
 use quartet_admin::name_of;
-use quartet_broker::{ClusterCommand, LinkChange, Origin, Refill};
+use quartet_broker::{ClusterCommand, Origin, Refill};
 use quartet_node::operation::admin;
 use quartet_node::words;
 
@@ -41,7 +41,7 @@ pub(super) fn describe(command: &ClusterCommand) -> String {
             format!("· an operator ends the session {client_id:?}, whose last CONNECT is entry {seen}")
         }
         ClusterCommand::ChangeLink(change) => {
-            format!("· an operator {}s the link {:?}", link_change(&change.change), change.name.as_str())
+            format!("· an operator {}s the link {:?}", change.change.name(), change.name.as_str())
         }
         ClusterCommand::TakeLink(take) => format!(
             "· node {} takes the link {:?} with a window of {}",
@@ -91,13 +91,4 @@ pub(super) fn describe(command: &ClusterCommand) -> String {
 /// The messages of all its queues.
 pub(super) fn refilled(refill: &Refill) -> u64 {
     refill.parts.iter().map(|part| part.items.len() as u64).sum()
-}
-
-pub(super) fn link_change(change: &LinkChange) -> &'static str {
-    match change {
-        LinkChange::Define { .. } => "define",
-        LinkChange::Pause => "pause",
-        LinkChange::Resume => "resume",
-        LinkChange::Remove => "remove",
-    }
 }

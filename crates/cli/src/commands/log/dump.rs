@@ -148,6 +148,9 @@ fn is_about(command: &Command, filter: &TopicFilter) -> bool {
         Command::Connection(ConnectionCommand::Unsubscribe(unsubscribe)) => {
             unsubscribe.filters.iter().any(|asked| asked.as_bytes() == filter.as_bytes())
         }
+        Command::Connection(ConnectionCommand::Relay(relay)) => {
+            relay.steps.iter().flat_map(|step| &step.messages).any(|message| is_topic(&message.topic))
+        }
         Command::Cluster(ClusterCommand::PublishOnce(publish)) => is_topic(&publish.message.topic),
         Command::Cluster(ClusterCommand::RemoveRetained(remove)) => {
             remove.messages.iter().any(|(topic, _)| is_topic(topic))

@@ -63,6 +63,13 @@ fn of_connection(command: &ConnectionCommand, payloads: bool) -> Value {
             let packet_id = subscribe.packet_id.get();
             json!({ "kind": "subscribe", "packet_id": packet_id, "filters": filters.collect::<Vec<_>>() })
         }
+        ConnectionCommand::Relay(relay) => {
+            let steps = relay.steps.iter().map(|step| {
+                let topics: Vec<_> = step.messages.iter().map(|message| message.topic.as_str()).collect();
+                json!({ "source": format!("{:?}", step.source), "sink": format!("{:?}", step.sink), "topics": topics })
+            });
+            json!({ "kind": "relay", "steps": steps.collect::<Vec<_>>() })
+        }
         ConnectionCommand::Unsubscribe(unsubscribe) => {
             let filters: Vec<&str> = unsubscribe.filters.iter().map(|filter| filter.as_str()).collect();
             json!({ "kind": "unsubscribe", "packet_id": unsubscribe.packet_id.get(), "filters": filters })
@@ -96,7 +103,7 @@ fn of_cluster(command: &ClusterCommand) -> Value {
             "kind": "end-session", "client_id": end.client_id.as_str(), "last_connect": end.last_connect.0,
         }),
         ClusterCommand::ChangeLink(change) => json!({
-            "kind": "change-link", "name": change.name.as_str(), "change": super::cluster::link_change(&change.change),
+            "kind": "change-link", "name": change.name.as_str(), "change": change.change.name(),
         }),
         ClusterCommand::TakeLink(take) => json!({
             "kind": "take-link", "name": take.name.as_str(), "node": take.runner.node.0, "window": take.window,
@@ -155,6 +162,9 @@ pub(super) fn sent(packet: &ServerPacket, content: Option<&Message>, payloads: b
         ServerPacket::SubAck(of, reasons) => answers("to-client-suback", of, reasons),
         ServerPacket::UnsubAck(of, reasons) => answers("to-client-unsuback", of, reasons),
         ServerPacket::Linked(delivery) => json!({ "kind": "linked", "position": delivery.position }),
+        ServerPacket::Relayed(relayed) => {
+            json!({ "kind": "relayed", "steps": relayed.steps, "limit": relayed.limit.map(|limit| limit.name()) })
+        }
         ServerPacket::Published(outcome) => json!({ "kind": "published", "outcome": format!("{outcome:?}") }),
         ServerPacket::Routed => json!({ "kind": "routed" }),
         ServerPacket::Deferred { publish, .. } => {

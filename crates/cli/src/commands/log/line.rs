@@ -221,6 +221,7 @@ mod tests {
             message_expiry: None,
             properties: PublishProperties::default(),
             payload: Bytes::from_static(b"\x1bhello"),
+            published_by: None,
         };
         let (session, verdict) = (SessionSlot(0), PublishVerdict::Admit);
         let packet_id = PacketId::new(7);

@@ -110,6 +110,7 @@ mod tests {
             message_expiry: None,
             properties: PublishProperties::default(),
             payload: Bytes::from_static(text.as_bytes()),
+            published_by: None,
         }))
     }
 

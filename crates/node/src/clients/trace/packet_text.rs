@@ -56,6 +56,7 @@ pub fn of_command(command: &ConnectionCommand) -> String {
             });
             format!("← SUBSCRIBE{} {}", id(Some(subscribe.packet_id)), filters.collect::<Vec<_>>().join(", "))
         }
+        ConnectionCommand::Relay(relay) => format!("· the link relays {} messages", relay.steps.len()),
         ConnectionCommand::Unsubscribe(unsubscribe) => {
             let filters = unsubscribe.filters.iter().map(|filter| format!("{:?}", filter.as_str()));
             let filters = filters.collect::<Vec<_>>().join(", ");
@@ -121,6 +122,7 @@ pub fn of_packet(packet: &ServerPacket, content: Option<&Message>) -> String {
         ServerPacket::SubAck(of, reasons) => format!("→ SUBACK{} {}", id(Some(*of)), codes(reasons)),
         ServerPacket::UnsubAck(of, reasons) => format!("→ UNSUBACK{} {}", id(Some(*of)), codes(reasons)),
         ServerPacket::Linked(delivery) => format!("· position {} goes to the link", delivery.position),
+        ServerPacket::Relayed(relayed) => format!("· {} messages are relayed", relayed.steps),
         ServerPacket::Published(outcome) => format!("· the request over HTTP is answered: {outcome:?}"),
         ServerPacket::Routed => "· its QoS 0 message is routed".to_owned(),
         ServerPacket::Deferred { .. } => "· a PUBLISH waits for room in a full queue".to_owned(),

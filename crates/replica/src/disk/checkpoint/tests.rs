@@ -122,6 +122,7 @@ impl Living {
             message_expiry: Some(500),
             properties: PublishProperties::default(),
             payload: Bytes::from(vec![packet_id as u8; 1000]),
+            published_by: None,
         };
         let (connection, session) = self.sessions[0];
         let packet_id = PacketId::new(packet_id).unwrap();

@@ -1,0 +1,224 @@
+//! [`Relay`]: the runner of a link moves messages inside the cluster. Each step ends a message at its source and queues it at its sink in
+//! one entry, so it happens exactly once.
+//!
+//! | task | source | sink |
+//! | --- | --- | --- |
+//! | set a message aside, before the target's position passes it | its position | the refused messages |
+//! | retry it | the refused message | the link |
+//! | republish | the message | subscribers |
+//! | read Kafka | the offset | subscribers |
+
+use alloc::collections::BTreeSet;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use quartet_packet::{PacketId, ReasonCode};
+
+use crate::effect::send;
+use crate::routing::fan_out::{FanOut, QueueAdmission};
+use crate::session::refused::owner_of_refused;
+use crate::session::users::ANONYMOUS;
+use crate::{
+    Ack, AckKind, Acknowledge, Broker, ConnectionId, Effects, Limit, LinkMarks, MAXIMUM_PARTITIONS, Message,
+    Partition, QueueName, ServerPacket, SessionSlot, Timestamp, Undelivered, Weakness, link_name,
+};
+
+/// The first behaviour with [`Relay`], [`LinkMarks`] and [`PublishedBy`](crate::PublishedBy).
+pub const RELAY_SINCE: u16 = 4;
+
+/// The refused messages of a link may have this part of the budget, even if that is used up.
+const REFUSED_PART: u64 = 16;
+
+/// Steps that are taken in order, until a limit refuses one. The proposer keeps them few.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Relay {
+    /// The runner.
+    pub connection: ConnectionId,
+    /// The link's session.
+    pub session: SessionSlot,
+    /// The steps.
+    pub steps: Vec<RelayStep>,
+}
+
+/// All of its messages are taken, or none.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct RelayStep {
+    /// What they were made from.
+    pub source: RelaySource,
+    /// Who gets them.
+    pub sink: RelaySink,
+    /// The messages.
+    pub messages: Vec<Message>,
+}
+
+/// What a step ends.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum RelaySource {
+    /// A message in flight. It is acknowledged.
+    Message(PacketId),
+    /// A message in flight at this position. It is marked as set aside, and stays until the runner acknowledges it.
+    Position(u64),
+    /// The records of a partition before this offset.
+    Offset(Partition, u64),
+    /// Nothing. The link gets the retained messages of its filters again.
+    Retained,
+}
+
+/// Who gets the messages of a step.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum RelaySink {
+    /// They are published.
+    Subscribers,
+    /// The link's refused messages.
+    Refused,
+    /// The link whose refused messages these are. They keep this time of publishing.
+    Link(Timestamp),
+}
+
+/// The answer to a [`Relay`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Relayed {
+    /// So many of the first steps were taken.
+    pub steps: u32,
+    /// The limit that has refused the next one.
+    pub limit: Option<Limit>,
+}
+
+impl Relay {
+    pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
+        let Self { connection, session: slot, steps } = self;
+        if broker.behaviour < RELAY_SINCE || !broker.admits(connection, slot) {
+            return;
+        }
+        let Some(session) = broker.sessions.get(slot) else { return };
+        let Some(mut marks) = session.link.as_ref().map(|link| LinkMarks::clone(&link.marks)) else { return };
+        let client_id = session.client_id.clone();
+        let name = link_name(client_id.as_str()).unwrap_or_default();
+        if !marks.set_aside.is_empty() {
+            let open: BTreeSet<_> =
+                session.outbound.inflight().values().map(|message| message.sequence + 1).collect();
+            marks.set_aside.retain(|position| open.contains(position));
+        }
+        let (mut acks, mut answer) = (Vec::new(), Relayed { steps: 0, limit: None });
+        for RelayStep { source, sink, messages } in steps {
+            if source.is_new(broker, slot, &marks) {
+                answer.limit = sink.take(messages, (name, slot), broker, effects).err();
+                if answer.limit.is_some() {
+                    break;
+                }
+                acks.extend(source.end(sink, slot, &mut marks, broker));
+            }
+            answer.steps += 1;
+        }
+        broker.sessions.change(slot, |session| {
+            if let Some(link) = &mut session.link {
+                link.marks = Arc::new(marks);
+            }
+        });
+        effects.push(send(connection, ServerPacket::Relayed(answer)));
+        Acknowledge { connection, session: slot, acks }.apply(broker, effects);
+        broker.pump(slot, effects);
+    }
+}
+
+impl RelaySource {
+    fn is_new(&self, broker: &Broker, slot: SessionSlot, marks: &LinkMarks) -> bool {
+        match self {
+            Self::Message(id) => {
+                broker.sessions.get(slot).is_some_and(|session| session.outbound.inflight().contains_key(id))
+            }
+            Self::Position(position) => !marks.set_aside.contains(position),
+            Self::Offset(..) | Self::Retained => true,
+        }
+    }
+
+    fn end(
+        self,
+        sink: RelaySink,
+        slot: SessionSlot,
+        marks: &mut LinkMarks,
+        broker: &mut Broker,
+    ) -> Option<Ack> {
+        match self {
+            Self::Message(packet_id) => {
+                let reason = if sink == RelaySink::Refused {
+                    Undelivered::Refused.code()
+                } else {
+                    ReasonCode::Success
+                };
+                return Some(Ack { kind: AckKind::Discard, packet_id, reason });
+            }
+            Self::Position(_) if broker.weaknesses.has(Weakness::SetAsideUnmarked) => {}
+            Self::Position(position) => marks.set_aside.extend([position]),
+            Self::Offset(partition, next) if let Some(offset) = marks.offsets.get_mut(&partition) => {
+                *offset = next
+            }
+            // The runner refuses more.
+            Self::Offset(..) if marks.offsets.len() >= MAXIMUM_PARTITIONS => {}
+            Self::Offset(Partition { topic, number }, next) => {
+                marks.offsets.extend([(Partition { topic: topic.detach(), number }, next)])
+            }
+            Self::Retained if broker.retained.len() == 0 => {}
+            Self::Retained => {
+                let below = broker.retained.next_number();
+                broker.sessions.change(slot, |session| {
+                    let filters: Vec<_> = session.filters.iter().map(|(filter, _)| filter.clone()).collect();
+                    filters.into_iter().for_each(|filter| session.outbound.replay(filter, below));
+                });
+            }
+        }
+        None
+    }
+}
+
+impl RelaySink {
+    /// A link whose queue fills the budget must be able to set its first message aside, or it would never free any. A retry only moves
+    /// messages.
+    fn passes_budget(self, queue: SessionSlot, broker: &Broker) -> bool {
+        let weight = broker.queue(QueueName::Session(queue)).map_or(0, |queue| queue.size().weight());
+        self != Self::Refused || weight <= broker.backlog_use().budget.unwrap_or(0) / REFUSED_PART
+    }
+
+    /// Queues all messages, or returns the limit that refuses one.
+    fn take(
+        self,
+        messages: Vec<Message>,
+        (name, slot): (&str, SessionSlot),
+        broker: &mut Broker,
+        effects: &mut Effects,
+    ) -> Result<(), Limit> {
+        let only = match self {
+            Self::Subscribers => None,
+            Self::Refused => broker.refused_queue(name, effects).map(|queue| (queue, broker.time)),
+            Self::Link(time) => owner_of_refused(name)
+                .and_then(|link| broker.links.get(link.as_bytes()))
+                .map(|link| (*link, time)),
+        };
+        if only.is_none() && self != Self::Subscribers {
+            return Ok(());
+        }
+        let fan_out = |broker: &Broker, message| match only {
+            Some((link, time)) => FanOut::for_link(broker, message, link, time),
+            None => FanOut::of_message(broker, message, Some(slot)),
+        };
+        for message in &messages {
+            // A link that cannot set a message aside could not empty its queue, and so free the disk.
+            if let Some(limit) =
+                only.is_none().then(|| broker.message_limit(message, ANONYMOUS, effects)).flatten()
+            {
+                broker.counters.reached.count(limit);
+                return Err(limit);
+            }
+            match fan_out(broker, message.clone()).queue_admission(None, broker, effects) {
+                QueueAdmission::Full(Limit::BacklogBudget)
+                    if only.is_some_and(|(queue, _)| self.passes_budget(queue, broker)) => {}
+                QueueAdmission::Full(limit) => return Err(limit),
+                QueueAdmission::Free | QueueAdmission::Reserve => {}
+            }
+        }
+        for message in messages {
+            fan_out(broker, message).admitted().run(broker, effects);
+        }
+        Ok(())
+    }
+}

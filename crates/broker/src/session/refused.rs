@@ -1,0 +1,98 @@
+//! The messages that a link has set aside. They wait in a second link, `NAME/refused`, which has no filters and no runner. So they are on
+//! disk, in backups and within the budget like all others. An operator who retries them takes that link for a moment.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use quartet_packet::Utf8String;
+
+use crate::inspect::events::SessionEnd;
+use crate::stored::digest::length;
+use crate::{
+    Broker, CloseReason, Effects, MessageHandle, QueueName, RefillRequest, SessionSlot, link_client_id,
+};
+
+/// An operator cannot give a link a name with a `/`.
+const SUFFIX: &str = "/refused";
+
+/// The name of the link that keeps what the link `name` has set aside.
+#[must_use]
+pub fn refused_queue_name(name: &str) -> String {
+    format!("{name}{SUFFIX}")
+}
+
+pub(crate) fn is_refused_queue(name: &str) -> bool {
+    name.ends_with(SUFFIX)
+}
+
+/// The name of the link that a queue of refused messages belongs to.
+pub(crate) fn owner_of_refused(name: &str) -> Option<&str> {
+    name.strip_suffix(SUFFIX)
+}
+
+/// Some refused messages, the oldest first.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RefusedPage {
+    /// Those whose items are in memory.
+    pub handles: Vec<MessageHandle>,
+    /// The items that follow on disk.
+    pub on_disk: Option<RefillRequest>,
+    /// The place at which the next page begins, if there are more.
+    pub next: Option<u64>,
+}
+
+impl Broker {
+    /// Up to `most` refused messages of a link, from a place on. The first page also has those that a retry holds.
+    #[must_use]
+    pub fn refused_page(&self, link: &str, from: u64, most: usize) -> RefusedPage {
+        let slot = self.links.get(refused_queue_name(link).as_bytes()).copied();
+        let Some((slot, session)) = slot.zip(slot.and_then(|slot| self.sessions.get(slot))) else {
+            return RefusedPage::default();
+        };
+        let (queue, mut page, mut from) = (session.outbound.queue(), RefusedPage::default(), from);
+        if from == 0 {
+            page.handles
+                .extend(session.outbound.inflight().values().filter_map(|message| message.step.handle()));
+            page.handles.sort_unstable();
+        }
+        let mut left = length(most);
+        for (place, item) in queue.items_at(from).take(most) {
+            page.handles.push(item.handle());
+            (from, left) = (place + 1, left - 1);
+        }
+        if let Some(backlog) = queue.backlog()
+            && let Some(run) = backlog.runs().iter().find(|run| run.first + run.count > from)
+            && left > 0
+        {
+            let first = from.max(run.first);
+            let count = left.min(run.first + run.count - first);
+            page.on_disk = Some(RefillRequest {
+                queue: QueueName::Session(slot),
+                backlog: backlog.id,
+                from: first,
+                count,
+            });
+            from = first + count;
+        }
+        let end = queue.backlog().map_or(queue.places().end, |backlog| {
+            backlog.runs().last().map_or(0, |run| run.first + run.count)
+        });
+        RefusedPage { next: (!queue.is_empty() && from < end).then_some(from), ..page }
+    }
+
+    /// The session that keeps what a link has set aside. It is created for the first message.
+    pub(crate) fn refused_queue(&mut self, link: &str, effects: &mut Effects) -> Option<SessionSlot> {
+        let name = Utf8String::try_from(refused_queue_name(link)).ok()?;
+        if let Some(slot) = self.links.get(&name) {
+            return Some(*slot);
+        }
+        // A client with this id would otherwise stop the link.
+        if let Some(slot) = self.sessions.find(link_client_id(name.as_str())?.as_bytes()) {
+            self.take_from_owner(slot, CloseReason::AdministrativeAction, effects);
+            self.end_session(slot, SessionEnd::Operator, effects);
+            self.release_session(slot, effects);
+        }
+        self.add_link(&name, "{}".into(), effects)
+    }
+}

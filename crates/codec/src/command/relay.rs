@@ -1,0 +1,92 @@
+//! The command with which the runner of a link moves messages.
+//!
+//! ```text
+//!   Relay   serial slot count step*
+//!   step    source(1: 1 message, 2 position, 3 offset, 4 retained) [packet-id(2) | position | topic partition offset]
+//!           sink(1: 1 subscribers, 2 refused, 3 link) [time]  count message*
+//! ```
+
+use quartet_broker::{Origin, Partition, Relay, RelaySink, RelaySource, RelayStep, Timestamp};
+
+use super::connection::{connection, put_head, slot};
+use super::kind;
+use crate::message::{message, put_message};
+use crate::{Malformed, Reader, Writer};
+
+const MESSAGE: u8 = 1;
+const POSITION: u8 = 2;
+const OFFSET: u8 = 3;
+const RETAINED: u8 = 4;
+
+const SUBSCRIBERS: u8 = 1;
+const REFUSED: u8 = 2;
+const LINK: u8 = 3;
+
+pub(super) fn put_relay(out: &mut Writer<'_>, Relay { connection, session, steps }: &Relay) {
+    put_head(out, kind::RELAY, *connection, *session);
+    out.length(steps.len());
+    steps.iter().for_each(|step| put_step(out, step));
+}
+
+pub(super) fn relay(origin: Origin, reader: &mut Reader) -> Result<Relay, Malformed> {
+    Ok(Relay {
+        connection: connection(origin, reader)?,
+        session: slot(reader)?,
+        steps: reader.list(3, step)?,
+    })
+}
+
+fn put_step(out: &mut Writer<'_>, RelayStep { source, sink, messages }: &RelayStep) {
+    match source {
+        RelaySource::Message(packet_id) => {
+            out.u8(MESSAGE);
+            out.packet_id(*packet_id);
+        }
+        RelaySource::Position(position) => {
+            out.u8(POSITION);
+            out.u64(*position);
+        }
+        RelaySource::Offset(partition, next) => {
+            out.u8(OFFSET);
+            put_partition(out, partition);
+            out.u64(*next);
+        }
+        RelaySource::Retained => out.u8(RETAINED),
+    }
+    match sink {
+        RelaySink::Subscribers => out.u8(SUBSCRIBERS),
+        RelaySink::Refused => out.u8(REFUSED),
+        RelaySink::Link(time) => {
+            out.u8(LINK);
+            out.u64(time.0);
+        }
+    }
+    out.length(messages.len());
+    messages.iter().for_each(|message| put_message(out, message));
+}
+
+fn step(reader: &mut Reader) -> Result<RelayStep, Malformed> {
+    let source = match reader.u8()? {
+        MESSAGE => RelaySource::Message(reader.packet_id()?),
+        POSITION => RelaySource::Position(reader.u64()?),
+        OFFSET => RelaySource::Offset(partition(reader)?, reader.u64()?),
+        RETAINED => RelaySource::Retained,
+        _ => return Err(reader.malformed("no such source of a relay")),
+    };
+    let sink = match reader.u8()? {
+        SUBSCRIBERS => RelaySink::Subscribers,
+        REFUSED => RelaySink::Refused,
+        LINK => RelaySink::Link(Timestamp(reader.u64()?)),
+        _ => return Err(reader.malformed("no such sink of a relay")),
+    };
+    Ok(RelayStep { source, sink, messages: reader.list(4, message)? })
+}
+
+pub(crate) fn put_partition(out: &mut Writer<'_>, Partition { topic, number }: &Partition) {
+    out.bytes(topic.as_bytes());
+    out.u32(*number);
+}
+
+pub(crate) fn partition(reader: &mut Reader) -> Result<Partition, Malformed> {
+    Ok(Partition { topic: reader.string()?, number: reader.u32()? })
+}
