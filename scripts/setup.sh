@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Installs what building (`build`), linting (`lint`), measuring (`bench`) or testing (`tests`) Quartet needs on Debian or Ubuntu:
-#   build   g++ and libclang (RocksDB and its bindings). No protoc: the protos are compiled in pure Rust.
+#   build   g++ and libclang (RocksDB and its bindings), make and Perl (librdkafka and OpenSSL).
+#           No protoc: the protos are compiled in pure Rust.
 #   lint    also shellcheck, Python with venv, and Node.js with npm.
 #   bench   also mosquitto and Python.
 #   tests   also mosquitto's clients and broker, openssl, haproxy, nginx, Prometheus, iproute2, curl, Chromium, PostgreSQL, a JDK with
@@ -19,6 +20,8 @@ command -v cargo >/dev/null || {
 if command -v dpkg-query >/dev/null; then
   need g++
   need libclang-dev
+  need make
+  need perl
   if [ "$what" = lint ] || [ "$what" = tests ]; then
     need shellcheck
     need python3-venv
@@ -30,7 +33,7 @@ if command -v dpkg-query >/dev/null; then
     need mosquitto
     need python3
   elif [ "$what" = tests ]; then
-    for package in mosquitto mosquitto-clients openssl haproxy nginx libnginx-mod-stream prometheus iproute2 curl postgresql; do
+    for package in mosquitto mosquitto-clients openssl haproxy nginx libnginx-mod-stream prometheus iproute2 curl postgresql pgbouncer influxdb; do
       need "$package"
     done
     command -v chromium >/dev/null || command -v chromium-browser >/dev/null || command -v google-chrome >/dev/null || need chromium
@@ -60,7 +63,7 @@ if [ ${#packages[@]} -gt 0 ]; then
   "${as_root[@]}" apt-get update -qq
   "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${packages[@]}" >/dev/null
   # Debian starts mosquitto on the port of `make run`. The tests start their own.
-  for service in mosquitto haproxy nginx prometheus postgresql; do
+  for service in mosquitto haproxy nginx prometheus postgresql pgbouncer influxdb; do
     case " ${packages[*]} " in
       *" $service "*) "${as_root[@]}" systemctl disable --now "$service" >/dev/null 2>&1 || true ;;
     esac
@@ -72,5 +75,6 @@ if [ "$what" = tests ]; then
     "$(dirname "$0")/../tests/clients/setup.sh" "$sort" >/dev/null
   done
   "$(dirname "$0")/../tests/links/setup-kafka.sh" >/dev/null
+  "$(dirname "$0")/../tests/links/setup-ntfy.sh" >/dev/null
   "$(dirname "$0")/../tests/deploy/setup.sh" >/dev/null
 fi

@@ -32,6 +32,8 @@ class Library:
     header: str
     version: str  # its groups find the parts of the version in the header
     notices: list  # without any, the header has the notice
+    tag: str = "v"  # what stands before the version in the repository's tags
+    crate: str = ""  # the crate with the sources, if that is another
 
 
 # Each crate that links native code must have an entry.
@@ -51,6 +53,22 @@ BUNDLED = {
                 r"#define ROCKSDB_MAJOR (\d+)\n.*MINOR (\d+)\n.*PATCH (\d+)", ["rocksdb/LICENSE.Apache", "rocksdb/LICENSE.leveldb"]),
         Library("cyan4973/xxhash", "BSD-2-Clause", "rocksdb/util/xxhash.h",
                 r"#define XXH_VERSION_MAJOR +(\d+)\n.*MINOR +(\d+)\n.*RELEASE +(\d+)", []),
+    ],
+    "libz-sys": [
+        Library("madler/zlib", "Zlib", "src/zlib/zlib.h", r'#define ZLIB_VERSION "(\d+)\.(\d+)\.(\d+)', ["src/zlib/LICENSE"]),
+    ],
+    "openssl-sys": [
+        Library("openssl/openssl", "Apache-2.0", "openssl/VERSION.dat", r"MAJOR=(\d+)\nMINOR=(\d+)\nPATCH=(\d+)",
+                ["openssl/LICENSE.txt"], tag="openssl-", crate="openssl-src"),
+    ],
+    "rdkafka-sys": [
+        Library("confluentinc/librdkafka", "BSD-2-Clause AND BSD-3-Clause AND MIT AND Zlib AND Apache-2.0", "Cargo.toml",
+                r'\nversion = "[\d.]+\+(\d+)\.(\d+)\.(\d+)"', ["librdkafka/LICENSES.txt"]),
+    ],
+    # Zstandard offers BSD-3-Clause or GPL-2.0; Quartet takes the first.
+    "zstd-sys": [
+        Library("facebook/zstd", "BSD-3-Clause", "zstd/lib/zstd.h",
+                r"#define ZSTD_VERSION_MAJOR +(\d+)\n.*MINOR +(\d+)\n.*RELEASE +(\d+)", ["zstd/LICENSE"]),
     ],
     "lz4-sys": [
         Library("lz4/lz4", "BSD-2-Clause", "liblz4/lib/lz4.h",
@@ -133,15 +151,16 @@ def crate(package, checksum, rust_documents):
     return Component(name, version, licence, f"pkg:cargo/{name}@{quote(version)}", checksum, crate_notices(package, rust_documents))
 
 
-def bundled(package):
+def bundled(package, packages):
     if package["links"] and package["name"] not in BUNDLED:
         fail(f"the crate {package['name']} links native code: add its libraries to BUNDLED in {__file__}")
-    directory = Path(package["manifest_path"]).parent
     for library in BUNDLED.get(package["name"], []):
+        source = next((other for other in packages if other["name"] == library.crate), package)
+        directory = Path(source["manifest_path"]).parent
         header = directory / library.header
         version = ".".join(str(int(part)) for part in find(library.version, header).groups())
         notices = [read(directory / file) for file in library.notices] or [find(r"(?s) \* Copyright .*?SUCH DAMAGE\.", header)[0]]
-        yield Component(library.repository.split("/")[1], version, library.licence, f"pkg:github/{library.repository}@v{version}",
+        yield Component(library.repository.split("/")[1], version, library.licence, f"pkg:github/{library.repository}@{library.tag}{version}",
                         notices=notices)
 
 
@@ -157,7 +176,7 @@ def components(rust_documents):
     crates = {key: crate(packages[key], checksums.get(key, ""), rust_documents) for key in uses}
     program, *parts = crates.values()
     for key, user in crates.items():
-        libraries = list(bundled(packages[key]))
+        libraries = list(bundled(packages[key], packages.values()))
         user.uses = {crates[used].reference for used in uses[key]} | {library.reference for library in libraries}
         parts += libraries
     standard = Component("rust-std", rust["release"], "MIT OR Apache-2.0", f"pkg:github/rust-lang/rust@{rust['release']}#library",
