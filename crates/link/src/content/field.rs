@@ -1,0 +1,146 @@
+//! One value of a message: for a column, a key, a topic, a URL or a header.
+
+use std::collections::BTreeMap;
+
+use quartet_packet::PublishProperty;
+use serde_json::value::RawValue;
+
+use super::{Expression, Part, json};
+
+/// One value of a message.
+#[derive(Clone, Debug)]
+pub enum Field {
+    /// `topic`.
+    Topic,
+    /// `topic.N`: a level, here counted from 0.
+    Level(usize),
+    /// `payload`, as text.
+    Payload,
+    /// `json.A.B`: a value in the payload.
+    Json(Vec<String>),
+    /// `property.NAME`: the first user property with this name. `key` is that of a record from Kafka.
+    Property(String),
+    /// `position`.
+    Position,
+    /// `time`.
+    Time,
+    /// `client`: the publisher's client id.
+    Client,
+    /// `user`: the publisher's user.
+    User,
+    /// An expression of jq.
+    Jq(Expression),
+}
+
+/// The value of a field.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum FieldValue {
+    /// The record does not have it, or it is JSON's `null`.
+    Missing,
+    /// Text.
+    Text(String),
+    /// JSON, in which numbers have all the digits that the publisher wrote.
+    Json(String),
+}
+
+impl Field {
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+        let is_quoted = |path: &str| path.starts_with('"') || path.contains(".\"") || path.contains("[\"");
+        let field = match text.split_once('.').unwrap_or((text, "")) {
+            ("topic", "") => Some(Self::Topic),
+            ("payload", "") => Some(Self::Payload),
+            ("position", "") => Some(Self::Position),
+            ("time", "") => Some(Self::Time),
+            ("client", "") => Some(Self::Client),
+            ("user", "") => Some(Self::User),
+            ("key", "") => Some(Self::Property(crate::kafka::KEY_PROPERTY.to_owned())),
+            ("topic", level) => {
+                level.parse::<usize>().ok().and_then(|level| level.checked_sub(1)).map(Self::Level)
+            }
+            ("json" | "property", "") => None,
+            ("json", path) if is_quoted(path) => Some(Self::Jq(Expression::parse(&format!(".{path}"))?)),
+            ("json", path) => Some(Self::Json(path.split('.').map(str::to_owned).collect())),
+            ("property", name) => Some(Self::Property(name.to_owned())),
+            _ if text.contains(['$', '(', '|', '[', '"']) || text.starts_with('.') => {
+                Some(Self::Jq(Expression::parse(text)?))
+            }
+            _ => None,
+        };
+        field.ok_or_else(|| {
+            format!(
+                "{text:?} is no field; there are topic, topic.N (from 1), payload, json.NAME, property.NAME, client, user, position, \
+                 time, and expressions of jq such as .a.b"
+            )
+        })
+    }
+
+    /// Its value in a part of a message.
+    ///
+    /// # Errors
+    /// The payload is not the text or JSON that the field needs.
+    pub fn read(&self, part: &Part<'_>) -> Result<FieldValue, String> {
+        let (record, message) = (part.record, &*part.record.message);
+        let payload = || str::from_utf8(part.bytes()).map_err(|_| "the payload is not UTF-8".to_owned());
+        let text = match self {
+            Self::Topic => Some(message.topic.as_str().to_owned()),
+            Self::Level(level) => message.topic.levels().nth(*level).map(str::to_owned),
+            Self::Payload => Some(payload()?.to_owned()),
+            Self::Json(path) => {
+                let repaired = |_| {
+                    Ok::<_, String>(at_path(json::repaired(payload()?, json::AS_STRINGS)?.as_bytes(), path))
+                };
+                let found = at_path(part.bytes(), path).map(Ok).or_else(repaired)?;
+                return found.map_err(|error| format!("the payload is not JSON: {error}"));
+            }
+            Self::Property(wanted) => message.properties.iter().find_map(|property| match property {
+                PublishProperty::UserProperty(name, value) if name.as_str() == wanted => {
+                    Some(value.as_str().to_owned())
+                }
+                _ => None,
+            }),
+            Self::Position => Some(record.position().to_string()),
+            Self::Time => Some(record.time_text()),
+            Self::Client => client(part).map(str::to_owned),
+            Self::User => user(part).map(str::to_owned),
+            Self::Jq(expression) => return expression.value(part),
+        };
+        Ok(text.map_or(FieldValue::Missing, FieldValue::Text))
+    }
+}
+
+pub(super) fn client<'a>(part: &Part<'a>) -> Option<&'a str> {
+    part.record.message.published_by.as_ref().map(|by| by.client_id.as_str()).filter(|id| !id.is_empty())
+}
+
+pub(super) fn user<'a>(part: &Part<'a>) -> Option<&'a str> {
+    part.record.message.published_by.as_ref().map(|by| by.user.as_str()).filter(|user| !user.is_empty())
+}
+
+fn at_path(payload: &[u8], path: &[String]) -> serde_json::Result<FieldValue> {
+    let mut text = serde_json::from_slice::<&RawValue>(payload)?.get();
+    for step in path {
+        let found = match (text.as_bytes().first(), step.parse::<usize>()) {
+            (Some(b'{'), _) => serde_json::from_str::<BTreeMap<String, &RawValue>>(text)?.remove(step),
+            (Some(b'['), Ok(index)) => serde_json::from_str::<Vec<&RawValue>>(text)?.get(index).copied(),
+            _ => None,
+        };
+        text = found.map_or("null", RawValue::get);
+    }
+    Ok(FieldValue::of_json(text))
+}
+
+impl FieldValue {
+    pub(crate) fn of_json(text: &str) -> Self {
+        if text == "null" { Self::Missing } else { Self::Json(text.to_owned()) }
+    }
+
+    /// The value as text. A JSON string loses its quotes.
+    #[must_use]
+    pub fn into_text(self) -> Option<String> {
+        match self {
+            Self::Missing => None,
+            Self::Json(json) if json.starts_with('"') => Some(serde_json::from_str(&json).unwrap_or(json)),
+            Self::Text(text) | Self::Json(text) => Some(text),
+        }
+    }
+}

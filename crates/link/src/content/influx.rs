@@ -1,0 +1,64 @@
+//! The function `influx(MEASUREMENT; TAGS; FIELDS; TIME)`: one line of InfluxDB's line protocol, in which users' text stays text.
+
+use jaq_core::native::{Fun, bome, v};
+use jaq_core::{Error, Native};
+use jaq_json::{Num, Val};
+
+use super::metering::Metered;
+
+pub(super) fn function() -> Fun<Metered> {
+    let run = Native::<Metered>::new(|(mut context, _)| {
+        let [time, fields, tags, measurement] = [(); 4].map(|()| context.pop_var());
+        bome(
+            line(&measurement, &tags, &fields, &time)
+                .map(Val::from)
+                .map_err(|why| Error::str(format!("influx: {why}"))),
+        )
+    });
+    ("influx", v(4), run)
+}
+
+fn line(measurement: &Val, tags: &Val, fields: &Val, time: &Val) -> Result<String, String> {
+    let (Val::Obj(tags), Val::Obj(fields), Val::Num(time)) = (tags, fields, time) else {
+        return Err("it takes a name, an object of tags, an object of fields, and a time".to_owned());
+    };
+    let mut line = name(measurement, ", ")?;
+    if line.is_empty() || line.starts_with('#') {
+        return Err("the measurement is empty or begins with #".to_owned());
+    }
+    for (key, value) in tags.iter().filter(|(_, value)| **value != Val::Null && !text(value).is_empty()) {
+        line += &format!(",{}={}", name(key, ",= ")?, name(value, ",= ")?);
+    }
+    let mut separator = ' ';
+    for (key, value) in fields.iter() {
+        let value = match value {
+            Val::Null => continue,
+            Val::Num(Num::Float(number)) if !number.is_finite() => {
+                return Err(format!("the field {key} is {value}"));
+            }
+            Val::Num(_) | Val::Bool(_) => value.to_string(),
+            _ => format!("\"{}\"", text(value).replace('\\', "\\\\").replace('"', "\\\"")),
+        };
+        line += &format!("{}{}={value}", std::mem::replace(&mut separator, ','), name(key, ",= ")?);
+    }
+    if separator == ' ' { Err("all fields are null".to_owned()) } else { Ok(format!("{line} {time}")) }
+}
+
+/// A name or the value of a tag. The protocol has no escape for a backslash or the end of a line there.
+fn name(value: &Val, special: &str) -> Result<String, String> {
+    let text = text(value);
+    if text.contains(|letter: char| letter == '\\' || letter.is_control()) {
+        return Err(format!("{value} has a backslash or a control character"));
+    }
+    Ok(text
+        .chars()
+        .flat_map(|letter| special.contains(letter).then_some('\\').into_iter().chain([letter]))
+        .collect())
+}
+
+fn text(value: &Val) -> String {
+    match value {
+        Val::TStr(bytes) => String::from_utf8_lossy(bytes).into_owned(),
+        other => other.to_string(),
+    }
+}

@@ -1,0 +1,295 @@
+//! Bounds for jq, whose interpreter has none. A program and jq's own definitions are rewritten to call a meter at each step. The meter
+//! ends the run when its time, memory or stack is used up. No `try` can catch that.
+
+use std::cell::Cell;
+
+use jaq_core::box_iter::box_once;
+use jaq_core::data::HasLut;
+use jaq_core::load::lex::StrPart;
+use jaq_core::load::parse::{BinaryOp, Def, Pattern, Term};
+use jaq_core::native::{Fun, v};
+use jaq_core::ops::Math;
+use jaq_core::path::{Part, Path};
+use jaq_core::{DataT, Exn, Lut, Native, ValX};
+use jaq_json::{Num, Val};
+
+use super::json::DEEPEST;
+
+/// The budget of one run. A unit is about one byte that is allocated or read.
+pub(super) const BUDGET: usize = 64 << 20;
+/// The cost of a step: half a million of them take about a tenth of a second.
+const STEP: usize = 128;
+/// The memory of a value without its content.
+const VALUE: usize = 16;
+/// What a search costs for each byte of its input at least: each match is an object.
+const SEARCH: usize = 64;
+/// Most bits of an integer. A product takes the square of that.
+const LONGEST_INTEGER: u64 = 4096;
+/// Most bytes of stack for one run: a quarter of a thread's.
+const STACK: usize = 512 << 10;
+
+/// Native functions whose first argument is searched in their input.
+const SEARCHES: [&str; 5] = ["contains", "indices", "matches", "split_matches", "split_"];
+/// Native functions that do not read their input as a whole, and build nothing.
+const CHEAP: [&str; 8] = ["first", "last", "limit", "skip", "range", "length", "has", "error_empty"];
+
+type Tree<'s> = Term<&'s str>;
+
+/// The types of a run.
+pub(super) struct Metered;
+
+impl DataT for Metered {
+    type V<'a> = Val;
+    type Data<'a> = &'a Meter<'a>;
+}
+
+/// What one run has left.
+pub(super) struct Meter<'a> {
+    lut: &'a Lut<Metered>,
+    left: Cell<usize>,
+    /// An address near the beginning of the run's stack.
+    stack: usize,
+}
+
+impl<'a> HasLut<'a, Metered> for &'a Meter<'a> {
+    fn lut(&self) -> &'a Lut<Metered> {
+        self.lut
+    }
+}
+
+impl<'a> Meter<'a> {
+    pub(super) fn new(lut: &'a Lut<Metered>) -> Self {
+        Self { lut, left: Cell::new(BUDGET), stack: stack_address() }
+    }
+
+    fn charge<'e>(&self, cost: usize) -> Result<(), Exn<'e, Val>> {
+        let left = self.left.get().checked_sub(cost).filter(|_| self.stack.abs_diff(stack_address()) < STACK);
+        self.left.set(left.unwrap_or(0));
+        left.map(drop).ok_or_else(|| Exn::halt(0))
+    }
+
+    /// Charges the whole size of a value, shared parts included. Returns that size.
+    pub(super) fn weigh<'e>(&self, value: &Val) -> Result<usize, Exn<'e, Val>> {
+        let mut left = self.left.get();
+        let size = take_size(value, &mut left, 0).map_or(usize::MAX, |()| self.left.get() - left);
+        self.charge(size).map(|()| size)
+    }
+
+    fn multiply<'e>(&self, left: Val, right: Val) -> ValX<'e, Val> {
+        if let (Val::TStr(text) | Val::BStr(text), Val::Num(times))
+        | (Val::Num(times), Val::TStr(text) | Val::BStr(text)) = (&left, &right)
+        {
+            self.charge(times.as_isize().map_or(usize::MAX, isize::unsigned_abs).saturating_mul(text.len()))?;
+        }
+        Ok((left * right)?)
+    }
+}
+
+#[inline(never)]
+fn stack_address() -> usize {
+    let local = 0_u8;
+    std::ptr::from_ref(std::hint::black_box(&local)).addr()
+}
+
+/// `None` if the value is larger than what is left, or too deep.
+fn take_size(value: &Val, left: &mut usize, depth: usize) -> Option<()> {
+    let content = match value {
+        _ if depth > DEEPEST => return None,
+        Val::Num(Num::BigInt(number)) if number.bits() > LONGEST_INTEGER => return None,
+        Val::Num(Num::BigInt(number)) => usize::try_from(number.bits()).ok()?,
+        Val::Num(Num::Dec(text)) => text.len(),
+        Val::TStr(text) | Val::BStr(text) => text.len(),
+        _ => 0,
+    };
+    *left = left.checked_sub(VALUE + content)?;
+    match value {
+        Val::Arr(items) => items.iter().try_for_each(|item| take_size(item, left, depth + 1)),
+        Val::Obj(fields) => {
+            fields.iter().flat_map(<[_; 2]>::from).try_for_each(|item| take_size(item, left, depth + 1))
+        }
+        _ => Some(()),
+    }
+}
+
+/// The functions that rewritten programs call. No program can name them.
+pub(super) fn functions() -> [Fun<Metered>; 4] {
+    // They pass their input on, also as a path and in an update.
+    macro_rules! passing {
+        ($charge:expr) => {
+            Native::<Metered>::new(|(context, value)| {
+                box_once($charge(*context.data(), &value).map(|_| value))
+            })
+            .with_paths(|(context, found)| box_once($charge(*context.data(), &found.0).map(|_| found)))
+            .with_update(|(context, value), update| match $charge(*context.data(), &value) {
+                Ok(_) => update(value),
+                Err(end) => box_once(Err(end)),
+            })
+        };
+    }
+    fn step<'e>(meter: &Meter<'_>, _: &Val) -> Result<(), Exn<'e, Val>> {
+        meter.charge(STEP)
+    }
+    let multiply = Native::<Metered>::new(|(mut context, _)| {
+        let (right, left) = (context.pop_var(), context.pop_var());
+        box_once(context.data().multiply(left, right))
+    });
+    let search = Native::<Metered>::new(|(mut context, input)| {
+        let (wanted, meter) = (context.pop_var(), *context.data());
+        let cost = meter
+            .weigh(&input)
+            .and_then(|size| Ok(size.saturating_mul(SEARCH.max(meter.weigh(&wanted)? / VALUE))));
+        box_once(cost.and_then(|cost| meter.charge(cost)).map(|()| wanted))
+    });
+    [
+        ("!step", v(0), passing!(step)),
+        ("!weigh", v(0), passing!(Meter::weigh)),
+        ("!multiply", v(2), multiply),
+        ("!search", v(1), search),
+    ]
+}
+
+/// Rewrites programs. It has the names of the native functions.
+pub(super) struct Rewriter(pub(super) Vec<(&'static str, usize)>);
+
+fn call<'s>(name: &'s str) -> Tree<'s> {
+    Term::Call(name, Vec::new())
+}
+
+fn pipe<'s>(first: Tree<'s>, then: Tree<'s>) -> Tree<'s> {
+    Term::BinOp(first.into(), BinaryOp::Pipe(None), then.into())
+}
+
+fn weighed(term: Tree<'_>) -> Tree<'_> {
+    if is_constant(&term) { term } else { pipe(term, call("!weigh")) }
+}
+
+fn stepped(term: Tree<'_>) -> Tree<'_> {
+    pipe(term, call("!step"))
+}
+
+fn is_constant(term: &Tree<'_>) -> bool {
+    match term {
+        Term::Num(_) | Term::Arr(None) => true,
+        Term::Obj(fields) => fields.is_empty(),
+        Term::Str(_, parts) => !parts.iter().any(|part| matches!(part, StrPart::Term(_))),
+        Term::Call(name, arguments) => arguments.is_empty() && ["null", "true", "false"].contains(name),
+        _ => false,
+    }
+}
+
+impl Rewriter {
+    pub(super) fn definition<'s>(&self, Def { name, args, body }: Def<&'s str>) -> Def<&'s str> {
+        // The step is in front, so that a call at the end stays a tail call.
+        Def { name, args, body: pipe(call("!step"), self.term(body)) }
+    }
+
+    fn term<'s>(&self, term: Tree<'s>) -> Tree<'s> {
+        let inner = |term: Box<Tree<'s>>| Box::new(self.term(*term));
+        let all = |terms: Vec<Tree<'s>>| terms.into_iter().map(|term| self.term(term)).collect();
+        match term {
+            Term::Id | Term::Num(_) | Term::Var(_) | Term::Break(_) => term,
+            Term::Recurse => stepped(term),
+            Term::Str(format, parts) => {
+                let part = |part| {
+                    if let StrPart::Term(term) = part {
+                        StrPart::Term(weighed(self.term(term)))
+                    } else {
+                        part
+                    }
+                };
+                weighed(Term::Str(format, parts.into_iter().map(part).collect()))
+            }
+            Term::Arr(items) => weighed(Term::Arr(items.map(inner))),
+            Term::Obj(fields) => weighed(Term::Obj(
+                fields
+                    .into_iter()
+                    .map(|(key, value)| (self.term(key), value.map(|value| self.term(value))))
+                    .collect(),
+            )),
+            Term::Neg(term) => Term::Neg(inner(term)),
+            Term::BinOp(left, operator, right) => self.operation(*left, operator, *right),
+            Term::Label(name, term) => Term::Label(name, inner(term)),
+            Term::Fold(kind, items, pattern, steps) => {
+                Term::Fold(kind, inner(items), self.pattern(pattern), all(steps))
+            }
+            // Catching an error prints the values in it.
+            Term::TryCatch(term, catch) => {
+                let catch = catch.map_or_else(|| call("empty"), |catch| self.term(*catch));
+                Term::TryCatch(inner(term), Some(pipe(call("!weigh"), catch).into()))
+            }
+            Term::IfThenElse(branches, last) => Term::IfThenElse(
+                branches
+                    .into_iter()
+                    .map(|(condition, then)| (self.term(condition), self.term(then)))
+                    .collect(),
+                last.map(inner),
+            ),
+            Term::Def(definitions, term) => Term::Def(
+                definitions.into_iter().map(|definition| self.definition(definition)).collect(),
+                inner(term),
+            ),
+            Term::Call(name, arguments) => self.call(name, all(arguments)),
+            Term::Path(start, Path(parts)) => {
+                parts.into_iter().fold(self.term(*start), |before, (part, optional)| {
+                    let index = |term| weighed(self.term(term));
+                    let path = |part| Term::Path(before.into(), Path(vec![(part, optional)]));
+                    match part {
+                        Part::Index(term) => path(Part::Index(index(term))),
+                        Part::Range(None, None) => stepped(path(Part::Range(None, None))),
+                        Part::Range(from, to) => weighed(path(Part::Range(from.map(index), to.map(index)))),
+                    }
+                })
+            }
+        }
+    }
+
+    fn call<'s>(&self, name: &'s str, mut arguments: Vec<Tree<'s>>) -> Tree<'s> {
+        if !self.0.iter().any(|(native, count)| *native == name && *count == arguments.len()) {
+            return Term::Call(name, arguments);
+        }
+        if CHEAP.contains(&name) {
+            return stepped(Term::Call(name, arguments));
+        }
+        if let Some(first) = arguments.first_mut().filter(|_| SEARCHES.contains(&name)) {
+            *first = Term::Call("!search", vec![std::mem::take(first)]);
+        }
+        pipe(call("!weigh"), weighed(stepped(Term::Call(name, arguments))))
+    }
+
+    fn operation<'s>(&self, left: Tree<'s>, operator: BinaryOp<&'s str>, right: Tree<'s>) -> Tree<'s> {
+        if let BinaryOp::UpdateMath(math) = operator {
+            let change = Term::BinOp(Term::Id.into(), BinaryOp::Math(math), Term::Var("$!right").into());
+            let update = Term::BinOp(left.into(), BinaryOp::Update, change.into());
+            return self.operation(right, BinaryOp::Pipe(Some(Pattern::Var("$!right"))), update);
+        }
+        let is_cheap = is_constant(&left) || is_constant(&right);
+        let (left, right) = (self.term(left), self.term(right));
+        let plain =
+            |left: Tree<'s>, operator, right: Tree<'s>| Term::BinOp(left.into(), operator, right.into());
+        match operator {
+            BinaryOp::Pipe(pattern) => {
+                plain(left, BinaryOp::Pipe(pattern.map(|pattern| self.pattern(pattern))), right)
+            }
+            BinaryOp::Comma => plain(stepped(left), operator, right),
+            BinaryOp::Cmp(_) if !is_cheap => plain(weighed(left), operator, right),
+            BinaryOp::Alt | BinaryOp::Or | BinaryOp::And | BinaryOp::Cmp(_) => plain(left, operator, right),
+            BinaryOp::Math(Math::Mul) => weighed(Term::Call("!multiply", vec![left, right])),
+            BinaryOp::Math(Math::Sub | Math::Div) => weighed(plain(weighed(left), operator, weighed(right))),
+            BinaryOp::Math(_)
+            | BinaryOp::Assign
+            | BinaryOp::Update
+            | BinaryOp::UpdateMath(_)
+            | BinaryOp::UpdateAlt => weighed(plain(left, operator, right)),
+        }
+    }
+
+    fn pattern<'s>(&self, pattern: Pattern<&'s str>) -> Pattern<&'s str> {
+        match pattern {
+            Pattern::Var(_) => pattern,
+            Pattern::Arr(items) => Pattern::Arr(items.into_iter().map(|item| self.pattern(item)).collect()),
+            Pattern::Obj(fields) => Pattern::Obj(
+                fields.into_iter().map(|(key, item)| (self.term(key), self.pattern(item))).collect(),
+            ),
+        }
+    }
+}

@@ -1,0 +1,97 @@
+//! Text with fields in braces: `plant.{topic.2}`.
+
+use super::{Field, Part};
+
+/// Text with fields.
+#[derive(Clone, Debug)]
+pub struct Template {
+    first: String,
+    rest: Vec<Slot>,
+}
+
+#[derive(Clone, Debug)]
+struct Slot {
+    name: String,
+    field: Field,
+    /// The text behind it.
+    behind: String,
+}
+
+impl Template {
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+        let literal = |rest: &str| rest.find('{').unwrap_or(rest.len());
+        let (first, mut rest) = text.split_at(literal(text));
+        let mut template = Self::plain(first);
+        while !rest.is_empty() {
+            let end = closing(rest).ok_or_else(|| format!("{text:?} has a `{{` without a `}}`"))?;
+            let (name, after) = (&rest[1..end], &rest[end + 1..]);
+            let behind;
+            (behind, rest) = after.split_at(literal(after));
+            template.rest.push(Slot {
+                name: name.to_owned(),
+                field: Field::parse(name)?,
+                behind: behind.to_owned(),
+            });
+        }
+        Ok(template)
+    }
+
+    pub(crate) fn plain(text: &str) -> Self {
+        Self { first: text.to_owned(), rest: Vec::new() }
+    }
+
+    /// The text, if it has no fields.
+    #[must_use]
+    pub fn constant(&self) -> Option<&str> {
+        self.rest.is_empty().then_some(&self.first)
+    }
+
+    pub(crate) fn texts(&self) -> impl Iterator<Item = &str> {
+        [self.first.as_str()].into_iter().chain(self.rest.iter().map(|slot| slot.behind.as_str()))
+    }
+
+    /// The text for a part. A field that it lacks is empty, and each value passes `escape`.
+    pub(crate) fn fill(&self, part: &Part<'_>, escape: impl Fn(String) -> String) -> Result<String, String> {
+        self.join(|slot| match slot.field.read(part) {
+            Err(why) if matches!(slot.field, Field::Jq(_)) => Err(why),
+            value => Ok(escape(value.ok().and_then(super::FieldValue::into_text).unwrap_or_default())),
+        })
+    }
+
+    /// The same for a text that needs all of its fields.
+    pub(crate) fn fill_all(
+        &self,
+        part: &Part<'_>,
+        escape: impl Fn(&Field, String) -> Result<String, String>,
+    ) -> Result<String, String> {
+        self.join(|slot| {
+            escape(&slot.field, slot.field.read(part)?.into_text().ok_or("the message lacks it")?)
+        })
+    }
+
+    fn join(&self, value: impl Fn(&Slot) -> Result<String, String>) -> Result<String, String> {
+        let mut text = self.first.clone();
+        for slot in &self.rest {
+            text += &value(slot).map_err(|why| format!("{{{}}}: {why}", slot.name))?;
+            text += &slot.behind;
+        }
+        Ok(text)
+    }
+}
+
+/// The place of the brace that closes the one at the start. jq has braces and strings of its own.
+fn closing(text: &str) -> Option<usize> {
+    let (mut depth, mut is_quoted, mut is_escaped) = (0, false, false);
+    let end = text.bytes().position(|byte| {
+        match byte {
+            _ if std::mem::take(&mut is_escaped) => {}
+            b'\\' => is_escaped = is_quoted,
+            b'"' => is_quoted = !is_quoted,
+            b'{' if !is_quoted => depth += 1,
+            b'}' if !is_quoted => depth -= 1,
+            _ => {}
+        }
+        depth == 0
+    });
+    end.or_else(|| text.find('}'))
+}
