@@ -18,10 +18,16 @@ pub(crate) enum Failure {
     Target(String),
     /// The same, and the target has said for how long.
     Busy(String, Duration),
-    /// The target has stored nothing of a batch, because of the content of a record.
-    Content(String),
-    /// The same, or the target takes no record at all: its answer does not say which.
-    Doubtful(String),
+}
+
+impl Failure {
+    /// The failure in words.
+    pub(crate) fn into_text(self) -> String {
+        match self {
+            Self::Lost => "another node has taken the link".to_owned(),
+            Self::Target(why) | Self::Busy(why, _) => why,
+        }
+    }
 }
 
 impl From<LinkLost> for Failure {
@@ -54,17 +60,30 @@ pub(crate) fn explained(error: &(dyn Error + 'static)) -> Failure {
             text = format!("{text}: {cause}");
         }
     }
+    Failure::Target(with_remedy(text))
+}
+
+pub(crate) fn with_remedy(text: String) -> String {
     let remedies = [
         ("UnknownIssuer", "name the authority that signed its certificate with --authority-secret"),
-        ("not valid for name", "use a host name that its certificate has"),
+        (
+            "not valid for name",
+            "use a host name that its certificate has, or sslmode=verify-ca or --no-host-check",
+        ),
+        (
+            "certificate verify failed",
+            "name the authority that signed its certificate with --authority-secret, and check the host name",
+        ),
+        ("SASL authentication error", "check the user, the password and ?sasl= in the URL"),
         ("CertificateRequired", "give the link a certificate with --certificate-secret and --key-secret"),
         ("InvalidContentType", "this port does not speak TLS"),
         ("Connection refused", "check the host and the port, and that the server runs"),
         ("failed to lookup", "check the host name"),
+        ("Failed to resolve", "check the host name"),
         ("password missing", "name it with --password-secret"),
     ];
     match remedies.iter().find(|(sign, _)| text.contains(sign)) {
-        Some((_, remedy)) => Failure::Target(format!("{text}; {remedy}")),
-        None => Failure::Target(text),
+        Some((_, remedy)) => format!("{text}; {remedy}"),
+        None => text,
     }
 }

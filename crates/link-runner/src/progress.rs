@@ -4,11 +4,10 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use quartet_link::one_line;
 
 /// The rate is the average of about this time.
 const RATE_SPAN: Duration = Duration::from_secs(10);
-/// Most characters of an error, which may quote a message or the target's answer.
-const LONGEST_ERROR: usize = 500;
 /// A failure that lasts, and refused messages, are logged once in this time.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -31,7 +30,9 @@ pub struct ProgressReport {
     pub state: RunnerState,
     /// Messages that have arrived.
     pub carried: u64,
-    /// Messages that were refused for good.
+    /// Messages that the definition has left out.
+    pub filtered: u64,
+    /// Messages that were refused.
     pub refused: u64,
     /// Attempts that have failed.
     pub failures: u64,
@@ -54,6 +55,8 @@ struct Tally {
     /// Messages carried in each of the last seconds.
     seconds: VecDeque<(Instant, u64)>,
     logged_at: Option<Instant>,
+    /// Messages stand still, although the attempt goes on.
+    is_stalled: bool,
 }
 
 impl LinkProgress {
@@ -70,6 +73,7 @@ impl LinkProgress {
         let mut recent = tally.seconds.iter().filter(|(at, _)| at.elapsed() < RATE_SPAN).peekable();
         let span = recent.peek().map_or(1.0, |(at, _)| at.elapsed().as_secs_f64().max(1.0));
         ProgressReport {
+            state: if tally.is_stalled { RunnerState::Failing } else { tally.report.state },
             rate: recent.map(|(_, count)| count).sum::<u64>() as f64 / span,
             ..tally.report.clone()
         }
@@ -89,7 +93,20 @@ impl LinkProgress {
         }
     }
 
-    /// A message is refused for good.
+    pub(crate) fn filtered(&self, count: u64) {
+        self.tally.lock().report.filtered += count;
+    }
+
+    /// Messages stand still for this reason while the attempt goes on; with `None` they move again.
+    pub(crate) fn stalled(&self, why: Option<&str>) {
+        let mut tally = self.tally.lock();
+        let is_new = !std::mem::replace(&mut tally.is_stalled, why.is_some());
+        if let Some(error) = why.and_then(|why| tally.note(why, is_new)) {
+            tracing::warn!(link = self.link, error, "link makes no progress");
+        }
+    }
+
+    /// A message is refused.
     pub(crate) fn refused(&self, why: &str) {
         let mut tally = self.tally.lock();
         tally.report.refused += 1;
@@ -110,6 +127,7 @@ impl LinkProgress {
     pub fn failed(&self, why: &str) {
         let mut tally = self.tally.lock();
         tally.report.failures += 1;
+        tally.is_stalled = false;
         let is_new = std::mem::replace(&mut tally.report.state, RunnerState::Failing) != RunnerState::Failing
             || tally.report.last_error.as_ref().is_none_or(|(last, _)| *last != one_line(why));
         if let Some(error) = tally.note(why, is_new) {
@@ -128,8 +146,4 @@ impl Tally {
             error
         })
     }
-}
-
-pub(crate) fn one_line(text: &str) -> String {
-    text.chars().take(LONGEST_ERROR).map(|letter| if letter.is_control() { ' ' } else { letter }).collect()
 }

@@ -1,8 +1,9 @@
 //! What a runner needs of its node.
 
 use futures::future::BoxFuture;
-use quartet_broker::{Ack, LinkView};
-use quartet_link::{BridgeCommand, SessionEvent};
+use quartet_broker::{Ack, LinkView, RelayStep, Relayed};
+use quartet_link::SessionEvent;
+use quartet_link::mqtt::BridgeCommand;
 use quartet_packet::{PacketId, PublishProperties, Topic};
 
 /// This runner does not own the link any more.
@@ -29,6 +30,12 @@ pub trait LinkSession: Send {
     /// # Errors
     /// The rule that it breaks.
     fn check(&self, topic: &Topic, properties: &PublishProperties) -> Result<(), String>;
+
+    /// Whether the cluster knows [`relay`](Self::relay). During an upgrade from 0.3.0 it does not.
+    fn can_relay(&self) -> bool;
+
+    /// Proposes steps, and waits until the log has decided on them.
+    fn relay(&mut self, steps: Vec<RelayStep>) -> BoxFuture<'_, Result<Relayed, LinkLost>>;
 
     /// Proposes acknowledgements that have no answer.
     fn acknowledge(&mut self, acks: Vec<Ack>);

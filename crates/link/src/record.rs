@@ -3,8 +3,17 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use quartet_broker::{Ack, AckKind, LinkDelivery, Message};
-use quartet_packet::ReasonCode;
+use quartet_broker::{Ack, AckKind, LinkDelivery, Message, MessageHandle, ServerPacket, Timestamp};
+use quartet_packet::{PacketId, ReasonCode};
+
+/// What a link's session gives to its runner.
+#[derive(Clone, Debug)]
+pub enum SessionEvent {
+    /// A message for the target.
+    Record(Record),
+    /// The answer to a command.
+    Answer(ServerPacket),
+}
 
 /// A message with its position and time.
 #[derive(Clone, Debug)]
@@ -16,6 +25,16 @@ pub struct Record {
 }
 
 impl Record {
+    /// A record that is in no session: one from Kafka, or for a test.
+    #[must_use]
+    pub fn outside(position: u64, time: Timestamp, message: Message) -> Self {
+        let (handle, packet_id, message_expiry) = (MessageHandle(0), PacketId::MIN, message.message_expiry);
+        Self {
+            delivery: LinkDelivery { handle, packet_id, position, time, dup: false, message_expiry },
+            message: message.into(),
+        }
+    }
+
     /// Its position in the link's stream.
     #[must_use]
     pub fn position(&self) -> u64 {

@@ -1,0 +1,113 @@
+//! Moves messages inside the cluster, in commands of a bounded size.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use quartet_broker::{Limit, RelaySource, RelayStep};
+use quartet_link::{Record, Refusal, RefusedMessage, SessionEvent};
+
+use crate::{LinkLost, LinkProgress, LinkSession};
+
+/// A command ends with the step that reaches so many messages or bytes: its entry delays clients.
+const COMMAND_MESSAGES: usize = 256;
+const COMMAND_BYTES: u64 = 512 << 10;
+
+/// A step that a limit has refused is proposed again after this time.
+const WAIT_FOR_ROOM: Duration = Duration::from_millis(200);
+
+/// Most refused messages that a retry holds at once.
+const RETRY_WINDOW: u16 = 512;
+
+/// A retry waits so long for its next messages, which may come from disk.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Takes the first steps. Returns the limit that refuses the next one, if any.
+async fn relay_some(
+    session: &mut dyn LinkSession,
+    steps: &mut VecDeque<RelayStep>,
+) -> Result<Option<Limit>, LinkLost> {
+    let (mut messages, mut bytes) = (0, 0);
+    let has_room = |step: &&RelayStep| {
+        let has_room = messages < COMMAND_MESSAGES && bytes < COMMAND_BYTES;
+        messages += step.messages.len().max(1);
+        bytes += step.messages.iter().map(|message| u64::from(message.size())).sum::<u64>();
+        has_room
+    };
+    let relayed = session.relay(steps.iter().take_while(has_room).cloned().collect()).await?;
+    steps.drain(..relayed.steps as usize);
+    Ok(relayed.limit)
+}
+
+/// Takes all steps, in order. It waits for room as long as that takes, and the link says so meanwhile.
+pub(crate) async fn relay_all(
+    session: &mut dyn LinkSession,
+    progress: &LinkProgress,
+    steps: Vec<RelayStep>,
+) -> Result<(), LinkLost> {
+    let (mut steps, mut is_stalled) = (VecDeque::from(steps), false);
+    while !steps.is_empty() {
+        if let Some(limit) = relay_some(session, &mut steps).await? {
+            progress.stalled(Some(&no_room(limit)));
+            is_stalled = true;
+            tokio::time::sleep(WAIT_FOR_ROOM).await;
+        }
+    }
+    if is_stalled {
+        progress.stalled(None);
+    }
+    Ok(())
+}
+
+fn no_room(limit: Limit) -> String {
+    format!(
+        "this cluster has no room for the link's next message (the limit {}); see quartet backlog show",
+        limit.name()
+    )
+}
+
+/// Commits records to the link's refused messages. They stay in flight.
+pub(crate) async fn set_aside(
+    session: &mut dyn LinkSession,
+    progress: &LinkProgress,
+    records: &[(Record, Refusal)],
+) -> Result<(), LinkLost> {
+    if session.can_relay() {
+        let steps = records
+            .iter()
+            .map(|(record, refusal)| refusal.step(record, RelaySource::Position(record.position())));
+        relay_all(session, progress, steps.collect()).await?;
+    }
+    records.iter().for_each(|(record, refusal)| progress.refused(&refusal.text(record)));
+    Ok(())
+}
+
+/// Gives up to `most` refused messages back to their link, the oldest first. `session` is that of the refused messages. Returns their
+/// number, and why it has stopped early, if so.
+pub async fn retry(session: &mut dyn LinkSession, most: u64) -> (u64, Option<String>) {
+    let mut done = 0;
+    let work = async {
+        let lost = |LinkLost| "another operator retries or clears them at the same time".to_owned();
+        let view = session.view().map_err(lost)?;
+        let wanted = most.min(view.queued + view.inflight);
+        session.take(RETRY_WINDOW.min(wanted.try_into().unwrap_or(u16::MAX))).await.map_err(lost)?;
+        while done < wanted {
+            let events = tokio::time::timeout(RETRY_TIMEOUT, session.receive()).await;
+            let events = events
+                .map_err(|_| "the next messages have not come from the disk; try again")?
+                .map_err(lost)?;
+            let step = |event| {
+                if let SessionEvent::Record(stored) = event { RefusedMessage::retry(&stored) } else { None }
+            };
+            let mut steps: VecDeque<_> =
+                events.into_iter().filter_map(step).take((wanted - done) as usize).collect();
+            while let before @ 1.. = steps.len() {
+                let limit = relay_some(session, &mut steps).await.map_err(lost)?;
+                done += (before - steps.len()) as u64;
+                limit.map_or(Ok(()), |limit| Err(no_room(limit)))?;
+            }
+        }
+        Ok::<_, String>(())
+    };
+    let stopped = work.await.err();
+    (done, stopped)
+}

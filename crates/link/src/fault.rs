@@ -1,0 +1,141 @@
+//! Whose fault it is when a target rejects a message. Its answer does not tell: a missing partition and a bad value can have one code.
+//!
+//! So a rejected message is only a *suspect*. It is at fault once a later message has succeeded, and it has failed again after that.
+//! While all messages fail, the target is at fault, and they wait.
+
+use std::collections::BTreeMap;
+
+use quartet_broker::{Weakness, Weaknesses};
+
+use crate::{Refusal, RefusalReason};
+
+/// Suspects in a row after which a link pauses, so that a broken target is not flooded.
+const FIRST_PATIENCE: usize = 8;
+/// The patience doubles with each pause, up to 256. An operator has to skip a longer run of bad messages.
+const DOUBLINGS: u32 = 5;
+
+/// A target has not taken a message.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Rejection {
+    /// What it has answered.
+    pub answer: String,
+    /// What that suggests.
+    pub hint: Hint,
+}
+
+/// What an answer suggests. It decides how soon the rule is applied.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Hint {
+    /// The target, as with this status of HTTP. The batch is first repeated unchanged.
+    Target(u16),
+    /// Either.
+    Open,
+    /// The message: a value does not fit its column, or the topic is denied. If no later message comes, one such message is set aside
+    /// without a witness. The next one is not, until a message has succeeded.
+    Message,
+}
+
+impl Rejection {
+    /// One with this hint.
+    pub fn new(hint: Hint, answer: impl Into<String>) -> Self {
+        Self { answer: answer.into(), hint }
+    }
+
+    pub(crate) fn into_refusal(self) -> Refusal {
+        Refusal::new(RefusalReason::Refused, &self.answer)
+    }
+}
+
+/// The suspects, by position. The window of the link's session bounds them.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Suspects {
+    waiting: BTreeMap<u64, Rejection>,
+    /// A later message has succeeded, so these get their last try.
+    witnessed: BTreeMap<u64, Rejection>,
+    /// Pauses since the last success.
+    pauses: u32,
+    /// Whether a message was set aside without a witness since the last success.
+    has_guessed: bool,
+    pub(crate) weaknesses: Weaknesses,
+}
+
+impl Suspects {
+    /// A message has failed alone. Returns the verdict if it is at fault.
+    pub(crate) fn rejected(&mut self, position: u64, rejection: Rejection) -> Option<Refusal> {
+        if self.witnessed.remove(&position).is_some() || self.weaknesses.has(Weakness::BlamedWithoutWitness) {
+            return Some(rejection.into_refusal());
+        }
+        self.waiting.insert(position, rejection);
+        None
+    }
+
+    /// A message has succeeded. Returns whether earlier ones get their last try now.
+    pub(crate) fn succeeded(&mut self, position: u64) -> bool {
+        (self.pauses, self.has_guessed) = (0, false);
+        self.forget(position);
+        if self.waiting.first_key_value().is_none_or(|(first, _)| *first > position) {
+            return false;
+        }
+        let later = self.waiting.split_off(&position);
+        self.witnessed.extend(std::mem::replace(&mut self.waiting, later));
+        true
+    }
+
+    pub(crate) fn forget(&mut self, position: u64) {
+        self.waiting.remove(&position);
+        self.witnessed.remove(&position);
+    }
+
+    /// Whether this message waits for a witness, and must not be sent.
+    pub(crate) fn waits(&self, position: u64) -> bool {
+        self.waiting.contains_key(&position)
+    }
+
+    pub(crate) fn has_last_try(&self, position: u64) -> bool {
+        self.witnessed.contains_key(&position)
+    }
+
+    /// The first one that waits for a witness.
+    pub(crate) fn first(&self) -> Option<(u64, &Rejection)> {
+        self.waiting.first_key_value().map(|(position, rejection)| (*position, rejection))
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.waiting.len()
+    }
+
+    /// How many failures in a row are tried before a pause.
+    pub(crate) fn patience(&self) -> usize {
+        FIRST_PATIENCE << self.pauses.min(DOUBLINGS)
+    }
+
+    /// No later message has come. Returns the only suspect, if [its hint](Hint::Message) lets it be set aside.
+    pub(crate) fn guess(&mut self) -> Option<(u64, Refusal)> {
+        let is_alone =
+            self.len() == 1 && self.first().is_some_and(|(_, rejection)| rejection.hint == Hint::Message);
+        if !is_alone || std::mem::replace(&mut self.has_guessed, true) {
+            return None;
+        }
+        self.waiting.pop_first().map(|(position, rejection)| (position, rejection.into_refusal()))
+    }
+
+    /// The target is at fault for now. All messages are tried again, in their order.
+    pub(crate) fn pause(&mut self) {
+        self.pauses += u32::from(!self.waiting.is_empty());
+        self.waiting.clear();
+        self.witnessed.clear();
+    }
+
+    /// Why the link stands still, if it has suspects.
+    pub(crate) fn explain(&self) -> Option<String> {
+        let ((position, Rejection { answer, .. }), count) = (self.first()?, self.len());
+        let others = if count == 1 {
+            "no later message has come".to_owned()
+        } else {
+            format!("all {count} messages that were tried fail")
+        };
+        Some(format!(
+            "{answer} (position {position}), and {others}; mend the target, or pass the message with quartet link skip"
+        ))
+    }
+}
