@@ -1,40 +1,44 @@
 //! PostgreSQL as a target. The table `quartet_links` has a row for each stream, with its position and its runner.
 //!
-//! A new runner locks that row, writes its own number into it, and reads the position. A batch is one statement: it moves the position if
-//! the row still names this runner, and inserts rows only if it did. So a runner that is still alive elsewhere writes nothing more, and
-//! one that is stopped holds no lock.
+//! A new runner writes its own number into that row, and reads the position. A batch is one transaction, whose last statement moves the
+//! position and fails if the row names another runner. So a runner that is still alive elsewhere commits nothing more.
+//!
+//! A pooler may give each transaction another connection. So no statement has a name, and all settings end with their transaction.
 
+mod connection;
 mod rows;
+mod statements;
 mod tables;
 
 use quartet_broker::LogIndex;
-use quartet_link::{PostgresPlan, Record, SslMode};
-use tokio_postgres::config::{self, TargetSessionAttrs};
-use tokio_postgres::types::ToSql;
-use tokio_postgres::{Client, Config, Error, Statement};
-use tokio_postgres_rustls::MakeRustlsConnect;
-use tokio_util::task::AbortOnDropHandle;
+use quartet_link::postgres::PostgresPlan;
+use quartet_link::{Answer, Fate, Hint, Record, Refusal, Rejection};
+use tokio_postgres::error::SqlState;
+use tokio_postgres::types::{ToSql, Type};
+use tokio_postgres::{Error, SimpleQueryMessage};
 
-use crate::batches::{BatchTarget, refusal};
-use crate::failure::{CONNECT_TIMEOUT, Failure, explained};
-use crate::{Runner, tls};
+use crate::Runner;
+use crate::batches::BatchTarget;
+use crate::failure::{Failure, explained};
+use connection::Connection;
 use rows::Rows;
-use tables::Tables;
+use tables::{Layout, Tables};
 
-/// A commit must be on disk before the session forgets its messages. The server gives up before the runner does, so that statements do
-/// not pile up there.
-const SESSION_SETTINGS: &str = "SELECT set_config('synchronous_commit', 'on', false) WHERE current_setting('synchronous_commit') = 'off';
-    SET statement_timeout = '25s'; SET lock_timeout = '10s'";
+/// After a row has failed, so many clean batches are still written row by row. A failed batch costs more than that.
+const CAREFUL_BATCHES: u32 = 4;
+
+/// The classes of errors that no row causes: the connection, the transaction, resources, locks, an operator, the system.
+const OF_THE_SERVER: [&str; 8] = ["08", "25", "40", "53", "55", "57", "58", "XX"];
 
 pub(crate) struct PostgresTarget<'a> {
-    client: Client,
-    _task: AbortOnDropHandle<Result<(), Error>>,
+    runner: &'a Runner,
+    connection: Connection,
     tables: Tables<'a>,
-    insert: Statement,
-    stream: &'a str,
+    layout: Layout,
     /// The entry in which this runner took the link. Later runners have higher ones.
-    runner: i64,
+    number: i64,
     position: i64,
+    careful_batches: u32,
 }
 
 impl<'a> PostgresTarget<'a> {
@@ -43,35 +47,45 @@ impl<'a> PostgresTarget<'a> {
         plan: &'a PostgresPlan,
         taken_at: LogIndex,
     ) -> Result<Self, Failure> {
-        let tls = MakeRustlsConnect::new(tls::config(runner, plan.ssl_mode == SslMode::VerifyFull)?);
-        let (client, connection) = settings(runner, plan)?.connect(tls).await?;
-        let task = AbortOnDropHandle::new(tokio::spawn(connection));
-        client.batch_execute(SESSION_SETTINGS).await?;
-        let tables = Tables::open(&client, plan).await?;
-        let insert = client.prepare(&tables.insert()).await?;
-        let number = taken_at.0.cast_signed();
-        let row = client.query_opt(&tables.claim(), &[&runner.stream, &runner.name, &number]).await?;
-        let position = row.ok_or_else(shut_out)?.try_get(0)?;
-        Ok(Self { client, _task: task, tables, insert, stream: &runner.stream, runner: number, position })
+        let mut connection = Connection::open(runner, plan).await?;
+        connection.begin().await?;
+        let tables = Tables::find(&connection.client, plan).await?;
+        tables.create(&connection.client).await?;
+        let (layout, number) = (tables.layout(&connection.client).await?, taken_at.0.cast_signed());
+        let parameters: [(&(dyn ToSql + Sync), _); 3] =
+            [(&runner.stream, Type::TEXT), (&runner.name, Type::TEXT), (&number, Type::INT8)];
+        let claimed = connection.client.query_typed(&statements::claim(&tables), &parameters).await?;
+        let position = claimed.first().ok_or_else(shut_out)?.try_get(0)?;
+        connection.client.batch_execute("COMMIT").await?;
+        connection.is_open = false;
+        Ok(Self { runner, connection, tables, layout, number, position, careful_batches: 0 })
     }
 
-    async fn commit(&mut self, rows: &Rows<'_>) -> Result<(), Failure> {
-        let mut parameters: Vec<&(dyn ToSql + Sync)> =
-            vec![&self.stream, &self.runner, &self.position, &rows.last_position];
-        parameters.extend(rows.parameters());
-        // `query` reads to the end of the answer, where a commit can still fail.
-        let moved = self.client.query(&self.insert, &parameters).await.map_err(|error| {
-            match error.as_db_error() {
-                // The statement is prepared, so this syntax error is in a value, as of `tsvector` or `ltree`.
-                Some(found) if found.code().code() == "42601" => Failure::Content(found.message().to_owned()),
-                _ => error.into(),
+    /// Writes rows, and returns those that have failed. `None` if the table is not as it was when they were made.
+    async fn insert(&mut self, rows: &Rows) -> Result<Option<Vec<(usize, Rejection)>>, Error> {
+        let (begin, parameters) = (self.connection.beginning(), rows.parameters());
+        let (client, is_careful) = (&self.connection.client, self.careful_batches > 0);
+        let (first, then) = match is_careful {
+            true => (statements::declare(&self.layout), statements::one_by_one(&self.tables, &self.layout)),
+            false => (
+                statements::insert_all(&self.tables, &self.layout),
+                "SET CONSTRAINTS ALL IMMEDIATE".to_owned(),
+            ),
+        };
+        // They are sent together. The INSERT keeps the table from changing before its columns are read.
+        let (begun, inserted, failed, columns) = futures::join!(
+            client.batch_execute(&begin),
+            client.query_typed(&first, &parameters),
+            client.simple_query(&then),
+            self.tables.fingerprint(client)
+        );
+        let failed = begun.and(inserted).and(failed)?.into_iter().filter_map(|message| match message {
+            SimpleQueryMessage::Row(row) => {
+                Some((row.get(0)?.parse().ok()?, rejection(row.get(1)?, row.get(2)?, row.get(3)?)))
             }
-        })?;
-        if moved.is_empty() {
-            return Err(shut_out());
-        }
-        self.position = rows.last_position;
-        Ok(())
+            _ => None,
+        });
+        Ok((columns? == self.layout.fingerprint).then(|| failed.collect()))
     }
 }
 
@@ -80,62 +94,125 @@ impl BatchTarget for PostgresTarget<'_> {
         Some(self.position.cast_unsigned())
     }
 
-    async fn write(&mut self, records: &[Record]) -> Result<Vec<(u64, String)>, Failure> {
-        let (mut rows, mut refused) = (Rows::new(self.tables.field_count()), Vec::new());
-        for record in records {
-            let values = self.tables.values(record);
-            refused.extend(values.as_ref().err().map(|why| (record.position(), refusal(record, why))));
-            rows.push(record, values);
-        }
-        self.commit(&rows).await.map(|()| refused)
-    }
-
-    async fn refuse(&mut self, record: &Record, why: &str) -> Result<(), Failure> {
-        let mut rows = Rows::new(self.tables.field_count());
-        rows.push(record, Err(why.to_owned()));
-        match self.commit(&rows).await {
-            // The database's encoding lacks one of its characters.
-            Err(Failure::Content(_)) => {
-                let (plain, mut rows) = (in_ascii(record), Rows::new(self.tables.field_count()));
-                rows.push(&plain, Err(why.escape_default().to_string()));
-                self.commit(&rows).await
+    async fn stage(&mut self, records: &[Record]) -> Result<Answer, Failure> {
+        // The caller's time-out ends this if the table never stops changing.
+        loop {
+            let (rows, mut fates) = Rows::of(&self.runner.plan.shape, &self.layout, records);
+            let error = match self.insert(&rows).await {
+                Ok(Some(failed)) => {
+                    self.careful_batches = if failed.is_empty() {
+                        self.careful_batches.saturating_sub(1)
+                    } else {
+                        CAREFUL_BATCHES
+                    };
+                    for (place, rejection) in failed {
+                        fates[place] = Fate::Rejected(rejection);
+                    }
+                    return Ok(Answer::Each(fates));
+                }
+                Ok(None) => None,
+                Err(error) => match error
+                    .as_db_error()
+                    .filter(|found| !OF_THE_SERVER.contains(&&found.code().code()[..2]))
+                {
+                    Some(found) => Some(rejection(
+                        found.code().code(),
+                        found.constraint().unwrap_or_default(),
+                        found.message(),
+                    )),
+                    None => return Err(error.into()),
+                },
+            };
+            self.undo().await?;
+            let layout = self.tables.layout(&self.connection.client).await?;
+            let has_changed =
+                std::mem::replace(&mut self.layout, layout).fingerprint != self.layout.fingerprint;
+            match error.filter(|_| !has_changed) {
+                // The database's encoding lacks a character, or the user may not use PL/pgSQL.
+                Some(rejection) if std::mem::take(&mut self.careful_batches) > 0 => {
+                    return Ok(Answer::Whole(fates.len(), rejection));
+                }
+                Some(_) => self.careful_batches = CAREFUL_BATCHES,
+                None => {}
             }
-            done => done,
         }
     }
+
+    async fn undo(&mut self) -> Result<(), Failure> {
+        if std::mem::take(&mut self.connection.is_open) {
+            self.connection.client.batch_execute("ROLLBACK").await?;
+        }
+        Ok(())
+    }
+
+    async fn commit(&mut self, until: u64, refused: &[(Record, Refusal)]) -> Result<(), Failure> {
+        self.connection.begin().await?;
+        let (until, notes) = (until.cast_signed(), Rows::of_refused(refused, self.connection.has_utf8));
+        let mut parameters = if refused.is_empty() { Vec::new() } else { notes.parameters() };
+        let statement = statements::finish(&self.tables, parameters.len());
+        let own: [(&(dyn ToSql + Sync), _); 4] = [
+            (&self.runner.stream, Type::TEXT),
+            (&self.number, Type::INT8),
+            (&self.position, Type::INT8),
+            (&until, Type::INT8),
+        ];
+        parameters.extend(own);
+        let client = &self.connection.client;
+        let (moved, committed) =
+            futures::join!(client.query_typed(&statement, &parameters), client.batch_execute("COMMIT"));
+        moved.map_err(|error| {
+            if error.code() == Some(&SqlState::DIVISION_BY_ZERO) { shut_out() } else { error.into() }
+        })?;
+        committed?;
+        (self.position, self.connection.is_open) = (until, false);
+        Ok(())
+    }
 }
 
-/// The record with an escaped topic, and without properties.
-fn in_ascii(record: &Record) -> Record {
-    let mut message = (*record.message).clone();
-    let topic: String = message.topic.as_str().escape_default().take(u16::MAX.into()).collect();
-    message.topic = topic.as_str().try_into().unwrap_or(message.topic);
-    message.properties = Default::default();
-    Record { message: message.into(), ..record.clone() }
+/// Checks the database and its tables without a change. Returns what it has found, and what each part of a record becomes.
+pub(crate) async fn try_out(
+    runner: &Runner,
+    plan: &PostgresPlan,
+    record: Option<&Record>,
+) -> Result<(String, Result<Vec<serde_json::Value>, String>), Failure> {
+    let mut connection = Connection::open(runner, plan).await?;
+    connection.begin().await?;
+    let client = &connection.client;
+    client.batch_execute("SET TRANSACTION READ ONLY").await?;
+    let tables = Tables::find(client, plan).await?;
+    let (found, layout) = tables.inspect(client).await?;
+    let (rows, fates) = Rows::of(&runner.plan.shape, &layout, record.map_or(&[], std::slice::from_ref));
+    if let Some(Fate::Unreadable(why) | Fate::Rejected(Rejection { answer: why, .. })) =
+        fates.into_iter().next()
+    {
+        return Ok((found, Err(why)));
+    }
+    let shown = match client.query_typed(&statements::show(&layout), &rows.parameters()).await {
+        Ok(rows) => {
+            Ok(rows.iter().filter_map(|row| serde_json::from_str(row.try_get(0).ok()?).ok()).collect())
+        }
+        Err(error) => Err(Failure::from(error).into_text()),
+    };
+    Ok((found, shown))
 }
 
-fn settings(runner: &Runner, plan: &PostgresPlan) -> Result<Config, String> {
-    let (mut settings, url) = (Config::new(), &runner.plan.url);
-    // A host that hangs uses up an attempt, so each begins with the next one.
-    let first = runner.progress.report().failures as usize % url.hosts.len();
-    for host in url.hosts[first..].iter().chain(&url.hosts[..first]) {
-        settings.host(&host.name).port(host.port);
+fn rejection(code: &str, constraint: &str, message: &str) -> Rejection {
+    // A value that its type, a unique key or a check does not take. A missing partition has the code of a check, but no constraint.
+    let is_value = (code.starts_with("22") && code != "2200H")
+        || matches!(code, "23505" | "42601")
+        || (code == "23514" && !constraint.is_empty());
+    Rejection::new(if is_value { Hint::Message } else { Hint::Open }, format!("{message}{}", remedy(code)))
+}
+
+fn remedy(code: &str) -> &'static str {
+    match (code.get(..2), code) {
+        (Some("28"), _) => "; check the user, the password and pg_hba.conf",
+        (Some("3D" | "3F"), _) => "; create it, or correct the link",
+        (_, "42501") => "; grant it to the link's user",
+        (_, "42P10") => "; --upsert needs a unique index on exactly its columns",
+        (_, "55P03") => "; another transaction locks the link's tables",
+        _ => "",
     }
-    if let Some(password) = runner.password()? {
-        settings.password(password);
-    }
-    settings
-        .user(url.user.as_deref().unwrap_or_default())
-        .dbname(&plan.database)
-        .application_name(format!("quartet link {}", runner.name))
-        .target_session_attrs(TargetSessionAttrs::ReadWrite)
-        .connect_timeout(CONNECT_TIMEOUT)
-        .ssl_mode(match plan.ssl_mode {
-            SslMode::Disable => config::SslMode::Disable,
-            SslMode::Prefer => config::SslMode::Prefer,
-            SslMode::Require | SslMode::VerifyFull => config::SslMode::Require,
-        });
-    Ok(settings)
 }
 
 fn shut_out() -> Failure {
@@ -144,19 +221,9 @@ fn shut_out() -> Failure {
 
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
-        let Some(found) = error.as_db_error() else { return explained(&error) };
-        let (code, message) = (found.code().code(), found.message());
-        let remedy = match (code.get(..2), code) {
-            // Bad data, a constraint, a view's check, a value too large or too deep, or a trigger's exception.
-            (Some("22" | "23" | "44" | "P0"), _) | (_, "54000" | "54001") => {
-                return Self::Content(message.to_owned());
-            }
-            (Some("28"), _) => "; check the user, the password and pg_hba.conf",
-            (Some("3D" | "3F"), _) => "; create it, or correct the link",
-            (_, "42501") => "; grant it to the link's user",
-            (_, "55P03") => "; another transaction locks the link's tables",
-            _ => "",
-        };
-        Self::Target(format!("{message}{remedy}"))
+        match error.as_db_error() {
+            Some(found) => Self::Target(format!("{}{}", found.message(), remedy(found.code().code()))),
+            None => explained(&error),
+        }
     }
 }

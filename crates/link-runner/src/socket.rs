@@ -9,8 +9,9 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tokio_util::either::Either;
 
+use crate::Runner;
 use crate::failure::{Failure, explained};
-use crate::{Runner, tls};
+use crate::tls::{self, Check};
 
 pub(crate) type Socket = Either<TcpStream, Box<TlsStream<TcpStream>>>;
 
@@ -19,7 +20,12 @@ pub(crate) struct Dialer(Option<TlsConnector>);
 
 impl Dialer {
     pub(crate) fn new(runner: &Runner) -> Result<Self, String> {
-        let config = runner.plan.url.tls.then(|| tls::config(runner, true)).transpose()?;
+        let definition = &runner.plan.definition;
+        let check = if definition.no_host_check { Check::Authority } else { Check::AuthorityAndHost };
+        let mut config = runner.plan.url.tls.then(|| tls::config(runner, check)).transpose()?;
+        if let Some((config, protocol)) = config.as_mut().zip(definition.alpn.clone()) {
+            config.alpn_protocols = vec![protocol.into()];
+        }
         Ok(Self(config.map(|config| Arc::new(config).into())))
     }
 

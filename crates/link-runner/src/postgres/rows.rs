@@ -1,52 +1,122 @@
-//! A batch as the parameters of a statement: one array for each column.
+//! A batch as the parameters of a statement: one array for each column. An array that the table does not need stays empty.
 
-use std::borrow::Cow;
 use std::time::SystemTime;
 
-use quartet_link::Record;
 use quartet_link::message_json::PropertiesJson;
-use tokio_postgres::types::ToSql;
+use quartet_link::{Fate, Field, Hint, Part, Record, Refusal, Rejection, Shape};
+use tokio_postgres::types::{ToSql, Type};
 
-use crate::progress::one_line;
+use super::tables::Layout;
+use crate::batches::Shaped;
 
-/// The values of a record's fields, or why it is refused.
-pub(super) type RowValues<'a> = Result<Vec<Option<Cow<'a, str>>>, String>;
+/// The names of the arrays before those of the fields. `place` is that of the record in its batch.
+pub(super) const ARRAYS: [(&str, &str); 6] = [
+    ("place", "integer"),
+    ("position", "bigint"),
+    ("time", "timestamptz"),
+    ("topic", "text"),
+    ("payload", "bytea"),
+    ("properties", "text"),
+];
 
 #[derive(Default)]
-pub(super) struct Rows<'a> {
-    pub(super) last_position: i64,
+pub(super) struct Rows {
+    places: Vec<i32>,
     positions: Vec<i64>,
     times: Vec<SystemTime>,
-    topics: Vec<&'a str>,
-    payloads: Vec<&'a [u8]>,
-    properties: Vec<Option<String>>,
-    /// Set for the rows that go to the table of refused rows.
-    reasons: Vec<Option<String>>,
-    fields: Vec<Vec<Option<Cow<'a, str>>>>,
+    topics: Vec<String>,
+    payloads: Vec<Vec<u8>>,
+    properties: Vec<String>,
+    fields: Vec<Vec<Option<String>>>,
 }
 
-impl<'a> Rows<'a> {
-    pub(super) fn new(fields: usize) -> Self {
-        Self { fields: vec![Vec::new(); fields], ..Self::default() }
+/// What differs between the rows of one record.
+struct Row {
+    payload: Option<Vec<u8>>,
+    /// The values, or why one does not fit its column.
+    values: Result<Vec<Option<String>>, String>,
+}
+
+impl Rows {
+    /// The rows of the first records, and the fate of each if the database takes them.
+    pub(super) fn of(shape: &Shape, layout: &Layout, records: &[Record]) -> (Self, Vec<Fate>) {
+        let Shaped { mut fates, parts } = Shaped::new(shape, records, |part| row(layout, part));
+        let mut rows = Self { fields: vec![Vec::new(); layout.fields.len()], ..Self::default() };
+        let (has_topic, has_properties) = (layout.has("topic"), layout.has("properties"));
+        for (place, parts) in parts {
+            if let Some(why) = parts.iter().find_map(|row| row.values.as_ref().err()) {
+                fates[place] = Fate::Rejected(Rejection::new(Hint::Message, why));
+                continue;
+            }
+            let record = &records[place];
+            for Row { payload, values } in parts {
+                rows.push(place, record);
+                rows.topics.extend(has_topic.then(|| record.message.topic.as_str().to_owned()));
+                rows.properties.extend(has_properties.then(|| properties(record)));
+                rows.payloads.extend(payload);
+                rows.fields
+                    .iter_mut()
+                    .zip(values.into_iter().flatten())
+                    .for_each(|(column, value)| column.push(value));
+            }
+        }
+        (rows, fates)
     }
 
-    pub(super) fn push(&mut self, record: &'a Record, values: RowValues<'a>) {
-        let message = &*record.message;
-        self.last_position = record.position().cast_signed();
-        self.positions.push(self.last_position);
+    /// The rows for the table of refused messages. The reason is their only field.
+    pub(super) fn of_refused(refused: &[(Record, Refusal)], has_utf8: bool) -> Self {
+        let mut rows = Self { fields: vec![Vec::new()], ..Self::default() };
+        let text = |text: &str| {
+            if has_utf8 || text.is_ascii() { text.to_owned() } else { text.escape_default().to_string() }
+        };
+        for (record, refusal) in refused {
+            rows.push(0, record);
+            rows.topics.push(text(record.message.topic.as_str()));
+            rows.payloads.push(record.message.payload.to_vec());
+            rows.properties.push(
+                Some(properties(record))
+                    .filter(|json| has_utf8 || json.is_ascii())
+                    .unwrap_or_else(|| "{}".to_owned()),
+            );
+            rows.fields[0].push(Some(text(&refusal.answer)));
+        }
+        rows
+    }
+
+    fn push(&mut self, place: usize, record: &Record) {
+        self.places.push(i32::try_from(place).unwrap_or(i32::MAX));
+        self.positions.push(record.position().cast_signed());
         self.times.push(record.time());
-        self.topics.push(message.topic.as_str());
-        self.payloads.push(&message.payload);
-        self.properties.push(serde_json::to_string(&PropertiesJson::from(message)).ok());
-        self.reasons.push(values.as_ref().err().map(|why| one_line(why)));
-        let mut values = values.into_iter().flatten();
-        self.fields.iter_mut().for_each(|column| column.push(values.next().flatten()));
     }
 
-    /// The arrays, in the order of [`Tables::insert`](super::tables::Tables::insert).
-    pub(super) fn parameters(&self) -> impl Iterator<Item = &(dyn ToSql + Sync)> {
-        let standard: [&(dyn ToSql + Sync); 6] =
-            [&self.positions, &self.times, &self.topics, &self.payloads, &self.properties, &self.reasons];
-        standard.into_iter().chain(self.fields.iter().map(|column| column as _))
+    /// The arrays, in the order of [`ARRAYS`] and then of the fields.
+    pub(super) fn parameters(&self) -> Vec<(&(dyn ToSql + Sync), Type)> {
+        let standard: [(&(dyn ToSql + Sync), Type); 6] = [
+            (&self.places, Type::INT4_ARRAY),
+            (&self.positions, Type::INT8_ARRAY),
+            (&self.times, Type::TIMESTAMPTZ_ARRAY),
+            (&self.topics, Type::TEXT_ARRAY),
+            (&self.payloads, Type::BYTEA_ARRAY),
+            (&self.properties, Type::TEXT_ARRAY),
+        ];
+        standard.into_iter().chain(self.fields.iter().map(|column| (column as _, Type::TEXT_ARRAY))).collect()
     }
+}
+
+fn row(layout: &Layout, part: &Part<'_>) -> Result<(Row, usize), String> {
+    let read = layout.fields.iter().map(|column| column.field.read(part)).collect::<Result<Vec<_>, _>>()?;
+    let texts = layout
+        .fields
+        .iter()
+        .zip(read)
+        .map(|(column, value)| column.column_type.text(value, matches!(column.field, Field::Time)));
+    let row = Row { payload: layout.has("payload").then(|| part.bytes().to_vec()), values: texts.collect() };
+    let (message, values) =
+        (&part.record.message, row.values.iter().flatten().flatten().map(String::len).sum::<usize>());
+    let size = values + part.bytes().len() + message.size() as usize - message.payload.len();
+    Ok((row, size))
+}
+
+fn properties(record: &Record) -> String {
+    serde_json::to_string(&PropertiesJson::from(&*record.message)).unwrap_or_default()
 }

@@ -1,9 +1,11 @@
-//! The three tables of a link, and the SQL for them. Names are always quoted, and values are always parameters.
+//! The three tables of a link, and the columns that its own table has now.
 
-use quartet_link::{Column, FieldValue, PostgresPlan, Record};
-use tokio_postgres::Client;
+use quartet_link::Field;
+use quartet_link::postgres::{ColumnType, PostgresPlan};
+use tokio_postgres::types::Type;
+use tokio_postgres::{Client, Error};
 
-use super::rows::RowValues;
+use super::statements::quoted;
 use crate::failure::Failure;
 
 /// The standard columns. A table that exists gets those that it has.
@@ -15,155 +17,239 @@ const STANDARD: [(&str, &str); 5] = [
     ("properties", "jsonb"),
 ];
 
-/// Name and type of each column, and whether it needs a value. The type has no length, since a cast would cut longer values silently.
-const COLUMNS: &str = "SELECT attname::text, format_type(atttypid, -1),
-        attnotnull AND NOT atthasdef AND attidentity = ''
-            AND NOT EXISTS (SELECT FROM pg_trigger WHERE tgrelid = attrelid AND NOT tgisinternal)
-    FROM pg_attribute WHERE attrelid = to_regclass($1) AND attnum > 0 AND NOT attisdropped AND attgenerated = ''";
+/// It changes with the columns of table $1.
+const FINGERPRINT: &str = "SELECT coalesce(string_agg(concat_ws(' ', attname, atttypid, atttypmod, attnotnull, atthasdef), ',' ORDER BY attnum), '')
+    FROM pg_attribute WHERE attrelid = to_regclass($1) AND attnum > 0 AND NOT attisdropped";
 
+/// Name, type below all domains, and length of each column, and whether it needs a value.
+const COLUMNS: &str = "WITH RECURSIVE found AS (
+        SELECT attnum, attname, atttypid AS type, atttypmod AS modifier, attnotnull AND NOT atthasdef AND attidentity = ''
+            AND NOT EXISTS (SELECT FROM pg_trigger WHERE tgrelid = attrelid AND NOT tgisinternal) AS is_required
+        FROM pg_attribute WHERE attrelid = to_regclass($1) AND attnum > 0 AND NOT attisdropped AND attgenerated = ''
+        UNION ALL
+        SELECT attnum, attname, typbasetype, typtypmod, is_required FROM found JOIN pg_type ON pg_type.oid = type AND typtype = 'd')
+    SELECT attname::text, format_type(type, -1), modifier, is_required
+    FROM found JOIN pg_type ON pg_type.oid = type AND typtype <> 'd' ORDER BY attnum";
+
+/// Their names in SQL.
 pub(super) struct Tables<'a> {
-    rows: String,
-    refused: String,
-    positions: String,
-    /// The link's own columns, and whether each takes JSON.
-    fields: Vec<(&'a Column, bool)>,
+    pub(super) plan: &'a PostgresPlan,
+    pub(super) rows: String,
+    pub(super) refused: String,
+    pub(super) positions: String,
+}
+
+/// How the columns of the link's table get their values.
+#[derive(Default)]
+pub(super) struct Layout {
+    pub(super) fingerprint: String,
     /// The columns that are written, and their values in SQL.
-    assignments: Vec<(String, String)>,
+    pub(super) assignments: Vec<(String, String)>,
+    /// Those whose values the link makes as text.
+    pub(super) fields: Vec<FieldColumn>,
+    /// The standard columns among the others.
+    standard: Vec<&'static str>,
+}
+
+pub(super) struct FieldColumn {
+    pub(super) field: Field,
+    pub(super) column_type: ColumnType,
+}
+
+/// A column of the table.
+struct Found {
+    name: String,
+    column_type: ColumnType,
+    is_required: bool,
 }
 
 impl<'a> Tables<'a> {
-    /// Creates the tables that are missing, and compares the link's table with its definition.
-    pub(super) async fn open(client: &Client, plan: &'a PostgresPlan) -> Result<Self, Failure> {
-        let name = |table: &str| {
-            plan.schema.as_deref().into_iter().chain([table]).map(quoted).collect::<Vec<_>>().join(".")
+    /// Like SQL, it takes `sensorlog` for `SensorLog`, unless the table with capitals exists.
+    pub(super) async fn find(client: &Client, plan: &'a PostgresPlan) -> Result<Self, Failure> {
+        let named = |fold: fn(&str) -> String| {
+            let name = |table: &str| {
+                plan.schema
+                    .as_deref()
+                    .into_iter()
+                    .chain([table])
+                    .map(|name| quoted(&fold(name)))
+                    .collect::<Vec<_>>()
+                    .join(".")
+            };
+            Self {
+                plan,
+                rows: name(&plan.table),
+                refused: name(&format!("{}_refused", plan.table)),
+                positions: name("quartet_links"),
+            }
         };
-        let (rows, refused, positions) =
-            (name(&plan.table), name(&format!("{}_refused", plan.table)), name("quartet_links"));
-        let mut tables = Self { rows, refused, positions, fields: Vec::new(), assignments: Vec::new() };
-        tables.create(client, plan).await?;
-        for row in client.query(COLUMNS, &[&tables.rows]).await? {
-            tables.assign(plan, row.try_get(0)?, row.try_get(1)?, row.try_get(2)?)?;
-        }
-        let missing =
-            plan.columns.iter().find(|column| tables.fields.iter().all(|(found, _)| found != column));
-        if let Some(Column { name, .. }) = missing {
-            return Err(format!(
-                "the table {} has no column {name:?}; add it, or correct the link",
-                tables.rows
-            )
-            .into());
-        }
-        if plan.columns.is_empty() && tables.assignments.iter().all(|(name, _)| *name != quoted("payload")) {
-            return Err(format!(
-                "the table {} has no column \"payload\"; name its columns with --column",
-                tables.rows
-            )
-            .into());
-        }
-        Ok(tables)
+        let (exact, folded) = (named(str::to_owned), named(str::to_ascii_lowercase));
+        let is_folded = exact.rows != folded.rows
+            && !exists(client, &exact.rows).await?
+            && exists(client, &folded.rows).await?;
+        Ok(if is_folded { folded } else { exact })
     }
 
-    async fn create(&self, client: &Client, plan: &PostgresPlan) -> Result<(), Failure> {
-        let required = |(name, sql_type)| format!("{} {sql_type} NOT NULL", quoted(name));
+    /// The statements that would create what is missing. A table with all standard columns is the link's own, and gets new columns.
+    async fn missing(&self, client: &Client) -> Result<Vec<String>, Failure> {
+        let (plan, required) =
+            (self.plan, |(name, sql_type)| format!("{} {sql_type} NOT NULL", quoted(name)));
         let standard =
-            STANDARD.into_iter().filter(|(name, _)| plan.columns.iter().all(|own| own.name != *name));
-        let own = plan.columns.iter().map(|column| format!("{} {}", quoted(&column.name), column.sql_type));
-        let positions =
-            "stream text PRIMARY KEY, link text NOT NULL, position bigint NOT NULL, runner bigint NOT NULL";
+            || STANDARD.into_iter().filter(|(name, _)| plan.columns.iter().all(|own| own.name != *name));
+        let own = || {
+            plan.columns
+                .iter()
+                .map(|column| (column, format!("{} {}", quoted(&column.name), column.sql_type)))
+        };
+        let key = (!plan.upsert.is_empty()).then(|| {
+            format!(
+                "PRIMARY KEY ({})",
+                plan.upsert.iter().map(|name| quoted(name)).collect::<Vec<_>>().join(", ")
+            )
+        });
+        let mut statements = Vec::new();
         for (table, columns) in [
-            (&self.rows, standard.map(required).chain(own).collect::<Vec<_>>().join(", ")),
+            (&self.rows, standard().map(required).chain(own().map(|(_, sql)| sql)).chain(key).collect::<Vec<_>>().join(", ")),
             (&self.refused, STANDARD.map(required).join(", ") + ", reason text NOT NULL"),
-            (&self.positions, positions.to_owned()),
+            (&self.positions, "stream text PRIMARY KEY, link text NOT NULL, position bigint NOT NULL, runner bigint NOT NULL".to_owned()),
         ] {
             // IF NOT EXISTS alone needs the right to create tables.
-            if client.query_one("SELECT to_regclass($1) IS NULL", &[table]).await?.try_get(0)? {
-                client.batch_execute(&format!("CREATE TABLE IF NOT EXISTS {table} ({columns})")).await?;
+            if !exists(client, table).await? {
+                statements.push(format!("CREATE TABLE IF NOT EXISTS {table} ({columns})"));
             }
+        }
+        let found = self.columns(client).await?;
+        let has = |name: &str| found.iter().any(|column| column.name == name);
+        if STANDARD.iter().all(|(name, _)| has(name)) {
+            let new = own().filter(|(column, _)| !has(&column.name));
+            statements.extend(
+                new.map(|(_, sql)| format!("ALTER TABLE {} ADD COLUMN IF NOT EXISTS {sql}", self.rows)),
+            );
+        }
+        Ok(statements)
+    }
+
+    pub(super) async fn create(&self, client: &Client) -> Result<(), Failure> {
+        for statement in self.missing(client).await? {
+            let explain = |error: Error| {
+                format!("{}, or run this yourself: {statement}", Failure::from(error).into_text())
+            };
+            client.batch_execute(&statement).await.map_err(explain)?;
         }
         Ok(())
     }
 
-    /// Finds the value for a column of the table.
-    fn assign(
-        &mut self,
-        plan: &'a PostgresPlan,
-        name: &str,
-        sql_type: &str,
-        is_required: bool,
-    ) -> Result<(), String> {
-        let value = if let Some(column) = plan.columns.iter().find(|column| column.name == name) {
-            let field = format!("field_{}", self.fields.len());
-            self.fields.push((column, matches!(sql_type, "json" | "jsonb")));
-            match sql_type {
-                // A cast would read backslashes as escapes.
-                "bytea" => format!("convert_to({field}, 'UTF8')"),
-                // Devices send seconds or milliseconds since 1970.
-                _ if sql_type.starts_with("timestamp") => format!(
-                    "CASE WHEN {field} ~ '^[0-9]{{12,13}}$' THEN to_timestamp({field}::float8 / 1000)
-                     WHEN {field} ~ '^[0-9]{{9,10}}([.][0-9]+)?$' THEN to_timestamp({field}::float8) ELSE {field}::{sql_type} END"
-                ),
-                _ => field,
+    /// What a link would find and do, in words, and the layout that its table would have then.
+    pub(super) async fn inspect(&self, client: &Client) -> Result<(String, Layout), Failure> {
+        let (missing, mut found) = (self.missing(client).await?, self.columns(client).await?);
+        let rights = "SELECT coalesce(has_any_column_privilege(to_regclass($1), 'INSERT'), has_schema_privilege(coalesce($2, current_schema()), 'CREATE'))";
+        for table in [&self.rows, &self.refused, &self.positions] {
+            let allowed =
+                client.query_typed(rights, &[(table, Type::TEXT), (&self.plan.schema, Type::TEXT)]).await?;
+            if allowed.first().and_then(|row| row.try_get(0).ok()) != Some(true) {
+                return Err(format!(
+                    "the user may not create the table {table}, or not insert into it; grant that"
+                )
+                .into());
             }
-        } else if name == "payload" && sql_type != "bytea" {
-            "convert_from(payload, 'UTF8')".to_owned()
-        } else if STANDARD.iter().any(|(standard, _)| *standard == name) {
-            quoted(name)
-        } else if is_required {
-            return Err(format!(
-                "the column {name:?} of {} needs a value; give it one with --column, or a default",
-                self.rows
-            ));
+        }
+        if missing.iter().any(|statement| statement.contains(&format!(" {} ", self.rows))) {
+            let own = self.plan.columns.iter().map(|column| (column.name.as_str(), column.sql_type));
+            for (name, sql_type) in own.chain(STANDARD) {
+                let sql_type = sql_type
+                    .replace("timestamptz", "timestamp with time zone")
+                    .replace("float8", "double precision");
+                if found.iter().all(|column| column.name != name) {
+                    found.push(Found {
+                        name: name.to_owned(),
+                        column_type: ColumnType { name: sql_type, modifier: -1 },
+                        is_required: false,
+                    });
+                }
+            }
+        }
+        let words = if missing.is_empty() {
+            format!("the table {} fits", self.rows)
         } else {
-            return Ok(());
+            format!("the link will run: {}", missing.join("; "))
         };
-        self.assignments.push((quoted(name), format!("({value})::{sql_type}")));
-        Ok(())
+        Ok((words, self.assign(found)?))
     }
 
-    pub(super) fn field_count(&self) -> usize {
-        self.fields.len()
+    pub(super) async fn fingerprint(&self, client: &Client) -> Result<String, Error> {
+        client
+            .query_typed(FINGERPRINT, &[(&self.rows, Type::TEXT)])
+            .await?
+            .first()
+            .map_or(Ok(String::new()), |row| row.try_get(0))
     }
 
-    pub(super) fn values<'r>(&self, record: &'r Record) -> RowValues<'r> {
-        let value = |(column, takes_json): &(&Column, bool)| match column.field.read(record)? {
-            FieldValue::Json(json) if *takes_json => Ok(Some(json.into())),
-            value => Ok(value.into_text()),
+    async fn columns(&self, client: &Client) -> Result<Vec<Found>, Error> {
+        let found = |row: &tokio_postgres::Row| {
+            Ok(Found {
+                name: row.try_get(0)?,
+                column_type: ColumnType { name: row.try_get(1)?, modifier: row.try_get(2)? },
+                is_required: row.try_get(3)?,
+            })
         };
-        self.fields.iter().map(value).collect()
+        client.query_typed(COLUMNS, &[(&self.rows, Type::TEXT)]).await?.iter().map(found).collect()
     }
 
-    /// Makes runner $3 the writer of stream $1 and returns the position, unless a later runner has done so.
-    pub(super) fn claim(&self) -> String {
-        format!(
-            "INSERT INTO {} AS old (stream, link, position, runner) VALUES ($1, $2, 0, $3)
-             ON CONFLICT (stream) DO UPDATE SET runner = $3 WHERE old.runner <= $3 RETURNING position",
-            self.positions
-        )
+    /// Compares the link's table with its definition.
+    pub(super) async fn layout(&self, client: &Client) -> Result<Layout, Failure> {
+        // In this order, a change in between makes the fingerprint stale, and not the columns.
+        let fingerprint = self.fingerprint(client).await?;
+        Ok(Layout { fingerprint, ..self.assign(self.columns(client).await?)? })
     }
 
-    /// Moves stream $1 of runner $2 from position $3 to $4, and inserts the batch. It returns no row if it has changed nothing.
-    pub(super) fn insert(&self) -> String {
-        let Self { rows, refused, positions, .. } = self;
-        let arrays: String =
-            (0..self.fields.len()).map(|field| format!(", ${}::text[]", field + 11)).collect();
-        let fields: String = (0..self.fields.len()).map(|field| format!(", field_{field}")).collect();
-        let (names, values): (Vec<_>, Vec<_>) = self.assignments.iter().cloned().unzip();
-        let (names, values) = (names.join(", "), values.join(", "));
-        format!(
-            "WITH moved AS (UPDATE {positions} SET position = $4 WHERE stream = $1 AND runner = $2 AND position = $3 RETURNING 1),
-             batch AS (
-                 SELECT * FROM unnest($5::bigint[], $6::timestamptz[], $7::text[], $8::bytea[], $9::text[], $10::text[]{arrays})
-                     AS batch (position, time, topic, payload, properties, reason{fields})
-                 WHERE EXISTS (SELECT FROM moved)),
-             accepted AS (INSERT INTO {rows} ({names}) SELECT {values} FROM batch WHERE reason IS NULL),
-             refused AS (
-                 INSERT INTO {refused} (position, time, topic, payload, properties, reason)
-                 SELECT position, time, topic, payload, properties::jsonb, reason FROM batch WHERE reason IS NOT NULL)
-             SELECT 1 FROM moved"
-        )
+    fn assign(&self, found: Vec<Found>) -> Result<Layout, String> {
+        let (plan, table, mut layout) = (self.plan, &self.rows, Layout::default());
+        let lacks = |name: &str| found.iter().all(|column| column.name != name);
+        if let Some(name) =
+            plan.columns.iter().map(|column| &column.name).chain(&plan.upsert).find(|name| lacks(name))
+        {
+            return Err(format!("the table {table} has no column {name:?}; add it, or correct the link"));
+        }
+        if plan.columns.is_empty() && lacks("payload") {
+            return Err(format!(
+                "the table {table} has no column \"payload\"; name its columns with --column"
+            ));
+        }
+        for Found { name, column_type, is_required } in found {
+            let own =
+                plan.columns.iter().find(|column| column.name == name).map(|column| column.field.clone());
+            let value = if let Some(field) =
+                own.or((name == "payload" && column_type.name != "bytea").then_some(Field::Payload))
+            {
+                let value = column_type.sql(&format!("field_{}", layout.fields.len()));
+                layout.fields.push(FieldColumn { field, column_type });
+                value
+            } else if let Some((standard, _)) = STANDARD.into_iter().find(|(standard, _)| *standard == name) {
+                layout.standard.push(standard);
+                format!("{}::{}", quoted(standard), column_type.name)
+            } else if is_required {
+                return Err(format!(
+                    "the column {name:?} of {table} needs a value; give it one with --column, or a default"
+                ));
+            } else {
+                continue;
+            };
+            layout.assignments.push((quoted(&name), value));
+        }
+        Ok(layout)
     }
 }
 
-fn quoted(name: &str) -> String {
-    format!("\"{}\"", name.replace('"', "\"\""))
+impl Layout {
+    /// Whether the table gets this standard column as it is.
+    pub(super) fn has(&self, standard: &str) -> bool {
+        self.standard.contains(&standard)
+    }
+}
+
+async fn exists(client: &Client, table: &str) -> Result<bool, Error> {
+    client
+        .query_typed("SELECT 1 WHERE to_regclass($1) IS NOT NULL", &[(&table, Type::TEXT)])
+        .await
+        .map(|rows| !rows.is_empty())
 }

@@ -25,7 +25,7 @@ const TYPES: [&str; 13] = [
 ];
 
 /// A column and its source.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct Column {
     /// Its name.
     pub name: String,

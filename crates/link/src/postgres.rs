@@ -1,0 +1,56 @@
+//! A link to PostgreSQL: its table, its columns and how it connects.
+
+mod column;
+mod connection;
+mod decimal;
+mod value;
+
+use crate::{LinkDefinition, TargetUrl};
+pub use column::Column;
+use column::check_identifier;
+pub use connection::{ChannelBinding, ConnectionPlan, SslMode};
+pub use value::ColumnType;
+
+/// PostgreSQL's names have 63 bytes, and the table of refused rows has this name with `_refused`.
+const LONGEST_TABLE: usize = 55;
+
+/// A link to PostgreSQL.
+#[derive(Clone, Debug)]
+pub struct PostgresPlan {
+    /// How it connects.
+    pub connection: ConnectionPlan,
+    /// The schema of the tables; `None`: by the user's search path.
+    pub schema: Option<String>,
+    /// The table.
+    pub table: String,
+    /// The columns besides the standard ones.
+    pub columns: Vec<Column>,
+    /// The columns of the key of which only the latest row is kept; none if every message is a row.
+    pub upsert: Vec<String>,
+}
+
+impl PostgresPlan {
+    pub(crate) fn new(name: &str, definition: &LinkDefinition, url: &TargetUrl) -> Result<Self, String> {
+        let connection = ConnectionPlan::new(url, definition.authority_secret.is_some())?;
+        let whole = definition.table.clone().unwrap_or_else(|| name.to_lowercase().replace(['-', '.'], "_"));
+        let (schema, table) = whole
+            .split_once('.')
+            .map_or((connection.schema.as_deref(), whole.as_str()), |(schema, table)| (Some(schema), table));
+        schema.into_iter().chain([table]).try_for_each(|name| check_identifier(name, LONGEST_TABLE))?;
+        let (schema, table, columns) =
+            (schema.map(str::to_owned), table.to_owned(), Column::parse_all(&definition.columns)?);
+        let upsert: Vec<_> = definition
+            .upsert
+            .iter()
+            .flat_map(|key| key.split(','))
+            .map(|key| key.trim().to_owned())
+            .collect();
+        if let Some(key) =
+            upsert.iter().find(|key| *key != "topic" && columns.iter().all(|column| column.name != **key))
+        {
+            return Err(format!("--upsert names {key:?}, which is neither topic nor a --column of the link"));
+        }
+        definition.time_zone.iter().try_for_each(|zone| check_identifier(zone, LONGEST_TABLE))?;
+        Ok(Self { connection, schema, table, columns, upsert })
+    }
+}

@@ -1,0 +1,143 @@
+//! The parameters of a PostgreSQL URL, as `psql` reads them and as hosting services hand them out.
+
+use std::time::Duration;
+
+use crate::TargetUrl;
+use crate::url::{choice, decoded};
+
+/// The bounds of `connect_timeout`, in seconds. An attempt has 30 for connecting and opening its tables.
+const CONNECT_SECONDS: (u64, u64) = (2, 25);
+
+/// Hints for other clients and for poolers, and what a link decides by itself.
+#[rustfmt::skip]
+const WITHOUT_EFFECT: [&str; 20] = [
+    "pgbouncer", "supa", "connection_limit", "pool_timeout", "socket_timeout", "statement_cache_size", "uselibpqcompat", "client_encoding",
+    "fallback_application_name", "keepalives", "keepalives_idle", "keepalives_interval", "keepalives_count", "tcp_user_timeout",
+    "target_session_attrs", "load_balance_hosts", "sslcompression", "sslsni", "sslnegotiation", "gssencmode",
+];
+
+/// How a link connects to PostgreSQL.
+#[derive(Clone, Debug)]
+pub struct ConnectionPlan {
+    /// The user.
+    pub user: String,
+    /// The database.
+    pub database: String,
+    /// The use of TLS.
+    pub ssl_mode: SslMode,
+    /// Whether the login is tied to the TLS connection.
+    pub channel_binding: ChannelBinding,
+    /// Options for the server.
+    pub options: Option<String>,
+    /// The name that the server shows.
+    pub application_name: Option<String>,
+    /// Longest wait for one host.
+    pub connect_timeout: Option<Duration>,
+    /// The schema of a table that names none.
+    pub(super) schema: Option<String>,
+}
+
+/// PostgreSQL's `sslmode`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SslMode {
+    /// No TLS.
+    Disable,
+    /// TLS if the server refuses the link without it, with any certificate.
+    Allow,
+    /// TLS if that works, with any certificate.
+    Prefer,
+    /// TLS with any certificate.
+    Require,
+    /// TLS with a certificate from a known authority.
+    VerifyCa,
+    /// The same with a certificate for the host.
+    VerifyFull,
+}
+
+/// PostgreSQL's `channel_binding`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ChannelBinding {
+    /// Never.
+    Disable,
+    /// If the server has it.
+    Prefer,
+    /// Always.
+    Require,
+}
+
+impl ConnectionPlan {
+    pub(super) fn new(url: &TargetUrl, has_authority: bool) -> Result<Self, String> {
+        use SslMode::{Allow, Disable, Prefer, Require, VerifyCa, VerifyFull};
+        let mut plan = Self {
+            user: url.user.clone().unwrap_or_default(),
+            database: decoded(&url.path),
+            ssl_mode: Prefer,
+            channel_binding: ChannelBinding::Prefer,
+            options: None,
+            application_name: None,
+            connect_timeout: None,
+            schema: None,
+        };
+        let modes = [
+            ("disable", Disable),
+            ("allow", Allow),
+            ("prefer", Prefer),
+            ("require", Require),
+            ("verify-ca", VerifyCa),
+            ("verify-full", VerifyFull),
+        ];
+        let bindings = [
+            ("disable", ChannelBinding::Disable),
+            ("prefer", ChannelBinding::Prefer),
+            ("require", ChannelBinding::Require),
+        ];
+        let mut checks = has_authority;
+        for (name, value) in url.parameters() {
+            match name.as_str() {
+                "sslmode" => plan.ssl_mode = choice("?sslmode=", &value, &modes)?,
+                "ssl" => {
+                    plan.ssl_mode = choice(
+                        "?ssl=",
+                        &value,
+                        &[("true", Require), ("require", Require), ("false", Disable)],
+                    )?
+                }
+                "sslrootcert" if value == "system" => checks = true,
+                "sslrootcert" | "sslcert" | "sslkey" => {
+                    return Err(format!(
+                        "the parameter {name} names a file; leave it out, and use --authority-secret, --certificate-secret and --key-secret"
+                    ));
+                }
+                "channel_binding" => plan.channel_binding = choice("?channel_binding=", &value, &bindings)?,
+                "connect_timeout" => {
+                    let seconds: u64 = value.parse().map_err(|_| "connect_timeout is a number of seconds")?;
+                    plan.connect_timeout = (seconds > 0)
+                        .then(|| Duration::from_secs(seconds.clamp(CONNECT_SECONDS.0, CONNECT_SECONDS.1)));
+                }
+                "options" => plan.options = Some(value),
+                "application_name" => plan.application_name = Some(value),
+                "schema" | "currentschema" => plan.schema = Some(value),
+                "user" => plan.user = value,
+                "dbname" => plan.database = value,
+                "gssencmode" if value == "require" => {
+                    return Err("a link has no GSSAPI; use sslmode".to_owned());
+                }
+                _ if WITHOUT_EFFECT.contains(&name.as_str()) => {}
+                _ => {
+                    return Err(format!("the target's URL has the unknown parameter {name:?}; leave it out"));
+                }
+            }
+        }
+        if plan.user.is_empty() || plan.database.is_empty() {
+            return Err(
+                "the target's URL needs a user and a database: postgresql://USER@HOST/DATABASE".to_owned()
+            );
+        }
+        plan.ssl_mode = match plan.ssl_mode {
+            Disable if checks => return Err("an authority needs TLS; leave sslmode=disable out".to_owned()),
+            Allow | Prefer | Require if checks => VerifyFull,
+            mode => mode,
+        };
+        Ok(plan)
+    }
+}

@@ -1,0 +1,207 @@
+//! A value on its way into a column. PostgreSQL rounds and cuts some values without an error, so those are refused here. It judges all
+//! others itself.
+
+use std::time::{Duration, SystemTime};
+
+use serde_json::value::RawValue;
+
+use super::decimal::Decimal;
+use crate::FieldValue;
+
+/// The first letter of a time: it is an instant, or a time on some clock.
+const INSTANT: char = 'I';
+const LOCAL: char = 'L';
+
+/// The digits of a second that PostgreSQL stores.
+const MICROSECONDS: i64 = 6;
+
+/// The type of a column, below its domains.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ColumnType {
+    /// As `format_type` writes it without a length.
+    pub name: String,
+    /// Its `typmod`: length, scale or precision.
+    pub modifier: i32,
+}
+
+impl ColumnType {
+    /// The text that is sent for a value. The time of publishing `may_be_cut` to the column's precision.
+    ///
+    /// # Errors
+    /// The column would change the value.
+    pub fn text(&self, value: FieldValue, may_be_cut: bool) -> Result<Option<String>, String> {
+        let text = match (value, self.name.strip_suffix("[]")) {
+            (FieldValue::Json(json), _) if matches!(&*self.name, "json" | "jsonb") => json,
+            (FieldValue::Json(json), Some(element)) if json.starts_with('[') => self.array(element, &json)?,
+            (value, _) => match value.into_text() {
+                Some(text) if may_be_cut => text,
+                Some(text) => self.checked(&self.name, text)?,
+                None => return Ok(None),
+            },
+        };
+        if text.contains('\0') {
+            return Err("invalid byte sequence: PostgreSQL has no text with the character 0".to_owned());
+        }
+        Ok(Some(match self.is_timestamp() {
+            true => format!("{}{text}", if has_zone(&text) { INSTANT } else { LOCAL }),
+            false => text,
+        }))
+    }
+
+    /// The SQL that turns such a text into a value. The length of the column is left to `INSERT`, since a cast would cut the value.
+    #[must_use]
+    pub fn sql(&self, text: &str) -> String {
+        let (is_instant, time) = (format!("left({text}, 1) = '{INSTANT}'"), format!("substr({text}, 2)"));
+        match &*self.name {
+            // A cast would read backslashes as escapes.
+            "bytea" => format!("convert_to({text}, 'UTF8')"),
+            "timestamp without time zone" => format!(
+                "CASE WHEN {is_instant} THEN {time}::timestamptz::timestamp ELSE {time}::timestamp END"
+            ),
+            // In spring the clocks skip an hour.
+            "timestamp with time zone" => format!(
+                "(CASE WHEN {is_instant} OR {time}::timestamptz::timestamp = {time}::timestamp THEN {time}
+                  ELSE 'no such time in this zone: ' || {time} END)::timestamptz"
+            ),
+            name => format!("{text}::{name}"),
+        }
+    }
+
+    fn is_timestamp(&self) -> bool {
+        self.name.starts_with("timestamp") && !self.name.ends_with("[]")
+    }
+
+    fn array(&self, element: &str, json: &str) -> Result<String, String> {
+        /// PostgreSQL's limit.
+        const DIMENSIONS: usize = 6;
+        if json.bytes().filter(|byte| !byte.is_ascii_whitespace()).take_while(|byte| *byte == b'[').count()
+            > DIMENSIONS
+        {
+            return Err(format!("an array has at most {DIMENSIONS} dimensions"));
+        }
+        let items: Vec<&RawValue> = serde_json::from_str(json).map_err(|error| error.to_string())?;
+        let is_json = matches!(element, "json" | "jsonb");
+        let is_nested = !is_json && items.first().is_some_and(|first| first.get().starts_with('['));
+        let item = |item: &&RawValue| match FieldValue::of_json(item.get()).into_text() {
+            None => Ok("NULL".to_owned()),
+            Some(_) if is_nested => self.array(element, item.get()),
+            Some(text) => {
+                let text = if is_json { item.get().to_owned() } else { self.checked(element, text)? };
+                Ok(format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\"")))
+            }
+        };
+        Ok(format!("{{{}}}", items.iter().map(item).collect::<Result<Vec<_>, String>>()?.join(",")))
+    }
+
+    fn checked(&self, name: &str, text: String) -> Result<String, String> {
+        let changed = |how: &str| {
+            Err(format!(
+                "{text} would be {how} in a column of type {name}; widen the column, or round the value with jq"
+            ))
+        };
+        let number = || Decimal::parse(&text);
+        let precision = if self.modifier < 0 { MICROSECONDS } else { self.modifier.into() };
+        match name {
+            "smallint" | "integer" | "bigint" => match number() {
+                Some(number) if number.places() > 0 => changed("rounded"),
+                number => {
+                    Ok(number.and_then(|number| number.shifted(0)).map_or(text, |whole| whole.to_string()))
+                }
+            },
+            "numeric" | "money" => {
+                let scale = if name == "money" {
+                    2
+                } else if self.modifier < 4 {
+                    i64::MAX
+                } else {
+                    i64::from((((self.modifier - 4) & 0x7ff) ^ 1024) - 1024)
+                };
+                if number().is_some_and(|number| number.places() > scale) {
+                    changed("rounded")
+                } else {
+                    Ok(text)
+                }
+            }
+            "real"
+                if number()
+                    .zip(text.trim().parse::<f32>().ok())
+                    .is_some_and(|(number, stored)| !number.survives(stored)) =>
+            {
+                changed("rounded")
+            }
+            // It has fifteen digits for sure.
+            "double precision"
+                if text.len() > 15
+                    && number()
+                        .zip(text.trim().parse::<f64>().ok())
+                        .is_some_and(|(number, stored)| !number.survives(stored)) =>
+            {
+                changed("rounded")
+            }
+            "name" if text.len() > 63 => changed("cut"),
+            "\"char\"" if text.len() > 1 => changed("cut"),
+            "date"
+                if !is_compact_date(&text)
+                    && (number().is_some() || clock(&text).contains(|digit| matches!(digit, '1'..='9'))) =>
+            {
+                changed("cut to a day")
+            }
+            _ if name.starts_with("time") => {
+                let since_1970 =
+                    number().filter(|_| name.starts_with("timestamp") && !is_compact_date(&text));
+                let time = since_1970
+                    .map(|number| {
+                        instant(&number).ok_or_else(|| {
+                            format!("{text} is no time in seconds, milli-, micro- or nanoseconds since 1970")
+                        })
+                    })
+                    .transpose()?;
+                let fraction = clock(time.as_ref().unwrap_or(&text))
+                    .split_once('.')
+                    .map_or("", |(_, fraction)| fraction.trim_end_matches('0'));
+                if precision < MICROSECONDS && fraction.len() as i64 > precision {
+                    changed("rounded")
+                } else {
+                    Ok(time.unwrap_or(text))
+                }
+            }
+            _ => Ok(text),
+        }
+    }
+}
+
+/// A time since 1970. Its size tells its unit: each is right until the year 2286.
+fn instant(number: &Decimal) -> Option<String> {
+    let whole = u128::try_from(number.shifted(0)?).ok()?;
+    let shift = match whole.checked_ilog10().map_or(1, |log| log + 1) {
+        ..=10 => MICROSECONDS,
+        12 | 13 => 3,
+        15 | 16 => 0,
+        18 | 19 => -3,
+        _ => return None,
+    };
+    let since = Duration::from_micros(number.shifted(shift)?.try_into().ok()?);
+    Some(humantime::format_rfc3339_micros(SystemTime::UNIX_EPOCH + since).to_string())
+}
+
+/// `20260301`.
+fn is_compact_date(text: &str) -> bool {
+    text.len() == 8 && text.bytes().all(|digit| digit.is_ascii_digit()) && ("1970".."2100").contains(&text)
+}
+
+/// The time of day in a text, without its zone: `08:15:00.120`.
+fn clock(text: &str) -> &str {
+    let is_clock = |letter: char| letter.is_ascii_digit() || ":.".contains(letter);
+    let Some(colon) = text.find(':') else { return "" };
+    let start = text[..colon].trim_end_matches(|letter: char| letter.is_ascii_digit()).len();
+    &text[start..text.len() - text[colon..].trim_start_matches(is_clock).len()]
+}
+
+fn has_zone(text: &str) -> bool {
+    let behind =
+        text.find(':').or_else(|| text.find('T')).map_or("", |start| &text[start + 1..]).to_ascii_lowercase();
+    behind
+        .replace("am", "")
+        .replace("pm", "")
+        .contains(|letter: char| letter.is_alphabetic() || "+-".contains(letter))
+}
