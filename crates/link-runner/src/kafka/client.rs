@@ -1,0 +1,156 @@
+//! What all clients of librdkafka need: settings, the reason of a failure, and threads on which their calls may block.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use rdkafka::config::RDKafkaLogLevel;
+use rdkafka::consumer::ConsumerContext;
+use rdkafka::error::{KafkaError, RDKafkaErrorCode};
+use rdkafka::{ClientConfig, ClientContext};
+use tokio::sync::{Semaphore, SemaphorePermit};
+
+use crate::Runner;
+use crate::failure::{CONNECT_TIMEOUT, Failure, with_remedy};
+use crate::tls::{self, Check};
+
+/// Longest wait of one call. It is shorter than the runner's own, so that the error has Kafka's reason.
+pub(super) const CALL_TIMEOUT: Duration = CONNECT_TIMEOUT;
+
+const LONGEST_REASON: usize = 380;
+
+/// The library names one of its own settings.
+const ADVICE: &str = ", verify that ssl.ca.location is correctly configured or root CA certificates are installed (install ca-certificates package)";
+
+/// Most clients of this process. One that hangs past its time-outs keeps its threads, and the link goes on with a new one.
+static CLIENTS: Semaphore = Semaphore::const_new(2 * quartet_broker::MAXIMUM_LINKS);
+
+pub(super) fn settings(runner: &Runner, sasl: &str) -> Result<ClientConfig, String> {
+    let (mut settings, url, definition) = (ClientConfig::new(), &runner.plan.url, &runner.plan.definition);
+    let login = url.user.as_ref().zip(runner.password()?);
+    let protocol = format!(
+        "{}{}",
+        if login.is_some() { "sasl_" } else { "" },
+        if url.tls { "ssl" } else { "plaintext" }
+    );
+    settings
+        .set("bootstrap.servers", url.host_list())
+        .set("client.id", &runner.stream)
+        .set("security.protocol", protocol)
+        .set("socket.nagle.disable", "true")
+        .set("socket.keepalive.enable", "true")
+        .set("socket.connection.setup.timeout.ms", "5000")
+        .set("reconnect.backoff.max.ms", "1000")
+        // New partitions are used soon.
+        .set("topic.metadata.refresh.interval.ms", "10000")
+        .set("enable.metrics.push", "false")
+        .set_log_level(RDKafkaLogLevel::Warning);
+    if let Some((user, password)) = login {
+        settings.set("sasl.mechanism", sasl).set("sasl.username", user).set("sasl.password", password);
+    }
+    if url.tls {
+        // Only for its errors, which name the secret and do not quote it.
+        tls::config(runner, Check::AuthorityAndHost)?;
+        settings.set(
+            "ssl.ca.pem",
+            runner.secret(&definition.authority_secret)?.unwrap_or_else(authorities_of_machine),
+        );
+        for (name, secret) in
+            [("ssl.certificate.pem", &definition.certificate_secret), ("ssl.key.pem", &definition.key_secret)]
+        {
+            settings.extend(runner.secret(secret)?.map(|pem| (name.to_owned(), pem)));
+        }
+    }
+    Ok(settings)
+}
+
+/// The same as for other targets, with `SSL_CERT_FILE` and `SSL_CERT_DIR`.
+fn authorities_of_machine() -> String {
+    let pem = |der: &[u8]| String::from_utf8(openssl::x509::X509::from_der(der).ok()?.to_pem().ok()?).ok();
+    rustls_native_certs::load_native_certs().certs.iter().filter_map(|certificate| pem(certificate)).collect()
+}
+
+/// The last trouble with a broker. A call itself only says that it has timed out.
+#[derive(Clone, Default)]
+pub(super) struct Trouble(Arc<Mutex<Option<String>>>);
+
+impl Trouble {
+    pub(super) fn last(&self) -> Option<String> {
+        self.0.lock().clone()
+    }
+
+    /// The failure of a call, with that trouble.
+    pub(super) fn explain(&self, doing: &str, error: &KafkaError) -> Failure {
+        let own = match error {
+            KafkaError::Transaction(error) => error.string(),
+            other => other.rdkafka_error_code().map_or_else(|| other.to_string(), |code| code.to_string()),
+        };
+        let text = self.0.lock().take().map_or_else(
+            || format!("{doing}: {own}"),
+            |trouble| if trouble.contains(&own) { trouble } else { format!("{trouble}; {doing}: {own}") },
+        );
+        // The remedy has to fit into the link's error.
+        let text: String = text.replace(ADVICE, "").chars().take(LONGEST_REASON).collect();
+        let rights = if text.to_lowercase().contains("authorization") {
+            "; docs/links.md lists the rights that the user needs"
+        } else {
+            ""
+        };
+        Failure::Target(with_remedy(text) + rights)
+    }
+}
+
+impl ClientContext for Trouble {
+    fn log(&self, _: RDKafkaLogLevel, facility: &str, message: &str) {
+        tracing::info!(target: "librdkafka", facility, message);
+    }
+
+    fn error(&self, error: KafkaError, reason: &str) {
+        // That one follows the others, and says nothing more.
+        if error.rdkafka_error_code() != Some(RDKafkaErrorCode::AllBrokersDown) {
+            *self.0.lock() = Some(reason.to_owned());
+        }
+    }
+}
+
+impl ConsumerContext for Trouble {}
+
+/// A client whose calls block, and whose end does too. A call that is given up takes the client with it.
+pub(super) struct Blocking<T: Send + 'static>(Option<(T, SemaphorePermit<'static>)>);
+
+impl<T: Send + 'static> Blocking<T> {
+    pub(super) async fn start(
+        make: impl FnOnce() -> Result<T, Failure> + Send + 'static,
+    ) -> Result<Self, Failure> {
+        let permit = CLIENTS
+            .try_acquire()
+            .map_err(|_| "too many clients of Kafka hang in this node; restart it".to_owned())?;
+        tokio::task::spawn_blocking(move || make().map(|client| Self(Some((client, permit)))))
+            .await
+            .map_err(|_| ended())?
+    }
+
+    pub(super) async fn call<R: Send + 'static>(
+        &mut self,
+        work: impl FnOnce(&mut T) -> Result<R, Failure> + Send + 'static,
+    ) -> Result<R, Failure> {
+        let mut moved = Self(self.0.take());
+        let task = move || (moved.0.as_mut().ok_or_else(ended).and_then(|(client, _)| work(client)), moved);
+        let result;
+        (result, *self) = tokio::task::spawn_blocking(task).await.map_err(|_| ended())?;
+        result
+    }
+}
+
+impl<T: Send + 'static> Drop for Blocking<T> {
+    fn drop(&mut self) {
+        if let Some(client) = self.0.take() {
+            // If no thread can be made, it is dropped here.
+            std::thread::Builder::new().name("links".to_owned()).spawn(move || drop(client)).ok();
+        }
+    }
+}
+
+fn ended() -> Failure {
+    Failure::Target("the client of Kafka has ended".to_owned())
+}

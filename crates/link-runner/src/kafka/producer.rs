@@ -1,0 +1,291 @@
+//! The transactions of one attempt. Every call blocks.
+
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use quartet_link::kafka::KafkaRecord;
+use quartet_link::{Hint, Rejection};
+use rdkafka::admin::{AdminClient, AdminOptions, NewTopic, TopicReplication};
+use rdkafka::client::Client;
+use rdkafka::config::RDKafkaLogLevel;
+use rdkafka::consumer::{BaseConsumer, Consumer, ConsumerGroupMetadata};
+use rdkafka::error::{KafkaError, KafkaResult, RDKafkaErrorCode};
+use rdkafka::message::{Header, OwnedHeaders};
+use rdkafka::producer::{BaseProducer, BaseRecord, DeliveryResult, Producer as _, ProducerContext};
+use rdkafka::{ClientConfig, ClientContext, Offset, TopicPartitionList};
+
+use super::client::{CALL_TIMEOUT, Trouble};
+use super::topics::Topics;
+use crate::failure::{Failure, WRITE_TIMEOUT};
+
+/// An offset must belong to a topic. This one stays the same when a link's own topics change.
+pub(super) const POSITION_TOPIC: &str = "quartet-links";
+
+/// Bytes of one partition in one request: a quarter of Kafka's default limit.
+const PARTITION_BYTES: usize = 256 << 10;
+/// Larger records are refused. Kafka's own limit is 1 MiB by default.
+const LARGEST_RECORD: usize = 16 << 20;
+/// Shorter than [`WRITE_TIMEOUT`], so that the error has Kafka's reason.
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(20);
+/// The wait for deliveries has steps of this length.
+const POLL: Duration = Duration::from_millis(1);
+/// One try to reach a broker. A wrong port or password ends the attempt after it.
+const FIRST_CONTACT: Duration = Duration::from_secs(1);
+
+/// Errors of a record that may be about the record.
+const MAY_BE_CONTENT: [RDKafkaErrorCode; 6] = {
+    use RDKafkaErrorCode::*;
+    [
+        MessageSizeTooLarge,
+        MessageBatchTooLarge,
+        InvalidRecord,
+        InvalidTimestamp,
+        InvalidMessage,
+        TopicAuthorizationFailed,
+    ]
+};
+
+/// Collects the errors of deliveries.
+#[derive(Default)]
+struct Deliveries {
+    trouble: Trouble,
+    /// The first one that may be about a record, or else the first one.
+    error: Mutex<Option<KafkaError>>,
+}
+
+pub(super) struct Producer {
+    producer: BaseProducer<Deliveries>,
+    group: ConsumerGroupMetadata,
+    topics: Topics,
+    is_open: bool,
+    /// As it was stored at the start.
+    pub(super) position: u64,
+}
+
+impl Producer {
+    pub(super) fn start(
+        settings: &ClientConfig,
+        stream: String,
+        topic: Option<String>,
+        compression: &str,
+    ) -> Result<Self, Failure> {
+        let trouble = Trouble::default();
+        let milliseconds = |time: Duration| time.as_millis().to_string();
+        let producer: BaseProducer<Deliveries> = settings
+            .clone()
+            .set("transactional.id", &stream)
+            .set("transaction.timeout.ms", milliseconds(WRITE_TIMEOUT))
+            .set("delivery.timeout.ms", milliseconds(DELIVERY_TIMEOUT))
+            .set("request.timeout.ms", milliseconds(CALL_TIMEOUT))
+            // The partitions that Kafka's own producer chooses.
+            .set("partitioner", "murmur2")
+            .set("compression.type", compression)
+            .set("batch.size", PARTITION_BYTES.to_string())
+            .set("message.max.bytes", LARGEST_RECORD.to_string())
+            // The batch bounds it.
+            .set("queue.buffering.max.messages", "0")
+            .set("linger.ms", "1")
+            // A request behind a refused one has a wrong sequence number, and the client would repeat it until its time-out.
+            .set("max.in.flight", "1")
+            // A transaction cannot begin until Kafka has completed the one before, which takes a few milliseconds.
+            .set("retry.backoff.ms", "5")
+            .create_with_context(Deliveries { trouble: trouble.clone(), ..Deliveries::default() })
+            .map_err(|error| trouble.explain("starting", &error))?;
+        let failed = |doing: &str, error| {
+            producer.poll(POLL);
+            trouble.explain(doing, &error)
+        };
+        connect(producer.client(), &trouble, || producer.poll(POLL))
+            .map_err(|error| failed("connecting", error))?;
+        create_topics(settings, topic).map_err(|error| failed("creating topics", error))?;
+        producer.init_transactions(CALL_TIMEOUT).map_err(|error| {
+            let hint = "starting transactions (with fewer than three brokers, lower transaction.state.log.replication.factor and transaction.state.log.min.isr)";
+            failed(if matches!(&error, KafkaError::Transaction(error) if error.is_retriable()) { hint } else { "starting transactions" }, error)
+        })?;
+        let (position, group) =
+            read_position(settings, &stream).map_err(|error| failed("reading the position", error))?;
+        let group = group.ok_or_else(|| "the client has no consumer group".to_owned())?;
+        Ok(Self { producer, group, topics: Topics::default(), is_open: false, position })
+    }
+
+    fn failed(&self, doing: &str, error: &KafkaError) -> Failure {
+        self.producer.poll(POLL);
+        self.producer.context().trouble.explain(doing, error)
+    }
+
+    /// Sends the records of messages, and returns the messages that were left out. After a rejection of all, nothing is staged.
+    pub(super) fn stage(
+        &mut self,
+        messages: Vec<(usize, Vec<KafkaRecord>)>,
+    ) -> Result<Result<Vec<(usize, Rejection)>, Rejection>, Failure> {
+        let (mut left_out, mut records) = (Vec::new(), Vec::new());
+        for (place, mut parts) in messages {
+            let check = |record| self.topics.check(self.producer.client(), record).transpose();
+            match parts
+                .iter_mut()
+                .find_map(check)
+                .transpose()
+                .map_err(|error| self.failed("looking for a topic", &error))?
+            {
+                Some(rejection) => left_out.push((place, rejection)),
+                None => records.extend(parts),
+            }
+        }
+        let Err(error) = self.send(&records) else { return Ok(Ok(left_out)) };
+        // Records that are dropped because of another one do not say why. A transaction that has failed cannot begin, and that does.
+        let error = match self.producer.begin_transaction() {
+            Err(KafkaError::Transaction(cause))
+                if cause.txn_requires_abort() && content_code(&error).is_none() =>
+            {
+                KafkaError::Transaction(cause)
+            }
+            _ => error,
+        };
+        let code = content_code(&error).ok_or_else(|| self.failed("writing", &error))?;
+        self.abort()?;
+        Ok(Err(match (code, &records[..]) {
+            (RDKafkaErrorCode::MessageSizeTooLarge, [record]) => self.topics.is_too_large(record),
+            _ => Rejection::new(Hint::Open, code.to_string()),
+        }))
+    }
+
+    /// Waits until Kafka has all of them.
+    fn send(&mut self, records: &[KafkaRecord]) -> KafkaResult<()> {
+        if !std::mem::replace(&mut self.is_open, true) {
+            self.producer.begin_transaction()?;
+        }
+        let sent = records.iter().try_for_each(|record| {
+            let add = |headers: OwnedHeaders, (key, value): &(String, bytes::Bytes)| {
+                headers.insert(Header { key, value: Some(&value[..]) })
+            };
+            let headers =
+                record.headers.iter().fold(OwnedHeaders::new_with_capacity(record.headers.len()), add);
+            let base = BaseRecord::to(&record.topic)
+                .key(&record.key)
+                .timestamp(record.time.cast_signed())
+                .headers(headers);
+            self.producer
+                .send(BaseRecord { payload: record.value.as_deref(), ..base })
+                .map_err(|(error, _)| error)
+        });
+        let began = Instant::now();
+        while self.producer.in_flight_count() > 0 {
+            self.producer.poll(POLL);
+            if began.elapsed() > DELIVERY_TIMEOUT + FIRST_CONTACT {
+                return Err(KafkaError::Flush(RDKafkaErrorCode::OperationTimedOut));
+            }
+        }
+        self.producer.context().error.lock().take().map_or(sent, Err)
+    }
+
+    pub(super) fn abort(&mut self) -> Result<(), Failure> {
+        if std::mem::take(&mut self.is_open) {
+            self.producer
+                .abort_transaction(CALL_TIMEOUT)
+                .map_err(|error| self.failed("aborting a transaction", &error))?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn commit(&mut self, position: u64, notes: Vec<KafkaRecord>) -> Result<(), Failure> {
+        self.send(&notes)
+            .map_err(|error| self.failed(&format!("writing to the topic {POSITION_TOPIC}"), &error))?;
+        let offsets = position_list(Offset::Offset(position.cast_signed()));
+        let stored = offsets.and_then(|offsets| {
+            self.producer.send_offsets_to_transaction(&offsets, &self.group, CALL_TIMEOUT)
+        });
+        stored.map_err(|error| {
+            self.failed(&format!("storing the position as an offset of the topic {POSITION_TOPIC}"), &error)
+        })?;
+        // The library's own flush waits in long steps.
+        while self.producer.in_flight_count() > 0 {
+            self.producer.poll(POLL);
+        }
+        self.is_open = false;
+        self.producer.commit_transaction(CALL_TIMEOUT).map_err(|error| self.failed("committing", &error))
+    }
+}
+
+/// Waits for the first answer of a broker, and returns their number. `poll` lets the client report its trouble.
+pub(super) fn connect(
+    client: &Client<impl ClientContext>,
+    trouble: &Trouble,
+    poll: impl Fn(),
+) -> KafkaResult<usize> {
+    let began = Instant::now();
+    loop {
+        match client.fetch_metadata(None, FIRST_CONTACT.max(began.elapsed())) {
+            Ok(metadata) => return Ok(metadata.brokers().len()),
+            Err(error) => {
+                poll();
+                if began.elapsed() > CALL_TIMEOUT / 2
+                    || (trouble.last().is_some() && began.elapsed() > FIRST_CONTACT * 3 / 2)
+                {
+                    return Err(error);
+                }
+            }
+        }
+    }
+}
+
+/// They may exist, or the user may not create topics. The first write reports one that is missing.
+fn create_topics(settings: &ClientConfig, own: Option<String>) -> KafkaResult<()> {
+    let admin: AdminClient<Trouble> = settings.create_with_context(Trouble::default())?;
+    let new = |name, partitions| NewTopic::new(name, partitions, TopicReplication::Fixed(-1));
+    let topics: Vec<_> =
+        [new(POSITION_TOPIC, 1)].into_iter().chain(own.as_deref().map(|name| new(name, -1))).collect();
+    let options =
+        AdminOptions::new().request_timeout(Some(CALL_TIMEOUT / 2)).operation_timeout(Some(CALL_TIMEOUT / 4));
+    futures::executor::block_on(admin.create_topics(&topics, &options)).ok();
+    Ok(())
+}
+
+/// The position, once no transaction that changes it is open; 0 if Kafka has none.
+fn read_position(settings: &ClientConfig, stream: &str) -> KafkaResult<(u64, Option<ConsumerGroupMetadata>)> {
+    let mut settings = settings.clone();
+    settings
+        .set("group.id", stream)
+        .set("isolation.level", "read_committed")
+        .set("enable.auto.commit", "false");
+    let consumer: BaseConsumer<Trouble> = settings.create_with_context(Trouble::default())?;
+    let found = consumer.committed_offsets(position_list(Offset::Invalid)?, CALL_TIMEOUT)?;
+    let stored = found
+        .find_partition(POSITION_TOPIC, 0)
+        .ok_or(KafkaError::OffsetFetch(RDKafkaErrorCode::UnknownPartition))?;
+    stored.error()?;
+    Ok((
+        if let Offset::Offset(position) = stored.offset() { position.cast_unsigned() } else { 0 },
+        consumer.group_metadata(),
+    ))
+}
+
+fn position_list(offset: Offset) -> KafkaResult<TopicPartitionList> {
+    let mut list = TopicPartitionList::new();
+    list.add_partition_offset(POSITION_TOPIC, 0, offset).map(|()| list)
+}
+
+fn content_code(error: &KafkaError) -> Option<RDKafkaErrorCode> {
+    error.rdkafka_error_code().filter(|code| MAY_BE_CONTENT.contains(code))
+}
+
+impl ClientContext for Deliveries {
+    fn log(&self, level: RDKafkaLogLevel, facility: &str, message: &str) {
+        self.trouble.log(level, facility, message);
+    }
+
+    fn error(&self, error: KafkaError, reason: &str) {
+        self.trouble.error(error, reason);
+    }
+}
+
+impl ProducerContext for Deliveries {
+    type DeliveryOpaque = ();
+
+    fn delivery(&self, result: &DeliveryResult<'_>, (): ()) {
+        let Err((error, _)) = result else { return };
+        let mut first = self.error.lock();
+        if first.as_ref().is_none_or(|first| content_code(first).is_none() && content_code(error).is_some()) {
+            *first = Some(error.clone());
+        }
+    }
+}

@@ -1,0 +1,158 @@
+//! Which topics can be written. A record for another one would end the whole transaction, after a long wait.
+
+use std::collections::HashMap;
+use std::time::{Duration, Instant};
+
+use quartet_link::kafka::KafkaRecord;
+use quartet_link::{Hint, Rejection};
+use rdkafka::ClientContext;
+use rdkafka::client::Client;
+use rdkafka::consumer::{BaseConsumer, Consumer};
+use rdkafka::error::{KafkaResult, RDKafkaErrorCode};
+
+use super::client::{Blocking, CALL_TIMEOUT, Trouble, settings};
+use crate::Runner;
+use crate::failure::Failure;
+
+/// Most names that are remembered. Publishers choose them.
+const MAXIMUM_NAMES: usize = 10_000;
+
+/// Kafka creates a topic within this time after it was first asked for, if it creates topics by itself.
+const CREATION: Duration = Duration::from_secs(2);
+const ASK_AGAIN: Duration = Duration::from_millis(50);
+
+/// What Kafka has refused is not asked again for this long.
+const REFUSED_FOR: Duration = Duration::from_secs(5);
+
+#[derive(Default)]
+pub(super) struct Topics {
+    known: HashMap<String, Known>,
+    /// The smallest record that each topic has refused for its size.
+    too_large: HashMap<String, (usize, Instant)>,
+    /// Kafka has not created a topic by itself, so the link does not wait for that again.
+    creates_none: bool,
+}
+
+#[derive(Clone)]
+enum Known {
+    Exists,
+    /// Another topic differs from it only in `.` and `_`.
+    Collides,
+    Refused(RDKafkaErrorCode, Instant),
+}
+
+impl Topics {
+    /// Gives the record the name under which it can be written, or says why it cannot.
+    pub(super) fn check(
+        &mut self,
+        client: &Client<impl ClientContext>,
+        record: &mut KafkaRecord,
+    ) -> KafkaResult<Option<Rejection>> {
+        let mut known = self.find(client, &record.topic)?;
+        if let (Known::Collides, Some(escaped)) = (&known, record.escaped_topic.take()) {
+            (known, record.topic) = (self.find(client, &escaped)?, escaped);
+        }
+        let topic = &record.topic;
+        let is_too_large =
+            |(size, at): &(usize, Instant)| record.size() >= *size && at.elapsed() < 12 * REFUSED_FOR;
+        Ok(match known {
+            Known::Exists => self.too_large.get(topic).is_some_and(is_too_large).then(|| too_large(topic)),
+            Known::Collides => Some(Rejection::new(
+                Hint::Open,
+                format!("the topic {topic} collides with another one that has `.` for `_`"),
+            )),
+            Known::Refused(RDKafkaErrorCode::UnknownTopicOrPartition, _) => {
+                Some(Rejection::new(Hint::Open, format!("there is no topic {topic}; create it")))
+            }
+            Known::Refused(code, _) => Some(Rejection::new(Hint::Open, format!("the topic {topic}: {code}"))),
+        })
+    }
+
+    /// Kafka has refused this record alone for its size.
+    pub(super) fn is_too_large(&mut self, record: &KafkaRecord) -> Rejection {
+        self.too_large.insert(record.topic.clone(), (record.size(), Instant::now()));
+        too_large(&record.topic)
+    }
+
+    fn find(&mut self, client: &Client<impl ClientContext>, name: &str) -> KafkaResult<Known> {
+        match self.known.get(name) {
+            Some(Known::Refused(_, at)) if at.elapsed() > REFUSED_FOR => {}
+            Some(known) => return Ok(known.clone()),
+            None if self.known.len() >= MAXIMUM_NAMES => *self = Self::default(),
+            None => {}
+        }
+        let known = self.ask(client, name)?;
+        self.known.insert(name.to_owned(), known.clone());
+        Ok(known)
+    }
+
+    fn ask(&mut self, client: &Client<impl ClientContext>, name: &str) -> KafkaResult<Known> {
+        use RDKafkaErrorCode::{LeaderNotAvailable, UnknownTopicOrPartition};
+        let (began, mut has_compared) = (Instant::now(), false);
+        loop {
+            let Some(code) = error_of(client, name)? else { return Ok(Known::Exists) };
+            let is_late = began.elapsed() > if code == LeaderNotAvailable { CALL_TIMEOUT } else { CREATION };
+            if name.contains(['.', '_']) && !std::mem::replace(&mut has_compared, true) {
+                let is_alike =
+                    |other: &str| other != name && other.replace('.', "_") == name.replace('.', "_");
+                if client
+                    .fetch_metadata(None, CALL_TIMEOUT)?
+                    .topics()
+                    .iter()
+                    .any(|topic| is_alike(topic.name()))
+                {
+                    return Ok(Known::Collides);
+                }
+            }
+            if is_late
+                || !(code == LeaderNotAvailable || code == UnknownTopicOrPartition && !self.creates_none)
+            {
+                self.creates_none |= code == UnknownTopicOrPartition;
+                return Ok(Known::Refused(code, Instant::now()));
+            }
+            std::thread::sleep(ASK_AGAIN);
+        }
+    }
+}
+
+fn error_of(client: &Client<impl ClientContext>, name: &str) -> KafkaResult<Option<RDKafkaErrorCode>> {
+    Ok(client
+        .fetch_metadata(Some(name), CALL_TIMEOUT)?
+        .topics()
+        .first()
+        .and_then(|topic| topic.error())
+        .map(RDKafkaErrorCode::from))
+}
+
+fn too_large(topic: &str) -> Rejection {
+    Rejection::new(
+        Hint::Message,
+        format!("the record is larger than the topic {topic} allows (max.message.bytes)"),
+    )
+}
+
+/// Logs in, and looks for these topics without creating any. Returns what it has found.
+pub(crate) async fn try_out(runner: &Runner, sasl: &str, topics: Vec<String>) -> Result<String, Failure> {
+    let (settings, trouble) = (settings(runner, sasl)?, Trouble::default());
+    let look = move || {
+        let explain = |error| trouble.explain("connecting", &error);
+        let consumer: BaseConsumer<Trouble> =
+            settings.create_with_context(trouble.clone()).map_err(explain)?;
+        let brokers = super::producer::connect(consumer.client(), &trouble, || {
+            while consumer.poll(Duration::ZERO).is_some() {}
+        })
+        .map_err(explain)?;
+        let mut words = format!("Kafka has {brokers} broker{}", if brokers == 1 { "" } else { "s" });
+        for topic in topics {
+            match error_of(consumer.client(), &topic).map_err(explain)? {
+                None => words += &format!("; the topic {topic} exists"),
+                Some(RDKafkaErrorCode::UnknownTopicOrPartition) => {
+                    words += &format!("; there is no topic {topic} yet")
+                }
+                Some(code) => return Err(format!("the topic {topic}: {code}").into()),
+            }
+        }
+        Ok(words)
+    };
+    Blocking::start(look).await?.call(|words| Ok(words.clone())).await
+}
