@@ -1,58 +1,124 @@
-//! An HTTP server as a target: one POST for each batch, at least once. Idempotency keys let the server drop what it has already.
+//! An HTTP server as a target, at least once. Idempotency keys let the server drop what it has already.
 
 use std::time::{Duration, SystemTime};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderName, HeaderValue, RETRY_AFTER, USER_AGENT};
+use hyper::header::{AUTHORIZATION, HOST, HeaderName, HeaderValue, LOCATION, RETRY_AFTER, USER_AGENT};
 use hyper::http::response::Parts;
 use hyper::{HeaderMap, Request};
 use quartet_egress::http::{HttpConnection, read_body};
-use quartet_link::message_json::MessageJson;
-use quartet_link::{HttpPlan, Record};
-use serde_json::json;
+use quartet_link::http::{Format, HttpPlan, HttpRequest};
+use quartet_link::{Answer, Hint, Record, Refusal, Rejection, TargetUrl};
 
 use crate::Runner;
-use crate::batches::BatchTarget;
+use crate::batches::{BatchTarget, Shaped};
 use crate::failure::{CONNECT_TIMEOUT, Failure, explained, within};
 use crate::socket::Dialer;
 
 /// The longest `Retry-After`, so that a wrong one does not stop the link for days.
 const LONGEST_RETRY_AFTER: Duration = Duration::from_secs(3600);
 
+/// Most characters of the server's answer in an error.
+const LONGEST_ANSWER: usize = 300;
+
+/// A piece of a URL with so many characters may be a key.
+const SHORTEST_KEY: usize = 8;
+
 pub(crate) struct HttpTarget<'a> {
     runner: &'a Runner,
+    plan: &'a HttpPlan,
     dialer: Dialer,
     headers: HeaderMap,
+    /// The path of `--url-secret`.
+    secret_path: Option<String>,
+    /// Texts that no error may show. A server may repeat them in its answer.
+    secrets: Vec<String>,
     connection: HttpConnection,
 }
 
 impl<'a> HttpTarget<'a> {
-    pub(crate) async fn open(runner: &'a Runner, plan: &HttpPlan) -> Result<Self, Failure> {
-        let (dialer, headers) = (Dialer::new(runner)?, headers(runner, plan)?);
-        Ok(Self { connection: connect(runner, &dialer).await?, runner, dialer, headers })
+    pub(crate) async fn open(runner: &'a Runner, plan: &'a HttpPlan) -> Result<Self, Failure> {
+        let (dialer, secret_path) = (Dialer::new(runner)?, secret_path(runner)?);
+        let (headers, mut secrets) = headers(runner, plan)?;
+        let path = secret_path.clone().unwrap_or_else(|| runner.plan.url.request_path());
+        secrets.extend(
+            path.split(['/', '?', '&', '=']).filter(|piece| piece.len() >= SHORTEST_KEY).map(str::to_owned),
+        );
+        Ok(Self {
+            connection: connect(runner, &dialer).await?,
+            runner,
+            plan,
+            dialer,
+            headers,
+            secret_path,
+            secrets,
+        })
     }
 
-    fn request(&self, records: &[Record]) -> Result<Request<Bytes>, Failure> {
-        let Runner { name, stream, plan, .. } = self.runner;
-        let message = |record: &Record| {
-            let mut message = json!(MessageJson::from(&*record.message));
-            message["idempotency_key"] = format!("{stream}:{}", record.position()).into();
-            message["position"] = record.position().into();
-            message["time"] = record.time_text().into();
-            message
+    /// Returns the rejection, if the answer may be about a message.
+    async fn send(&mut self, request: HttpRequest) -> Result<Option<Rejection>, Failure> {
+        let builder = Request::builder()
+            .method(self.plan.method)
+            .uri(self.secret_path.as_ref().unwrap_or(&request.path));
+        let mut built = builder.body(request.body).map_err(|error| explained(&error))?;
+        for (name, value) in request.headers {
+            let name = HeaderName::try_from(name).map_err(|error| explained(&error))?;
+            built.headers_mut().insert(name, value.try_into().map_err(|error| explained(&error))?);
+        }
+        built.headers_mut().extend(self.headers.clone());
+        // Servers close connections that are idle.
+        if !self.connection.is_ready().await {
+            self.connection = connect(self.runner, &self.dialer).await?;
+        }
+        let (head, body) = match self.connection.send(built).await {
+            Ok(response) => response.into_parts(),
+            // Some servers close the connection at a request that is too large.
+            Err(error) => return Ok(Some(Rejection::new(Hint::Target(0), explained(&error).into_text()))),
         };
-        let body = json!({ "link": name, "stream": stream, "messages": records.iter().map(message).collect::<Vec<_>>() });
-        let [first, last] =
-            [records.first(), records.last()].map(|record| record.map_or(0, Record::position));
-        let mark = if plan.url.query.is_empty() { "" } else { "?" };
-        let mut request = Request::post(format!("/{}{mark}{}", plan.url.path, plan.url.query))
-            .header("idempotency-key", format!("{stream}:{first}-{last}"))
-            .body(Bytes::from(body.to_string()))
-            .map_err(|error| explained(&error))?;
-        request.headers_mut().extend(self.headers.clone());
-        Ok(request)
+        // It is read in any case, to use the connection again.
+        let body = read_body(body).await.unwrap_or_default();
+        if head.status.is_success() { Ok(None) } else { self.judge(&head, &body).map(Some) }
+    }
+
+    /// An answer that asks for patience, or that is the same for every message, is about the server.
+    fn judge(&self, head: &Parts, body: &Bytes) -> Result<Rejection, Failure> {
+        let (status, wait) = (head.status.as_u16(), retry_after(&head.headers));
+        let answer = match self.shown(body) {
+            words if words.is_empty() => format!("it answers {}", head.status),
+            words => format!("it answers {}: {words}", head.status),
+        };
+        let why = match status {
+            400 | 422 => return Ok(Rejection::new(Hint::Open, answer)),
+            300..=399 => {
+                let location = self.shown(head.headers.get(LOCATION).map_or(&[][..], HeaderValue::as_bytes));
+                format!(
+                    "it answers {}, to {location:?}; a link follows no redirect, so give it the final URL",
+                    head.status
+                )
+            }
+            401 | 403 => format!("{answer}; check the link's secrets"),
+            404 | 405 => format!("{answer}; check the method and the path of the URL"),
+            _ => answer,
+        };
+        match (status, wait) {
+            (300..=399 | 401 | 405 | 407 | 408 | 425 | 429 | 502..=504, _) | (_, Some(_)) => {
+                Err(Failure::Busy(why, wait.unwrap_or_default().min(LONGEST_RETRY_AFTER)))
+            }
+            (403 | 404 | 500.., None) => Ok(Rejection::new(Hint::Target(status), why)),
+            (413, None) => Ok(Rejection::new(Hint::Message, why)),
+            _ => Ok(Rejection::new(Hint::Open, why)),
+        }
+    }
+
+    /// The beginning of a text of the server, without the link's secrets.
+    fn shown(&self, bytes: &[u8]) -> String {
+        let text = self
+            .secrets
+            .iter()
+            .fold(String::from_utf8_lossy(bytes).into_owned(), |text, secret| text.replace(secret, "…"));
+        text.split_whitespace().collect::<Vec<_>>().join(" ").chars().take(LONGEST_ANSWER).collect()
     }
 }
 
@@ -61,20 +127,24 @@ impl BatchTarget for HttpTarget<'_> {
         None
     }
 
-    async fn write(&mut self, records: &[Record]) -> Result<Vec<(u64, String)>, Failure> {
-        let request = self.request(records)?;
-        // Servers close connections that are idle.
-        if !self.connection.is_ready().await {
-            self.connection = connect(self.runner, &self.dialer).await?;
+    async fn stage(&mut self, records: &[Record]) -> Result<Answer, Failure> {
+        let (Runner { name, stream, plan, .. }, http) = (self.runner, self.plan);
+        let records = if http.format == Format::Single { &records[..1] } else { records };
+        let Shaped { fates, parts } = Shaped::new(&plan.shape, records, |part| http.share(part, stream));
+        for request in http.requests(parts.into_iter().flat_map(|(_, shares)| shares).collect(), name, stream)
+        {
+            if let Some(rejection) = self.send(request).await? {
+                return Ok(Answer::Whole(fates.len(), rejection));
+            }
         }
-        let response = self.connection.send(request).await;
-        let (head, body) = response.map_err(|error| explained(&error))?.into_parts();
-        // Read only to use the connection again. It is never shown: it may repeat a secret.
-        read_body(body).await.ok();
-        judge(&head).map(|()| Vec::new())
+        Ok(Answer::Each(fates))
     }
 
-    async fn refuse(&mut self, _: &Record, _: &str) -> Result<(), Failure> {
+    async fn undo(&mut self) -> Result<(), Failure> {
+        Ok(())
+    }
+
+    async fn commit(&mut self, _: u64, _: &[(Record, Refusal)]) -> Result<(), Failure> {
         Ok(())
     }
 }
@@ -84,21 +154,42 @@ async fn connect(runner: &Runner, dialer: &Dialer) -> Result<HttpConnection, Fai
     HttpConnection::new(socket).await.map_err(|error| explained(&error))
 }
 
-fn headers(runner: &Runner, plan: &HttpPlan) -> Result<HeaderMap, String> {
-    let url = &runner.plan.url;
+fn secret_path(runner: &Runner) -> Result<Option<String>, String> {
+    let Some(text) = runner.secret(&runner.plan.definition.url_secret)? else { return Ok(None) };
+    let shown = &runner.plan.url;
+    let url = TargetUrl::parse(&text)
+        .ok()
+        .filter(|url| (url.scheme, url.tls, &url.hosts) == (shown.scheme, shown.tls, &shown.hosts));
+    Ok(Some(
+        url.ok_or("the secret of --url-secret is no URL with the scheme and the host of --to")?
+            .request_path(),
+    ))
+}
+
+/// The headers of all requests, and the secrets in them.
+fn headers(runner: &Runner, plan: &HttpPlan) -> Result<(HeaderMap, Vec<String>), String> {
+    let (url, mut secrets) = (&runner.plan.url, Vec::new());
     let host = url.host_list();
     let mut texts = vec![
         (HOST, host.strip_suffix(if url.tls { ":443" } else { ":80" }).unwrap_or(&host).to_owned()),
-        (CONTENT_TYPE, "application/json".to_owned()),
         (USER_AGENT, concat!("quartet/", env!("CARGO_PKG_VERSION")).to_owned()),
     ];
-    texts.extend(runner.password()?.map(|password| match &url.user {
-        Some(user) => (AUTHORIZATION, format!("Basic {}", STANDARD.encode(format!("{user}:{password}")))),
-        None => (AUTHORIZATION, format!("Bearer {password}")),
-    }));
-    for (name, secret) in &plan.headers {
-        let name = HeaderName::try_from(name).map_err(|error| format!("{name}: {error}"))?;
-        texts.push((name, runner.secrets.read(secret)?));
+    if let Some(password) = runner.password()? {
+        let basic = url.user.as_ref().map(|user| STANDARD.encode(format!("{user}:{password}")));
+        texts.push((
+            AUTHORIZATION,
+            basic.as_ref().map_or_else(|| format!("Bearer {password}"), |basic| format!("Basic {basic}")),
+        ));
+        secrets.extend(basic.into_iter().chain([password]));
+    }
+    for (name, secret) in &plan.secret_headers {
+        let (name, value) = (
+            HeaderName::try_from(name).map_err(|error| format!("{name}: {error}"))?,
+            runner.secrets.read(secret)?,
+        );
+        // The last word of `Token abc` is the secret.
+        secrets.extend(value.split_whitespace().next_back().map(str::to_owned));
+        texts.push((name, value));
     }
     let mut headers = HeaderMap::new();
     for (name, text) in texts {
@@ -107,22 +198,7 @@ fn headers(runner: &Runner, plan: &HttpPlan) -> Result<HeaderMap, String> {
         value.set_sensitive(true);
         headers.insert(name, value);
     }
-    Ok(headers)
-}
-
-/// Only two statuses give up a message. Others may come from a fault of the server, and are tried again.
-fn judge(head: &Parts) -> Result<(), Failure> {
-    let answer = format!("it answers {}", head.status);
-    let why = match head.status.as_u16() {
-        200..=299 => return Ok(()),
-        413 => return Err(Failure::Content(answer)),
-        422 => return Err(Failure::Doubtful(answer)),
-        300..=399 => format!("{answer}; a link follows no redirect, so give it the final URL"),
-        401 | 403 => format!("{answer}; check the link's secrets"),
-        404 | 405 => format!("{answer}; check the path of the URL"),
-        _ => answer,
-    };
-    Err(Failure::Busy(why, retry_after(&head.headers).unwrap_or_default().min(LONGEST_RETRY_AFTER)))
+    Ok((headers, secrets))
 }
 
 fn retry_after(headers: &HeaderMap) -> Option<Duration> {

@@ -1,0 +1,260 @@
+//! A link to an HTTP server: its plan, and messages as requests. Users' text stays text in a URL, a header and a line.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use quartet_packet::PublishProperty;
+use serde_json::json;
+
+use crate::content::Body;
+use crate::local::with_body;
+use crate::message_json::MessageJson;
+use crate::url::choice;
+use crate::{Field, LinkDefinition, Part, TargetUrl, Template, check_name};
+
+/// All but the unreserved characters of RFC 3986.
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+
+/// Most bytes of a URL or a header that has fields. Servers refuse longer ones, some by closing the connection.
+const LONGEST_FILLED: usize = 8000;
+
+/// They decide where a request goes and ends.
+const OWN_HEADERS: [&str; 4] = ["host", "content-length", "transfer-encoding", "connection"];
+
+const TEXT: &str = "text/plain; charset=utf-8";
+const JSON: &str = "application/json";
+
+/// A link to an HTTP server.
+#[derive(Clone, Debug)]
+pub struct HttpPlan {
+    /// How messages become requests.
+    pub format: Format,
+    /// The method.
+    pub method: &'static str,
+    /// Headers, each with the secret that has its value.
+    pub secret_headers: Vec<(String, String)>,
+    path: Template,
+    headers: Vec<(String, Template)>,
+    content_type: Option<String>,
+}
+
+/// How messages become requests.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Format {
+    /// Many in one JSON object.
+    Batch,
+    /// One for each request.
+    Single,
+    /// Many, one on each line.
+    Lines,
+}
+
+/// A request, or a message's share of one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HttpRequest {
+    /// With the query.
+    pub path: String,
+    /// The headers that are no secrets.
+    pub headers: Vec<(String, String)>,
+    /// The body.
+    pub body: Bytes,
+    /// The position of the message, with the number of its element.
+    first: String,
+}
+
+impl HttpPlan {
+    pub(crate) fn new(definition: &LinkDefinition, url: &TargetUrl) -> Result<Self, String> {
+        if url.hosts.len() > 1 {
+            return Err("an HTTP target has one host".to_owned());
+        }
+        let formats = [("batch", Format::Batch), ("single", Format::Single), ("lines", Format::Lines)];
+        let format =
+            definition.format.as_deref().map(|word| choice("--format ", word, &formats)).transpose()?;
+        let path = match Template::parse(&url.request_path()) {
+            Err(why) if format.is_some() || definition.body.is_some() => return Err(why),
+            // Before 0.4.0 braces had no meaning.
+            path => path.unwrap_or_else(|_| Template::plain(&url.request_path())),
+        };
+        let headers = pairs(&definition.headers, "HEADER=VALUE")?
+            .into_iter()
+            .map(|(name, value)| Ok((name, Template::parse(&value)?)));
+        let headers: Vec<_> = headers.collect::<Result<_, String>>()?;
+        if let Some((name, _)) =
+            headers.iter().find(|(name, _)| OWN_HEADERS.contains(&&*name.to_ascii_lowercase()))
+        {
+            return Err(format!("the link sets the header {name} itself"));
+        }
+        let has_fields =
+            path.constant().is_none() || headers.iter().any(|(_, value)| value.constant().is_none());
+        let format = format.unwrap_or(if has_fields || definition.body.is_some() {
+            Format::Single
+        } else {
+            Format::Batch
+        });
+        if has_fields && format != Format::Single {
+            return Err("fields in the URL or a header need --format single".to_owned());
+        }
+        if definition.url_secret.is_some() && url.request_path() != "/" {
+            return Err("with --url-secret, --to has only the host of that URL".to_owned());
+        }
+        if definition.content_type.as_deref().is_some_and(|text| !is_plain(text)) {
+            return Err("--content-type has only ASCII, on one line".to_owned());
+        }
+        let secret_headers = pairs(&definition.header_secrets, "HEADER=SECRET, with the name of a secret")?;
+        secret_headers.iter().try_for_each(|(_, secret)| check_name("secret", secret))?;
+        let method = choice(
+            "--method ",
+            definition.method.as_deref().unwrap_or("POST"),
+            &["POST", "PUT", "PATCH", "DELETE", "GET"].map(|method| (method, method)),
+        )?;
+        Ok(Self {
+            format,
+            method,
+            secret_headers,
+            path,
+            headers,
+            content_type: definition.content_type.clone(),
+        })
+    }
+
+    /// A part's share of a request, and its bytes.
+    ///
+    /// # Errors
+    /// Why the message is unreadable.
+    pub fn share(&self, part: &Part<'_>, stream: &str) -> Result<(HttpRequest, usize), String> {
+        let (record, body) = (part.record, part.body()?);
+        let first = format!(
+            "{}{}",
+            record.position(),
+            part.number.map(|number| format!(".{number}")).unwrap_or_default()
+        );
+        let content_type = self.content_type.clone().unwrap_or_else(|| self.usual_type(part, &body));
+        let body = match self.format {
+            Format::Single => body.into_bytes(),
+            Format::Lines => line(&body.into_bytes())?,
+            Format::Batch => {
+                let message = quartet_broker::Message {
+                    message_expiry: record.message.message_expiry,
+                    ..with_body(record, body)
+                };
+                let mut message = json!(MessageJson::from(&message));
+                message["idempotency_key"] = format!("{stream}:{first}").into();
+                message["position"] = record.position().into();
+                message["time"] = record.time_text().into();
+                message.to_string().into()
+            }
+        };
+        let mut headers = vec![("content-type".to_owned(), content_type)];
+        for (name, value) in &self.headers {
+            headers.push((name.clone(), header_value(value.fill(part, |value| value)?)));
+        }
+        let path = self.path.fill_all(part, |field, value| in_url(field, &value))?;
+        let lengths = || {
+            headers
+                .iter()
+                .map(|(_, value)| value.len())
+                .chain(self.path.constant().is_none().then_some(path.len()))
+        };
+        if lengths().max() > Some(LONGEST_FILLED) {
+            return Err(format!("the URL or a header would have more than {LONGEST_FILLED} bytes"));
+        }
+        let size = body.len() + lengths().sum::<usize>();
+        Ok((HttpRequest { path, headers, body, first }, size))
+    }
+
+    fn usual_type(&self, part: &Part<'_>, body: &Body) -> String {
+        let named = || {
+            part.record.message.properties.iter().find_map(|property| match property {
+                PublishProperty::ContentType(name) => {
+                    Some(name.as_str().to_owned()).filter(|name| is_plain(name))
+                }
+                _ => None,
+            })
+        };
+        let usual = match (self.format, body) {
+            (Format::Batch, _) | (Format::Single, Body::Json(_)) => JSON,
+            (Format::Lines, _) | (Format::Single, Body::Text(_)) => TEXT,
+            (Format::Single, Body::Payload(_)) if let Some(name) = named() => return name,
+            (Format::Single, Body::Payload(bytes)) => match str::from_utf8(bytes) {
+                Ok(text)
+                    if text.starts_with(['{', '['])
+                        && serde_json::from_str::<&serde_json::value::RawValue>(text).is_ok() =>
+                {
+                    JSON
+                }
+                Ok(_) => TEXT,
+                Err(_) => "application/octet-stream",
+            },
+        };
+        usual.to_owned()
+    }
+
+    /// The requests for these shares, in order.
+    #[must_use]
+    pub fn requests(&self, shares: Vec<HttpRequest>, link: &str, stream: &str) -> Vec<HttpRequest> {
+        let together = if self.format == Format::Single { 1 } else { shares.len().max(1) };
+        let request = |shares: &[HttpRequest]| {
+            let (mut request, last) = (shares.first()?.clone(), shares.last()?);
+            let bodies = || shares.iter().map(|share| &share.body[..]).collect::<Vec<_>>();
+            request.body = match self.format {
+                Format::Single => request.body,
+                Format::Lines => bodies().concat().into(),
+                Format::Batch => {
+                    let (head, tail) = (
+                        format!("{{\"link\":{},\"messages\":[", json!(link)),
+                        format!("],\"stream\":{}}}", json!(stream)),
+                    );
+                    [head.into_bytes(), bodies().join(&b','), tail.into_bytes()].concat().into()
+                }
+            };
+            request
+                .headers
+                .push(("idempotency-key".to_owned(), format!("{stream}:{}-{}", request.first, last.first)));
+            Some(request)
+        };
+        shares.chunks(together).filter_map(request).collect()
+    }
+}
+
+fn pairs(texts: &[String], form: &str) -> Result<Vec<(String, String)>, String> {
+    let pair = |text: &String| match text.split_once('=') {
+        Some((name, value)) if check_name("header", name).is_ok() => Ok((name.to_owned(), value.to_owned())),
+        _ => Err(format!("write a header as {form}")),
+    };
+    texts.iter().map(pair).collect()
+}
+
+/// One line with its end. A second one would be a message that nobody has published.
+fn line(body: &[u8]) -> Result<Bytes, String> {
+    let text = body.strip_suffix(b"\n").map_or(body, |text| text.strip_suffix(b"\r").unwrap_or(text));
+    if text.contains(&b'\n') || text.contains(&b'\r') {
+        return Err("it has several lines; use --format single, or --body tojson".to_owned());
+    }
+    Ok([text, b"\n"].concat().into())
+}
+
+/// A value is one segment of a path, or one value of a query. Only the whole topic keeps its slashes.
+fn in_url(field: &Field, value: &str) -> Result<String, String> {
+    let segment = |text: &str| match text {
+        "." | ".." => Err(format!("{text:?} would change the path of the URL")),
+        _ => Ok(utf8_percent_encode(text, ESCAPED).to_string()),
+    };
+    match field {
+        Field::Topic => Ok(value.split('/').map(segment).collect::<Result<Vec<_>, _>>()?.join("/")),
+        _ => segment(value),
+    }
+}
+
+/// Text that a header cannot have as it is becomes an encoded word (RFC 2047).
+fn header_value(text: String) -> String {
+    if is_plain(&text) && !text.contains("=?") {
+        text
+    } else {
+        format!("=?UTF-8?B?{}?=", STANDARD.encode(text))
+    }
+}
+
+fn is_plain(text: &str) -> bool {
+    text.bytes().all(|byte| byte == b' ' || byte.is_ascii_graphic())
+}
