@@ -3,268 +3,229 @@
 //! A runner that has lost its link without knowing it must not send an old PUBLISH. So it connects first, and sends nothing until it has
 //! taken the link again. Every later runner connects after that entry, and the broker closes this connection then [MQTT-3.1.4-3].
 
+mod login;
+mod packets;
+
 use std::convert::Infallible;
-use std::num::{NonZeroU16, NonZeroU32};
 use std::time::Duration;
 
-use bytes::{Buf, Bytes, BytesMut};
-use quartet_link::{Bridge, Host, MqttPlan};
-use quartet_packet::{
-    ConnAck, Connect, DecodeError, Decoder, DecoderRole, Packet, PacketId, PacketProblem, PacketType,
-    PingReq, Publish, QoS, ReasonCode, Topic, Utf8String, Version, encode,
-};
-use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
-use tokio::time::{Instant, MissedTickBehavior, interval};
+use quartet_broker::{RelaySink, RelaySource, RelayStep};
+use quartet_link::mqtt::{Bridge, BridgeHistory, MqttPlan};
+use quartet_packet::{Packet, PingReq};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 
-use crate::failure::{CONNECT_TIMEOUT, Failure, explained, within};
-use crate::socket::{Dialer, Socket};
-use crate::{LinkSession, Runner};
+use crate::batches::DOUBT;
+use crate::failure::{CONNECT_TIMEOUT, Failure, within};
+use crate::{LinkSession, Runner, relay};
+pub(crate) use login::try_out;
+use packets::{PacketReader, PacketWriter};
 
-/// Keep Alive in seconds. Some hosted brokers accept no less.
-const KEEP_ALIVE: u16 = 30;
 const PING_INTERVAL: Duration = Duration::from_secs(5);
-/// A broker that sends nothing for this long, and takes nothing of a long write, is given up.
+/// A broker that sends nothing for this long, and takes nothing of a long write, is given up. So is one that leaves a packet unanswered.
 const SILENCE: Duration = Duration::from_secs(15);
+/// Messages that the broker has all rejected are sent again after this time.
+const TRY_AGAIN: Duration = Duration::from_secs(3);
 /// The socket is not read while this many of the broker's packets are in the log's way. It is also the link's Receive Maximum.
 const UNANSWERED: u16 = 1024;
 /// Nothing more is published while this many bytes are unwritten.
 const UNWRITTEN: usize = 256 << 10;
 /// Time for the broker to read the last answers.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
-const READ_SIZE: usize = 16 << 10;
+
+/// One connection.
+struct Connected<'a> {
+    runner: &'a Runner,
+    reader: PacketReader,
+    writer: PacketWriter,
+    bridge: Bridge,
+    heard_at: Instant,
+    /// The answer that it has waited for longest, and since when.
+    awaited: Option<(String, Instant)>,
+    /// When it stops waiting for a witness, or with `true` sends the suspects again.
+    doubt: Option<(Instant, bool)>,
+    /// The answers that a broker gets are bounded too, if it sends and does not read.
+    answers_unwritten: usize,
+    has_closed: bool,
+    is_silent: bool,
+}
 
 /// Runs until something fails.
 pub(crate) async fn carry(
     runner: &Runner,
     plan: &MqttPlan,
     session: &mut dyn LinkSession,
+    history: &mut BridgeHistory,
 ) -> Result<Infallible, Failure> {
-    let hosts = &runner.plan.url.hosts;
-    let host = &hosts[runner.progress.report().failures as usize % hosts.len()];
-    let (mut reader, mut writer, connack) =
-        within(CONNECT_TIMEOUT, login(runner, plan.version, host)).await?;
-    let view = session.view()?;
+    let (reader, writer, connack) =
+        within(CONNECT_TIMEOUT, login::login(runner, login::connect(runner, plan)?)).await?;
+    let before = session.view()?;
     let unreleased = session.take(runner.plan.window()).await?;
-    if !connack.session_present && (view.inflight > 0 || !unreleased.is_empty()) {
+    // The identifier must be free among the messages that were in flight before.
+    let (free, marks) = (before.free_packet_id, session.view()?.link.marks);
+    if !connack.session_present && (before.inflight > 0 || !unreleased.is_empty()) {
         runner.progress.warn("the other broker has lost the link's session: messages of open handshakes may be lost or doubled");
     }
+    // It has probably lost the retained messages too.
+    if !connack.session_present && before.position() > 0 && plan.retains && session.can_relay() {
+        session
+            .relay(vec![RelayStep {
+                source: RelaySource::Retained,
+                sink: RelaySink::Subscribers,
+                messages: Vec::new(),
+            }])
+            .await?;
+    }
     let asked = connack.server_keep_alive.filter(|seconds| *seconds > 0);
-    let mut pings = interval(
-        asked.map_or(PING_INTERVAL, |seconds| PING_INTERVAL.min(Duration::from_secs(seconds.into()))),
+    let ping_interval =
+        asked.map_or(PING_INTERVAL, |seconds| PING_INTERVAL.min(Duration::from_secs(seconds.into())));
+    let bridge = Bridge::new(
+        (plan.clone(), runner.plan.shape.clone()),
+        connack,
+        unreleased,
+        free,
+        marks,
+        std::mem::take(history),
     );
-    pings.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut bridge = Bridge::new(plan.clone(), connack, unreleased, view.free_packet_id);
-    let mut heard_at = Instant::now();
-    // The answers that a broker gets are bounded too, if it sends and does not read.
-    let mut answers_unwritten = 0;
-    loop {
-        let mut decoded = Ok(());
-        while decoded.is_ok()
-            && let Some(packet) = reader.decode()?
-        {
-            answers_unwritten += 1;
-            decoded = match packet {
-                Packet::Publish(publish) if reader.skipped > 0 => {
-                    bridge.receive(publish, Some("it is larger than limits.maximum_packet_size".to_owned()))
+    let (awaited, doubt, answers_unwritten, has_closed, is_silent) = Default::default();
+    let mut connected = Connected {
+        runner,
+        reader,
+        writer,
+        bridge,
+        heard_at: Instant::now(),
+        awaited,
+        doubt,
+        answers_unwritten,
+        has_closed,
+        is_silent,
+    };
+    let Err(failure) = connected.run(session, ping_interval, before.inflight + before.queued == 0).await;
+    let Connected { bridge, has_closed, is_silent, .. } = connected;
+    let at = bridge.awaited().filter(|_| has_closed);
+    *history = bridge.into_history(has_closed, is_silent);
+    Err(match (failure, at) {
+        (Failure::Target(why), Some(at)) => format!("{why}; it has not answered {at}").into(),
+        (failure, _) => failure,
+    })
+}
+
+impl Connected<'_> {
+    async fn run(
+        &mut self,
+        session: &mut dyn LinkSession,
+        ping_interval: Duration,
+        is_idle: bool,
+    ) -> Result<Infallible, Failure> {
+        let mut pings = interval(ping_interval);
+        pings.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            let decoded = self.decode(session);
+            self.has_closed = decoded.is_err();
+            let has_more = self.perform(session, is_idle).await?;
+            decoded?;
+            if let Some(why) = self.bridge.ending() {
+                within(CLOSE_TIMEOUT, packets::close(&mut self.reader, &mut self.writer)).await.ok();
+                return Err(why.into());
+            }
+            self.watch_doubt();
+            let reads = self.bridge.unanswered() < UNANSWERED.into() && self.answers_unwritten < UNWRITTEN;
+            tokio::select! {
+                () = std::future::ready(()), if has_more => {}
+                events = session.receive() => events?.into_iter().for_each(|event| self.bridge.session_event(event)),
+                read = self.reader.read(), if reads => {
+                    read.inspect_err(|_| self.has_closed = true)?;
+                    self.heard_at = Instant::now();
                 }
+                written = self.writer.write(), if self.writer.is_due => {
+                    written.inspect_err(|_| self.has_closed = true)?;
+                    if !self.writer.output.is_empty() {
+                        (self.heard_at, self.awaited) = (Instant::now(), None);
+                    }
+                }
+                () = sleep_until(self.doubt.map_or(self.heard_at, |(at, _)| at)), if self.doubt.is_some() => self.end_doubt(),
+                _ = pings.tick() => self.check_silence()?,
+            }
+        }
+    }
+
+    /// Gives the bridge all packets that have been read.
+    fn decode(&mut self, session: &dyn LinkSession) -> Result<(), Failure> {
+        while let Some(packet) = self.reader.decode()? {
+            self.answers_unwritten += 1;
+            match packet {
+                Packet::Publish(publish) if self.reader.skipped > 0 => self
+                    .bridge
+                    .receive(publish, Some("it is larger than limits.maximum_packet_size".to_owned())),
                 Packet::Publish(publish) => {
                     let fault = publish
                         .topic
                         .as_ref()
                         .and_then(|topic| session.check(topic, &publish.properties).err());
-                    bridge.receive(publish, fault)
+                    self.bridge.receive(publish, fault)
                 }
-                other => bridge.packet(other),
-            };
-        }
-        if writer.output.len() < UNWRITTEN {
-            answers_unwritten = 0;
-            bridge.publish_waiting();
-        }
-        let output = bridge.take_output();
-        session.propose(output.commands).await;
-        output.refused.iter().for_each(|why| runner.progress.refused(why));
-        if output.carried > 0 || (bridge.is_subscribed() && view.inflight + view.queued == 0) {
-            runner.progress.carried(output.carried);
-        }
-        decoded?;
-        output.packets.iter().try_for_each(|packet| writer.put(packet))?;
-        if let Some(why) = bridge.ending() {
-            within(CLOSE_TIMEOUT, close(reader, writer)).await.ok();
-            return Err(why.into());
-        }
-        tokio::select! {
-            events = session.receive() => events?.into_iter().for_each(|event| bridge.session_event(event)),
-            read = reader.read(), if bridge.unanswered() < UNANSWERED.into() && answers_unwritten < UNWRITTEN => {
-                read?;
-                heard_at = Instant::now();
-            }
-            written = writer.write(), if writer.is_due => {
-                written?;
-                if !writer.output.is_empty() {
-                    heard_at = Instant::now();
-                }
-            }
-            _ = pings.tick() => {
-                if heard_at.elapsed() > SILENCE {
-                    return Err(format!("no answer for {} s; check the broker and the network", SILENCE.as_secs()).into());
-                }
-                writer.put(&Packet::PingReq(PingReq))?;
-            }
-        }
-    }
-}
-
-/// Writes the rest, and reads until the broker closes. Unread bytes would reset the connection, and the broker could miss answers.
-async fn close(mut reader: PacketReader, mut writer: PacketWriter) -> Result<Infallible, Failure> {
-    while writer.is_due {
-        writer.write().await?;
-    }
-    writer.socket.shutdown().await.map_err(|error| explained(&error))?;
-    loop {
-        reader.input.clear();
-        reader.read().await?;
-    }
-}
-
-async fn login(
-    runner: &Runner,
-    version: Version,
-    host: &Host,
-) -> Result<(PacketReader, PacketWriter, ConnAck), Failure> {
-    let connect = connect(runner, version)?;
-    let (read, write) = tokio::io::split(Dialer::new(runner)?.connect(host).await?);
-    let mut reader = PacketReader {
-        socket: read,
-        input: BytesMut::new(),
-        decoder: Decoder::new(DecoderRole::Client),
-        skipped: 0,
-    };
-    reader.decoder.set_version(version);
-    reader.decoder.set_maximum_packet_size(runner.maximum_packet_size as usize);
-    let mut writer = PacketWriter { socket: write, output: BytesMut::new(), version, is_due: false };
-    writer.put(&Packet::Connect(connect.into()))?;
-    while writer.is_due {
-        writer.write().await?;
-    }
-    let foreign =
-        || "its answer is no CONNACK; check the port, and try mqtts:// or ?version=3.1.1".to_owned();
-    let connack = loop {
-        reader.read().await?;
-        match reader.decode() {
-            Ok(None) => {}
-            Ok(Some(Packet::ConnAck(connack))) => break *connack,
-            _ => return Err(foreign().into()),
-        }
-    };
-    let remedy = match connack.reason {
-        ReasonCode::Success => return Ok((reader, writer, connack)),
-        ReasonCode::BadUserNameOrPassword | ReasonCode::NotAuthorized => "check the user and the password",
-        ReasonCode::UnsupportedProtocolVersion => "add ?version=3.1.1 to the URL",
-        ReasonCode::ClientIdentifierNotValid => "choose another with --client-id",
-        _ => "see its log",
-    };
-    Err(format!("it refuses the connection: {:?}; {remedy}", connack.reason).into())
-}
-
-fn connect(runner: &Runner, version: Version) -> Result<Connect, Failure> {
-    let string = |text: &String| Utf8String::try_from(text.as_str()).map_err(|error| explained(&error));
-    let mut connect =
-        Connect::new(version, string(runner.plan.definition.client_id.as_ref().unwrap_or(&runner.stream))?);
-    connect.clean_start = false;
-    connect.keep_alive = KEEP_ALIVE;
-    connect.username = runner.plan.url.user.as_ref().map(string).transpose()?;
-    connect.password = runner.password()?.map(Into::into);
-    if version.is_v5() {
-        connect.session_expiry = Some(u32::MAX);
-        connect.receive_maximum = NonZeroU16::new(UNANSWERED);
-        connect.maximum_packet_size = NonZeroU32::new(runner.maximum_packet_size);
-    }
-    Ok(connect)
-}
-
-struct PacketReader {
-    socket: ReadHalf<Socket>,
-    input: BytesMut,
-    decoder: Decoder,
-    /// Bytes of a too large PUBLISH that are still to be dropped.
-    skipped: usize,
-}
-
-impl PacketReader {
-    /// Cancelling it loses nothing.
-    async fn read(&mut self) -> Result<(), Failure> {
-        self.input.reserve(READ_SIZE);
-        match (&mut self.socket).take(READ_SIZE as u64).read_buf(&mut self.input).await {
-            Ok(0) => Err("it has closed the connection; see its log".to_owned().into()),
-            Ok(_) => Ok(()),
-            Err(error) => Err(explained(&error)),
-        }
-    }
-
-    fn decode(&mut self) -> Result<Option<Packet>, Failure> {
-        let dropped = self.skipped.min(self.input.len());
-        self.input.advance(dropped);
-        self.skipped -= dropped;
-        let before = self.decoder.clone();
-        match self.decoder.decode(&mut self.input) {
-            // Before 5.0 the broker does not know the limit, and would send this message again for ever.
-            Err(DecodeError {
-                problem: PacketProblem::TooLarge { size, .. },
-                packet_type: Some(PacketType::Publish),
-                ..
-            }) => {
-                self.decoder = before;
-                let publish = without_payload(&self.input).transpose()?;
-                self.skipped = if publish.is_some() { size } else { 0 };
-                Ok(publish.map(Packet::Publish))
-            }
-            decoded => decoded.map_err(|error| explained(&error)),
-        }
-    }
-}
-
-/// Flags, topic and identifier of a PUBLISH; `None` until its first bytes are there.
-fn without_payload(packet: &[u8]) -> Option<Result<Publish, String>> {
-    let (flags, rest) = packet.split_first()?;
-    let (length, rest) = rest[rest.iter().position(|digit| *digit < 0x80)? + 1..].split_first_chunk()?;
-    let (topic, rest) = rest.split_at_checked(u16::from_be_bytes(*length).into())?;
-    let packet_id = PacketId::new(u16::from_be_bytes(*rest.first_chunk()?));
-    let topic = str::from_utf8(topic).ok().and_then(|text| Topic::try_from(text).ok());
-    let head = |topic, qos, packet_id| Publish {
-        qos,
-        packet_id,
-        dup: flags & 8 != 0,
-        ..Publish::new(topic, Bytes::new())
-    };
-    Some(match topic.zip(QoS::from_u8((flags >> 1) & 3)) {
-        Some((topic, QoS::AtMostOnce)) => Ok(head(topic, QoS::AtMostOnce, None)),
-        Some((topic, qos)) if packet_id.is_some() => Ok(head(topic, qos, packet_id)),
-        _ => Err("it has sent a malformed PUBLISH".to_owned()),
-    })
-}
-
-struct PacketWriter {
-    socket: WriteHalf<Socket>,
-    output: BytesMut,
-    version: Version,
-    /// Bytes wait here or in TLS.
-    is_due: bool,
-}
-
-impl PacketWriter {
-    fn put(&mut self, packet: &Packet) -> Result<(), Failure> {
-        self.is_due = true;
-        encode(packet, self.version, &mut self.output).map_err(|error| explained(&error))
-    }
-
-    /// Writes a part. Cancelling it loses nothing.
-    async fn write(&mut self) -> Result<(), Failure> {
-        self.socket.write_buf(&mut self.output).await.map_err(|error| explained(&error))?;
-        if self.output.is_empty() {
-            self.socket.flush().await.map_err(|error| explained(&error))?;
-            self.is_due = false;
+                other => self.bridge.packet(other),
+            }?;
         }
         Ok(())
+    }
+
+    /// Does what the bridge asks for. Returns whether it may have more at once.
+    async fn perform(&mut self, session: &mut dyn LinkSession, is_idle: bool) -> Result<bool, Failure> {
+        let progress = &*self.runner.progress;
+        if self.writer.output.len() < UNWRITTEN && !self.has_closed {
+            self.answers_unwritten = 0;
+            self.bridge.publish_waiting();
+        }
+        let output = self.bridge.take_output();
+        session.propose(output.commands).await;
+        output.refused.iter().for_each(|why| progress.refused(why));
+        progress.filtered(output.filtered);
+        if output.carried + output.filtered > 0 || (self.bridge.is_subscribed() && is_idle) {
+            progress.carried(output.carried);
+        }
+        output.packets.iter().try_for_each(|packet| self.writer.put(packet))?;
+        if !output.set_aside.is_empty() {
+            relay::set_aside(session, progress, &output.set_aside).await?;
+            output.set_aside.iter().for_each(|(record, _)| self.bridge.set_aside(record));
+            progress.carried(0);
+        }
+        Ok(!output.set_aside.is_empty())
+    }
+
+    /// The connection stays while all messages fail: the other direction may work.
+    fn watch_doubt(&mut self) {
+        if self.bridge.is_in_doubt() {
+            self.doubt.get_or_insert((Instant::now() + DOUBT, false));
+        } else if self.bridge.is_moving() {
+            self.doubt = None;
+            self.runner.progress.stalled(None);
+        }
+    }
+
+    fn end_doubt(&mut self) {
+        if self.doubt.take().is_some_and(|(_, is_pause)| is_pause) {
+            self.bridge.try_again();
+        } else if let Some(why) = self.bridge.is_in_doubt().then(|| self.bridge.no_witness()).flatten() {
+            self.runner.progress.stalled(Some(&why));
+            self.doubt = Some((Instant::now() + TRY_AGAIN, true));
+        }
+    }
+
+    fn check_silence(&mut self) -> Result<(), Failure> {
+        let seconds = SILENCE.as_secs();
+        if self.heard_at.elapsed() > SILENCE {
+            return Err(format!("no answer for {seconds} s; check the broker and the network").into());
+        }
+        match (self.bridge.awaited(), &self.awaited) {
+            (Some(what), Some((before, since)))
+                if what == *before && since.elapsed() >= SILENCE - PING_INTERVAL / 2 =>
+            {
+                self.is_silent = true;
+                return Err(format!("for {seconds} s it has not answered {what}").into());
+            }
+            (Some(what), Some((before, _))) if what == *before => {}
+            (what, _) => self.awaited = what.map(|what| (what, Instant::now())),
+        }
+        self.writer.put(&Packet::PingReq(PingReq))
     }
 }

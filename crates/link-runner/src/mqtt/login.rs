@@ -1,0 +1,109 @@
+//! Connects to another broker, up to its CONNACK.
+
+use std::num::{NonZeroU16, NonZeroU32};
+
+use quartet_egress::websocket;
+use quartet_link::mqtt::MqttPlan;
+use quartet_packet::{ConnAck, Connect, Disconnect, Packet, QoS, ReasonCode, Utf8String, Will};
+use tokio_util::either::Either;
+
+use super::UNANSWERED;
+use super::packets::{PacketReader, PacketWriter, split};
+use crate::Runner;
+use crate::failure::{Failure, explained};
+use crate::socket::Dialer;
+
+/// Keep Alive in seconds. Some hosted brokers accept no less.
+const KEEP_ALIVE: u16 = 30;
+
+/// Most bytes of a WebSocket's message, which is read as a whole: above the packets that brokers allow by default.
+const LARGEST_MESSAGE: usize = 64 << 20;
+
+pub(super) async fn login(
+    runner: &Runner,
+    connect: Connect,
+) -> Result<(PacketReader, PacketWriter, ConnAck), Failure> {
+    let url = &runner.plan.url;
+    let host = &url.hosts[runner.progress.report().failures as usize % url.hosts.len()];
+    let socket = Dialer::new(runner)?.connect(host).await?;
+    let stream = if url.websocket {
+        let address = host.to_string();
+        let address = address.strip_suffix(if url.tls { ":443" } else { ":80" }).unwrap_or(&address);
+        let path = format!("/{}", if url.path.is_empty() { "mqtt" } else { &url.path });
+        let opened = websocket::open(address, &path, socket, LARGEST_MESSAGE).await;
+        Either::Right(
+            opened
+                .map_err(|error| {
+                    format!("no WebSocket at the path {path}: {error}; check the port and the path")
+                })?
+                .into(),
+        )
+    } else {
+        Either::Left(socket)
+    };
+    let (mut reader, mut writer) = split(stream, connect.version, runner.maximum_packet_size);
+    writer.put(&Packet::Connect(connect.into()))?;
+    while writer.is_due {
+        writer.write().await?;
+    }
+    let foreign =
+        || "its answer is no CONNACK; check the port, and try mqtts:// or ?version=3.1.1".to_owned();
+    let connack = loop {
+        reader.read().await?;
+        match reader.decode() {
+            Ok(None) => {}
+            Ok(Some(Packet::ConnAck(connack))) => break *connack,
+            _ => return Err(foreign().into()),
+        }
+    };
+    let remedy = match connack.reason {
+        ReasonCode::Success => return Ok((reader, writer, connack)),
+        ReasonCode::BadUserNameOrPassword | ReasonCode::NotAuthorized => "check the user and the password",
+        ReasonCode::UnsupportedProtocolVersion => "add ?version=3.1.1 to the URL",
+        ReasonCode::ClientIdentifierNotValid => "choose another with --client-id",
+        ReasonCode::RetainNotSupported => "add --no-retain",
+        ReasonCode::QosNotSupported => "add --maximum-qos 0",
+        _ => "see its log",
+    };
+    Err(format!("it refuses the connection: {:?}; {remedy}", connack.reason).into())
+}
+
+pub(super) fn connect(runner: &Runner, plan: &MqttPlan) -> Result<Connect, Failure> {
+    let version = plan.version;
+    let string = |text: &String| Utf8String::try_from(text.as_str()).map_err(|error| explained(&error));
+    let mut connect =
+        Connect::new(version, string(runner.plan.definition.client_id.as_ref().unwrap_or(&runner.stream))?);
+    connect.clean_start = false;
+    connect.keep_alive = KEEP_ALIVE;
+    connect.username = runner.plan.url.user.as_ref().map(string).transpose()?;
+    connect.password = runner.password()?.map(Into::into);
+    connect.will = plan.state_topic.clone().map(|topic| Will {
+        qos: plan.maximum_qos.min(QoS::AtLeastOnce),
+        retain: plan.retains,
+        ..Will::new(topic, "0".into())
+    });
+    if version.is_v5() {
+        connect.session_expiry = Some(u32::MAX);
+        connect.receive_maximum = NonZeroU16::new(UNANSWERED);
+        connect.maximum_packet_size = NonZeroU32::new(runner.maximum_packet_size);
+    }
+    Ok(connect)
+}
+
+/// Logs in under another client id, so that the link's session there stays as it is. Returns what the broker says about itself.
+pub(crate) async fn try_out(runner: &Runner, plan: &MqttPlan) -> Result<String, Failure> {
+    let own = connect(runner, plan)?;
+    let client_id = Utf8String::try_from(format!("{}-test", own.client_id.as_str()))
+        .map_err(|error| explained(&error))?;
+    let (_, mut writer, connack) =
+        login(runner, Connect { client_id, clean_start: true, session_expiry: None, will: None, ..own })
+            .await?;
+    writer.put(&Packet::Disconnect(Disconnect::new(ReasonCode::Success)))?;
+    writer.write().await?;
+    let retain = if connack.retain_available { "" } else { ", without RETAIN" };
+    Ok(if plan.version.is_v5() {
+        format!("the broker lets the link in, up to QoS {}{retain}", connack.maximum_qos.value())
+    } else {
+        "the broker lets the link in".to_owned()
+    })
+}

@@ -1,0 +1,109 @@
+//! A link to another broker: its plan, and the handshakes of its connections.
+
+mod bridge;
+mod outgoing;
+mod remote_filters;
+
+use quartet_broker::Message;
+use quartet_packet::{QoS, Topic, TopicFilter, Utf8String, Version};
+
+use crate::local::{maximum_qos, with_body};
+use crate::plan::filters;
+use crate::{LinkDefinition, Record, Shape, TargetUrl};
+pub use bridge::{Bridge, BridgeCommand, BridgeOutput};
+pub use outgoing::BridgeHistory;
+use remote_filters::disjoint;
+
+/// A link to another broker.
+#[derive(Clone, Debug)]
+pub struct MqttPlan {
+    /// The protocol version.
+    pub version: Version,
+    /// The messages that come from there.
+    pub remote_filters: Vec<TopicFilter>,
+    /// The link's subscriptions there. They cover these filters, and do not overlap.
+    pub subscriptions: Vec<TopicFilter>,
+    /// Subscriptions that its session there may still have.
+    pub retired: Vec<TopicFilter>,
+    /// The beginning of topics here.
+    pub local_prefix: String,
+    /// The beginning of topics there.
+    pub remote_prefix: String,
+    /// The highest QoS in both directions.
+    pub maximum_qos: QoS,
+    /// Whether messages keep their RETAIN flag on the way out.
+    pub retains: bool,
+    /// The topic there that has `1` while the link is connected, and `0` otherwise.
+    pub state_topic: Option<Topic>,
+}
+
+impl MqttPlan {
+    pub(crate) fn new(definition: &LinkDefinition, url: &TargetUrl) -> Result<Self, String> {
+        if !url.path.is_empty() && !url.websocket {
+            return Err("a broker's URL has no path; a prefix for topics is --remote-prefix".to_owned());
+        }
+        if definition
+            .client_id
+            .as_deref()
+            .is_some_and(|id| id.is_empty() || Utf8String::try_from(id).is_err())
+        {
+            return Err("the client id is empty or no MQTT string".to_owned());
+        }
+        let prefix = |prefix: &Option<String>| match prefix {
+            Some(text) if Topic::try_from(text.as_str()).is_err() || !text.ends_with('/') => {
+                Err(format!("the prefix {text:?} must end with `/` and have no wildcards"))
+            }
+            _ => Ok(prefix.clone().unwrap_or_default()),
+        };
+        let remote_filters = filters(&definition.remote_filters, definition.remote_prefix.as_deref())?;
+        if definition.alpn.as_ref().is_some_and(|protocol| !(1..=255).contains(&protocol.len())) {
+            return Err("--alpn has 1 to 255 bytes".to_owned());
+        }
+        let state_topic = definition.state_topic.as_deref().map(Topic::try_from).transpose();
+        Ok(Self {
+            maximum_qos: maximum_qos(definition)?,
+            retains: !definition.no_retain,
+            state_topic: state_topic.map_err(|problem| format!("--state-topic is no topic: {problem}"))?,
+            subscriptions: disjoint(&remote_filters),
+            retired: filters(&definition.retired_filters, None)?,
+            version: url
+                .parameter("version", &[("5", Version::V5), ("3.1.1", Version::V3_1_1)])?
+                .unwrap_or(Version::V5),
+            local_prefix: prefix(&definition.local_prefix)?,
+            remote_prefix: prefix(&definition.remote_prefix)?,
+            remote_filters,
+        })
+    }
+
+    /// The message that a record becomes at the other broker; `None` if it is filtered.
+    ///
+    /// # Errors
+    /// Why the record is unreadable.
+    pub fn message(&self, shape: &Shape, record: &Record) -> Result<Option<Message>, String> {
+        let Some(body) = shape.apply(record, |part| Ok((part.body()?, 0)))?.0.pop() else { return Ok(None) };
+        let message = with_body(record, body);
+        let topic = with_prefix(&message.topic, &self.local_prefix, &self.remote_prefix)
+            .ok_or("it has no valid topic with the remote prefix")?;
+        Ok(Some(Message {
+            topic,
+            qos: message.qos.min(self.maximum_qos),
+            retain: message.retain && self.retains,
+            ..message
+        }))
+    }
+}
+
+/// The topic with the prefix `to` in place of `from`.
+fn with_prefix(topic: &Topic, from: &str, to: &str) -> Option<Topic> {
+    if from == to {
+        return Some(topic.clone());
+    }
+    let text = match topic.as_str().strip_prefix(from) {
+        Some(rest) => format!("{to}{rest}"),
+        // `a/#` also matches `a`.
+        None if from.strip_suffix('/') == Some(topic.as_str()) => to.strip_suffix('/')?.to_owned(),
+        // It was queued under an earlier definition.
+        None => format!("{to}{}", topic.as_str()),
+    };
+    Topic::try_from(text.as_str()).ok()
+}

@@ -1,0 +1,386 @@
+//! One connection of a link to another broker. Packets pass between the link's session and that broker with the same identifiers, so
+//! all state of their handshakes is in the log:
+//!
+//! ```text
+//!   out:  session ── PUBLISH 7 ──► broker ── PUBREC 7 ──► commit ── PUBREL 7 ──► broker ── PUBCOMP 7 ──► commit
+//!   in:   broker ── PUBLISH 3 ──► commit ── PUBREC 3 ──► broker ── PUBREL 3 ──► commit ── PUBCOMP 3 ──► broker
+//! ```
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use quartet_broker::{Ack, AckKind, LinkMarks, Message, PublishVerdict, ServerPacket, Undelivered};
+use quartet_packet::{
+    ConnAck, Packet, PacketId, PubAck, PubComp, PubRec, Publish, ReasonCode, Subscribe, SubscriptionOptions,
+    SubscriptionRequest, Unsubscribe, matches,
+};
+
+use super::outgoing::Outgoing;
+use super::{BridgeHistory, MqttPlan, with_prefix};
+use crate::plan::BRIDGED;
+use crate::{Record, Refusal, SessionEvent, Shape};
+
+/// Most filters of one SUBSCRIBE or UNSUBSCRIBE: the limit of AWS IoT.
+const FILTERS_AT_ONCE: usize = 8;
+
+/// No further message is prepared while this many bytes of them wait for the socket.
+const OUTPUT_BYTES: usize = 256 << 10;
+
+/// A command for the link's session.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum BridgeCommand {
+    /// Acknowledgements of the other broker.
+    Acknowledge(Vec<Ack>),
+    /// A message of the other broker.
+    Publish {
+        /// The other broker's identifier; `None` at QoS 0.
+        packet_id: Option<PacketId>,
+        /// Its DUP flag. After a restart, Mosquitto publishes messages again that it has released.
+        dup: bool,
+        /// The message, with its topic of this side.
+        message: Message,
+        /// Whether it is published here.
+        verdict: PublishVerdict,
+    },
+}
+
+/// What the runner has to do.
+#[derive(Debug, Default)]
+pub struct BridgeOutput {
+    /// For the other broker, in order.
+    pub packets: Vec<Packet>,
+    /// For the session, in order.
+    pub commands: Vec<BridgeCommand>,
+    /// The number of messages that have arrived, in either direction.
+    pub carried: u64,
+    /// The number of messages that `--where` has left out.
+    pub filtered: u64,
+    /// For each message of the other broker that is refused for good, why.
+    pub refused: Vec<String>,
+    /// Records for the link's refused messages. Report each to [`Bridge::set_aside`] once the log has it.
+    pub set_aside: Vec<(Record, Refusal)>,
+    bytes: usize,
+}
+
+impl BridgeOutput {
+    pub(super) fn publish(&mut self, publish: Publish) {
+        self.bytes += publish.payload.len();
+        self.packets.push(Packet::Publish(publish));
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.bytes >= OUTPUT_BYTES
+    }
+
+    pub(super) fn acknowledge(&mut self, kind: AckKind, packet_id: PacketId) {
+        self.propose(Ack { kind, packet_id, reason: ReasonCode::Success });
+    }
+
+    pub(super) fn propose(&mut self, ack: Ack) {
+        match self.commands.last_mut() {
+            Some(BridgeCommand::Acknowledge(acks)) if acks.len() < usize::from(u16::MAX) => acks.push(ack),
+            _ => self.commands.push(BridgeCommand::Acknowledge(vec![ack])),
+        }
+    }
+}
+
+/// The handshakes of one connection.
+#[derive(Debug)]
+pub struct Bridge {
+    outgoing: Outgoing,
+    /// How many of the subscriptions and then of the retired filters the broker has confirmed. Nothing is published before the last, so
+    /// that no identifier is used twice.
+    confirmed: usize,
+    /// The broker's identifiers that the session holds since an earlier connection.
+    inherited: BTreeSet<PacketId>,
+    /// Those that the broker has forgotten. They are released here, and the broker gets no PUBCOMP.
+    forgotten: BTreeSet<PacketId>,
+    /// The broker's packets that the session has not answered yet.
+    unanswered: usize,
+    /// One side had no room for a message, which only the next connection can repeat. No new handshake begins, and the open ones are
+    /// completed, so that their messages are not repeated with it.
+    full: Option<String>,
+    output: BridgeOutput,
+}
+
+impl Bridge {
+    /// Begins after the broker's CONNACK. `unreleased` are the identifiers that the session holds; `free` is not in flight.
+    #[must_use]
+    pub fn new(
+        (plan, shape): (MqttPlan, Shape),
+        connack: ConnAck,
+        unreleased: Vec<PacketId>,
+        free: PacketId,
+        marks: Arc<LinkMarks>,
+        history: BridgeHistory,
+    ) -> Self {
+        let (session_present, state_topic) = (connack.session_present, plan.state_topic.clone());
+        let retain = plan.retains && connack.retain_available;
+        let mut bridge = Self {
+            outgoing: Outgoing::new(plan, shape, connack, marks, history),
+            confirmed: 0,
+            inherited: BTreeSet::new(),
+            forgotten: BTreeSet::new(),
+            unanswered: 0,
+            full: None,
+            output: BridgeOutput::default(),
+        };
+        match session_present {
+            true => bridge.inherited.extend(unreleased),
+            false => unreleased.into_iter().for_each(|packet_id| bridge.forget(packet_id)),
+        }
+        if let Some(topic) = state_topic {
+            bridge.output.publish(Publish { retain, ..Publish::new(topic, "1".into()) });
+        }
+        // Also if the session is present: the runner that created it may have died before its SUBSCRIBE.
+        bridge.change_subscriptions(free);
+        bridge
+    }
+
+    /// What has to be done since the last call.
+    pub fn take_output(&mut self) -> BridgeOutput {
+        std::mem::take(&mut self.output)
+    }
+
+    /// The number of the broker's packets that are on their way through the log.
+    #[must_use]
+    pub fn unanswered(&self) -> usize {
+        self.unanswered
+    }
+
+    /// Why the connection must end once the output is written. The next one continues from the log.
+    #[must_use]
+    pub fn ending(&self) -> Option<String> {
+        self.full.clone().filter(|_| self.outgoing.is_at_rest() && self.unanswered == 0)
+    }
+
+    /// Whether the broker has granted the link's subscriptions.
+    #[must_use]
+    pub fn is_subscribed(&self) -> bool {
+        self.confirmed == self.outgoing.plan.subscriptions.len() + self.outgoing.plan.retired.len()
+    }
+
+    /// Handles an event of the session.
+    pub fn session_event(&mut self, event: SessionEvent) {
+        match event {
+            SessionEvent::Record(record) => self.outgoing.push(record),
+            SessionEvent::Answer(ServerPacket::PubRel(packet_id, _)) => {
+                self.outgoing.release(packet_id, &mut self.output)
+            }
+            SessionEvent::Answer(answer) => self.answer(&answer),
+        }
+    }
+
+    /// Handles a packet of the broker.
+    ///
+    /// # Errors
+    /// Why the connection must end.
+    pub fn packet(&mut self, packet: Packet) -> Result<(), String> {
+        match packet {
+            Packet::Publish(publish) => self.receive(publish, None)?,
+            Packet::PubRel(pubrel) => self.release(pubrel.packet_id),
+            Packet::PubAck(ack) => self.answered(AckKind::PubAck, ack.packet_id, ack.reason),
+            Packet::PubRec(ack) => self.answered(AckKind::PubRec, ack.packet_id, ack.reason),
+            Packet::PubComp(ack) => self.answered(AckKind::PubComp, ack.packet_id, ReasonCode::Success),
+            Packet::SubAck(suback) => {
+                let mut answers = self.next_filters().1.iter().zip(suback.reasons);
+                if let Some((filter, reason)) = answers.find(|(_, reason)| reason.is_error()) {
+                    return Err(format!(
+                        "it refuses the filter {:?}: {reason:?}; allow it there",
+                        filter.as_str()
+                    ));
+                }
+                self.confirm(suback.packet_id);
+            }
+            Packet::UnsubAck(unsuback) => self.confirm(unsuback.packet_id),
+            Packet::PingResp(_) => {}
+            Packet::Disconnect(disconnect) => {
+                return Err(format!("it has disconnected the link: {:?}", disconnect.reason));
+            }
+            other => return Err(format!("it has sent an unexpected {}", other.packet_type().name())),
+        }
+        Ok(())
+    }
+
+    /// Publishes waiting records, as far as the broker's window allows.
+    pub fn publish_waiting(&mut self) {
+        if self.is_subscribed() && self.full.is_none() {
+            self.outgoing.publish(&mut self.output);
+        }
+    }
+
+    /// The log has this record of [`BridgeOutput::set_aside`].
+    pub fn set_aside(&mut self, record: &Record) {
+        self.outgoing.leave_out(record, Undelivered::Refused.code(), &mut self.output);
+    }
+
+    /// Whether rejected messages wait, and none is on its way. Call [`no_witness`](Self::no_witness) if that lasts.
+    #[must_use]
+    pub fn is_in_doubt(&self) -> bool {
+        self.outgoing.is_in_doubt()
+    }
+
+    /// Whether no message has failed since the last one succeeded or was set aside.
+    #[must_use]
+    pub fn is_moving(&self) -> bool {
+        self.outgoing.is_moving
+    }
+
+    /// No later message has come. Returns why the link stands still, if it does; then call [`try_again`](Self::try_again) after a pause.
+    pub fn no_witness(&mut self) -> Option<String> {
+        self.outgoing.no_witness(&mut self.output)
+    }
+
+    /// Sends the rejected messages again.
+    pub fn try_again(&mut self) {
+        self.outgoing.try_again();
+    }
+
+    /// The answer of the broker that the link has waited for longest, in words. The text changes when it comes.
+    #[must_use]
+    pub fn awaited(&self) -> Option<String> {
+        if !self.is_subscribed() {
+            return Some(format!(
+                "the change of the subscription {:?}",
+                self.next_filters().1.first()?.as_str()
+            ));
+        }
+        Some(match self.outgoing.awaited()? {
+            (position, _, AckKind::PubRec) => {
+                format!("the PUBLISH at QoS 2 (position {position}); if it has no QoS 2, add --maximum-qos 1")
+            }
+            (position, _, AckKind::PubAck) => format!("the PUBLISH (position {position})"),
+            (_, packet_id, _) => format!("PUBREL {packet_id}"),
+        })
+    }
+
+    /// What the next connection has to know. The broker `has_closed` this one, or `is_silent` on what is [awaited](Self::awaited).
+    #[must_use]
+    pub fn into_history(self, has_closed: bool, is_silent: bool) -> BridgeHistory {
+        self.outgoing.into_history(has_closed, is_silent)
+    }
+
+    fn answered(&mut self, kind: AckKind, packet_id: PacketId, reason: ReasonCode) {
+        self.full = self.outgoing.answered(kind, packet_id, reason, &mut self.output).or(self.full.take());
+    }
+
+    /// Handles a PUBLISH of the broker. With a `fault` it is refused.
+    ///
+    /// # Errors
+    /// Why the connection must end.
+    pub fn receive(&mut self, publish: Publish, fault: Option<String>) -> Result<(), String> {
+        let Publish { topic, packet_id, dup, qos, retain, message_expiry, properties, payload, .. } = publish;
+        let remote = topic.ok_or("it has sent a topic alias, which the link has not allowed")?;
+        // A repeated PUBLISH has DUP [MQTT-3.3.1-1]. Without it, the broker has lost its state and uses the identifier anew.
+        if let Some(packet_id) = packet_id
+            && self.inherited.remove(&packet_id)
+            && !dup
+        {
+            self.forget(packet_id);
+        }
+        if self.full.is_some() {
+            return Ok(());
+        }
+        let plan = &self.outgoing.plan;
+        // A subscription may be wider than the filters, or of an earlier definition.
+        let is_wanted = plan.remote_filters.iter().any(|filter| matches(filter, &remote));
+        let local = with_prefix(&remote, &plan.remote_prefix, &plan.local_prefix);
+        let (topic, verdict) = match local.filter(|topic| is_wanted && !topic.is_reserved()) {
+            Some(topic) if let Some(fault) = fault => {
+                self.output.refused.push(format!("{:?}: {fault}", remote.as_str()));
+                (topic, PublishVerdict::Refuse(ReasonCode::ImplementationSpecificError))
+            }
+            Some(topic) => (topic, PublishVerdict::Admit),
+            None => {
+                let why = || {
+                    format!("{:?} cannot be published here; give the link a local prefix", remote.as_str())
+                };
+                self.output.refused.extend(is_wanted.then(why));
+                (remote, PublishVerdict::Refuse(ReasonCode::TopicNameInvalid))
+            }
+        };
+        self.unanswered += 1;
+        let message = Message { topic, qos, retain, message_expiry, properties, payload, published_by: None };
+        self.output.commands.push(BridgeCommand::Publish { packet_id, dup, message, verdict });
+        Ok(())
+    }
+
+    /// The session answers a packet of the broker.
+    fn answer(&mut self, answer: &ServerPacket) {
+        let (packet, has_arrived) = match *answer {
+            ServerPacket::PubAck(_, ReasonCode::QuotaExceeded)
+            | ServerPacket::PubRec(_, ReasonCode::QuotaExceeded) => {
+                self.full = Some("this cluster cannot take its message now: a queue, the retained messages or a disk is full".to_owned());
+                (None, false)
+            }
+            ServerPacket::PubAck(id, reason) => (Some(Packet::PubAck(PubAck::new(id))), !reason.is_error()),
+            ServerPacket::PubRec(id, reason) => (Some(Packet::PubRec(PubRec::new(id))), !reason.is_error()),
+            ServerPacket::PubComp(id, _) => {
+                ((!self.forgotten.remove(&id)).then(|| Packet::PubComp(PubComp::new(id))), false)
+            }
+            ServerPacket::Routed => (None, true),
+            _ => return,
+        };
+        self.unanswered -= 1;
+        self.output.carried += u64::from(has_arrived);
+        self.output.packets.extend(packet);
+    }
+
+    /// Whether the next filters are subscribed, and these. Those of earlier definitions end last, so that no message is lost in between.
+    fn next_filters(&self) -> (bool, &[quartet_packet::TopicFilter]) {
+        let MqttPlan { subscriptions, retired, .. } = &self.outgoing.plan;
+        let (subscribes, rest) = match self.confirmed.checked_sub(subscriptions.len()) {
+            None => (true, &subscriptions[self.confirmed..]),
+            Some(ended) => (false, &retired[ended..]),
+        };
+        (subscribes, &rest[..rest.len().min(FILTERS_AT_ONCE)])
+    }
+
+    fn confirm(&mut self, packet_id: PacketId) {
+        self.confirmed += self.next_filters().1.len();
+        self.change_subscriptions(packet_id);
+    }
+
+    fn change_subscriptions(&mut self, packet_id: PacketId) {
+        let (qos, (beyond, user_properties)) = (self.outgoing.connack.maximum_qos, Default::default());
+        let options = if self.outgoing.plan.version.is_v5() {
+            SubscriptionOptions { qos, ..BRIDGED }
+        } else {
+            SubscriptionOptions::new(qos)
+        };
+        let packet = match self.next_filters() {
+            (_, []) => return,
+            (true, filters) => {
+                let filters = filters
+                    .iter()
+                    .map(|filter| SubscriptionRequest { filter: Ok(filter.clone()), options })
+                    .collect();
+                Packet::Subscribe(Subscribe {
+                    packet_id,
+                    subscription_identifier: None,
+                    filters,
+                    beyond,
+                    user_properties,
+                })
+            }
+            (false, filters) => Packet::Unsubscribe(Unsubscribe {
+                packet_id,
+                filters: filters.iter().cloned().map(Ok).collect(),
+                beyond,
+                user_properties,
+            }),
+        };
+        self.output.packets.push(packet);
+    }
+
+    fn forget(&mut self, packet_id: PacketId) {
+        self.forgotten.insert(packet_id);
+        self.release(packet_id);
+    }
+
+    fn release(&mut self, packet_id: PacketId) {
+        self.inherited.remove(&packet_id);
+        self.unanswered += 1;
+        self.output.acknowledge(AckKind::PubRel, packet_id);
+    }
+}

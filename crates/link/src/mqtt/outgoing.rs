@@ -1,0 +1,302 @@
+//! The messages that go to another broker on one connection, and whose fault it is if one does not arrive (`fault.rs`).
+//!
+//! A broker of 5.0 rejects a message with a reason code. An older one can only close the connection. If it does that twice at the same
+//! message, the link sends one at a time. A message at which it then closes twice more has failed alone.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use quartet_broker::{Ack, AckKind, LinkMarks, Undelivered};
+use quartet_packet::{ConnAck, Packet, PacketId, PubRel, Publish, QoS, ReasonCode, encoded_len};
+
+use super::{BridgeOutput, MqttPlan};
+use crate::fault::Suspects;
+use crate::{Hint, Record, Refusal, RefusalReason, Rejection, Shape};
+
+/// Open handshakes before 5.0, where a broker cannot announce its limit: Mosquitto's default.
+const WINDOW_BEFORE_V5: usize = 20;
+
+/// So many connections in a row must end at one message before that counts. One may be the network.
+const ENDS: u32 = 2;
+
+/// What one connection leaves for the next.
+#[derive(Clone, Debug, Default)]
+pub struct BridgeHistory {
+    suspects: Suspects,
+    /// The first unanswered position of the last connections, and their number.
+    ended_at: (u64, u32),
+    /// Messages up to this position are sent one at a time.
+    careful_until: u64,
+    /// A message that has ended a connection with its last try.
+    at_fault: Option<(u64, Refusal)>,
+}
+
+/// A handshake, and the answer that it waits for. `PubRel` comes from the session.
+#[derive(Debug)]
+struct Handshake {
+    awaits: AckKind,
+    /// Until the broker has received it.
+    record: Option<Record>,
+}
+
+#[derive(Debug)]
+pub(super) struct Outgoing {
+    pub(super) plan: MqttPlan,
+    shape: Shape,
+    pub(super) connack: ConnAck,
+    marks: Arc<LinkMarks>,
+    /// Records that wait for a place in the broker's window. The session's window bounds them, and the suspects.
+    waiting: VecDeque<Record>,
+    suspects: BTreeMap<u64, Record>,
+    open: BTreeMap<PacketId, Handshake>,
+    /// The highest position that the broker has received on this connection.
+    received: u64,
+    pub(super) is_moving: bool,
+    history: BridgeHistory,
+}
+
+impl Outgoing {
+    pub(super) fn new(
+        plan: MqttPlan,
+        shape: Shape,
+        mut connack: ConnAck,
+        marks: Arc<LinkMarks>,
+        mut history: BridgeHistory,
+    ) -> Self {
+        connack.maximum_qos = connack.maximum_qos.min(plan.maximum_qos);
+        if history.suspects.len() >= history.suspects.patience() {
+            history.suspects.pause();
+        }
+        let (waiting, suspects, open) = Default::default();
+        Self { plan, shape, connack, marks, waiting, suspects, open, received: 0, is_moving: true, history }
+    }
+
+    pub(super) fn push(&mut self, record: Record) {
+        self.waiting.push_back(record);
+    }
+
+    /// The log has the broker's PUBREC.
+    pub(super) fn release(&mut self, packet_id: PacketId, output: &mut BridgeOutput) {
+        self.open.insert(packet_id, Handshake { awaits: AckKind::PubComp, record: None });
+        output.packets.push(Packet::PubRel(PubRel::new(packet_id)));
+    }
+
+    pub(super) fn is_at_rest(&self) -> bool {
+        self.open.is_empty()
+    }
+
+    /// Publishes waiting records, as far as the broker's window allows.
+    pub(super) fn publish(&mut self, output: &mut BridgeOutput) {
+        let window = match self.connack.receive_maximum {
+            Some(maximum) => maximum.get().into(),
+            None if self.plan.version.is_v5() => usize::MAX,
+            None => WINDOW_BEFORE_V5,
+        };
+        while let Some(position) = self.waiting.front().map(Record::position)
+            && self.open.len() < if position <= self.history.careful_until { 1 } else { window }
+            && self.suspects.len() < self.history.suspects.patience()
+            && !output.is_full()
+            && let Some(record) = self.waiting.pop_front()
+        {
+            if self.marks.set_aside.contains(&position) {
+                self.leave_out(&record, Undelivered::Refused.code(), output);
+            } else if position <= self.marks.skipped {
+                output.set_aside.push((record, Refusal::skipped()));
+            } else if let Some((_, refusal)) = self.history.at_fault.take_if(|(at, _)| *at == position) {
+                output.set_aside.push((record, refusal));
+            } else if self.history.suspects.waits(position) {
+                self.suspects.insert(position, record);
+                self.is_moving = false;
+            } else {
+                self.send(record, output);
+            }
+        }
+    }
+
+    fn send(&mut self, record: Record, output: &mut BridgeOutput) {
+        let packet_id = record.delivery.packet_id;
+        match self.packet(&record) {
+            Err(refusal) => output.set_aside.push((record, refusal)),
+            Ok(None) => {
+                output.filtered += 1;
+                self.leave_out(&record, ReasonCode::Success, output);
+            }
+            Ok(Some(publish)) if publish.qos > QoS::AtMostOnce => {
+                let awaits = if publish.qos == QoS::ExactlyOnce { AckKind::PubRec } else { AckKind::PubAck };
+                self.open.insert(packet_id, Handshake { awaits, record: Some(record) });
+                output.publish(publish);
+            }
+            Ok(Some(publish)) => {
+                // At most once: an earlier runner may have sent it.
+                if !record.delivery.dup || record.message.qos > QoS::AtMostOnce {
+                    output.carried += 1;
+                    output.publish(publish);
+                }
+                output.acknowledge(AckKind::Discard, packet_id);
+            }
+        }
+    }
+
+    fn packet(&self, record: &Record) -> Result<Option<Publish>, Refusal> {
+        let Some(message) =
+            self.plan.message(&self.shape, record).map_err(|why| Refusal::unreadable(&why))?
+        else {
+            return Ok(None);
+        };
+        let (mut publish, qos) =
+            (Publish::new(message.topic, message.payload), message.qos.min(self.connack.maximum_qos));
+        publish.qos = qos;
+        publish.packet_id = (qos > QoS::AtMostOnce).then_some(record.delivery.packet_id);
+        publish.dup = record.delivery.dup && qos > QoS::AtMostOnce;
+        publish.retain = message.retain && self.connack.retain_available;
+        if self.plan.version.is_v5() {
+            (publish.message_expiry, publish.properties) = (message.message_expiry, message.properties);
+        }
+        let largest = self.connack.maximum_packet_size.map_or(usize::MAX, |size| size.get() as usize);
+        match encoded_len(&Packet::Publish(publish.clone()), self.plan.version) {
+            Ok(size) if size <= largest => Ok(Some(publish)),
+            _ => Err(Refusal::new(
+                RefusalReason::Refused,
+                "it is larger than the other broker's maximum packet size",
+            )),
+        }
+    }
+
+    /// Ends the handshake of a message that the broker will not get.
+    pub(super) fn leave_out(&mut self, record: &Record, reason: ReasonCode, output: &mut BridgeOutput) {
+        let packet_id = record.delivery.packet_id;
+        self.history.suspects.forget(record.position());
+        self.is_moving |= reason.is_error() && self.suspects.is_empty();
+        // The broker may hold this identifier since an earlier connection. Only PUBREL frees it.
+        if record.delivery.dup && record.message.qos.min(self.connack.maximum_qos) == QoS::ExactlyOnce {
+            self.open.insert(packet_id, Handshake { awaits: AckKind::PubRel, record: None });
+            output.propose(Ack { kind: AckKind::LeftOut, packet_id, reason });
+        } else {
+            output.propose(Ack { kind: AckKind::Discard, packet_id, reason });
+        }
+    }
+
+    /// The broker answers a packet of ours. A repeated answer is ignored. Returns why the connection has to end, if the broker has no room.
+    pub(super) fn answered(
+        &mut self,
+        kind: AckKind,
+        packet_id: PacketId,
+        reason: ReasonCode,
+        output: &mut BridgeOutput,
+    ) -> Option<String> {
+        self.open.get(&packet_id).filter(|handshake| handshake.awaits == kind)?;
+        let record = self.open.remove(&packet_id)?.record;
+        match (reason, record) {
+            (ReasonCode::QuotaExceeded | ReasonCode::PacketIdentifierInUse, _) => {
+                return Some(format!("it does not take a message now: {reason:?}"));
+            }
+            (_, Some(record)) if reason.is_error() => {
+                self.rejected(record, reason, output);
+                return None;
+            }
+            (_, Some(record)) => self.succeeded(record.position()),
+            (_, None) => {}
+        }
+        if kind == AckKind::PubRec {
+            self.open.insert(packet_id, Handshake { awaits: AckKind::PubRel, record: None });
+            output.acknowledge(AckKind::PubRec, packet_id);
+        } else {
+            output.carried += 1;
+            // This ends a handshake of any QoS: the broker's may be lower than the session's.
+            output.acknowledge(AckKind::Discard, packet_id);
+        }
+        None
+    }
+
+    fn rejected(&mut self, mut record: Record, reason: ReasonCode, output: &mut BridgeOutput) {
+        use ReasonCode::{NotAuthorized, PacketTooLarge, PayloadFormatInvalid, TopicNameInvalid};
+        let is_specific =
+            matches!(reason, NotAuthorized | TopicNameInvalid | PayloadFormatInvalid | PacketTooLarge);
+        let rejection = Rejection::new(
+            if is_specific { Hint::Message } else { Hint::Open },
+            format!("the other broker answers {reason:?}"),
+        );
+        // Its identifier is free there now.
+        (record.delivery.dup, self.is_moving) = (false, false);
+        match self.history.suspects.rejected(record.position(), rejection) {
+            Some(refusal) => output.set_aside.push((record, refusal)),
+            None => self.suspects.extend([(record.position(), record)]),
+        }
+    }
+
+    fn succeeded(&mut self, position: u64) {
+        (self.received, self.is_moving) = (self.received.max(position), true);
+        if self.history.suspects.succeeded(position) {
+            let later = self.suspects.split_off(&position);
+            let earlier = std::mem::replace(&mut self.suspects, later);
+            earlier.into_values().rev().for_each(|record| self.waiting.push_front(record));
+        }
+    }
+
+    /// Whether suspects wait, and no message is on its way that could be their witness.
+    pub(super) fn is_in_doubt(&self) -> bool {
+        !self.suspects.is_empty() && self.open.is_empty()
+    }
+
+    /// No witness has come. Returns why the link stands still, if it does.
+    pub(super) fn no_witness(&mut self, output: &mut BridgeOutput) -> Option<String> {
+        let (position, refusal) = match self.history.suspects.guess() {
+            Some(guessed) => guessed,
+            None => return self.history.suspects.explain(),
+        };
+        output.set_aside.extend(self.suspects.remove(&position).map(|record| (record, refusal)));
+        None
+    }
+
+    /// Sends the suspects again.
+    pub(super) fn try_again(&mut self) {
+        self.history.suspects.pause();
+        std::mem::take(&mut self.suspects)
+            .into_values()
+            .rev()
+            .for_each(|record| self.waiting.push_front(record));
+    }
+
+    /// The oldest handshake that waits for the broker: its position, or 0 behind PUBREL; its identifier; and the answer.
+    pub(super) fn awaited(&self) -> Option<(u64, PacketId, AckKind)> {
+        let of_broker = self.open.iter().filter(|(_, handshake)| handshake.awaits != AckKind::PubRel);
+        of_broker
+            .map(|(id, handshake)| {
+                (handshake.record.as_ref().map_or(0, Record::position), *id, handshake.awaits)
+            })
+            .min()
+    }
+
+    /// The connection is over. The broker `has_closed` it, or has left a message unanswered, or neither.
+    pub(super) fn into_history(self, has_closed: bool, is_silent: bool) -> BridgeHistory {
+        let Self { open, received, mut history, .. } = self;
+        let positions =
+            || open.values().filter_map(|handshake| handshake.record.as_ref()).map(Record::position);
+        let Some((first, last)) = positions().min().zip(positions().max()) else { return history };
+        let is_careful = first <= history.careful_until;
+        // A broker that answers nothing may only be full.
+        if !(has_closed || is_silent && (is_careful || received > first)) {
+            return history;
+        }
+        let ends = if history.ended_at.0 == first { history.ended_at.1 + 1 } else { 1 };
+        history.ended_at = (first, ends);
+        if ends < ENDS && !(is_careful && history.suspects.has_last_try(first)) {
+            return history;
+        }
+        history.ended_at = (0, 0);
+        if is_careful && first == last {
+            let answer = if has_closed {
+                "the other broker closes the connection"
+            } else {
+                "the other broker does not answer"
+            };
+            history.at_fault = history
+                .suspects
+                .rejected(first, Rejection::new(Hint::Open, answer))
+                .map(|refusal| (first, refusal));
+        }
+        // Witnesses go one at a time too.
+        history.careful_until = last + WINDOW_BEFORE_V5 as u64;
+        history
+    }
+}

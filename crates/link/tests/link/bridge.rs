@@ -1,0 +1,187 @@
+//! Handshakes with another broker.
+
+use quartet_broker::{AckKind, PublishVerdict, ServerPacket};
+use quartet_link::mqtt::{Bridge, BridgeCommand, BridgeHistory};
+use quartet_link::{LinkPlan, SessionEvent, TargetPlan};
+use quartet_packet::{ConnAck, Packet, PubAck, PubComp, PubRec, Publish, QoS, ReasonCode, SubAck};
+use serde_json::{Value, json};
+
+use crate::{id, plan, record};
+
+fn bridge(more: Value, connack: ConnAck, held: &[u16]) -> Bridge {
+    continued(more, connack, held, BridgeHistory::default())
+}
+
+fn continued(more: Value, connack: ConnAck, held: &[u16], history: BridgeHistory) -> Bridge {
+    let LinkPlan { target: TargetPlan::Mqtt(plan), shape, .. } = plan("mqtt://a", more).expect("a link")
+    else {
+        panic!("MQTT")
+    };
+    Bridge::new(
+        (plan, shape),
+        connack,
+        held.iter().copied().map(id).collect(),
+        id(100),
+        Default::default(),
+        history,
+    )
+}
+
+fn resumed() -> ConnAck {
+    ConnAck { session_present: true, ..ConnAck::new(ReasonCode::Success) }
+}
+
+/// The packets and commands since the last call.
+fn output(bridge: &mut Bridge) -> String {
+    bridge.publish_waiting();
+    let output = bridge.take_output();
+    output.set_aside.iter().for_each(|(record, _)| bridge.set_aside(record));
+    let set_aside = output.set_aside.iter().map(|(record, _)| format!("set aside {}", record.position()));
+    let packets = output.packets.iter().map(|packet| packet.packet_type().name().to_uppercase());
+    let commands = output.commands.iter().flat_map(|command| match command {
+        BridgeCommand::Acknowledge(acks) => {
+            acks.iter().map(|ack| format!("{:?} {}", ack.kind, ack.packet_id)).collect()
+        }
+        BridgeCommand::Publish { message, verdict: PublishVerdict::Admit, .. } => {
+            vec![format!("publish {}", message.topic)]
+        }
+        BridgeCommand::Publish { .. } => vec!["drop".to_owned()],
+    });
+    packets.chain(commands).chain(set_aside).collect::<Vec<_>>().join(", ")
+}
+
+#[test]
+fn pubrel_waits_for_the_log_and_the_brokers_window_is_kept() -> Result<(), String> {
+    let mut bridge = bridge(json!({}), ConnAck { receive_maximum: 1.try_into().ok(), ..resumed() }, &[]);
+    (1..=2).for_each(|position| bridge.session_event(SessionEvent::Record(record(position, ""))));
+    assert_eq!(output(&mut bridge), "PUBLISH");
+    (0..2).try_for_each(|_| bridge.packet(Packet::PubRec(PubRec::new(id(1)))))?;
+    assert_eq!(output(&mut bridge), "PubRec 1");
+    bridge.session_event(SessionEvent::Answer(ServerPacket::PubRel(id(1), ReasonCode::Success)));
+    assert_eq!(output(&mut bridge), "PUBREL");
+    bridge.packet(Packet::PubComp(PubComp::new(id(1))))?;
+    assert_eq!(output(&mut bridge), "PUBLISH, Discard 1");
+    // A full broker does not cost the message.
+    bridge.packet(Packet::PubRec(PubRec::with_reason(id(2), ReasonCode::QuotaExceeded)))?;
+    assert!(bridge.ending().is_some());
+    assert_eq!(output(&mut bridge), "");
+    Ok(())
+}
+
+#[test]
+fn a_broker_without_qos_2_gets_qos_1() -> Result<(), String> {
+    let mut bridge = bridge(json!({}), ConnAck { maximum_qos: QoS::AtLeastOnce, ..resumed() }, &[]);
+    bridge.session_event(SessionEvent::Record(record(1, "")));
+    bridge.publish_waiting();
+    assert!(
+        matches!(&bridge.take_output().packets[..], [Packet::Publish(publish)] if publish.qos == QoS::AtLeastOnce)
+    );
+    bridge.packet(Packet::PubAck(PubAck::new(id(1))))?;
+    assert_eq!(output(&mut bridge), format!("{:?} 1", AckKind::Discard));
+    Ok(())
+}
+
+#[test]
+fn identifiers_that_the_broker_has_forgotten_hide_no_new_message() -> Result<(), String> {
+    let inbound = json!({ "remote_filters": ["r/#"], "remote_prefix": "r/" });
+    assert_eq!(
+        output(&mut bridge(inbound.clone(), ConnAck::new(ReasonCode::Success), &[1, 2])),
+        "SUBSCRIBE, PubRel 1, PubRel 2"
+    );
+    let mut bridge = bridge(inbound, resumed(), &[1, 2]);
+    for (topic, number, dup) in
+        [("r/old", 1, true), ("r/new", 2, false), ("r/$SYS/forged", 3, false), ("unasked", 4, false)]
+    {
+        let plain = Publish::new(topic.try_into().expect("a topic"), "".into());
+        bridge.packet(Packet::Publish(Publish {
+            qos: QoS::ExactlyOnce,
+            packet_id: Some(id(number)),
+            dup,
+            ..plain
+        }))?;
+    }
+    assert_eq!(output(&mut bridge), "SUBSCRIBE, publish old, PubRel 2, publish new, drop, drop");
+    bridge.session_event(SessionEvent::Answer(ServerPacket::PubComp(id(2), ReasonCode::Success)));
+    assert_eq!(output(&mut bridge), "");
+    Ok(())
+}
+
+#[test]
+fn a_repeated_message_that_no_longer_fits_frees_its_identifier() {
+    let mut bridge = bridge(json!({}), ConnAck { maximum_packet_size: 5.try_into().ok(), ..resumed() }, &[]);
+    let mut repeated = record(1, "too large");
+    repeated.delivery.dup = true;
+    bridge.session_event(SessionEvent::Record(repeated));
+    bridge.session_event(SessionEvent::Record(record(2, "too large")));
+    assert_eq!(output(&mut bridge), "set aside 1, set aside 2");
+    assert_eq!(output(&mut bridge), "LeftOut 1, Discard 2");
+}
+
+#[test]
+fn a_rejected_message_is_set_aside_after_a_later_one_and_a_last_try() -> Result<(), String> {
+    let mut bridge = bridge(json!({ "maximum_qos": 1 }), resumed(), &[]);
+    let reject = |bridge: &mut Bridge| {
+        bridge.packet(Packet::PubAck(PubAck::with_reason(id(1), ReasonCode::UnspecifiedError)))
+    };
+    bridge.session_event(SessionEvent::Record(record(1, "")));
+    assert_eq!(output(&mut bridge), "PUBLISH");
+    reject(&mut bridge)?;
+    assert!(
+        bridge.is_in_doubt()
+            && bridge.no_witness().is_some_and(|why| why.contains("UnspecifiedError (position 1)"))
+    );
+    bridge.session_event(SessionEvent::Record(record(2, "")));
+    assert_eq!(output(&mut bridge), "PUBLISH");
+    bridge.packet(Packet::PubAck(PubAck::new(id(2))))?;
+    assert_eq!(output(&mut bridge), "PUBLISH, Discard 2");
+    reject(&mut bridge)?;
+    assert_eq!([output(&mut bridge), output(&mut bridge)], ["set aside 1", "Discard 1"]);
+    Ok(())
+}
+
+/// The positions that arrive and that are set aside, at a broker that closes the connection at a bad message.
+fn with_closing_broker(connections: usize, is_bad: impl Fn(u16) -> bool) -> (Vec<u16>, Vec<u16>) {
+    let (mut history, mut arrived, mut set_aside) = (BridgeHistory::default(), Vec::new(), Vec::new());
+    for _ in 0..connections {
+        let mut bridge = continued(json!({ "maximum_qos": 1 }), resumed(), &[], history);
+        let open = (1..=5).filter(|position| !arrived.contains(position) && !set_aside.contains(position));
+        open.for_each(|position| bridge.session_event(SessionEvent::Record(record(position, ""))));
+        'connection: for _ in 0..10 {
+            bridge.publish_waiting();
+            let output = bridge.take_output();
+            set_aside.extend(output.set_aside.iter().map(|(record, _)| record.delivery.packet_id.get()));
+            for packet in output.packets {
+                let Packet::Publish(Publish { packet_id: Some(packet_id), .. }) = packet else {
+                    panic!("{packet:?}")
+                };
+                if is_bad(packet_id.get()) {
+                    break 'connection;
+                }
+                arrived.push(packet_id.get());
+                bridge.packet(Packet::PubAck(PubAck::new(packet_id))).expect("an answer");
+            }
+        }
+        history = bridge.into_history(true, false);
+    }
+    (arrived, set_aside)
+}
+
+#[test]
+fn a_message_at_which_the_broker_closes_is_found() {
+    assert_eq!(with_closing_broker(6, |position| position == 2), (vec![1, 3, 4, 5], vec![2]));
+    assert_eq!(with_closing_broker(100, |_| true), (vec![], vec![]));
+}
+
+#[test]
+fn filters_are_subscribed_in_small_packets_and_the_state_is_published() -> Result<(), String> {
+    let filters: Vec<_> = (0..9).map(|number| format!("r/{number}")).collect();
+    let mut bridge = bridge(json!({ "remote_filters": filters, "state_topic": "up" }), resumed(), &[]);
+    assert_eq!(output(&mut bridge), "PUBLISH, SUBSCRIBE");
+    for (count, next) in [(8, "SUBSCRIBE"), (1, "")] {
+        assert!(bridge.awaited().is_some() && !bridge.is_subscribed());
+        bridge.packet(Packet::SubAck(SubAck::new(id(100), vec![ReasonCode::Success; count])))?;
+        assert_eq!(output(&mut bridge), next);
+    }
+    assert!(bridge.is_subscribed());
+    Ok(())
+}
