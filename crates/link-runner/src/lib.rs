@@ -9,17 +9,23 @@
 //! handled in the same way.
 
 mod batches;
+mod certificates;
 mod failure;
 mod http;
 mod kafka;
+mod local;
 mod mqtt;
 mod postgres;
 mod progress;
+mod relay;
 mod runner;
 mod session;
 mod socket;
 mod tls;
+mod trial;
 
 pub use progress::{LinkProgress, ProgressReport, RunnerState};
+pub use relay::retry;
 pub use runner::{Runner, Secrets};
 pub use session::{LinkLost, LinkSession};
+pub use trial::Trial;

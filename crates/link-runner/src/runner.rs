@@ -4,14 +4,14 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use quartet_link::LastBatch;
-use quartet_link::{LinkPlan, TargetPlan};
+use quartet_link::mqtt::BridgeHistory;
+use quartet_link::{BatchHistory, LinkPlan, TargetPlan};
 
 use crate::failure::{Failure, WRITE_TIMEOUT, within};
 use crate::http::HttpTarget;
 use crate::kafka::KafkaTarget;
 use crate::postgres::PostgresTarget;
-use crate::{LinkLost, LinkProgress, LinkSession, RunnerState, batches, mqtt};
+use crate::{LinkLost, LinkProgress, LinkSession, RunnerState, batches, kafka, local, mqtt};
 
 const FIRST_WAIT: Duration = Duration::from_millis(100);
 /// Time for the last answers of a failed attempt to reach the log. Taking the link would overtake them, and their messages be sent again.
@@ -46,27 +46,32 @@ pub struct Runner {
     pub progress: Arc<LinkProgress>,
 }
 
+/// What one attempt leaves for the next.
+#[derive(Default)]
+struct History {
+    batches: BatchHistory,
+    bridge: BridgeHistory,
+}
+
 impl Runner {
     /// Runs a link that this node holds. Returns `Ok` if another node should try.
     ///
     /// # Errors
     /// [`LinkLost`].
     pub async fn run(&self, session: &mut dyn LinkSession) -> Result<(), LinkLost> {
-        let (mut wait, mut worked_at, mut last_batch) = (FIRST_WAIT, Instant::now(), LastBatch::default());
+        let (mut wait, mut worked_at, mut history) = (FIRST_WAIT, Instant::now(), History::default());
         while worked_at.elapsed() < HAND_OVER_AFTER {
             let (held_at, before, began) = (session.view()?.taken_at, self.progress.report(), Instant::now());
-            let was_too_large = last_batch.is_too_large();
-            let Err(failure) = self.attempt(session, &mut last_batch).await;
+            let was_too_large = history.batches.is_too_large();
+            let Err(failure) = self.attempt(session, &mut history).await;
             let (why, asked) = match failure {
                 Failure::Lost => return Err(LinkLost),
-                Failure::Target(why) | Failure::Content(why) | Failure::Doubtful(why) => {
-                    (why, Duration::ZERO)
-                }
+                Failure::Target(why) => (why, Duration::ZERO),
                 Failure::Busy(why, asked) => (why, asked),
             };
             let after = self.progress.report();
-            if after.carried > before.carried
-                || (last_batch.is_too_large() && !was_too_large)
+            if after.carried + after.refused > before.carried + before.refused
+                || (history.batches.is_too_large() && !was_too_large)
                 || (after.state == RunnerState::Running && began.elapsed() > LONGEST_WAIT)
             {
                 (wait, worked_at) = (FIRST_WAIT, Instant::now());
@@ -85,22 +90,30 @@ impl Runner {
     async fn attempt(
         &self,
         session: &mut dyn LinkSession,
-        last_batch: &mut LastBatch,
+        history: &mut History,
     ) -> Result<Infallible, Failure> {
         match &self.plan.target {
             TargetPlan::Postgres(plan) => {
                 let target =
                     within(WRITE_TIMEOUT, PostgresTarget::open(self, plan, session.view()?.taken_at)).await?;
-                batches::carry(self, session, target, last_batch).await
+                batches::carry(self, session, target, &mut history.batches).await
             }
             TargetPlan::Kafka(plan) => {
                 let target = within(WRITE_TIMEOUT, KafkaTarget::open(self, plan)).await?;
-                batches::carry(self, session, target, last_batch).await
+                batches::carry(self, session, target, &mut history.batches).await
             }
             TargetPlan::Http(plan) => {
-                batches::carry(self, session, HttpTarget::open(self, plan).await?, last_batch).await
+                batches::carry(
+                    self,
+                    session,
+                    within(WRITE_TIMEOUT, HttpTarget::open(self, plan)).await?,
+                    &mut history.batches,
+                )
+                .await
             }
-            TargetPlan::Mqtt(plan) => mqtt::carry(self, plan, session).await,
+            TargetPlan::Mqtt(plan) => mqtt::carry(self, plan, session, &mut history.bridge).await,
+            TargetPlan::Local(plan) => local::carry(self, plan, session).await,
+            TargetPlan::FromKafka(plan) => kafka::source::carry(self, plan, session).await,
         }
     }
 

@@ -8,24 +8,63 @@ const MAXIMUM_BYTES: usize = 16 << 10;
 /// Most characters of a name. It becomes a part of identifiers at the target.
 const LONGEST_NAME: usize = 48;
 
+#[rustfmt::skip]
+const OLD_OPTIONS: [&str; 17] = [
+    "to", "filters", "batch", "table", "columns", "kafka_topic", "kafka_key", "remote_filters", "retired_filters", "local_prefix",
+    "remote_prefix", "client_id", "header_secrets", "password_secret", "authority_secret", "certificate_secret", "key_secret",
+];
+
 /// The definition of a link. It names secrets, and holds none.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct LinkDefinition {
     /// The URL of the target.
     pub to: String,
+    /// In place of `to`: the URL of a Kafka whose records are published here.
+    pub from: Option<String>,
     /// Topic filters of the messages that go to the target.
     pub filters: Vec<String>,
+    /// An expression of jq that chooses among them.
+    #[serde(rename = "where")]
+    pub condition: Option<String>,
+    /// An expression of jq for an array, each of whose elements is carried on its own.
+    pub each: Option<String>,
+    /// An expression of jq for what is sent in place of the payload.
+    pub body: Option<String>,
+    /// The template of the topic on which messages are published here.
+    pub topic: Option<String>,
     /// Most messages of one transaction or request.
     pub batch: Option<u16>,
     /// PostgreSQL: the table.
     pub table: Option<String>,
     /// PostgreSQL: further columns, each `NAME[:TYPE]=FIELD`.
     pub columns: Vec<String>,
-    /// Kafka: the template of the topic.
+    /// PostgreSQL: the columns of a key, of which only the latest row is kept.
+    pub upsert: Vec<String>,
+    /// PostgreSQL: the zone of times that name none.
+    pub time_zone: Option<String>,
+    /// Kafka: the template of the topic. With `from`, the topics that are read, with commas between them.
     pub kafka_topic: Option<String>,
     /// Kafka: the template of the key.
     pub kafka_key: Option<String>,
+    /// Kafka: the compression.
+    pub kafka_compression: Option<String>,
+    /// Kafka: whether an empty payload deletes its key.
+    pub kafka_tombstones: bool,
+    /// Kafka: whether different values of a field always make different topics.
+    pub kafka_escape: bool,
+    /// Kafka: whether a new link also reads the records that are there already.
+    pub kafka_from_beginning: bool,
+    /// MQTT: the highest QoS.
+    pub maximum_qos: Option<u8>,
+    /// MQTT: whether messages lose their RETAIN flag.
+    pub no_retain: bool,
+    /// MQTT: a topic at the other broker that says whether the link is connected.
+    pub state_topic: Option<String>,
+    /// MQTT: the protocol that TLS names.
+    pub alpn: Option<String>,
+    /// MQTT: whether the other broker's certificate may be for any host.
+    pub no_host_check: bool,
     /// MQTT: topic filters of the messages that come from the other broker.
     pub remote_filters: Vec<String>,
     /// MQTT: subscriptions of earlier definitions, which the link ends at the other broker. The cluster sets them.
@@ -36,6 +75,16 @@ pub struct LinkDefinition {
     pub remote_prefix: Option<String>,
     /// MQTT: the client id at the other broker.
     pub client_id: Option<String>,
+    /// HTTP: `batch`, `single` or `lines`.
+    pub format: Option<String>,
+    /// HTTP: the method.
+    pub method: Option<String>,
+    /// HTTP: the type of the body.
+    pub content_type: Option<String>,
+    /// HTTP: headers, each `HEADER=TEMPLATE`.
+    pub headers: Vec<String>,
+    /// HTTP: the secret with the whole URL.
+    pub url_secret: Option<String>,
     /// HTTP: headers, each `HEADER=SECRET`.
     pub header_secrets: Vec<String>,
     /// The secret with the password.
@@ -68,8 +117,23 @@ impl LinkDefinition {
         let Ok(serde_json::Value::Object(mut fields)) = serde_json::to_value(self) else {
             return serde_json::Map::new();
         };
-        fields.retain(|_, value| !value.is_null() && value.as_array().is_none_or(|items| !items.is_empty()));
+        fields.retain(|_, value| {
+            !value.is_null() && *value != false && value.as_array().is_none_or(|items| !items.is_empty())
+        });
+        if self.to.is_empty() {
+            fields.remove("to");
+        }
         fields
+    }
+
+    /// An option that 0.3.0 cannot read, if it has one.
+    #[must_use]
+    pub fn new_option(&self) -> Option<String> {
+        let is_local = self.to.starts_with("local:");
+        self.fields()
+            .into_iter()
+            .map(|(name, _)| name)
+            .find(|name| !OLD_OPTIONS.contains(&name.as_str()) || is_local)
     }
 
     /// The inverse of [`from_json`](Self::from_json).

@@ -2,27 +2,32 @@
 //!
 //! ```text
 //!   LinkDefinition ── check ──► LinkPlan        what an operator wrote, and what it means
-//!   Record                                      a message with its position; Field and Template read parts of it
-//!   Backlog                                     records in batches, for PostgreSQL, Kafka and HTTP
+//!   Record ── Shape ──► Part ──► row, record, request or message        content: --where, --each, fields, jq
+//!   Batches                                     records in batches, for PostgreSQL, Kafka and HTTP
 //!   Bridge                                      handshakes with another broker
+//!   Suspects                                    whose fault a failure is; both of them ask it
 //! ```
 
-mod backlog;
-mod bridge;
-mod column;
+mod batches;
+mod content;
 mod definition;
-mod field;
+mod fault;
+pub mod http;
+pub mod kafka;
+pub mod local;
 pub mod message_json;
+pub mod mqtt;
 mod plan;
+pub mod postgres;
 mod record;
-mod remote_filters;
+mod refused;
 mod url;
 
-pub use backlog::{Backlog, LastBatch};
-pub use bridge::{Bridge, BridgeCommand, BridgeOutput, SessionEvent};
-pub use column::Column;
+pub use batches::{Answer, BatchHistory, BatchStep, Batches, Fate};
+pub use content::{Field, FieldValue, Part, Shape, Template};
 pub use definition::{LinkDefinition, check_name};
-pub use field::{Field, FieldValue, Template};
-pub use plan::{HttpPlan, KafkaPlan, LinkPlan, MqttPlan, PostgresPlan, Sasl, SslMode, TargetPlan};
-pub use record::Record;
+pub use fault::{Hint, Rejection};
+pub use plan::{LinkPlan, TargetPlan};
+pub use record::{Record, SessionEvent};
+pub use refused::{Refusal, RefusalReason, RefusedMessage, one_line};
 pub use url::{Host, TargetUrl};

@@ -107,6 +107,7 @@ impl MessageJson {
             message_expiry: self.properties.message_expiry,
             properties: self.properties.into_properties()?,
             payload,
+            published_by: None,
         })
     }
 }

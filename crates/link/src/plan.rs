@@ -1,11 +1,13 @@
 //! A checked definition.
 
-use quartet_packet::{QoS, RetainHandling, SubscriptionOptions, Topic, TopicFilter, Utf8String, Version};
+use quartet_packet::{QoS, RetainHandling, SubscriptionOptions, TopicFilter};
 
-use crate::column::check_identifier;
-use crate::remote_filters::disjoint;
-use crate::url::decoded;
-use crate::{Column, LinkDefinition, TargetUrl, Template, check_name};
+use crate::http::HttpPlan;
+use crate::kafka::{KafkaPlan, KafkaSourcePlan};
+use crate::local::LocalPlan;
+use crate::mqtt::MqttPlan;
+use crate::postgres::PostgresPlan;
+use crate::{LinkDefinition, Shape, TargetUrl, check_name};
 
 /// Most filters in each direction. One log entry subscribes to all of them.
 const MAXIMUM_FILTERS: usize = 64;
@@ -15,8 +17,8 @@ const LARGEST_BATCH: u16 = 4096;
 const HTTP_BATCH: u16 = 100;
 /// Its commits are cheap, and the acknowledgements of a larger batch delay clients.
 const POSTGRESQL_BATCH: u16 = 512;
-/// PostgreSQL's names have 63 bytes, and the table of refused rows has this name with `_refused`.
-const LONGEST_TABLE: usize = 55;
+/// A batch is one log entry, which delays clients.
+const LOCAL_BATCH: u16 = 256;
 
 /// What a link does.
 #[derive(Clone, Debug)]
@@ -27,6 +29,8 @@ pub struct LinkPlan {
     pub url: TargetUrl,
     /// The filters of the link's session.
     pub filters: Vec<TopicFilter>,
+    /// What it makes of their content.
+    pub shape: Shape,
     /// Most messages of a batch.
     pub batch: u16,
     /// The part that depends on the kind of target.
@@ -44,80 +48,10 @@ pub enum TargetPlan {
     Mqtt(MqttPlan),
     /// An HTTP server.
     Http(HttpPlan),
-}
-
-/// A link to PostgreSQL.
-#[derive(Clone, Debug)]
-pub struct PostgresPlan {
-    /// The database.
-    pub database: String,
-    /// The schema of the tables; `None`: by the user's search path.
-    pub schema: Option<String>,
-    /// The table.
-    pub table: String,
-    /// The columns besides the standard ones.
-    pub columns: Vec<Column>,
-    /// The use of TLS.
-    pub ssl_mode: SslMode,
-}
-
-/// PostgreSQL's `sslmode`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SslMode {
-    /// No TLS.
-    Disable,
-    /// TLS if the server has it, with any certificate.
-    Prefer,
-    /// TLS with any certificate.
-    Require,
-    /// TLS with a certificate for the host, from a known authority.
-    VerifyFull,
-}
-
-/// A link to Kafka.
-#[derive(Clone, Debug)]
-pub struct KafkaPlan {
-    /// The topic of a record.
-    pub topic: Template,
-    /// Its key, which chooses the partition.
-    pub key: Template,
-    /// How the user logs in.
-    pub sasl: Sasl,
-}
-
-/// Kafka's mechanisms for passwords.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Sasl {
-    /// PLAIN.
-    Plain,
-    /// SCRAM-SHA-256.
-    ScramSha256,
-    /// SCRAM-SHA-512.
-    ScramSha512,
-}
-
-/// A link to another broker.
-#[derive(Clone, Debug)]
-pub struct MqttPlan {
-    /// The protocol version.
-    pub version: Version,
-    /// The messages that come from there.
-    pub remote_filters: Vec<TopicFilter>,
-    /// The link's subscriptions there. They cover these filters, and do not overlap.
-    pub subscriptions: Vec<TopicFilter>,
-    /// Subscriptions that its session there may still have.
-    pub retired: Vec<TopicFilter>,
-    /// The beginning of topics here.
-    pub local_prefix: String,
-    /// The beginning of topics there.
-    pub remote_prefix: String,
-}
-
-/// A link to an HTTP server.
-#[derive(Clone, Debug)]
-pub struct HttpPlan {
-    /// Headers, each with the secret that has its value.
-    pub headers: Vec<(String, String)>,
+    /// Topics of this cluster.
+    Local(LocalPlan),
+    /// The same for the records of Kafka topics.
+    FromKafka(KafkaSourcePlan),
 }
 
 impl LinkPlan {
@@ -127,28 +61,43 @@ impl LinkPlan {
     /// The first fault, in one line.
     pub fn new(name: &str, definition: LinkDefinition) -> Result<Self, String> {
         check_name("link", name)?;
-        let url = TargetUrl::parse(&definition.to)?;
-        check_options(&definition, url.scheme)?;
-        let target = match url.scheme {
-            "postgresql" => TargetPlan::Postgres(postgres(name, &definition, &url)?),
-            "kafka" => TargetPlan::Kafka(kafka(name, &definition, &url)?),
-            "mqtt" => TargetPlan::Mqtt(mqtt(&definition, &url)?),
-            _ => TargetPlan::Http(http(&definition, &url)?),
+        let url = TargetUrl::parse(definition.from.as_ref().unwrap_or(&definition.to))?;
+        let kind =
+            match (&definition.from, url.scheme) {
+                (None, scheme) => scheme,
+                (Some(_), "kafka") if definition.to.is_empty() => "from",
+                (Some(_), _) => return Err(
+                    "--from takes the place of --to, and only for Kafka; for a broker, use --remote-filter"
+                        .to_owned(),
+                ),
+            };
+        check_options(&definition, kind)?;
+        let (target, usual_batch) = match kind {
+            "postgresql" => {
+                (TargetPlan::Postgres(PostgresPlan::new(name, &definition, &url)?), POSTGRESQL_BATCH)
+            }
+            "kafka" => (TargetPlan::Kafka(KafkaPlan::new(name, &definition, &url)?), LARGEST_BATCH),
+            "from" => (TargetPlan::FromKafka(KafkaSourcePlan::new(name, &definition, &url)?), LOCAL_BATCH),
+            "mqtt" => (TargetPlan::Mqtt(MqttPlan::new(&definition, &url)?), LARGEST_BATCH),
+            "local" => (TargetPlan::Local(LocalPlan::republishing(&definition)?), LOCAL_BATCH),
+            _ => (TargetPlan::Http(HttpPlan::new(&definition, &url)?), HTTP_BATCH),
         };
         check_secrets(&definition, &url)?;
-        if definition.filters.is_empty() && definition.remote_filters.is_empty() {
+        if definition.filters.is_empty() && definition.remote_filters.is_empty() && kind != "from" {
             return Err("the link would carry nothing; name its topics with --filter".to_owned());
         }
-        let batch = definition.batch.unwrap_or(match url.scheme {
-            "http" => HTTP_BATCH,
-            "postgresql" => POSTGRESQL_BATCH,
-            _ => LARGEST_BATCH,
-        });
+        let batch = definition.batch.unwrap_or(usual_batch);
         if !(1..=LARGEST_BATCH).contains(&batch) {
             return Err(format!("a batch has 1 to {LARGEST_BATCH} messages"));
         }
         let filters = filters(&definition.filters, definition.local_prefix.as_deref())?;
-        Ok(Self { definition, url, filters, batch, target })
+        Ok(Self { shape: Shape::new(&definition)?, definition, url, filters, batch, target })
+    }
+
+    /// Its kind of target, which a link never changes.
+    #[must_use]
+    pub fn kind(&self) -> String {
+        format!("{} {}://", if self.definition.from.is_some() { "from" } else { "to" }, self.url.scheme)
     }
 
     /// The subscriptions that its session at another broker may have, the newest first.
@@ -199,35 +148,48 @@ pub(crate) const BRIDGED: SubscriptionOptions = SubscriptionOptions {
 };
 
 /// Refuses options of other kinds of targets.
-fn check_options(definition: &LinkDefinition, scheme: &str) -> Result<(), String> {
+fn check_options(definition: &LinkDefinition, kind: &str) -> Result<(), String> {
     let fits = |option: &str| match option {
-        "table" | "columns" => scheme == "postgresql",
-        "kafka_topic" | "kafka_key" => scheme == "kafka",
-        "remote_filters" | "retired_filters" | "local_prefix" | "remote_prefix" | "client_id" => {
-            scheme == "mqtt"
-        }
-        "header_secrets" => scheme == "http",
-        "batch" => scheme != "mqtt",
-        _ => true,
+        "table" | "columns" | "upsert" | "time_zone" => kind == "postgresql",
+        "kafka_topic" => matches!(kind, "kafka" | "from"),
+        "kafka_key" | "kafka_compression" | "kafka_tombstones" | "kafka_escape" => kind == "kafka",
+        "kafka_from_beginning" => kind == "from",
+        "topic" => matches!(kind, "local" | "from"),
+        "maximum_qos" | "no_retain" => matches!(kind, "mqtt" | "local" | "from"),
+        "remote_filters" | "retired_filters" | "local_prefix" | "remote_prefix" | "client_id"
+        | "state_topic" | "alpn" | "no_host_check" => kind == "mqtt",
+        "header_secrets" | "headers" | "format" | "method" | "content_type" | "url_secret" => kind == "http",
+        "batch" | "each" => kind != "mqtt",
+        "body" => kind != "postgresql",
+        "filters" => kind != "from",
+        _ => kind != "local" || !option.ends_with("_secret"),
     };
+    let link = if kind == "from" { "from kafka".to_owned() } else { format!("to {kind}") };
     match definition.fields().keys().find(|option| !fits(option)) {
-        Some(option) => {
-            Err(format!("a link to {scheme}:// has no {}; leave that out", option.replace('_', " ")))
-        }
+        Some(option) => Err(format!("a link {link}:// has no {}; leave that out", option.replace('_', " "))),
         None => Ok(()),
     }
 }
 
 fn check_secrets(definition: &LinkDefinition, url: &TargetUrl) -> Result<(), String> {
     let LinkDefinition { password_secret, authority_secret, certificate_secret, key_secret, .. } = definition;
-    for secret in [password_secret, authority_secret, certificate_secret, key_secret].into_iter().flatten() {
+    for secret in [password_secret, authority_secret, certificate_secret, key_secret, &definition.url_secret]
+        .into_iter()
+        .flatten()
+    {
         check_name("secret", secret)?;
     }
     if certificate_secret.is_some() != key_secret.is_some() {
         return Err("--certificate-secret and --key-secret belong together; give both".to_owned());
     }
-    if (authority_secret.is_some() || key_secret.is_some()) && !url.tls && url.scheme != "postgresql" {
-        return Err(format!("certificates need TLS; write {}s://", url.scheme));
+    if (authority_secret.is_some() || key_secret.is_some() || definition.alpn.is_some())
+        && !url.tls
+        && url.scheme != "postgresql"
+    {
+        return Err(format!(
+            "certificates and ALPN need TLS; write {}s://",
+            if url.websocket { "ws" } else { url.scheme }
+        ));
     }
     match (url.scheme, &url.user, password_secret) {
         ("kafka" | "mqtt", None, Some(_)) => {
@@ -240,7 +202,7 @@ fn check_secrets(definition: &LinkDefinition, url: &TargetUrl) -> Result<(), Str
     }
 }
 
-fn filters(texts: &[String], prefix: Option<&str>) -> Result<Vec<TopicFilter>, String> {
+pub(crate) fn filters(texts: &[String], prefix: Option<&str>) -> Result<Vec<TopicFilter>, String> {
     if texts.len() > MAXIMUM_FILTERS {
         return Err(format!("a link has at most {MAXIMUM_FILTERS} filters; use wildcards, or several links"));
     }
@@ -256,102 +218,4 @@ fn filters(texts: &[String], prefix: Option<&str>) -> Result<Vec<TopicFilter>, S
         (Ok(filter), _) => Ok(filter),
     };
     texts.iter().map(filter).collect()
-}
-
-fn postgres(name: &str, definition: &LinkDefinition, url: &TargetUrl) -> Result<PostgresPlan, String> {
-    use SslMode::{Disable, Prefer, Require, VerifyFull};
-    if url.user.is_none() || url.path.is_empty() {
-        return Err(
-            "the target's URL needs a user and a database: postgresql://USER@HOST/DATABASE".to_owned()
-        );
-    }
-    let modes = [("disable", Disable), ("prefer", Prefer), ("require", Require), ("verify-full", VerifyFull)];
-    let ssl_mode = match (url.parameter("sslmode", &modes)?, &definition.authority_secret) {
-        (Some(Disable), Some(_)) => {
-            return Err("an authority needs TLS; leave sslmode=disable out".to_owned());
-        }
-        (_, Some(_)) => VerifyFull,
-        (mode, None) => mode.unwrap_or(Prefer),
-    };
-    let whole = definition.table.clone().unwrap_or_else(|| name.to_lowercase().replace(['-', '.'], "_"));
-    let (schema, table) =
-        whole.split_once('.').map_or((None, whole.as_str()), |(schema, table)| (Some(schema), table));
-    schema.into_iter().chain([table]).try_for_each(|name| check_identifier(name, LONGEST_TABLE))?;
-    let (schema, table) = (schema.map(str::to_owned), table.to_owned());
-    Ok(PostgresPlan {
-        database: decoded(&url.path),
-        schema,
-        table,
-        columns: Column::parse_all(&definition.columns)?,
-        ssl_mode,
-    })
-}
-
-fn kafka(name: &str, definition: &LinkDefinition, url: &TargetUrl) -> Result<KafkaPlan, String> {
-    if !url.path.is_empty() {
-        return Err("Kafka's URL has no path; name the topic with --kafka-topic".to_owned());
-    }
-    let topic = Template::parse(definition.kafka_topic.as_deref().unwrap_or(name))?;
-    // Otherwise publishers could choose any topic, or a name that Kafka does not allow.
-    if !topic
-        .texts()
-        .next()
-        .is_some_and(|first| first.starts_with(|letter: char| letter.is_ascii_alphanumeric()))
-    {
-        return Err("the Kafka topic must begin with a letter or digit, as in plant.{topic.2}".to_owned());
-    }
-    if !topic.texts().flat_map(str::chars).all(KafkaPlan::is_topic_character) {
-        return Err("a Kafka topic has letters, digits, `.`, `_` and `-`".to_owned());
-    }
-    let mechanisms =
-        [("plain", Sasl::Plain), ("scram-sha-256", Sasl::ScramSha256), ("scram-sha-512", Sasl::ScramSha512)];
-    let sasl = url.parameter("sasl", &mechanisms)?.unwrap_or(Sasl::ScramSha512);
-    Ok(KafkaPlan { topic, key: Template::parse(definition.kafka_key.as_deref().unwrap_or("{topic}"))?, sasl })
-}
-
-impl KafkaPlan {
-    /// Whether Kafka allows this character in the name of a topic.
-    #[must_use]
-    pub fn is_topic_character(letter: char) -> bool {
-        letter.is_ascii_alphanumeric() || "._-".contains(letter)
-    }
-}
-
-fn mqtt(definition: &LinkDefinition, url: &TargetUrl) -> Result<MqttPlan, String> {
-    if !url.path.is_empty() {
-        return Err("a broker's URL has no path; a prefix for topics is --remote-prefix".to_owned());
-    }
-    if definition.client_id.as_deref().is_some_and(|id| id.is_empty() || Utf8String::try_from(id).is_err()) {
-        return Err("the client id is empty or no MQTT string".to_owned());
-    }
-    let prefix = |prefix: &Option<String>| match prefix {
-        Some(text) if Topic::try_from(text.as_str()).is_err() || !text.ends_with('/') => {
-            Err(format!("the prefix {text:?} must end with `/` and have no wildcards"))
-        }
-        _ => Ok(prefix.clone().unwrap_or_default()),
-    };
-    let remote_filters = filters(&definition.remote_filters, definition.remote_prefix.as_deref())?;
-    Ok(MqttPlan {
-        subscriptions: disjoint(&remote_filters),
-        retired: filters(&definition.retired_filters, None)?,
-        version: url
-            .parameter("version", &[("5", Version::V5), ("3.1.1", Version::V3_1_1)])?
-            .unwrap_or(Version::V5),
-        local_prefix: prefix(&definition.local_prefix)?,
-        remote_prefix: prefix(&definition.remote_prefix)?,
-        remote_filters,
-    })
-}
-
-fn http(definition: &LinkDefinition, url: &TargetUrl) -> Result<HttpPlan, String> {
-    if url.hosts.len() > 1 {
-        return Err("an HTTP target has one host".to_owned());
-    }
-    let header = |text: &String| match text.split_once('=') {
-        Some((name, secret)) if check_name("header", name).is_ok() => {
-            check_name("secret", secret).map(|()| (name.to_owned(), secret.to_owned()))
-        }
-        _ => Err("write a header as HEADER=SECRET, with the name of a secret".to_owned()),
-    };
-    Ok(HttpPlan { headers: definition.header_secrets.iter().map(header).collect::<Result<_, _>>()? })
 }

@@ -11,9 +11,11 @@ pub struct TargetUrl {
     pub scheme: &'static str,
     /// Whether the scheme asks for TLS.
     pub tls: bool,
+    /// Whether it asks for a WebSocket.
+    pub websocket: bool,
     /// The user, decoded.
     pub user: Option<String>,
-    /// At least one.
+    /// At least one, except for `local://`.
     pub hosts: Vec<Host>,
     /// The path as written, without its first `/`.
     pub path: String,
@@ -32,36 +34,57 @@ pub struct Host {
 
 impl TargetUrl {
     /// Reads a URL. Errors do not repeat it, since it may have a password.
-    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+    ///
+    /// # Errors
+    /// What is wrong with it.
+    pub fn parse(text: &str) -> Result<Self, String> {
         let (scheme, rest) = text.split_once("://").unwrap_or_default();
+        let websocket = scheme.to_ascii_lowercase().starts_with("ws");
         let (scheme, tls, port) = match scheme.to_ascii_lowercase().as_str() {
             "postgresql" | "postgres" => ("postgresql", false, 5432),
             "kafka" => ("kafka", false, 9092),
             "kafkas" => ("kafka", true, 9093),
             "mqtt" => ("mqtt", false, 1883),
             "mqtts" => ("mqtt", true, 8883),
+            "ws" => ("mqtt", false, 80),
+            "wss" => ("mqtt", true, 443),
+            "local" if rest.is_empty() => ("local", false, 0),
             "http" => ("http", false, 80),
             "https" => ("http", true, 443),
-            _ => return Err("the target's URL must begin with postgresql://, kafka://, kafkas://, mqtt://, mqtts://, http:// or https://".to_owned()),
+            _ => return Err("the target's URL must begin with postgresql://, kafka://, kafkas://, mqtt://, mqtts://, ws://, wss://, http:// or https://, or be local://".to_owned()),
         };
         let (authority, behind) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
         let (user, hosts) = authority.rsplit_once('@').unwrap_or(("", authority));
         let (path, query) = behind.split_once('?').unwrap_or((behind, ""));
-        // A password with a `/` moves the `@` into the path.
-        if user.contains(':') || (scheme != "http" && behind.contains('@')) || query.contains("password=") {
+        // A password with a `/` or a `?` moves the `@` behind the host.
+        let is_moved = query.split('&').any(|pair| pair.contains('@') && !pair.starts_with("user="));
+        if user.contains(':')
+            || (scheme != "http" && (path.contains('@') || is_moved))
+            || query.contains("password=")
+        {
             return Err("the target's URL has a password, and URLs are stored and shown; put the password into a secret of the nodes, \
-                        and name it with --password-secret".to_owned());
+                        and name it with --password-secret. In a user name, write `:`, `/` and `?` as %3A, %2F and %3F".to_owned());
         }
-        if !rest.chars().all(|letter| letter.is_ascii_graphic() && letter != '#') {
+        // A field in braces may have them.
+        let outside = rest
+            .split('{')
+            .enumerate()
+            .map(|(nth, piece)| if nth == 0 { piece } else { piece.rsplit('}').next().unwrap_or(piece) });
+        if !outside.flat_map(str::chars).all(|letter| letter.is_ascii_graphic() && letter != '#') {
             return Err(
                 "the target's URL has a space, a `#` or a character that is not ASCII; write it with %"
                     .to_owned(),
             );
         }
-        let hosts = hosts.split(',').map(|host| Host::parse(host, port)).collect::<Option<_>>();
+        let hosts = hosts
+            .split(',')
+            .filter(|_| scheme != "local")
+            .map(|host| Host::parse(host, port))
+            .collect::<Option<_>>();
         Ok(Self {
             scheme,
             tls,
+            websocket,
             user: (!user.is_empty()).then(|| decoded(user)),
             hosts: hosts.ok_or(
                 "the target's URL has no valid host; write HOST or HOST:PORT, and an IPv6 address in [ ]",
@@ -71,18 +94,31 @@ impl TargetUrl {
         })
     }
 
+    /// The parameters of the query, decoded.
+    pub(crate) fn parameters(&self) -> impl Iterator<Item = (String, String)> {
+        let pairs = self
+            .query
+            .split('&')
+            .filter(|pair| !pair.is_empty())
+            .map(|pair| pair.split_once('=').unwrap_or((pair, "")));
+        pairs.map(|(name, value)| (decoded(name).to_ascii_lowercase(), decoded(value)))
+    }
+
     /// The value of the only parameter that this kind of target has.
     pub(crate) fn parameter<T: Copy>(&self, name: &str, values: &[(&str, T)]) -> Result<Option<T>, String> {
-        let found =
-            values.iter().find(|(value, _)| self.query.eq_ignore_ascii_case(&format!("{name}={value}")));
-        if found.is_none() && !self.query.is_empty() {
-            let known: Vec<_> = values.iter().map(|(value, _)| format!("?{name}={value}")).collect();
-            return Err(format!(
-                "the target's URL has an unknown parameter; it may end with {}",
-                known.join(" or ")
-            ));
-        }
-        Ok(found.map(|(_, value)| *value))
+        let value = |(found, value): (String, String)| match found == name {
+            true => choice(&format!("?{name}="), &value, values),
+            false => {
+                Err(format!("the target's URL has the unknown parameter {found:?}; it may have only {name}"))
+            }
+        };
+        self.parameters().map(value).try_fold(None, |_, value| value.map(Some))
+    }
+
+    /// The path and the query, as a request has them.
+    #[must_use]
+    pub fn request_path(&self) -> String {
+        format!("/{}{}{}", self.path, if self.query.is_empty() { "" } else { "?" }, self.query)
     }
 
     /// All hosts, with commas between them.
@@ -113,4 +149,13 @@ impl fmt::Display for Host {
         let Self { name, port } = self;
         if name.contains(':') { write!(f, "[{name}]:{port}") } else { write!(f, "{name}:{port}") }
     }
+}
+
+/// The meaning of one of several words. `option` stands before each in the error.
+pub(crate) fn choice<T: Copy>(option: &str, word: &str, values: &[(&str, T)]) -> Result<T, String> {
+    let found = values.iter().find(|(known, _)| known.eq_ignore_ascii_case(word));
+    found.map(|(_, value)| *value).ok_or_else(|| {
+        let known: Vec<_> = values.iter().map(|(known, _)| format!("{option}{known}")).collect();
+        format!("write {}", known.join(" or "))
+    })
 }

@@ -1,0 +1,99 @@
+//! Messages that a link publishes in this cluster: republished ones, and those from Kafka.
+
+use std::sync::Arc;
+
+use quartet_broker::{Message, PublishedBy};
+use quartet_packet::{QoS, RESERVED_LEVELS, Topic};
+
+use crate::content::Body;
+use crate::{Field, LinkDefinition, Record, Shape, Template};
+
+/// How a link publishes here.
+#[derive(Clone, Debug)]
+pub struct LocalPlan {
+    topic: Template,
+    maximum_qos: QoS,
+    retains: bool,
+    /// Whether the messages come from this cluster.
+    republishes: bool,
+}
+
+impl LocalPlan {
+    pub(crate) fn republishing(definition: &LinkDefinition) -> Result<Self, String> {
+        let topic =
+            definition.topic.as_deref().ok_or("a link to local:// needs --topic, as in alarms/{topic.2}")?;
+        Ok(Self { republishes: true, ..Self::new(topic, definition)? })
+    }
+
+    pub(crate) fn new(topic: &str, definition: &LinkDefinition) -> Result<Self, String> {
+        let topic = Template::parse(topic)?;
+        check_topic(&topic.texts().collect::<Vec<_>>().join("x")).map_err(|why| format!("--topic: {why}"))?;
+        Ok(Self {
+            topic,
+            maximum_qos: maximum_qos(definition)?,
+            retains: !definition.no_retain,
+            republishes: false,
+        })
+    }
+
+    /// The messages that a record becomes, and their bytes. One that was republished becomes none, so that no links form a loop.
+    ///
+    /// # Errors
+    /// Why the record is unreadable.
+    pub fn messages(&self, shape: &Shape, record: &Record) -> Result<(Vec<Message>, usize), String> {
+        let original = &*record.message;
+        let by = original.published_by.as_deref().cloned().unwrap_or_default();
+        if by.is_republished {
+            return Ok((Vec::new(), 0));
+        }
+        let published_by = self.republishes.then(|| Arc::new(PublishedBy { is_republished: true, ..by }));
+        shape.apply(record, |part| {
+            let topic = self.topic.fill_all(part, |field, value| {
+                match value.contains('/') && !matches!(field, Field::Topic) {
+                    true => Err(format!("{value:?} has a `/`, and would become several levels")),
+                    false => Ok(value),
+                }
+            })?;
+            let (topic, qos, retain) =
+                (check_topic(&topic)?, original.qos.min(self.maximum_qos), original.retain && self.retains);
+            let message = Message {
+                topic,
+                qos,
+                retain,
+                published_by: published_by.clone(),
+                ..with_body(record, part.body()?)
+            };
+            let size = message.size() as usize;
+            Ok((message, size))
+        })
+    }
+}
+
+/// The message of a record with another payload, and without the properties that describe the old one.
+pub(crate) fn with_body(record: &Record, body: Body) -> Message {
+    use quartet_packet::PublishProperty::{ContentType, PayloadFormatIndicator};
+    let message =
+        Message { message_expiry: record.delivery.message_expiry, ..Message::clone(&record.message) };
+    if matches!(body, Body::Payload(_)) {
+        return message;
+    }
+    let kept = message
+        .properties
+        .iter()
+        .filter(|property| !matches!(property, ContentType(_) | PayloadFormatIndicator(_)));
+    let properties = quartet_packet::PublishProperties::new(kept.collect::<Vec<_>>()).unwrap_or_default();
+    Message { properties, payload: body.into_bytes(), ..message }
+}
+
+pub(crate) fn maximum_qos(definition: &LinkDefinition) -> Result<QoS, String> {
+    QoS::from_u8(definition.maximum_qos.unwrap_or(2)).ok_or_else(|| "--maximum-qos is 0, 1 or 2".to_owned())
+}
+
+fn check_topic(text: &str) -> Result<Topic, String> {
+    match Topic::try_from(text) {
+        Ok(topic) if topic.is_reserved() => {
+            Err(format!("topics that begin with {RESERVED_LEVELS} belong to the cluster"))
+        }
+        topic => topic.map_err(|problem| format!("{text:?} is no topic: {problem}")),
+    }
+}

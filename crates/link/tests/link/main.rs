@@ -1,0 +1,42 @@
+//! Definitions, content, batches and handshakes, without any I/O.
+
+mod batches;
+mod bridge;
+mod content;
+mod definitions;
+mod outputs;
+mod values;
+
+use quartet_broker::{Message, Timestamp};
+use quartet_link::message_json::MessageJson;
+use quartet_link::{LinkDefinition, LinkPlan, Record};
+use quartet_packet::PacketId;
+use serde_json::{Value, json};
+
+fn plan(to: &str, mut more: Value) -> Result<LinkPlan, String> {
+    more["to"] = to.into();
+    more["filters"] = more.get("filters").cloned().unwrap_or(json!(["a/#"]));
+    LinkPlan::new("test", LinkDefinition::from_json(&more.to_string())?)
+}
+
+fn message(json: Value) -> Message {
+    serde_json::from_value::<MessageJson>(json).expect("JSON").into_message().expect("a message")
+}
+
+fn id(number: u16) -> PacketId {
+    PacketId::new(number).expect("not 0")
+}
+
+fn record(position: u16, payload: &str) -> Record {
+    record_on("a/b", position, payload)
+}
+
+fn record_on(topic: &str, position: u16, payload: &str) -> Record {
+    let mut record = Record::outside(
+        position.into(),
+        Timestamp(1500),
+        message(json!({ "topic": topic, "payload": payload })),
+    );
+    record.delivery.packet_id = id(position);
+    record
+}

@@ -1,0 +1,139 @@
+//! Requests, names of Kafka topics, republished messages, and the form in which a refused message is kept.
+
+use quartet_broker::{RelaySink, RelaySource, Timestamp};
+use quartet_link::http::HttpRequest;
+use quartet_link::kafka::{KafkaRecord, message_of};
+use quartet_link::message_json::MessageJson;
+use quartet_link::{Record, Refusal, RefusedMessage, TargetPlan};
+use serde_json::{Value, json};
+
+use crate::{plan, record, record_on};
+
+fn requests(url: &str, more: Value, records: &[Record]) -> Result<Vec<HttpRequest>, String> {
+    let plan = plan(url, more)?;
+    let TargetPlan::Http(http) = &plan.target else { panic!("HTTP") };
+    let mut shares = Vec::new();
+    for record in records {
+        shares.extend(plan.shape.apply(record, |part| http.share(part, "s"))?.0);
+    }
+    Ok(http.requests(shares, "test", "s"))
+}
+
+#[test]
+fn a_batch_is_one_json_object() -> Result<(), String> {
+    let request = requests("http://a/in", json!({}), &[record(1, "x"), record(2, "y")])?.remove(0);
+    let message = |position: u64, payload| {
+        json!({ "idempotency_key": format!("s:{position}"), "position": position, "time": "1970-01-01T00:00:01.500Z", "topic": "a/b",
+                "payload": payload, "qos": 2, "retain": false, "properties": {} })
+    };
+    assert_eq!(
+        request.body,
+        json!({ "link": "test", "stream": "s", "messages": [message(1, "x"), message(2, "y")] }).to_string()
+    );
+    assert_eq!(
+        json!(request.headers),
+        json!([["content-type", "application/json"], ["idempotency-key", "s:1-2"]])
+    );
+    Ok(())
+}
+
+#[test]
+fn text_stays_text_in_url_header_and_line() -> Result<(), String> {
+    let (url, options) =
+        ("http://a/{topic}/{json.a}?q={json.a}", json!({ "headers": ["Title=At {json.a}"] }));
+    let request =
+        requests(url, options.clone(), &[record_on("a/b c", 1, r#"{"a": "x/?&\r\nA: ä"}"#)])?.remove(0);
+    assert_eq!(request.path, "/a/b%20c/x%2F%3F%26%0D%0AA%3A%20%C3%A4?q=x%2F%3F%26%0D%0AA%3A%20%C3%A4");
+    assert_eq!(request.headers[1].1, "=?UTF-8?B?QXQgeC8/Jg0KQTogw6Q=?=");
+    for (topic, payload, why) in [
+        ("a/../admin", r#"{"a": 1}"#, "would change the path"),
+        ("a/b", "{}", "{json.a}: the message lacks it"),
+    ] {
+        assert!(
+            requests(url, options.clone(), &[record_on(topic, 1, payload)])
+                .is_err_and(|error| error.contains(why)),
+            "{why}"
+        );
+    }
+    let lines = |second| {
+        requests("http://a", json!({ "format": "lines" }), &[record(1, "one\r\n"), record(2, second)])
+    };
+    assert_eq!(lines("two")?[0].body, "one\ntwo\n");
+    assert!(lines("two\nforged").is_err_and(|why| why.contains("several lines")));
+    Ok(())
+}
+
+fn kafka(mut more: Value, topic: &str, payload: &str) -> KafkaRecord {
+    more["kafka_topic"] = "p.{topic.2}".into();
+    let plan = plan("kafka://a", more).expect("a link");
+    let TargetPlan::Kafka(kafka) = &plan.target else { panic!("Kafka") };
+    plan.shape.apply(&record_on(topic, 1, payload), |part| kafka.record(part)).expect("a record").0.remove(0)
+}
+
+#[test]
+fn escaped_kafka_topics_never_collide() {
+    let long = "x".repeat(300);
+    let levels = [
+        "hall 1",
+        "hall.1",
+        "hall_1",
+        "hall-1",
+        "hall-2D1",
+        "hallä1",
+        "hallö1",
+        &format!("{long}a"),
+        &format!("{long}b"),
+    ];
+    let names = levels.map(|level| {
+        kafka(json!({ "kafka_escape": true }), &format!("a/{level}"), "").topic.replace('.', "_")
+    });
+    assert_eq!(std::collections::BTreeSet::from(names.clone()).len(), levels.len(), "{names:?}");
+    assert!(names.iter().all(|name| name.len() <= 249));
+    let usual = kafka(json!({}), "a/hall 1", "");
+    assert_eq!((usual.topic.as_str(), usual.escaped_topic.as_deref()), ("p.hall_1", Some("p.hall-201")));
+}
+
+#[test]
+fn an_empty_payload_can_be_a_tombstone() {
+    let value =
+        |tombstones: bool, payload| kafka(json!({ "kafka_tombstones": tombstones }), "a/b", payload).value;
+    assert_eq!(
+        [value(false, ""), value(true, ""), value(true, "x")],
+        [Some("".into()), None, Some("x".into())]
+    );
+}
+
+#[test]
+fn key_and_headers_of_a_record_become_properties() {
+    let headers = [("unit", &b"C"[..]), ("raw", &[0, 255]), ("kafka.key", b"forged")];
+    let message = message_of("orders".try_into().expect("a topic"), Some(b"7"), headers.into_iter(), b"x");
+    assert_eq!(
+        json!(MessageJson::from(&message))["properties"]["user"],
+        json!([["kafka.key", "7"], ["unit", "C"], ["raw_base64", "AP8="]])
+    );
+}
+
+#[test]
+fn a_republished_message_is_not_republished_again() -> Result<(), String> {
+    let plan = plan("local://", json!({ "topic": "a/{json.to}", "body": ".n" }))?;
+    let TargetPlan::Local(local) = &plan.target else { panic!("local") };
+    let made = local.messages(&plan.shape, &record(1, r#"{"to": "c", "n": 5}"#))?.0.remove(0);
+    assert_eq!((made.topic.as_str(), &made.payload[..]), ("a/c", &b"5"[..]));
+    assert_eq!(local.messages(&plan.shape, &Record::outside(2, Timestamp(1), made))?.0, []);
+    for to in ["c/d", "#"] {
+        assert!(local.messages(&plan.shape, &record(1, &json!({ "to": to }).to_string())).is_err(), "{to}");
+    }
+    Ok(())
+}
+
+#[test]
+fn a_refused_message_comes_back_as_it_was() {
+    let original = record(7, "two\nlines");
+    let kept = Refusal::unreadable("no\nway").step(&original, RelaySource::Position(7)).messages.remove(0);
+    assert_eq!(
+        kept.payload,
+        "{\"position\":7,\"time\":1500,\"refusal\":{\"reason\":\"unreadable\",\"answer\":\"no way\"}}\ntwo\nlines"
+    );
+    let step = RefusedMessage::retry(&Record::outside(1, Timestamp(9), kept)).expect("a step");
+    assert_eq!((step.sink, &step.messages[0]), (RelaySink::Link(Timestamp(1500)), &*original.message));
+}
