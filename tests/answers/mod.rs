@@ -100,7 +100,16 @@ fn steady(text: &str) -> String {
                 Vec::from_iter(line.split_whitespace().map(|word| if is_number(word) { "#" } else { word }))
                     .join(" ")
             };
-            Vec::from_iter(text.lines().filter(|line| !line.starts_with("limits  ")).map(line)).join("\n")
+            Vec::from_iter(
+                text.lines()
+                    .filter(|line| {
+                        !["limits  ", "set aside  ", "expired  ", "filtered  "]
+                            .iter()
+                            .any(|new| line.starts_with(new))
+                    })
+                    .map(line),
+            )
+            .join("\n")
         }
     }
 }
@@ -113,6 +122,11 @@ fn steady_json(key: &str, value: &mut Value) {
             fields.remove("test_switches");
             // 0.3.0 lacks them. `tests/backlog_operator.rs` checks them.
             fields.retain(|key, value| !(["backlog", "limits"].contains(&key.as_str()) && value.is_object()));
+            if fields.contains_key("definition") {
+                fields.retain(|key, _| {
+                    !["messages_on_disk", "set_aside", "expired", "filtered"].contains(&key.as_str())
+                });
+            }
             // A link's runner starts and stops by itself. The size of a backup depends on its release.
             let own = match (fields.get("definition"), fields.get("made_milliseconds")) {
                 (Some(_), _) if fields["state"] == "paused" => "node last_error last_error_milliseconds_ago",

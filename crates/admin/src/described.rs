@@ -7,7 +7,36 @@ use schemars::JsonSchema;
 /// The options of `quartet link add`
 #[derive(JsonSchema)]
 pub(crate) struct LinkDefinition {
+    #[schemars(default)]
     to: String,
+    from: Option<String>,
+    r#where: Option<String>,
+    each: Option<String>,
+    body: Option<String>,
+    topic: Option<String>,
+    #[schemars(default)]
+    upsert: Vec<String>,
+    time_zone: Option<String>,
+    kafka_compression: Option<String>,
+    #[schemars(default)]
+    kafka_tombstones: bool,
+    #[schemars(default)]
+    kafka_escape: bool,
+    #[schemars(default)]
+    kafka_from_beginning: bool,
+    maximum_qos: Option<u8>,
+    #[schemars(default)]
+    no_retain: bool,
+    state_topic: Option<String>,
+    alpn: Option<String>,
+    #[schemars(default)]
+    no_host_check: bool,
+    format: Option<String>,
+    method: Option<String>,
+    content_type: Option<String>,
+    #[schemars(default)]
+    headers: Vec<String>,
+    url_secret: Option<String>,
     #[schemars(default)]
     filters: Vec<String>,
     #[schemars(default)]

@@ -7,7 +7,7 @@
 
 mod placement;
 mod secrets;
-mod session;
+pub(crate) mod session;
 pub(crate) mod supervisor;
 
 use std::collections::BTreeMap;
@@ -16,19 +16,53 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quartet_broker::LinkView;
-use quartet_link_runner::LinkProgress;
+use quartet_link::LinkPlan;
+use quartet_link_runner::{LinkProgress, Runner};
 use quartet_replica::Replica;
 
+use crate::configuration::for_node::NodeConfig;
 use crate::metrics::links::LinkReport;
+use secrets::NodeSecrets;
 
-/// The progress of this node's runners, by the name of their link.
-#[derive(Default)]
-pub(crate) struct RunningLinks(Mutex<BTreeMap<String, Weak<LinkProgress>>>);
+/// This node's runners.
+pub(crate) struct RunningLinks {
+    /// By the name of their link.
+    progress: Mutex<BTreeMap<String, Weak<LinkProgress>>>,
+    secrets: Arc<NodeSecrets>,
+    maximum_packet_size: u32,
+}
 
 impl RunningLinks {
+    pub(crate) fn new(config: &NodeConfig) -> Self {
+        let secrets = Arc::new(NodeSecrets { directory: config.link_secrets.clone() });
+        Self {
+            progress: Mutex::default(),
+            secrets,
+            maximum_packet_size: config.connection.maximum_packet_size,
+        }
+    }
+
+    /// A runner with this node's secrets.
+    pub(crate) fn runner(
+        &self,
+        name: String,
+        stream: String,
+        plan: LinkPlan,
+        progress: Arc<LinkProgress>,
+    ) -> Runner {
+        Runner {
+            name,
+            stream,
+            plan,
+            secrets: Arc::<NodeSecrets>::clone(&self.secrets),
+            maximum_packet_size: self.maximum_packet_size,
+            progress,
+        }
+    }
+
     /// The progress of a new runner. It is listed until it is dropped.
     fn begin(&self, name: &str) -> Arc<LinkProgress> {
-        let (progress, mut all) = (Arc::new(LinkProgress::new(name)), self.0.lock());
+        let (progress, mut all) = (Arc::new(LinkProgress::new(name)), self.progress.lock());
         all.retain(|_, progress| progress.strong_count() > 0);
         all.insert(name.to_owned(), Arc::downgrade(&progress));
         progress
@@ -42,7 +76,7 @@ impl RunningLinks {
                 replica.read(|broker| Some(broker.time().0.saturating_sub(broker.oldest_of_link(&view)?.0)));
             let runs_here = view.runner.is_some_and(|runner| Some(runner.origin()) == own);
             let progress =
-                self.0.lock().get(view.name.as_str()).and_then(Weak::upgrade).filter(|_| runs_here);
+                self.progress.lock().get(view.name.as_str()).and_then(Weak::upgrade).filter(|_| runs_here);
             LinkReport {
                 view,
                 oldest: age.map(Duration::from_millis),

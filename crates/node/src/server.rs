@@ -36,6 +36,7 @@ use crate::edge::limits::memory::MemoryMark;
 use crate::edge::listener::OpenListener;
 use crate::edge::listener::tcp::{self, ListenError};
 use crate::edge::tls::{self, Certificates};
+use crate::links::RunningLinks;
 use crate::links::supervisor::Supervisor;
 use crate::metrics::Metrics;
 use crate::operation::admin::Services;
@@ -170,7 +171,7 @@ pub async fn run(
         context: Arc::clone(&context),
         certificates: Arc::clone(&certificates),
         life: Arc::clone(&life),
-        links: Arc::default(),
+        links: Arc::new(RunningLinks::new(&config)),
         backlog: Arc::default(),
         troubles: Arc::new(Troubles::new(config.name.clone())),
     };

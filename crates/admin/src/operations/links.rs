@@ -1,10 +1,14 @@
 //! Links.
 
 use serde::Serializer;
+use serde_json::Value;
 
 use super::backlog::QueueLimits;
 use super::prelude::*;
-use crate::described::LinkDefinition;
+use crate::described::{LinkDefinition, Message as MessageJson};
+
+/// It outlasts the wait for a target.
+const LINK_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(25);
 
 operations! {
     ListLinks => Links: route(GET, "/links", Reader).within(ALL_TIMEOUT);
@@ -13,6 +17,11 @@ operations! {
     RemoveLink => ChangedLink: route(DELETE, "/links/{name}", Writer);
     PauseLink => ChangedLink: route(POST, "/links/{name}/pause", Writer);
     ResumeLink => ChangedLink: route(POST, "/links/{name}/resume", Writer);
+    ListRefused => RefusedMessages: route(GET, "/links/{name}/refused", Writer).within(ALL_TIMEOUT).refuses(404);
+    ClearRefused => Cleared: route(DELETE, "/links/{name}/refused", Writer).refuses(404).refuses(409);
+    RetryRefused => Retried: route(POST, "/links/{name}/retry", Writer).within(LINK_TIMEOUT).refuses(404).refuses(409);
+    SkipMessages => ChangedLink: route(POST, "/links/{name}/skip", Writer).refuses(404).refuses(409);
+    TestLink => LinkTested: route(POST, "/links/{name}/test", Writer).within(LINK_TIMEOUT).refuses(404);
     LinksHere => Links: call("Links", Reader);
     ChangeLink => ChangedLink: call("ChangeLink", Writer);
 }
@@ -84,15 +93,27 @@ pub struct Link {
     pub last_error: Option<String>,
     #[prost(uint64, optional, tag = 14)]
     pub last_error_milliseconds_ago: Option<u64>,
-    /// Waiting messages that are on disk only, if there are any
+    /// Waiting messages that are on disk only
     #[prost(uint64, tag = 15)]
-    #[serde(default, skip_serializing_if = "is_zero")]
+    #[serde(default)]
     pub messages_on_disk: u64,
     /// Nodes of 0.3.0 leave them out
     #[prost(message, optional, tag = 16)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "QueueLimits")]
     pub limits: Option<QueueLimits>,
+    /// Refused messages that it keeps
+    #[prost(uint64, tag = 17)]
+    #[serde(default)]
+    pub set_aside: u64,
+    /// Messages that expired in its queue
+    #[prost(uint64, tag = 18)]
+    #[serde(default)]
+    pub expired: u64,
+    /// Messages that its definition has left out since this node took the link
+    #[prost(uint64, tag = 19)]
+    #[serde(default)]
+    pub filtered: u64,
 }
 
 fn tenths<S: Serializer>(number: &f64, to: S) -> Result<S::Ok, S::Error> {
@@ -139,6 +160,119 @@ pub struct PauseLink {
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ResumeLink {
     pub name: String,
+}
+
+/// The messages that a link has set aside, the oldest first
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ListRefused {
+    pub name: String,
+    /// `next` of the page before; without it, the first page
+    #[serde(default)]
+    pub from: u64,
+    /// About so many items: 100 by default, and 1000 at most
+    #[serde(default)]
+    pub limit: u32,
+}
+
+/// A page
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct RefusedMessages {
+    /// On all pages
+    pub total: u64,
+    pub messages: Vec<RefusedMessage>,
+    /// The begin of the next page; null on the last page
+    pub next: Option<u64>,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct RefusedMessage {
+    /// The position that it had, or its offset in Kafka
+    pub position: u64,
+    /// When it was published, in milliseconds since 1970
+    pub time: u64,
+    /// `refused` by the target, `unreadable` for the link's definition, or `skipped` by an operator
+    pub reason: String,
+    /// The answer of the target, or the link's own words
+    pub answer: String,
+    pub client_id: Option<String>,
+    pub user: Option<String>,
+    /// The size of the whole payload
+    pub payload_bytes: u64,
+    /// With the first 1024 bytes of its payload, and with its properties if they are no longer
+    #[serde(with = "Embedded::<MessageJson>")]
+    pub message: String,
+}
+
+/// Drop the messages that a link has set aside
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ClearRefused {
+    pub name: String,
+}
+
+/// They are dropped
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct Cleared {
+    pub dropped: u64,
+}
+
+/// Queue messages that a link has set aside again, the oldest first and 10,000 at most. They get new positions
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct RetryRefused {
+    pub name: String,
+    /// Only so many
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub count: Option<u64>,
+}
+
+/// They wait for the link again
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct Retried {
+    pub retried: u64,
+    /// Why it has stopped early
+    pub stopped: Option<String>,
+}
+
+/// Set aside the message at which a link stands
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct SkipMessages {
+    pub name: String,
+    /// So many positions in place of one
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub count: Option<u64>,
+}
+
+/// Check a link's target from this node, and show what a message would become. Nothing is written
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct TestLink {
+    pub name: String,
+    pub body: LinkTest,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct LinkTest {
+    /// In place of the link's own. The link need not exist then
+    #[schemars(with = "Option<LinkDefinition>")]
+    pub definition: Option<Value>,
+    #[schemars(with = "Option<MessageJson>")]
+    pub message: Option<Value>,
+    /// Of the message's publisher
+    pub client_id: Option<String>,
+    pub user: Option<String>,
+}
+
+/// The result
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct LinkTested {
+    pub target_works: bool,
+    /// What was found there, or why it cannot be used
+    pub target: String,
+    /// Whether the link would get the message
+    pub matches_filters: bool,
+    /// Why the message would be set aside
+    pub refused: Option<String>,
+    /// The rows, records, requests or messages that it would become
+    pub outputs: Vec<Value>,
 }
 
 /// Add, change or remove a link. Any node accepts this, and answers once it has applied the change

@@ -1,24 +1,28 @@
 //! `quartet link …`.
 
 mod add;
+mod definition;
 mod describe;
+mod refused;
+mod test;
 
 use std::io::Write;
 use std::process::ExitCode;
 
 use anyhow::{Context, anyhow, ensure};
 use clap::{Args, Subcommand};
-use quartet_admin::links::{ChangeLink, ChangedLink, Link, LinkAction, Links, LinksHere};
+use quartet_admin::links::{ChangeLink, ChangedLink, Link, LinkAction, Links, LinksHere, SkipMessages};
 use quartet_admin::members::{self, Member};
-use quartet_admin::{Error, everywhere};
+use quartet_admin::{Error, Operation, everywhere};
 use serde_json::json;
 
 use crate::commands::target::Target;
 
-/// Carry messages to PostgreSQL, Kafka, an HTTP server or another broker.
+/// Carry messages to PostgreSQL, Kafka, an HTTP server, another broker or other topics.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     Add(Box<add::Arguments>),
+    Test(Box<test::Arguments>),
     /// List the links with their node, position, waiting messages, rate and last error
     ///
     /// Exit codes: 0 listed; 1 no node answers.
@@ -51,6 +55,35 @@ pub(crate) enum Command {
     ///   quartet link resume readings
     #[command(verbatim_doc_comment)]
     Resume(NamedLink),
+    Refused(refused::Arguments),
+    /// Send the messages again that a link has set aside; they get new positions
+    ///
+    /// Exit codes: 0 they wait for the link again; 1 there is no such link, or its queue is full.
+    ///
+    /// Examples:
+    ///   quartet link retry readings
+    #[command(verbatim_doc_comment)]
+    Retry {
+        #[command(flatten)]
+        link: NamedLink,
+        /// Only the oldest so many
+        #[arg(long)]
+        count: Option<u64>,
+    },
+    /// Set aside the message at which a link stands, so that it goes on
+    ///
+    /// Exit codes: 0 it is set aside once the link is connected; 1 no message waits, or there is no such link.
+    ///
+    /// Examples:
+    ///   quartet link skip readings
+    #[command(verbatim_doc_comment)]
+    Skip {
+        #[command(flatten)]
+        link: NamedLink,
+        /// So many positions
+        #[arg(long, default_value_t = 1)]
+        count: u64,
+    },
     /// Remove a link; nothing at its target is changed
     ///
     /// Exit codes: 0 removed; 1 messages wait, there is no such link, or this was not committed.
@@ -61,7 +94,7 @@ pub(crate) enum Command {
     Remove {
         #[command(flatten)]
         link: NamedLink,
-        /// Remove it although messages wait; they are dropped
+        /// Remove it although messages wait or are set aside; they are dropped
         #[arg(long)]
         force: bool,
     },
@@ -87,7 +120,23 @@ pub(crate) struct NamedLink {
 }
 
 pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
+    let mut code = ExitCode::SUCCESS;
     let text = match command {
+        Command::Test(arguments) => {
+            let text;
+            (text, code) = test::run(*arguments).await?;
+            text
+        }
+        Command::Refused(arguments) => refused::run(arguments).await?,
+        Command::Retry { link, count } => refused::retry(&link, count).await?,
+        Command::Skip { link, count } => {
+            let changed = link.ask(SkipMessages { name: link.name.clone(), count: Some(count) }).await?;
+            let messages = quartet_node::words::count(count, "message");
+            link.text(
+                &changed.link,
+                format!("the link {0} skips {messages}; see quartet link refused {0}", link.name),
+            )
+        }
         Command::Add(arguments) => add::run(*arguments).await?,
         Command::List(flags) => {
             let links = all(&flags.target.members().await?).await?;
@@ -105,8 +154,17 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Resume(link) => link.act(LinkAction::Resume, false, "continues").await?,
         Command::Remove { link, force } => link.act(LinkAction::Remove, force, "is removed").await?,
     };
-    writeln!(anstream::stdout(), "{}", text.trim_end())?;
-    Ok(ExitCode::SUCCESS)
+    if !text.is_empty() {
+        writeln!(anstream::stdout(), "{}", text.trim_end())?;
+    }
+    Ok(code)
+}
+
+async fn ask<O: Operation>(member: &Member, request: O) -> anyhow::Result<O::Answer> {
+    member.address.ask(request).await.map_err(|error| match error {
+        Error::Absent(why) | Error::Declined(why) => anyhow!(why),
+        _ => anyhow!("{} {error}", member.name),
+    })
 }
 
 /// All links, each as its node knows it.
@@ -146,10 +204,11 @@ impl NamedLink {
             member.name
         );
         let request = ChangeLink { name: self.name.clone(), action: action.into(), definition, force };
-        member.address.ask(request).await.map_err(|error| match error {
-            Error::Absent(why) | Error::Declined(why) => anyhow!(why),
-            _ => anyhow!("{} {error}", member.name),
-        })
+        ask(&member, request).await
+    }
+
+    async fn ask<O: Operation>(&self, request: O) -> anyhow::Result<O::Answer> {
+        ask(&self.flags.target.newest().await?, request).await
     }
 
     async fn act(&self, action: LinkAction, force: bool, result: &str) -> anyhow::Result<String> {

@@ -35,6 +35,7 @@ function describe(link) {
       Lag: span(link.oldest_milliseconds),
       "Messages a second": number(link.messages_per_second),
       "Dropped, refused": `${number(link.dropped)}, ${number(link.refused)}`,
+      "Set aside": link.set_aside && count(link.set_aside, "message"),
     }),
     h(link.state === "failing" ? "p.bad" : "p.faint", link.last_error && `Last error, ${ago} ago: ${escaped(link.last_error)}`),
     operator.mayChange && actions(link),

@@ -5,10 +5,12 @@ use std::sync::Arc;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use quartet_broker::{
-    Ack, Acknowledge, ClusterCommand, ConnectionCommand, LinkView, LogIndex, Publish, ServerPacket, TakeLink,
+    Ack, Acknowledge, ClusterCommand, ConnectionCommand, LinkView, LogIndex, Publish, RELAY_SINCE, Relay,
+    RelayStep, Relayed, ServerPacket, TakeLink,
 };
 use quartet_connection::Connection;
-use quartet_link::{BridgeCommand, Record, SessionEvent};
+use quartet_link::mqtt::BridgeCommand;
+use quartet_link::{Record, SessionEvent};
 use quartet_link_runner::{LinkLost, LinkSession};
 use quartet_packet::{PacketId, PublishProperties, Topic};
 
@@ -22,7 +24,7 @@ use crate::clients::mailbox::MailboxItem;
 const URGENT_ACKS: usize = 64;
 
 /// A link that this node has taken. Dropping it frees the link.
-pub(super) struct TakenLink {
+pub(crate) struct TakenLink {
     context: Arc<ClientContext>,
     link: LinkView,
     connection: InternalConnection,
@@ -32,7 +34,7 @@ pub(super) struct TakenLink {
 
 impl TakenLink {
     /// Holds a link with a window of 0, if it is still as seen.
-    pub(super) async fn hold(context: Arc<ClientContext>, link: LinkView) -> Result<Self, LinkLost> {
+    pub(crate) async fn hold(context: Arc<ClientContext>, link: LinkView) -> Result<Self, LinkLost> {
         let read_at = link.taken_at.max(link.link.changed_at);
         let mut taken = Self { connection: InternalConnection::new(&context), context, link, reading: None };
         taken.attach(read_at, 0).await.map(|_| taken)
@@ -110,6 +112,27 @@ impl LinkSession for TakenLink {
 
     fn check(&self, topic: &Topic, properties: &PublishProperties) -> Result<(), String> {
         check_message(&self.context, topic, properties)
+    }
+
+    fn can_relay(&self) -> bool {
+        self.context.replica.behaviour() >= RELAY_SINCE
+    }
+
+    fn relay(&mut self, steps: Vec<RelayStep>) -> BoxFuture<'_, Result<Relayed, LinkLost>> {
+        Box::pin(async move {
+            let (replica, messages) = (&self.context.replica, steps.iter().flat_map(|step| &step.messages));
+            let mut permit = replica
+                .permit(Connection::permit_size(messages.map(|message| message.size() as usize).sum()))
+                .await;
+            let relay = Relay { connection: self.connection.id, session: self.link.slot, steps };
+            replica.propose(&mut permit, &ConnectionCommand::Relay(relay));
+            drop(permit);
+            // The command is never lost: it is answered, or this connection is closed.
+            let answer = |packet: &ServerPacket| {
+                if let ServerPacket::Relayed(relayed) = packet { Some(*relayed) } else { None }
+            };
+            self.connection.pick(answer).await.ok_or(LinkLost)
+        })
     }
 
     fn acknowledge(&mut self, acks: Vec<Ack>) {

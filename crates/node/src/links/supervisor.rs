@@ -7,13 +7,12 @@ use std::time::{Duration, Instant};
 use futures::FutureExt;
 use quartet_broker::{LinkView, LogIndex};
 use quartet_link::{LinkDefinition, LinkPlan};
-use quartet_link_runner::{LinkLost, Runner};
+use quartet_link_runner::LinkLost;
 use quartet_packet::Utf8String;
 use quartet_replica::{Status, tick};
 use tokio::runtime::{Builder, Runtime};
 use tokio_util::task::AbortOnDropHandle;
 
-use super::secrets::NodeSecrets;
 use super::session::TakenLink;
 use super::{RunningLinks, placement, stream_name};
 use crate::clients::context::ClientContext;
@@ -26,8 +25,6 @@ const FAILED_FOR: Duration = Duration::from_secs(100);
 pub(crate) struct Supervisor {
     context: Arc<ClientContext>,
     running: Arc<RunningLinks>,
-    secrets: Arc<NodeSecrets>,
-    maximum_packet_size: u32,
     silence: Duration,
     /// Runners have their own threads, so that a large batch does not delay clients. They start with the first runner.
     runtime: Option<Runtime>,
@@ -45,14 +42,7 @@ struct Supervised {
 
 impl Supervisor {
     pub(crate) fn new(context: Arc<ClientContext>, running: Arc<RunningLinks>, config: &NodeConfig) -> Self {
-        Self {
-            context,
-            running,
-            secrets: Arc::new(NodeSecrets { directory: config.link_secrets.clone() }),
-            maximum_packet_size: config.connection.maximum_packet_size,
-            silence: config.replica.timing.election_max,
-            runtime: None,
-        }
+        Self { context, running, silence: config.replica.timing.election_max, runtime: None }
     }
 
     pub(crate) async fn run(mut self) {
@@ -98,18 +88,14 @@ impl Supervisor {
 
     fn start(&mut self, link: LinkView, status: &Status) -> Option<AbortOnDropHandle<Result<(), LinkLost>>> {
         let (name, stream) = (link.name.as_str().to_owned(), stream_name(status.cluster_id, &link));
-        let (context, secrets) = (Arc::clone(&self.context), Arc::clone(&self.secrets));
-        let (progress, maximum_packet_size) = (self.running.begin(&name), self.maximum_packet_size);
+        let (context, running, progress) =
+            (Arc::clone(&self.context), Arc::clone(&self.running), self.running.begin(&name));
         let task = async move {
             let plan = LinkDefinition::from_json(&link.link.definition)
                 .and_then(|definition| LinkPlan::new(&name, definition));
             let mut session = TakenLink::hold(context, link).await?;
             match plan {
-                Ok(plan) => {
-                    Runner { name, stream, plan, secrets, maximum_packet_size, progress }
-                        .run(&mut session)
-                        .await
-                }
+                Ok(plan) => running.runner(name, stream, plan, progress).run(&mut session).await,
                 Err(why) => {
                     progress.failed(&format!("{why}; upgrade this node, or replace the link"));
                     tokio::time::sleep(FAILED_FOR / 2).await;

@@ -46,6 +46,9 @@ pub(super) fn register(registry: &mut Registry, links: &[LinkReport]) {
         "Age of the oldest message that waits for a link's target, in the cluster",
         |link| link.oldest.unwrap_or_default().as_secs(),
     );
+    gauge("link_set_aside_messages", "Refused messages that a link keeps, in the cluster", |link| {
+        link.view.set_aside
+    });
     gauge("link_paused", "Whether a link is paused in the cluster: 1 or 0", |link| {
         link.view.link.paused.into()
     });
@@ -62,6 +65,14 @@ pub(super) fn register(registry: &mut Registry, links: &[LinkReport]) {
     counter("link_dropped", "Messages that a link's full queue did not take, in the cluster", |link| {
         Some(link.view.overflowed)
     });
+    counter("link_expired", "Messages that expired in a link's queue, in the cluster", |link| {
+        Some(link.view.expired)
+    });
+    counter(
+        "link_filtered",
+        "Messages that a link's definition has left out since this node took it",
+        |link| Some(link.progress.as_ref()?.filtered),
+    );
     counter("link_carried", "Messages that a link has carried since this node took it", |link| {
         Some(link.progress.as_ref()?.carried)
     });

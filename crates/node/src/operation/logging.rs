@@ -59,7 +59,7 @@ fn filter(level: Level) -> EnvFilter {
     let own = level.name();
     let ours = OURS.map(|name| format!("{name}={own}")).join(",");
     EnvFilter::new(format!(
-        "{libraries},openraft={raft},openraft::replication={noisy},rustls={noisy},krafka={targets},tokio_postgres={targets},{ours}"
+        "{libraries},openraft={raft},openraft::replication={noisy},rustls={noisy},rdkafka={targets},librdkafka={targets},tokio_postgres={targets},{ours}"
     ))
 }
 

@@ -39,12 +39,19 @@ pub(super) fn list(links: &[Link]) -> String {
         ]);
     }
     let errors = links.iter().filter_map(|link| Some(format!("\n{}, {}", link.name, last_error(link)?)));
-    format!("{table}{}", errors.collect::<String>())
+    let kept = links.iter().filter(|link| link.set_aside > 0).map(|link| {
+        format!(
+            "\n{0} keeps {1}; see quartet link refused {0}",
+            link.name,
+            words::count(link.set_aside, "refused message")
+        )
+    });
+    format!("{table}{}", errors.chain(kept).collect::<String>())
 }
 
 /// One line for each fact.
 pub(super) fn details(link: &Link) -> String {
-    let line = |name: &str, text: &str| format!("{:<20}{}\n", name.replace('_', " "), escaped(text));
+    let line = |name: &str, text: &str| format!("{:<19} {}\n", name.replace('_', " "), escaped(text));
     let mut definition: Map<String, Value> = serde_json::from_str(&link.definition).unwrap_or_default();
     let mut text = line("link", &link.name);
     text.extend(
@@ -72,6 +79,9 @@ pub(super) fn details(link: &Link) -> String {
         ("rate", rate(link)),
         ("dropped", format!("{} (by its full queue)", link.dropped)),
         ("refused", format!("{} (by the target, since its node took it)", link.refused)),
+        ("set aside", format!("{} (kept; see quartet link refused)", link.set_aside)),
+        ("expired", format!("{} (in its queue)", link.expired)),
+        ("filtered", format!("{} (by its definition, since its node took it)", link.filtered)),
         ("last error", last_error(link).unwrap_or_else(|| "-".to_owned())),
     ];
     text.extend(facts.iter().map(|(name, fact)| line(name, fact)));

@@ -6,7 +6,8 @@ use quartet_admin::links::{
 };
 use quartet_admin::{Perform, everywhere};
 use quartet_broker::{
-    Broker, ClusterCommand, LINKS_SINCE, LinkChange, LinkView, MAXIMUM_LINKS, QueueName, link_client_id,
+    Broker, ClusterCommand, LINKS_SINCE, LinkChange, LinkView, LogIndex, MAXIMUM_LINKS, QueueName,
+    RELAY_SINCE, link_client_id,
 };
 use quartet_link::{LinkDefinition, LinkPlan};
 use quartet_link_runner::RunnerState;
@@ -107,6 +108,9 @@ fn list(handle: &Handle) -> Vec<Link> {
             dropped: view.overflowed,
             messages_per_second: progress.rate,
             refused: progress.refused,
+            set_aside: view.set_aside,
+            expired: view.expired,
+            filtered: progress.filtered,
             last_error,
             last_error_milliseconds_ago: at.map(|at| milliseconds(at.elapsed())),
         }
@@ -117,19 +121,14 @@ fn list(handle: &Handle) -> Vec<Link> {
 /// Changes a link, and waits until that is applied here. Repeating a request changes nothing.
 async fn change(handle: &Handle, request: ChangeLink) -> Result<ChangedLink, Status> {
     let (replica, name) = (&handle.replica, request.name.as_str());
-    if !handle.context.serves() {
-        return Err(refused("this node has no leader or lags behind; see quartet cluster status"));
-    }
+    let (read_at, before) = look_up(handle, name)?;
     check_behaviour(replica, LINKS_SINCE, "links")?;
-    let (read_at, before) = replica.read(|broker| (broker.index(), broker.link(name)));
     let change = match (request.action(), &before) {
         (LinkAction::Unknown, _) => {
             return Err(Status::invalid_argument("this node does not know this action"));
         }
         (LinkAction::Add | LinkAction::Replace, _) => define(replica, &request, before.as_ref())?,
-        (_, None) => {
-            return Err(Status::not_found(format!("there is no link {name:?}; see quartet link list")));
-        }
+        (_, None) => return Err(no_such_link(name)),
         (LinkAction::Pause, _) => LinkChange::Pause,
         (LinkAction::Resume, _) => LinkChange::Resume,
         (LinkAction::Remove, Some(view)) if view.queued + view.inflight > 0 && !request.force => {
@@ -138,18 +137,52 @@ async fn change(handle: &Handle, request: ChangeLink) -> Result<ChangedLink, Sta
                 "the link has {messages}; to drop them, add --force (over HTTP: ?force=true)"
             )));
         }
+        (LinkAction::Remove, Some(view)) if view.set_aside > 0 && !request.force => {
+            let messages = words::count(view.set_aside, "refused message");
+            return Err(refused(format!(
+                "the link keeps {messages}; to drop them, add --force (over HTTP: ?force=true)"
+            )));
+        }
         (LinkAction::Remove, _) => LinkChange::Remove,
     };
-    let find = || list(handle).into_iter().find(|link| link.name == name);
-    let last_seen = find();
-    if !is_done(&change, before.as_ref()) {
+    let last_seen = find(handle, name);
+    commit(replica, name, (read_at, before.as_ref()), change).await?;
+    Ok(ChangedLink { link: find(handle, name).or(last_seen).unwrap_or_default(), added: before.is_none() })
+}
+
+pub(super) fn find(handle: &Handle, name: &str) -> Option<Link> {
+    list(handle).into_iter().find(|link| link.name == name)
+}
+
+/// The link as this node has it, and the index of that state.
+pub(super) fn look_up(handle: &Handle, name: &str) -> Result<(LogIndex, Option<LinkView>), Status> {
+    if !handle.context.serves() {
+        return Err(refused("this node has no leader or lags behind; see quartet cluster status"));
+    }
+    // The queues of refused messages have names that no operator can give.
+    let is_name = quartet_link::check_name("link", name).is_ok();
+    Ok(handle.replica.read(|broker| (broker.index(), broker.link(name).filter(|_| is_name))))
+}
+
+pub(super) fn no_such_link(name: &str) -> Status {
+    Status::not_found(format!("there is no link {name:?}; see quartet link list"))
+}
+
+/// Proposes a change of a link that was seen like this, and waits until it is applied here.
+pub(super) async fn commit(
+    replica: &Replica,
+    name: &str,
+    (read_at, before): (LogIndex, Option<&LinkView>),
+    change: LinkChange,
+) -> Result<(), Status> {
+    if !is_done(&change, before) {
         let text = Utf8String::try_from(name).map_err(refused)?;
         let command = ClusterCommand::ChangeLink(quartet_broker::ChangeLink {
             name: text,
             read_at,
             change: change.clone(),
         });
-        let seen = before.as_ref().map(|view| view.link.changed_at);
+        let seen = before.map(|view| view.link.changed_at);
         let is_decided = |broker: &Broker| broker.link(name).map(|view| view.link.changed_at) != seen;
         let decided = tokio::time::timeout(ANSWER_TIMEOUT, replica.propose_until(&command, is_decided)).await;
         decided
@@ -162,9 +195,9 @@ async fn change(handle: &Handle, request: ChangeLink) -> Result<ChangedLink, Sta
                 "another operator has changed this link at the same time; look at it, and try again",
             ));
         }
-        tracing::info!(link = name, action = ?request.action(), "an operator has changed a link");
+        tracing::info!(link = name, action = change.name(), "an operator has changed a link");
     }
-    Ok(ChangedLink { link: find().or(last_seen).unwrap_or_default(), added: before.is_none() })
+    Ok(())
 }
 
 fn is_done(change: &LinkChange, view: Option<&LinkView>) -> bool {
@@ -173,6 +206,7 @@ fn is_done(change: &LinkChange, view: Option<&LinkView>) -> bool {
         LinkChange::Pause => view.is_some_and(|view| view.link.paused),
         LinkChange::Resume => view.is_some_and(|view| !view.link.paused),
         LinkChange::Remove => view.is_none(),
+        LinkChange::Skip(until) => view.is_some_and(|view| view.link.marks.skipped == *until),
     }
 }
 
@@ -180,6 +214,9 @@ fn define(replica: &Replica, request: &ChangeLink, before: Option<&LinkView>) ->
     let name = request.name.as_str();
     let read = |text: &str| LinkPlan::new(name, LinkDefinition::from_json(text)?);
     let mut plan = read(&request.definition).map_err(Status::invalid_argument)?;
+    if let Some(option) = plan.definition.new_option() {
+        check_behaviour(replica, RELAY_SINCE, &format!("links with the option {option}"))?;
+    }
     let old = before.map(|view| read(&view.link.definition).map_err(refused)).transpose()?;
     plan.retire(old.as_ref().map(LinkPlan::remote_subscriptions).unwrap_or_default());
     // With these filters it may be too long for a runner to read.
@@ -191,10 +228,10 @@ fn define(replica: &Replica, request: &ChangeLink, before: Option<&LinkView>) ->
             )));
         }
         // Its waiting messages were queued for the handshakes of that kind.
-        Some(old) if old.url.scheme != plan.url.scheme => {
+        Some(old) if old.kind() != plan.kind() => {
             return Err(refused(format!(
-                "the link {name} goes to {}://; for another kind of target, add another link",
-                old.url.scheme
+                "the link {name} goes {}; for another kind of target, add another link",
+                old.kind()
             )));
         }
         Some(_) => {}

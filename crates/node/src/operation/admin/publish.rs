@@ -2,7 +2,7 @@
 
 use bytes::BytesMut;
 use quartet_broker::{
-    Broker, ClusterCommand, Message, PublishKey, PublishOnce, PublishOutcome, ServerPacket,
+    Broker, ClusterCommand, Message, PublishKey, PublishOnce, PublishOutcome, PublishedBy, ServerPacket,
 };
 use quartet_codec::message::encode_message;
 use quartet_packet::RESERVED_LEVELS;
@@ -25,7 +25,7 @@ impl Service {
         &self,
         operator: &str,
         key: Option<&[u8]>,
-        message: Message,
+        mut message: Message,
     ) -> Result<Option<PublishOutcome>, Status> {
         let context = &self.handle.context;
         if !context.serves() {
@@ -35,6 +35,11 @@ impl Service {
         self.check(&message).map_err(Status::invalid_argument)?;
         let (mut connection, mut encoded) = (InternalConnection::new(context), BytesMut::new());
         encode_message(&message, &mut encoded);
+        if context.replica.behaviour() >= quartet_broker::RELAY_SINCE && *context.replica.has_links().borrow()
+        {
+            message.published_by =
+                operator.try_into().ok().map(|user| PublishedBy { user, ..PublishedBy::default() }.into());
+        }
         let command = ClusterCommand::PublishOnce(PublishOnce {
             requester: connection.id,
             // Without a key it still needs one, since it may be proposed several times.

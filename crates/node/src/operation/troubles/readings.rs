@@ -167,8 +167,9 @@ fn of_link(link: &LinkReport, node: &str) -> impl Iterator<Item = Reading> {
         Reading::Position(trouble(LinkStuck, cause), view.position())
     });
     let refused = link.progress.as_ref().map(|progress| {
-        let cause = format!("messages that the target of the link {name} has refused for good");
-        Reading::Count(trouble(MessagesRefused, cause).on(node), progress.refused)
+        let cause = format!("messages that the target of the link {name} has refused");
+        let remedy = format!("quartet link refused {name} lists them");
+        Reading::Count(Trouble::new(MessagesRefused, name, cause, remedy).on(node), progress.refused)
     });
     stuck.into_iter().chain(refused)
 }

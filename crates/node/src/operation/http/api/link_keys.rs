@@ -7,6 +7,14 @@ pub(super) fn hide(answer: &mut Value) {
     if let Some(Value::String(url)) = answer.pointer_mut("/definition/to") {
         *url = without_keys(url);
     }
+    // A header may be a key too.
+    if let Some(Value::Array(headers)) = answer.pointer_mut("/definition/headers") {
+        for header in headers {
+            *header =
+                format!("{}=…", header.as_str().and_then(|text| text.split('=').next()).unwrap_or_default())
+                    .into();
+        }
+    }
     match answer {
         Value::Object(fields) => fields.values_mut().for_each(hide),
         Value::Array(items) => items.iter_mut().for_each(hide),

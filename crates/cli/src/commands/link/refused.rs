@@ -1,0 +1,119 @@
+//! `quartet link refused` and `retry`.
+
+use std::io::Write;
+
+use anyhow::bail;
+use clap::Args;
+use quartet_admin::links::{ClearRefused, ListRefused, RefusedMessage, Retried, RetryRefused};
+use quartet_node::words;
+use serde_json::{Value, json};
+
+use super::NamedLink;
+use crate::commands::table::escaped;
+
+/// Messages of one request: the most that a node gives.
+const PAGE: u64 = 1000;
+
+/// Characters of a payload in a line for people.
+const SHOWN: usize = 80;
+
+/// List the messages that a link has set aside, the oldest first
+///
+/// With --json each line is one message, with the first 1,024 bytes of its payload.
+///
+/// Exit codes: 0 listed or cleared; 1 there is no such link, or no node answers.
+///
+/// Examples:
+///   quartet link refused readings
+///   quartet link refused readings --all --json
+///   quartet link refused readings --clear
+#[derive(Args, Debug)]
+#[command(verbatim_doc_comment)]
+pub(crate) struct Arguments {
+    /// List so many
+    #[arg(long, value_name = "COUNT", default_value_t = 20)]
+    limit: u64,
+
+    /// List all
+    #[arg(long, conflicts_with = "limit")]
+    all: bool,
+
+    /// Drop them all for good
+    #[arg(long, conflicts_with_all = ["limit", "all"])]
+    clear: bool,
+
+    #[command(flatten)]
+    link: NamedLink,
+}
+
+/// Prints each page when it comes. Returns the last words.
+pub(super) async fn run(Arguments { limit, all, clear, link }: Arguments) -> anyhow::Result<String> {
+    let (name, is_json) = (&link.name, link.flags.json);
+    if clear {
+        let cleared = link.ask(ClearRefused { name: name.clone() }).await?;
+        return Ok(if is_json {
+            json!(cleared).to_string()
+        } else {
+            format!("dropped {}", words::count(cleared.dropped, "refused message"))
+        });
+    }
+    let (most, member) = (if all { u64::MAX } else { limit }, link.flags.target.newest().await?);
+    let (mut next, mut listed, mut total) = (Some(0), 0, 0);
+    while let Some(from) = next.filter(|_| listed < most) {
+        let limit = PAGE.min(most - listed);
+        let page = super::ask(&member, ListRefused { name: name.clone(), from, limit: limit as u32 }).await?;
+        let mut out = anstream::stdout().lock();
+        for message in page.messages.iter().take(usize::try_from(most - listed).unwrap_or(usize::MAX)) {
+            writeln!(out, "{}", if is_json { json!(message).to_string() } else { describe(message) })?;
+            listed += 1;
+        }
+        (next, total) = (page.next, page.total);
+    }
+    Ok(match total {
+        _ if is_json => String::new(),
+        0 => format!("the link {name} keeps no refused message"),
+        _ => format!(
+            "{listed} of {}; quartet link retry {name} sends them again",
+            words::count(total, "refused message")
+        ),
+    })
+}
+
+fn describe(refused: &RefusedMessage) -> String {
+    let message: Value = refused.message.parse().unwrap_or_default();
+    let payload = match message["payload"].as_str() {
+        Some(text) if text.chars().nth(SHOWN).is_some() => text.chars().take(SHOWN).chain(['…']).collect(),
+        Some(text) => text.to_owned(),
+        None => format!("({}, no text)", words::bytes(refused.payload_bytes)),
+    };
+    let time = jiff::Timestamp::from_millisecond(refused.time.cast_signed()).unwrap_or_default();
+    let topic = escaped(message["topic"].as_str().unwrap_or_default());
+    format!(
+        "{}  {time:.0}  {topic}  {}\n   {}: {}",
+        refused.position,
+        escaped(&payload),
+        refused.reason,
+        escaped(&refused.answer)
+    )
+}
+
+/// Retries those that are there now. One that fails again meanwhile is not retried twice.
+pub(super) async fn retry(link: &NamedLink, count: Option<u64>) -> anyhow::Result<String> {
+    let (name, member) = (&link.name, link.flags.target.newest().await?);
+    let total = super::ask(&member, ListRefused { name: name.clone(), from: 0, limit: 1 }).await?.total;
+    let (wanted, mut done) = (total.min(count.unwrap_or(total)), 0);
+    while done < wanted {
+        let Retried { retried, stopped } =
+            super::ask(&member, RetryRefused { name: name.clone(), count: Some(wanted - done) }).await?;
+        done += retried;
+        match stopped {
+            Some(why) => {
+                bail!("{done} of {wanted} messages wait for the link again, and the others are kept: {why}")
+            }
+            None if retried == 0 => break,
+            None => {}
+        }
+    }
+    let text = format!("queued {} for the link {name} again", words::count(done, "message"));
+    Ok(if link.flags.json { json!(Retried { retried: done, stopped: None }).to_string() } else { text })
+}
