@@ -394,7 +394,7 @@ mod tests {
         assert_eq!(
             links,
             [
-                format!(r#"my-hub-2 {{"filters":["up/#"],{to}}}"#),
+                format!(r#"my-hub-2 {{"filters":["up/#"],"maximum_qos":1,{to}}}"#),
                 format!(r#"my-hub {{"client_id":"pi.my.hub",{both},"retired_filters":["there/a/+"],{to}}}"#),
             ]
         );
@@ -415,7 +415,7 @@ mod tests {
             ),
             ("up/+ out 2 a_ b/", r#""filters":["a_up/+"],"local_prefix":"a_up/","remote_prefix":"b/up/""#),
             (r#""" out 2 ping s/ut"#, r#""filters":["ping"],"local_prefix":"ping/","remote_prefix":"s/ut/""#),
-            (r#"x out "" """#, r#""filters":["x"],"to""#),
+            (r#"x out "" """#, r#""filters":["x"],"maximum_qos":1,"to""#),
             ("$aws/# in 2", r#""remote_filters":["$aws/#"]"#),
         ] {
             let installation = read(&format!("connection b; address h; topic {topic}"));

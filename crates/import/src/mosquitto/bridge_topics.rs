@@ -23,7 +23,7 @@ pub(super) fn definitions(
     name: &str,
     target: &LinkDefinition,
 ) -> Result<Vec<LinkDefinition>, String> {
-    let mut definitions: Vec<LinkDefinition> = Vec::new();
+    let (mut definitions, mut carried) = (Vec::<LinkDefinition>::new(), Vec::new());
     for line in section.lines().filter(|line| line.option == "topic") {
         let BridgeTopic { goes_out, comes_in, qos, filters: [local, remote], prefixes } =
             BridgeTopic::read(line)?;
@@ -40,6 +40,9 @@ pub(super) fn definitions(
             (&other.local_prefix, &other.remote_prefix) == (&empty.local_prefix, &empty.remote_prefix)
         });
         let mut definition = place.map_or(empty, |place| definitions[place].clone());
+        // QoS 0 would lose what the cluster has acknowledged, and every broker has QoS 1.
+        definition.maximum_qos =
+            (qos < 2 && (place.is_none() || definition.maximum_qos.is_some())).then_some(1);
         let mut flags = Vec::new();
         if goes_out {
             flags.push(format!("--filter {local}"));
@@ -53,17 +56,33 @@ pub(super) fn definitions(
             line.say(Outcome::Missing, format!("left out: {why}"));
             continue;
         }
-        let flags = flags.join(" ");
-        match qos {
-            _ if is_reserved(local.bytes()) => {
-                line.say(Outcome::Differs, format!("{flags}; these are Quartet's own topics (docs/sys.md)"))
-            }
-            2 => line.say(Outcome::Same, flags),
-            _ => line.say(Outcome::Differs, format!("{flags}; each message keeps its own QoS")),
-        }
+        carried.push((
+            line,
+            flags.join(" "),
+            qos,
+            is_reserved(local.bytes()),
+            place.unwrap_or(definitions.len()),
+        ));
         match place {
             Some(place) => definitions[place] = definition,
             None => definitions.push(definition),
+        }
+    }
+    for (line, flags, qos, is_own, place) in carried {
+        match definitions[place].maximum_qos {
+            _ if is_own => {
+                line.say(Outcome::Differs, format!("{flags}; these are Quartet's own topics (docs/sys.md)"))
+            }
+            None if qos == 2 => line.say(Outcome::Same, flags),
+            None => line.say(
+                Outcome::Differs,
+                format!("{flags}; each message keeps its own QoS, since another line has 2"),
+            ),
+            Some(_) if qos == 1 => line.say(Outcome::Same, format!("{flags} --maximum-qos 1")),
+            Some(_) => line.say(
+                Outcome::Differs,
+                format!("{flags} --maximum-qos 1; what was acknowledged here is not sent at QoS 0"),
+            ),
         }
     }
     definitions.sort_by_key(|definition| definition.remote_filters.is_empty());

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use quartet_broker::MAXIMUM_LINKS;
 use quartet_link::{LinkDefinition, LinkPlan};
+use quartet_packet::Topic;
 
 use super::certificates::{self, CertificateHolder};
 use super::lines::{Line, Section};
@@ -64,7 +65,8 @@ pub(super) fn translate<'a>(
             continue;
         }
         add_secrets(section, &name, &mut links, import)?;
-        if section.get("notifications").is_none() {
+        add_state_topic(section, &mut links[0].1)?;
+        if section.any(&["notifications", "notification_topic"]).is_none() {
             import.notes.add(
                 defaults::PLACE,
                 format!("notifications true, for {name}"),
@@ -100,10 +102,43 @@ fn target(section: &Section<'_>, address: &Line) -> Result<LinkDefinition, Strin
         address.value.split_whitespace().take_while(|word| !word.starts_with('#')).map(host).collect();
     let version = version(section, address)?;
     let scheme = if is_tls(section)? { "mqtts" } else { "mqtt" };
+    let retain = section.get("bridge_outgoing_retain");
+    let no_retain = retain.map(Line::is_true).transpose()? == Some(false);
+    retain
+        .into_iter()
+        .for_each(|line| line.say(Outcome::Same, if no_retain { "--no-retain" } else { "the default" }));
+    let alpn = section.get("bridge_alpn");
+    alpn.into_iter().for_each(|line| {
+        line.say(Outcome::Same, if scheme == "mqtts" { "--alpn" } else { "not needed without TLS" })
+    });
     Ok(LinkDefinition {
         to: format!("{scheme}://{login}{}{version}", hosts.join(",")),
+        no_retain,
+        alpn: alpn.filter(|_| scheme == "mqtts").map(|line| line.word().to_owned()),
         ..LinkDefinition::default()
     })
+}
+
+/// The first link of a bridge says at the other broker whether it is connected.
+fn add_state_topic(section: &Section<'_>, definition: &mut LinkDefinition) -> Result<(), String> {
+    let (switch, local_only) = (section.get("notifications"), section.get("notifications_local_only"));
+    let is_on = switch.map(Line::is_true).transpose()? != Some(false);
+    let is_there = is_on && local_only.map(Line::is_true).transpose()? != Some(true);
+    let topic = section.get("notification_topic");
+    definition.state_topic = topic
+        .map(|line| line.word().to_owned())
+        .filter(|topic| is_there && Topic::try_from(topic.as_str()).is_ok());
+    for line in [switch, local_only, topic].into_iter().flatten() {
+        match &definition.state_topic {
+            _ if !is_on => line.say(Outcome::Same, "the default"),
+            Some(topic) => line.say(
+                Outcome::Differs,
+                format!("--state-topic {topic}, at the other broker only. Here, see `quartet link list`"),
+            ),
+            None => line.say(Outcome::Differs, defaults::NOTIFICATIONS),
+        }
+    }
+    Ok(())
 }
 
 fn is_tls(section: &Section<'_>) -> Result<bool, String> {
@@ -139,14 +174,6 @@ fn add_secrets(
             "authority",
             certificates::carry_authorities(own, bytes, "the link's authority", file("authority"), import)?,
         ));
-        let text = "the other broker's must be of version 3, and have its host among the alternative names. Try it before the move, \
-                    with `quartet pub --cafile`";
-        import.notes.add(
-            defaults::PLACE,
-            format!("old certificates are taken, for {name}"),
-            Outcome::Differs,
-            text,
-        );
     }
     for (option, kind) in [("bridge_certfile", "certificate"), ("bridge_keyfile", "key")] {
         if is_tls(section)?
@@ -165,7 +192,18 @@ fn add_secrets(
         }
     }
     let named = |wanted| carried.iter().any(|(kind, _)| *kind == wanted).then(|| secret(wanted));
+    let insecure = section.get("bridge_insecure");
+    let is_insecure = insecure.map(Line::is_true).transpose()? == Some(true);
+    let no_host_check = is_insecure && named("authority").is_some();
+    match insecure {
+        Some(line) if is_insecure && !no_host_check => {
+            line.say(Outcome::Differs, "with the authorities of the machine, a link checks the host name")
+        }
+        Some(line) => line.say(Outcome::Same, if no_host_check { "--no-host-check" } else { "the default" }),
+        None => {}
+    }
     for (_, definition) in links {
+        definition.no_host_check = no_host_check;
         (definition.password_secret, definition.authority_secret) = (named("password"), named("authority"));
         (definition.certificate_secret, definition.key_secret) = (named("certificate"), named("key"));
     }
