@@ -1,15 +1,16 @@
-//! A link to a simulated database. Its runners use the product's commands and [`Backlog`], and suffer all faults of their nodes.
+//! A link to a simulated database. Its runners use the product's commands and [`Batches`], and suffer all faults of their nodes.
 //!
 //! Any node takes the link at any time, and a runner may notice late that it has lost it. So several runners often write at once.
+//! The database rejects some messages always, and all of them during an outage.
 
 use std::time::Duration;
 
 use quartet_broker::{
     Acknowledge, Broker, ChangeLink, ClusterCommand, ConnectionCommand, ConnectionId, LinkChange, LinkView,
-    LogIndex, ServerPacket, TakeLink, WhenQueueFull,
+    LogIndex, Relay, RelaySource, ServerPacket, TakeLink, WhenQueueFull, refused_queue_name,
 };
 use quartet_connection::Input;
-use quartet_link::{Backlog, LastBatch, Record};
+use quartet_link::{Answer, BatchHistory, BatchStep, Batches, Fate, Hint, Record, Rejection};
 use quartet_packet::{QoS, SubscriptionOptions, TopicFilter, Utf8String};
 
 use crate::cluster::Cluster;
@@ -31,7 +32,16 @@ pub(crate) struct Database {
     position: u64,
     /// The runner that has locked the position last.
     runner: LogIndex,
-    pub(crate) rows: Vec<(u64, MessageId)>,
+    /// Each position that it has passed, with its message and whether that was refused.
+    pub(crate) rows: Vec<(u64, MessageId, bool)>,
+    /// It rejects everything.
+    is_broken: bool,
+    /// It does so from the next runner on.
+    breaks_next: bool,
+    /// What an operator is about to do.
+    operator: Option<(String, LinkChange)>,
+    /// Whether an operator has dropped refused messages.
+    was_cleared: bool,
     /// The number of attempts to take the link.
     takes: u64,
 }
@@ -43,13 +53,23 @@ pub(crate) struct SimulatedRunner {
     link: LinkView,
     phase: RunnerPhase,
     /// Present once it has read the position.
-    backlog: Option<Backlog>,
+    batches: Option<Batches>,
+    /// Records that it has not looked at yet.
+    inbox: Vec<Record>,
+    /// The cluster had no room for its refused messages.
+    has_no_room: bool,
+    /// The records of its open transaction.
+    staged: Vec<Record>,
+    /// Whether it has met an outage.
+    saw_outage: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum RunnerPhase {
     Taking,
     Ready,
+    /// It waits until the log has so many refused messages.
+    SettingAside(usize),
     /// The database has committed a batch. Its answer is on the way.
     Written,
 }
@@ -72,9 +92,35 @@ pub(crate) fn add(broker: &Broker) -> ClusterCommand {
     )
 }
 
+/// Whether the database never takes this message.
+pub(crate) fn is_bad(id: MessageId) -> bool {
+    (u64::from(id.publisher) + u64::from(id.sequence)) % 11 == 10
+}
+
+impl Database {
+    /// Some runners hear which record has failed, and others only that one has.
+    fn stage(&self, records: &[Record], tells_each: bool) -> Answer {
+        let rejection = Rejection::new(Hint::Open, "no");
+        let fate = |record: &Record| match self.is_broken || is_bad(from_payload(&record.message.payload).0) {
+            true => Fate::Rejected(rejection.clone()),
+            false => Fate::Written,
+        };
+        let fates: Vec<_> = records.iter().map(fate).collect();
+        if tells_each || fates.iter().all(|fate| *fate == Fate::Written) {
+            Answer::Each(fates)
+        } else {
+            Answer::Whole(fates.len(), rejection)
+        }
+    }
+}
+
 fn change(broker: &Broker, change: LinkChange) -> ClusterCommand {
+    change_of(broker, NAME, change)
+}
+
+fn change_of(broker: &Broker, name: &str, change: LinkChange) -> ClusterCommand {
     ClusterCommand::ChangeLink(ChangeLink {
-        name: Utf8String::try_from(NAME).unwrap_or_default(),
+        name: Utf8String::try_from(name).unwrap_or_default(),
         read_at: broker.index(),
         change,
     })
@@ -88,14 +134,18 @@ impl NodeProcess {
         };
         match input {
             Input::Delivered { packet: ServerPacket::Linked(delivery), message: Some(message) } => {
-                runner
-                    .backlog
-                    .iter_mut()
-                    .for_each(|backlog| backlog.push(Record { delivery, message: message.clone() }));
+                runner.inbox.push(Record { delivery, message: message.clone() });
+            }
+            Input::Delivered { packet: ServerPacket::Relayed(relayed), .. } => {
+                runner.has_no_room = runner.phase != RunnerPhase::SettingAside(relayed.steps as usize);
+                runner.phase = RunnerPhase::Ready;
+                runner.batches.iter_mut().filter(|_| !runner.has_no_room).for_each(Batches::set_aside);
             }
             Input::Delivered { .. } => runner.phase = RunnerPhase::Ready,
             // One that has records is busy with them, and does not read its mailbox.
-            _ if runner.backlog.as_ref().is_some_and(|backlog| !backlog.is_empty()) => {}
+            _ if runner.phase != RunnerPhase::Taking
+                && !matches!(runner.phase, RunnerPhase::SettingAside(_))
+                && runner.batches.as_ref().is_some_and(|batches| !batches.is_empty()) => {}
             _ => self.runner = None,
         }
     }
@@ -107,7 +157,7 @@ impl NodeProcess {
             .is_some_and(|(runner, link)| link.runner == Some(runner.take.runner))
     }
 
-    fn take_link(&mut self, database: &mut Database, backlog: Option<Backlog>) -> Option<TakeLink> {
+    fn take_link(&mut self, database: &mut Database, batches: Option<Batches>) -> Option<TakeLink> {
         let (link, origin) = (self.broker.link(NAME).filter(|_| self.serving())?, self.origin());
         database.takes += 1;
         let take = TakeLink {
@@ -118,9 +168,19 @@ impl NodeProcess {
                 serial: FIRST_SERIAL + database.takes,
             },
             read_at: link.taken_at.max(link.link.changed_at),
-            window: if backlog.is_some() { WINDOW } else { 0 },
+            window: if batches.is_some() { WINDOW } else { 0 },
         };
-        self.runner = Some(SimulatedRunner { take: take.clone(), link, phase: RunnerPhase::Taking, backlog });
+        let (inbox, has_no_room, staged, saw_outage) = Default::default();
+        self.runner = Some(SimulatedRunner {
+            take: take.clone(),
+            link,
+            phase: RunnerPhase::Taking,
+            batches,
+            inbox,
+            has_no_room,
+            staged,
+            saw_outage,
+        });
         Some(take)
     }
 
@@ -128,38 +188,137 @@ impl NodeProcess {
     fn open_target(&mut self, database: &mut Database) -> Option<TakeLink> {
         let link = self.broker.link(NAME).filter(|_| self.owns_link(&self.broker));
         self.runner = None;
-        database.runner = link.filter(|link| database.runner <= link.taken_at)?.taken_at;
-        let mut backlog = Backlog::new(Some(database.position), LastBatch::default(), BATCH);
-        backlog.weaknesses = self.broker.weaknesses;
-        self.take_link(database, Some(backlog))
+        let link = link.filter(|link| database.runner <= link.taken_at)?;
+        database.runner = link.taken_at;
+        database.is_broken |= std::mem::take(&mut database.breaks_next);
+        let mut batches =
+            Batches::new(Some(database.position), link.link.marks, BatchHistory::default(), BATCH);
+        batches.weaken(self.broker.weaknesses);
+        self.take_link(database, Some(batches))
     }
 
     /// One step of the runner. Returns the command to propose, if any.
     fn runner_step(&mut self, database: &mut Database, repeats: bool) -> Option<TakeLink> {
         let runner = self.runner.as_mut()?;
-        let backlog = match (runner.phase, &mut runner.backlog) {
+        let batches = match (runner.phase, &mut runner.batches) {
             (RunnerPhase::Taking, _) => return repeats.then(|| runner.take.clone()),
+            (RunnerPhase::SettingAside(_), _) => return None,
             (_, None) => return self.open_target(database),
-            (_, Some(backlog)) => backlog,
+            (_, Some(batches)) => batches,
         };
-        if runner.phase == RunnerPhase::Written {
-            backlog.taken(&[], Duration::ZERO);
+        if std::mem::take(&mut runner.has_no_room) {
+            database.operator = Some((refused_queue_name(NAME), LinkChange::Remove));
+        }
+        let command = if runner.phase == RunnerPhase::Written {
+            batches.committed();
             runner.phase = RunnerPhase::Ready;
-        } else if database.runner != runner.link.taken_at {
-            self.runner = None;
-            return None;
+            None
         } else {
-            for record in backlog.next_batch() {
-                database.rows.push((record.position(), from_payload(&record.message.payload).0));
-                (database.position, runner.phase) = (record.position(), RunnerPhase::Written);
+            runner.inbox.drain(..).for_each(|record| batches.push(record));
+            let Ok(command) = runner.write(database) else {
+                self.runner = None;
+                return None;
+            };
+            command
+        };
+        let acks = runner.batches.as_mut()?.take_acks();
+        let (connection, session) = (runner.take.runner, runner.link.slot);
+        let acknowledge = (!acks.is_empty()).then_some(ConnectionCommand::Acknowledge(Acknowledge {
+            connection,
+            session,
+            acks,
+        }));
+        command.into_iter().chain(acknowledge).for_each(|command| self.propose(&command));
+        None
+    }
+}
+
+/// The attempt of a runner has failed.
+struct AttemptOver;
+
+impl SimulatedRunner {
+    /// Takes steps until one has to wait for the log or for the answer of a commit. Returns the command for the log.
+    fn write(&mut self, database: &mut Database) -> Result<Option<ConnectionCommand>, AttemptOver> {
+        let batches =
+            self.batches.as_mut().filter(|_| database.runner == self.link.taken_at).ok_or(AttemptOver)?;
+        let id = |record: &Record| from_payload(&record.message.payload).0;
+        loop {
+            match batches.next_step() {
+                BatchStep::Stage(records) => {
+                    batches.staged(
+                        database.stage(&records, self.take.runner.serial.is_multiple_of(2)),
+                        Duration::ZERO,
+                    );
+                    self.saw_outage |= database.is_broken;
+                    self.staged = records
+                        .into_iter()
+                        .filter(|record| !database.is_broken && !is_bad(id(record)))
+                        .collect();
+                    if database.is_broken {
+                        return Ok(None);
+                    }
+                }
+                BatchStep::Undo => self.staged.clear(),
+                BatchStep::SetAside(records) => {
+                    self.phase = RunnerPhase::SettingAside(records.len());
+                    let steps = records.iter().map(|(record, refusal)| {
+                        refusal.step(record, RelaySource::Position(record.position()))
+                    });
+                    return Ok(Some(ConnectionCommand::Relay(Relay {
+                        connection: self.take.runner,
+                        session: self.link.slot,
+                        steps: steps.collect(),
+                    })));
+                }
+                BatchStep::Commit { until, refused } => {
+                    let written = self.staged.drain(..).map(|record| (record.position(), id(&record), false));
+                    let mut rows: Vec<_> = written
+                        .chain(refused.iter().map(|(record, _)| (record.position(), id(record), true)))
+                        .collect();
+                    rows.sort_unstable();
+                    database.rows.extend(rows);
+                    (database.position, self.phase) = (until, RunnerPhase::Written);
+                    return Ok(None);
+                }
+                BatchStep::Wait => return Ok(None),
+                BatchStep::Doubt => {
+                    batches.no_witness();
+                    return Ok(None);
+                }
+                BatchStep::Fail(_) => {
+                    // The database works, so the link stands at a bad message.
+                    database.operator = (!self.saw_outage)
+                        .then(|| (NAME.to_owned(), LinkChange::Skip(database.position + 1)));
+                    return Err(AttemptOver);
+                }
             }
         }
-        let acks = backlog.take_acks();
-        if !acks.is_empty() {
-            let (connection, session) = (runner.take.runner, runner.link.slot);
-            self.propose(&ConnectionCommand::Acknowledge(Acknowledge { connection, session, acks }));
+    }
+}
+
+impl Database {
+    /// What an operator does for a link that stands still.
+    fn help(&mut self, broker: &Broker) -> Option<ClusterCommand> {
+        let (name, change) = self.operator.take()?;
+        self.was_cleared |= change == LinkChange::Remove;
+        Some(change_of(broker, &name, change))
+    }
+
+    /// Once the link has carried everything, it keeps each refused message once, unless a limit or an operator has dropped some.
+    fn check_kept(&self, broker: &Broker, link: &LinkView) -> Result<(), Finding> {
+        let dropped =
+            broker.link(&refused_queue_name(NAME)).map_or(0, |queue| queue.overflowed + queue.expired);
+        let (kept, refused) = (
+            link.set_aside + dropped,
+            self.rows.iter().filter(|(.., is_refused)| *is_refused).count() as u64,
+        );
+        match kept == refused || (self.was_cleared && kept < refused) {
+            true => Ok(()),
+            false => Err(Finding::new(
+                "each refused message is kept once",
+                format!("{kept} are kept, and {refused} were refused"),
+            )),
         }
-        None
     }
 }
 
@@ -172,8 +331,16 @@ impl Cluster {
         let command = match choice {
             0 => Some(change(&process.broker, LinkChange::Pause)),
             1..4 => Some(change(&process.broker, LinkChange::Resume)),
-            4..12 => process.take_link(database, None).map(ClusterCommand::TakeLink),
+            4..12 => {
+                // An outage never begins between a witness and the last try: no rule could tell that from a bad message.
+                database.breaks_next |= choice == 4;
+                process.take_link(database, None).map(ClusterCommand::TakeLink)
+            }
             12..150 => process.runner_step(database, choice < 30).map(ClusterCommand::TakeLink),
+            150..160 => {
+                database.is_broken = false;
+                database.help(&process.broker)
+            }
             _ => return Ok(()),
         };
         self.trace.note(self.step, &("link", node, database.position, &command));
@@ -187,13 +354,22 @@ impl Cluster {
         let is_needed =
             is_at_rest || (tip.settings().when_queue_full == WhenQueueFull::Keep && round.is_multiple_of(16));
         let Some((database, link)) = self.database.as_mut().zip(tip.link(NAME)) else { return Ok(()) };
+        (database.is_broken, database.breaks_next) = (false, false);
         let mut processes: Vec<_> = self.nodes.iter_mut().filter_map(|node| node.running()).collect();
         let mut takes: Vec<_> =
             processes.iter_mut().filter_map(|process| process.runner_step(database, is_needed)).collect();
         let command = match is_needed {
-            true if is_at_rest && link.queued + link.inflight == 0 => Some(change(tip, LinkChange::Remove)),
+            true if is_at_rest && link.queued + link.inflight == 0 => {
+                database.check_kept(tip, &link)?;
+                Some(change(tip, LinkChange::Remove))
+            }
             true if link.link.paused => Some(change(tip, LinkChange::Resume)),
-            _ => None,
+            // They may hold the room that publishers wait for.
+            true if !is_at_rest && link.set_aside > 0 && link.queued + link.inflight == 0 && round > 256 => {
+                database.operator = Some((refused_queue_name(NAME), LinkChange::Remove));
+                database.help(tip)
+            }
+            _ => database.help(tip),
         };
         if is_needed && takes.is_empty() && !processes.iter().any(|process| process.owns_link(tip)) {
             takes.extend(processes.first_mut().and_then(|process| process.take_link(database, None)));

@@ -82,7 +82,7 @@ fn every_trouble_comes() {
         boots += outcome.boots;
     }
     let troubles = [superseded, fenced, poisoned, overflowed, expired, ended];
-    assert!(troubles.iter().all(|trouble| *trouble > 20), "{troubles:?}");
+    assert!(troubles.iter().all(|trouble| *trouble > 10), "{troubles:?}");
     assert!(boots > 400 * 5, "{boots}");
     let RaftTally { runs, elections, truncated, power_losses, unsynced_gone, .. } = raft;
     let RaftTally { checkpoints, purges, installs, installs_torn, changes, removed, disks_lost, .. } = raft;

@@ -7,6 +7,7 @@ use quartet_packet::QoS;
 use crate::checkers::wills::is_will;
 use crate::cluster::Cluster;
 use crate::finding::Finding;
+use crate::link::is_bad;
 
 /// Checks the rows, and in a `finished` run also what is missing there.
 pub(crate) fn check(cluster: &Cluster, finished: bool) -> Result<(), Finding> {
@@ -14,11 +15,17 @@ pub(crate) fn check(cluster: &Cluster, finished: bool) -> Result<(), Finding> {
     let (mut newest, mut written) = (BTreeMap::new(), BTreeSet::new());
     // A message that was refused may be admitted when it comes again, behind later ones.
     let keeps_order = cluster.options.weights.refusal_changes == 0;
-    for (expected, (position, id)) in (1..).zip(&database.rows) {
+    for (expected, (position, id, is_refused)) in (1..).zip(&database.rows) {
         if *position != expected {
             return Err(Finding::new(
                 "a target has each position once",
                 format!("row {expected} has position {position}: {id:?}"),
+            ));
+        }
+        if *is_refused != is_bad(*id) {
+            return Err(Finding::new(
+                "only a bad message is set aside",
+                format!("row {expected} has {id:?}"),
             ));
         }
         let Some(fate) = cluster.history.messages.get(id) else {
