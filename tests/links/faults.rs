@@ -50,6 +50,41 @@ pub(crate) fn load(addresses: Vec<SocketAddr>, topic: &str) -> Load {
     )
 }
 
+/// The same as [`endure`] beside a publisher below `plant/bad`, whose messages the link must set aside, each once.
+pub(crate) async fn endure_with_bad(
+    stage: &mut Stage,
+    link: &str,
+    target: &mut impl Target,
+    network: &Network,
+) -> Result<Vec<LoadReport>> {
+    let publisher = Publisher::new(Connect::kept(Version::V5, unique("bad")));
+    let bad = Load::paced(
+        stage.cluster.addresses_from(2),
+        publisher,
+        ("plant/bad/x", 2),
+        1,
+        Duration::from_millis(40),
+    );
+    let (reports, bad) = suffer(stage, link, target, network, Some(bad)).await?;
+    let listed = stage.set_aside(link).await?;
+    let mut payloads: Vec<_> =
+        listed.iter().filter_map(|refused| refused["message"]["payload"].as_str()).collect();
+    let all = payloads.len();
+    payloads.sort_unstable();
+    payloads.dedup();
+    let sent = bad.map_or(0, |bad| bad.sent);
+    ensure!(
+        payloads.len() == all && all as u64 == sent,
+        "{all} are listed, {} different ones, of {sent} bad messages",
+        payloads.len()
+    );
+    ensure!(
+        listed.iter().all(|refused| refused["message"]["topic"] == "plant/bad/x"),
+        "a good message is set aside"
+    );
+    Ok(reports)
+}
+
 /// Publishes below `plant` during all faults, and waits until the link has carried everything. `QUARTET_SEED` repeats an order.
 pub(crate) async fn endure(
     stage: &mut Stage,
@@ -57,6 +92,16 @@ pub(crate) async fn endure(
     target: &mut impl Target,
     network: &Network,
 ) -> Result<Vec<LoadReport>> {
+    Ok(suffer(stage, link, target, network, None).await?.0)
+}
+
+async fn suffer(
+    stage: &mut Stage,
+    link: &str,
+    target: &mut impl Target,
+    network: &Network,
+    bad: Option<Load>,
+) -> Result<(Vec<LoadReport>, Option<LoadReport>)> {
     use Fault::*;
     let seed = std::env::var("QUARTET_SEED").map_or(Ok(rand::random()), |seed| seed.parse())?;
     let mut random = StdRng::seed_from_u64(seed);
@@ -80,13 +125,19 @@ pub(crate) async fn endure(
         struck.with_context(|| format!("{fault:?}, seed {seed}"))?;
         times.push(format!("{fault:?} {:.1?}", began.elapsed()));
     }
+    let bad = match bad {
+        Some(bad) => Some(bad.stop().await?),
+        None => None,
+    };
     let mut reports = Vec::new();
-    for load in loads {
+    for mut load in loads {
+        // The last bad message needs a later one.
+        load.acknowledged(load.count() + 10).await?;
         reports.push(load.stop().await?);
     }
     let position = &stage.drained(link).await?["position"];
     tell(format!("    {link}: {position} messages, seed {seed}: {}", times.join(", ")));
-    Ok(reports)
+    Ok((reports, bad))
 }
 
 async fn strike(

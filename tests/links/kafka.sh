@@ -3,9 +3,10 @@
 #   9092   plain
 #   9094   plain, for a proxy on 9095
 #   9093   TLS, and the user `app` with $KAFKA_PASSWORD; only if DIRECTORY has server.crt and server.key
+# KAFKA_VERSION chooses another release, KAFKA_TRANSACTIONS sets transaction.version, and with KAFKA_RULES `app` has no right by default.
 set -euo pipefail
 java=(java -Xmx512m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -XX:-UsePerfData -Dorg.slf4j.simpleLogger.defaultLogLevel=warn
-  -cp "${KAFKA_JARS:-$("$(dirname "$0")/setup-kafka.sh")}/*")
+  -cp "${KAFKA_JARS:-$("$(dirname "$0")/setup-kafka.sh" "${KAFKA_VERSION-}")}/*")
 cd "$1"
 if [ ! -d data ]; then
   secure= password=${KAFKA_PASSWORD:-unused}
@@ -38,8 +39,10 @@ group.initial.rebalance.delay.ms=0
 broker.heartbeat.interval.ms=200
 broker.session.timeout.ms=3000
 log.cleaner.dedupe.buffer.size=2097152
+super.users=User:ANONYMOUS
+${KAFKA_RULES:+authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer}
 END
   "${java[@]}" kafka.tools.StorageTool format --cluster-id cXVhcnRldC1rYWZrYS0wMQ --config server.properties \
-    --add-scram "SCRAM-SHA-512=[name=app,password=$password]"
+    --add-scram "SCRAM-SHA-512=[name=app,password=$password]" ${KAFKA_TRANSACTIONS:+--feature "transaction.version=$KAFKA_TRANSACTIONS"}
 fi
 exec "${java[@]}" kafka.Kafka server.properties

@@ -3,9 +3,13 @@
 mod api;
 mod faults;
 mod kafka;
+mod local;
 mod mqtt;
 mod network;
+mod odd_brokers;
 mod postgresql;
+mod postgresql_tables;
 mod server;
+mod services;
 mod stage;
 mod web;

@@ -9,13 +9,13 @@ use nix::sys::signal::Signal;
 use quartet_tests::{AckKind, Client, Cluster, Connect, Reader, Version, frame, quartet, unique, until};
 use serde_json::{Value, json};
 
-use crate::links::faults::{Target, endure, judge, load};
+use crate::links::faults::{Target, endure, endure_with_bad, judge, load};
 use crate::links::network::Network;
 use crate::links::server::{Server, output};
 use crate::links::stage::{PASSWORD, Stage, on_stage};
 
 /// Plain on 1883; on 8883 with TLS, a client certificate, a password and an access list.
-async fn mosquitto(stage: &Stage, settings: &str) -> Result<Server> {
+pub(crate) async fn mosquitto(stage: &Stage, settings: &str) -> Result<Server> {
     let address = stage.port(0).ip();
     fs::write(stage.file("acl"), "user app\ntopic readwrite site/open/#\n")?;
     let configuration = format!(
@@ -95,7 +95,7 @@ fn two_clusters_have_every_message_once_through_all_faults() -> Result<()> {
 fn mosquitto_takes_and_gives_every_message_once_through_all_faults() -> Result<()> {
     on_stage(async |mut stage| {
         // The setting that docs/links.md asks for: two faults can follow each other here.
-        let mut server = mosquitto(&stage, "max_inflight_messages 1024").await?;
+        let mut server = mosquitto(&stage, "max_inflight_messages 1024\nmessage_size_limit 1000").await?;
         let network = Network::start(stage.port(2883), vec![stage.port(1883)]).await?;
         stage
             .add(
@@ -103,11 +103,14 @@ fn mosquitto_takes_and_gives_every_message_once_through_all_faults() -> Result<(
                 &format!("--remote-filter plant/# --local-prefix back/ --to mqtt://{}", stage.port(2883)),
             )
             .await?;
-        stage.add("out", &format!("--filter plant/# --to mqtt://{}", stage.port(2883))).await?;
+        let body = r#"if $levels[1] == "bad" then "x" * 2000 else $payload end"#;
+        stage
+            .add("out", &format!("--filter plant/# --body ‹{body}› --to mqtt://{}", stage.port(2883)))
+            .await?;
         let reader =
             Reader::start(stage.cluster.addresses_from(2), Connect::kept(Version::V5, "reader"), "back/#", 2)
                 .await?;
-        let reports = endure(&mut stage, "out", &mut server, &network).await?;
+        let reports = endure_with_bad(&mut stage, "out", &mut server, &network).await?;
         stage.publish(json!({ "topic": "plant/last", "payload": "last" })).await?;
         judge(&reports, reader.until("last").await?.delivered().iter().map(|delivery| &delivery.payload))
     })

@@ -8,26 +8,26 @@ use quartet_tests::{Cluster, Connect, Load, Publisher, SOON, Version, eventually
 use serde_json::json;
 use tokio::process::Command;
 
-use crate::links::faults::{Target, endure, judge};
+use crate::links::faults::{Target, endure_with_bad, judge};
 use crate::links::network::Network;
 use crate::links::server::{Server, output};
 use crate::links::stage::{PASSWORD, Stage, on_stage, on_stage_with};
 
-async fn start(stage: &Stage) -> Result<Server> {
+pub(crate) async fn start(stage: &Stage) -> Result<Server> {
     let server = Server::script(stage, "postgresql.sh", 5432).await?;
     eventually("PostgreSQL answers", SOON, || async { sql(stage, "SELECT 1").await.map(Some) }).await?;
     Ok(server)
 }
 
-fn url(stage: &Stage, port: u16) -> String {
+pub(crate) fn url(stage: &Stage, port: u16) -> String {
     format!("postgresql://app@{}/plant", stage.port(port))
 }
 
-fn flags(stage: &Stage, port: u16) -> String {
+pub(crate) fn flags(stage: &Stage, port: u16) -> String {
     format!("--filter plant/# --password-secret right --to {}", url(stage, port))
 }
 
-async fn sql(stage: &Stage, statement: &str) -> Result<String> {
+pub(crate) async fn sql(stage: &Stage, statement: &str) -> Result<String> {
     output(Command::new("psql").env("PGPASSWORD", PASSWORD).env("PGTZ", "UTC").args([
         &url(stage, 5432),
         "-XAtc",
@@ -36,28 +36,59 @@ async fn sql(stage: &Stage, statement: &str) -> Result<String> {
     .await
 }
 
-async fn expect(stage: &Stage, statement: &str, expected: &str) -> Result<()> {
+pub(crate) async fn expect(stage: &Stage, statement: &str, expected: &str) -> Result<()> {
     let found = sql(stage, statement).await?;
     ensure!(found == expected, "{statement}:\n{found}\nand not:\n{expected}");
     Ok(())
 }
 
+/// The database and its pooler. They fail together, or the pooler alone.
+struct Pooled {
+    pooler: Server,
+    database: Server,
+    kills: u32,
+}
+
+impl Target for Pooled {
+    async fn kill(&mut self) -> Result<()> {
+        self.kills += 1;
+        if self.kills % 2 == 1 {
+            self.database.kill().await?;
+        }
+        self.pooler.kill().await
+    }
+
+    async fn restart(&mut self) -> Result<()> {
+        if self.kills % 2 == 1 {
+            self.database.restart().await?;
+        }
+        self.pooler.restart().await
+    }
+
+    async fn set_stopped(&mut self, stopped: bool) -> Result<()> {
+        self.database.set_stopped(stopped).await
+    }
+}
+
 #[test]
 fn every_message_is_one_row_through_all_faults() -> Result<()> {
     on_stage(async |mut stage| {
-        let mut server = start(&stage).await?;
+        let database = start(&stage).await?;
         // With this setting a crash loses commits, unless the link overrides it.
         sql(&stage, "ALTER DATABASE plant SET synchronous_commit = off").await?;
-        let network = Network::start(stage.port(6432), vec![stage.port(5432)]).await?;
-        stage.add("rows", &flags(&stage, 6432)).await?;
-        let reports = endure(&mut stage, "rows", &mut server, &network).await?;
+        let mut server =
+            Pooled { pooler: Server::script(&stage, "pgbouncer.sh", 6432).await?, database, kills: 0 };
+        let network = Network::start(stage.port(7432), vec![stage.port(6432)]).await?;
+        stage.add("rows", &flags(&stage, 7432)).await?;
+        sql(&stage, "ALTER TABLE rows ADD CHECK (topic NOT LIKE 'plant/bad/%')").await?;
+        let reports = endure_with_bad(&mut stage, "rows", &mut server, &network).await?;
         judge(
             &reports,
             sql(&stage, "SELECT convert_from(payload, 'UTF8') FROM rows ORDER BY position").await?.lines(),
         )?;
         expect(
             &stage,
-            "SELECT count(DISTINCT position) = count(*) AND max(position) = count(*) FROM rows",
+            "SELECT count(DISTINCT position) = count(*) AND max(position) = count(*) FROM (SELECT position FROM rows UNION ALL SELECT position FROM rows_refused) AS both_tables",
             "t",
         )
         .await
@@ -156,7 +187,7 @@ fn columns_come_from_messages_and_bad_rows_are_set_aside() -> Result<()> {
         expect(&stage, &first, r#"{"user": [["unit", "C"]]}|t"#).await?;
 
         // A link that is added again does not take the old position for its own.
-        stage.run("link remove rows").await?;
+        stage.run("link remove rows --force").await?;
         sql(&stage, "CREATE SCHEMA own; CREATE TABLE own.t (id serial, payload jsonb)").await?;
         stage.add("rows", &flags(&stage, 5432)).await?;
         stage.add("own", &format!("{} --table own.t", flags(&stage, 5432))).await?;
@@ -217,7 +248,7 @@ fn an_absent_target_costs_no_more_than_a_queue() -> Result<()> {
     on_stage(async |mut stage| {
         let mut server = start(&stage).await?;
         server.kill().await?;
-        stage.run("settings set maximum_queued_messages=60").await?;
+        stage.run("settings set maximum_queued_messages=60 when_link_queue_full=drop-newest").await?;
         stage.add_failing("rows", &flags(&stage, 5432), "Connection refused").await?;
         let mut client = stage.client().await?;
         for number in 1..=70 {

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """receiver.py DIRECTORY ADDRESS: a web service on port 8443 that stores each request in DIRECTORY/requests.
 
-It answers 422 if a message has the payload "bad" or the file DIRECTORY/broken exists, and 503 to the first request with the payload
-"busy"."""
+It answers 422 if a message has the payload "bad" or a topic below plant/bad, or if the file
+DIRECTORY/broken exists, and 503 to the first request with the payload "busy"."""
 
 import http.server
 import json
@@ -22,7 +22,8 @@ class Receiver(http.server.BaseHTTPRequestHandler):
     def do_POST(self):
         body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
         payloads = [message.get("payload") for message in body["messages"]]
-        status = 422 if "bad" in payloads or os.path.exists("broken") else 200
+        is_bad = any(message["topic"].startswith("plant/bad/") for message in body["messages"])
+        status = 422 if is_bad or "bad" in payloads or os.path.exists("broken") else 200
         if "busy" in payloads and not Receiver.was_busy:
             status, Receiver.was_busy = 503, True
         name = f"{time.monotonic_ns():020}"

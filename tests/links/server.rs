@@ -26,7 +26,18 @@ pub(crate) struct Server {
 impl Server {
     /// Starts a script of this directory, and waits for its port.
     pub(crate) async fn script(stage: &Stage, name: &str, port: u16) -> Result<Self> {
+        Self::script_with(stage, name, port, &[]).await
+    }
+
+    /// The same with these variables.
+    pub(crate) async fn script_with(
+        stage: &Stage,
+        name: &str,
+        port: u16,
+        variables: &[(&str, &str)],
+    ) -> Result<Self> {
         let mut command = Command::new(package().join("links").join(name));
+        command.envs(variables.iter().copied());
         command.arg(stage.file("")).arg(stage.port(port).ip().to_string());
         command.env("PGPASSWORD", PASSWORD).env("KAFKA_PASSWORD", PASSWORD);
         Self::start(stage, command, port).await

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs the Kafka that the tests of links run, outside the clone, and prints the directory of its jars.
+# setup-kafka.sh [VERSION]: installs a Kafka that the tests of links run, outside the clone, and prints the directory of its jars.
 # Needs Java 17 or newer and Maven. To run one node:
 #   lib=$(tests/links/setup-kafka.sh)
 #   java -cp "$lib/*" kafka.tools.StorageTool format --cluster-id ID --config server.properties    (once)
@@ -8,9 +8,9 @@
 # It is kept in ~/.cache/quartet/kafka (QUARTET_KAFKA moves it), and installed again only when what is pinned changes.
 set -euo pipefail
 
-kafka=4.1.1
+kafka=${1:-4.1.1}
 slf4j=1.7.36
-directory=$(realpath -m "${QUARTET_KAFKA:-$HOME/.cache/quartet/kafka}")
+directory=$(realpath -m "${QUARTET_KAFKA:-$HOME/.cache/quartet/kafka}${1:+-$1}")
 pom="<project>
   <modelVersion>4.0.0</modelVersion>
   <groupId>quartet</groupId>

@@ -7,11 +7,13 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use quartet_tests::{
-    Authority, Client, Cluster, ClusterOptions, Connect, Finished, Loopback, SOON, Version, eventually, http,
-    quartet, size, unique,
+    Authority, Client, Cluster, ClusterOptions, Connect, Finished, Loopback, Publisher, SOON, Version,
+    eventually, http, quartet, size, unique,
 };
 use serde_json::Value;
 use tempfile::TempDir;
+
+use crate::links::server::output;
 
 /// The password of all targets, in the secret `right`.
 pub(crate) const PASSWORD: &str = "sesame-7c1f09";
@@ -69,9 +71,14 @@ impl Stage {
         self.directory.path().join(name)
     }
 
-    /// Runs `quartet` with these words against the cluster.
+    /// Runs `quartet` with these words against the cluster. `‹` and `›` enclose one word with spaces.
     pub(crate) async fn try_run(&self, words: &str) -> Result<Finished> {
-        quartet(words.split_whitespace().chain(["--address", &self.cluster.any_peer()?])).await
+        let pieces = words.split(['‹', '›']).enumerate();
+        let words =
+            pieces.flat_map(
+                |(nth, piece)| if nth % 2 == 0 { piece.split_whitespace().collect() } else { vec![piece] },
+            );
+        quartet(words.chain(["--address", &self.cluster.any_peer()?])).await
     }
 
     /// The same for a command that must succeed. Returns its output.
@@ -105,6 +112,51 @@ impl Stage {
         Ok(())
     }
 
+    /// All messages that a link has set aside.
+    pub(crate) async fn set_aside(&self, name: &str) -> Result<Vec<Value>> {
+        self.run(&format!("link refused {name} --all --json"))
+            .await?
+            .lines()
+            .map(|line| Ok(serde_json::from_str(line)?))
+            .collect()
+    }
+
+    /// Waits until a link fails with these words.
+    pub(crate) async fn fails(&self, name: &str, words: &str) -> Result<Value> {
+        let says = |link: &Value| {
+            link["state"] == "failing"
+                && link["last_error"].as_str().is_some_and(|error| error.contains(words))
+        };
+        self.link_where(name, says).await
+    }
+
+    /// Publishes these payloads at QoS 2.
+    pub(crate) async fn send(
+        &self,
+        topic: &str,
+        payloads: impl IntoIterator<Item = impl AsRef<[u8]>>,
+    ) -> Result<()> {
+        let mut publisher = Publisher::new(Connect::clean(Version::V5, unique("sender")));
+        publisher.join(self.cluster.address(0)).await?;
+        for payload in payloads {
+            publisher.publish(topic, payload.as_ref().to_vec(), 2).await?;
+            publisher.finish_down_to(50).await?;
+        }
+        publisher.finish_down_to(0).await
+    }
+
+    /// Writes `server.crt` as a plain `openssl x509 -req` does: of version 1, with the host as its common name only.
+    pub(crate) async fn use_old_certificate(&self) -> Result<()> {
+        let script = format!(
+            "openssl req -new -x509 -nodes -subj /CN=old -keyout old.key -out old.crt && openssl req -new -nodes -subj /CN={} -keyout server.key |
+             openssl x509 -req -CA old.crt -CAkey old.key -out server.crt",
+            self.port(0).ip()
+        );
+        output(tokio::process::Command::new("sh").current_dir(self.file("")).args(["-c", &script]))
+            .await
+            .map(drop)
+    }
+
     /// Adds or replaces a link, and waits until it runs.
     pub(crate) async fn add(&self, name: &str, flags: &str) -> Result<()> {
         self.run(&format!("link add {name} --replace {flags}")).await?;
@@ -114,11 +166,7 @@ impl Stage {
     /// Adds or replaces a link, and waits until it fails with these words.
     pub(crate) async fn add_failing(&self, name: &str, flags: &str, words: &str) -> Result<()> {
         self.run(&format!("link add {name} --replace {flags}")).await?;
-        let says = |link: &Value| {
-            link["state"] == "failing"
-                && link["last_error"].as_str().is_some_and(|error| error.contains(words))
-        };
-        self.link_where(name, says).await.map(drop)
+        self.fails(name, words).await.map(drop)
     }
 
     pub(crate) async fn client(&self) -> Result<Client> {

@@ -6,7 +6,7 @@ use std::fs;
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
-use crate::links::faults::{endure, judge};
+use crate::links::faults::{endure_with_bad, judge};
 use crate::links::network::Network;
 use crate::links::server::Server;
 use crate::links::stage::{PASSWORD, Stage, on_stage};
@@ -36,7 +36,7 @@ fn a_server_that_drops_known_keys_has_every_message_once_through_all_faults() ->
         let mut server = Server::script(&stage, "receiver.py", 8443).await?;
         let network = Network::start(stage.port(9443), vec![stage.port(8443)]).await?;
         stage.add("hook", &flags(&stage, 9443)).await?;
-        let reports = endure(&mut stage, "hook", &mut server, &network).await?;
+        let reports = endure_with_bad(&mut stage, "hook", &mut server, &network).await?;
         let (requests, mut known, mut payloads) = (requests(&stage)?, BTreeMap::new(), Vec::new());
         for message in accepted(&requests) {
             match known.insert(message["idempotency_key"].as_str(), message) {
@@ -109,5 +109,26 @@ fn a_server_that_rejects_everything_loses_nothing() -> Result<()> {
         payloads.sort_unstable();
         ensure!(payloads == ["one", "two"], "{payloads:?}");
         Ok(())
+    })
+}
+
+#[test]
+fn an_operator_skips_the_message_at_which_a_link_stands() -> Result<()> {
+    on_stage(async |stage| {
+        let _server = Server::script(&stage, "receiver.py", 8443).await?;
+        stage.add("hook", &flags(&stage, 8443)).await?;
+        stage.try_run("link skip hook").await?.expect_code(1)?;
+        stage.send("plant/a", ["one", "bad"]).await?;
+        stage.fails("hook", "no later message has come").await?;
+        stage.run("link skip hook").await?;
+        stage.drained("hook").await?;
+        let (_, page) = stage.api("GET", "links/hook/refused", &Value::Null).await?;
+        let only = &page["messages"][0];
+        ensure!(
+            page["total"] == 1 && only["reason"] == "skipped" && only["message"]["payload"] == "bad",
+            "{page}"
+        );
+        ensure!(stage.api("POST", "links/hook/retry", &Value::Null).await?.1["retried"] == 1);
+        stage.fails("hook", "(position 3)").await.map(drop)
     })
 }

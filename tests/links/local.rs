@@ -1,0 +1,75 @@
+//! Links that republish inside the cluster.
+
+use anyhow::{Result, ensure};
+use quartet_tests::{Connect, Reader, Version};
+
+use crate::links::faults::{Target, endure_with_bad, judge};
+use crate::links::network::Network;
+use crate::links::stage::on_stage;
+
+/// Such a link has nothing outside that could fail.
+struct Nothing;
+
+impl Target for Nothing {
+    async fn kill(&mut self) -> Result<()> {
+        Ok(())
+    }
+
+    async fn restart(&mut self) -> Result<()> {
+        Ok(())
+    }
+
+    async fn set_stopped(&mut self, _: bool) -> Result<()> {
+        Ok(())
+    }
+}
+
+#[test]
+fn every_message_is_republished_once_through_all_faults() -> Result<()> {
+    on_stage(async |mut stage| {
+        let network = Network::start(stage.port(1), vec![stage.port(2)]).await?;
+        let condition = r#"if $levels[1] == "bad" then error("bad") else true end"#;
+        stage
+            .add(
+                "copy",
+                &format!("--filter plant/# --where ‹{condition}› --to local:// --topic copy/{{topic}}"),
+            )
+            .await?;
+        let reader =
+            Reader::start(stage.cluster.addresses_from(2), Connect::kept(Version::V5, "reader"), "copy/#", 2)
+                .await?;
+        let reports = endure_with_bad(&mut stage, "copy", &mut Nothing, &network).await?;
+        stage.send("plant/last", ["last"]).await?;
+        judge(&reports, reader.until("last").await?.delivered().iter().map(|delivery| &delivery.payload))
+    })
+}
+
+#[test]
+fn links_form_no_loop_and_wait_for_a_full_queue() -> Result<()> {
+    on_stage(async |stage| {
+        stage
+            .add("ping", "--filter a --to local:// --topic b --each . --body ‹{n: ., by: $client[:6]}›")
+            .await?;
+        stage.add("pong", "--filter b --to local:// --topic a").await?;
+        stage
+            .run(
+                "link add full --filter b --to http://127.0.0.1:1"
+                    .replace("127.0.0.1:1", &stage.port(1).to_string())
+                    .as_str(),
+            )
+            .await?;
+        stage.run("backlog limit --link full --messages 2").await?;
+        let mut client = stage.client().await?;
+        client.subscribe(1, &[("b", 2)]).await?;
+        stage.send("a", ["[1, 2]", "[3]"]).await?;
+        stage.fails("ping", "no room").await?;
+        stage.run("link remove full --force").await?;
+        for number in 1..=3 {
+            let payload = client.take().await?.payload;
+            ensure!(payload == format!(r#"{{"n":{number},"by":"sender"}}"#).as_bytes(), "{payload:?}");
+        }
+        stage.link_where("pong", |link| link["filtered"] == 3).await?;
+        ensure!(stage.drained("ping").await?["position"] == 2);
+        Ok(())
+    })
+}

@@ -1,0 +1,94 @@
+//! Links to brokers that lack something, refuse something, or lose their data.
+
+use std::fs;
+
+use anyhow::{Result, ensure};
+use quartet_tests::{Client, Connect, Version};
+use serde_json::json;
+
+use crate::links::faults::Target;
+use crate::links::mqtt::mosquitto;
+use crate::links::network::Network;
+use crate::links::stage::{Stage, on_stage};
+
+async fn reader(stage: &Stage, filter: &str) -> Result<Client> {
+    let mut there = Client::connect(stage.port(1883), &Connect::clean(Version::V5, "there")).await?;
+    there.subscribe(1, &[(filter, 1)]).await.map(|_| there)
+}
+
+#[test]
+fn a_message_that_is_too_large_is_set_aside_in_both_versions() -> Result<()> {
+    on_stage(async |stage| {
+        let _server = mosquitto(&stage, "message_size_limit 1000\nmax_packet_size 3000").await?;
+        let mut there = reader(&stage, "#").await?;
+        // The first is refused with a reason code, and the second by closing the connection.
+        for (name, query, size) in [("new", "", 2000), ("old", "?version=3.1.1", 4000)] {
+            stage.add(name, &format!("--filter {name} --to mqtt://{}{query}", stage.port(1883))).await?;
+            stage
+                .send(name, ["first".to_owned(), "x".repeat(size), "second".to_owned(), "third".to_owned()])
+                .await?;
+            for payload in ["first", "second", "third"] {
+                let found = there.take().await?;
+                ensure!(found.payload == payload.as_bytes(), "{name}: {found:?}");
+            }
+            stage.link_where(name, |link| link["set_aside"] == 1 && link["waiting_messages"] == 0).await?;
+        }
+        Ok(())
+    })
+}
+
+#[test]
+fn a_broker_with_an_old_certificate_gets_chosen_messages_at_qos_1() -> Result<()> {
+    on_stage(async |stage| {
+        stage.use_old_certificate().await?;
+        let listener = format!(
+            "listener 8443 {}\nallow_anonymous true\ncertfile server.crt\nkeyfile server.key\n",
+            stage.port(0).ip()
+        );
+        let _server = mosquitto(&stage, &listener).await?;
+        let mut there = Client::connect(stage.port(1883), &Connect::clean(Version::V5, "there")).await?;
+        there.subscribe(1, &[("#", 2)]).await?;
+        let options = "--filter up --maximum-qos 1 --no-retain --alpn mqtt --where .n>1 --body {m:.n}";
+        stage
+            .add(
+                "cloud",
+                &format!(
+                    "{options} --authority-secret old.crt --to mqtts://{}?version=3.1.1",
+                    stage.port(8443)
+                ),
+            )
+            .await?;
+        for payload in [r#"{"n":1}"#, r#"{"n":2}"#] {
+            stage.publish(json!({ "topic": "up", "payload": payload, "retain": true })).await?;
+        }
+        let found = there.take().await?;
+        ensure!(found.payload == br#"{"m":2}"# && found.qos == 1, "{found:?}");
+        Ok(())
+    })
+}
+
+#[test]
+fn a_broker_that_starts_empty_gets_the_retained_messages_and_the_state_again() -> Result<()> {
+    on_stage(async |stage| {
+        let listener = format!(
+            "listener 8080 {}\nprotocol websockets\nsocket_domain ipv4\nallow_anonymous true\n",
+            stage.port(0).ip()
+        );
+        let mut server = mosquitto(&stage, &listener).await?;
+        let network = Network::start(stage.port(9080), vec![stage.port(8080)]).await?;
+        stage.publish(json!({ "topic": "site/setpoint", "payload": "21", "retain": true })).await?;
+        stage
+            .add("hub", &format!("--filter site/# --state-topic state --to ws://{}/mqtt", stage.port(9080)))
+            .await?;
+        stage.link_where("hub", |link| link["position"] == 1).await?;
+        server.kill().await?;
+        fs::remove_file(stage.file("mosquitto.db"))?;
+        server.restart().await?;
+        ensure!(reader(&stage, "site/#").await?.take().await?.payload == b"21");
+        let mut there = reader(&stage, "state").await?;
+        ensure!(there.take().await?.payload == b"1");
+        network.cut();
+        ensure!(there.take().await?.payload == b"0" && there.take().await?.payload == b"1");
+        Ok(())
+    })
+}

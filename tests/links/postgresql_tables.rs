@@ -1,0 +1,185 @@
+//! Links to PostgreSQL as people run it: behind a pooler, with tables of their own, and with tables that change.
+
+use anyhow::{Result, ensure};
+use serde_json::Value;
+
+use crate::links::postgresql::{expect, flags, sql, start};
+use crate::links::server::{Server, output};
+use crate::links::stage::{PASSWORD, on_stage};
+
+#[test]
+fn links_behind_a_pooler_leave_nothing_on_its_connections() -> Result<()> {
+    on_stage(async |stage| {
+        let _servers = (start(&stage).await?, Server::script(&stage, "pgbouncer.sh", 6432).await?);
+        let names = ["one", "two", "three", "four"];
+        for name in names {
+            stage.add(name, &flags(&stage, 6432).replace("plant/#", name)).await?;
+        }
+        for name in names.repeat(3) {
+            stage.send(name, ["a", "b"]).await?;
+        }
+        for name in names {
+            stage.drained(name).await?;
+            expect(&stage, &format!("SELECT topic, count(*) FROM {name} GROUP BY 1"), &format!("{name}|6"))
+                .await?;
+        }
+        let left =
+            "SELECT current_setting('statement_timeout'), (SELECT count(*) FROM pg_prepared_statements)";
+        let pool = crate::links::postgresql::url(&stage, 6432);
+        let found = output(
+            tokio::process::Command::new("psql")
+                .env("PGPASSWORD", PASSWORD)
+                .args([&pool, "-XAt", "-c", left, "-c", left]),
+        )
+        .await?;
+        ensure!(found == "0|0\n0|0", "{found}");
+        Ok(())
+    })
+}
+
+#[test]
+fn a_missing_partition_is_the_targets_fault_and_a_bad_value_is_kept_for_a_retry() -> Result<()> {
+    on_stage(async |stage| {
+        let _server = start(&stage).await?;
+        sql(&stage, "CREATE TABLE rows (position bigint, time timestamptz, payload integer) PARTITION BY RANGE (time)").await?;
+        stage.add("rows", &flags(&stage, 5432)).await?;
+        stage
+            .send(
+                "plant/a",
+                (1..=1500)
+                    .map(|number| if number % 5 == 1 { format!("{number}.5") } else { number.to_string() }),
+            )
+            .await?;
+        let link = stage.fails("rows", "messages that were tried fail").await?;
+        ensure!(link["position"] == 0 && link["set_aside"] == 0, "{link}");
+        sql(&stage, "CREATE TABLE always PARTITION OF rows DEFAULT").await?;
+        stage.link_where("rows", |link| link["position"] == 1500 && link["set_aside"] == 300).await?;
+        let listed = stage.set_aside("rows").await?;
+        ensure!(
+            listed.iter().map(|refused| refused["position"].as_u64()).eq((1..1500).step_by(5).map(Some)),
+            "{listed:?}"
+        );
+        let is_told = |first: &Value| {
+            first["answer"].to_string().contains("1.5 would be rounded") && first["client_id"].is_string()
+        };
+        ensure!(
+            is_told(&listed[0])
+                && stage.run("link refused rows").await?.contains("20 of 300 refused messages"),
+            "{}",
+            listed[0]
+        );
+        ensure!(
+            stage.try_run("link remove rows").await?.expect_code(1)?.stderr.contains("300 refused messages")
+        );
+
+        sql(&stage, "ALTER TABLE rows ALTER payload TYPE numeric").await?;
+        stage.run("link retry rows --count 290").await?;
+        stage.link_where("rows", |link| link["position"] == 1790 && link["set_aside"] == 10).await?;
+        let retried = "SELECT count(DISTINCT payload), min(time) FILTER (WHERE position > 1500) <= min(time) FILTER (WHERE position <= 1500) FROM rows";
+        expect(&stage, retried, "1490|t").await?;
+        ensure!(stage.run("link refused rows --clear").await?.contains("dropped 10"));
+        stage.run("link remove rows").await?;
+        stage.cluster.agrees_and_is_drained().await
+    })
+}
+
+#[test]
+fn no_value_is_cut_or_moved_to_another_hour() -> Result<()> {
+    on_stage(async |stage| {
+        let _server = start(&stage).await?;
+        let table = "CREATE DOMAIN code AS varchar(5); CREATE TABLE SensorLog (time timestamp, published timestamp, c code, at timestamptz, wall timestamp, n numeric[])";
+        sql(&stage, table).await?;
+        let columns = "--column published=time --column c=.c --column at=.at --column wall=.at --column n=.n";
+        stage
+            .add(
+                "rows",
+                &format!("{} --table SensorLog --time-zone Europe/Berlin {columns}", flags(&stage, 5432)),
+            )
+            .await?;
+        let payloads = [
+            r#"{"c": "PRESS-17"}"#,
+            r#"{"at": "2026-03-29 02:30"}"#,
+            r#"{"c": "P-17", "at": "2026-07-01 12:00", "n": [1.10, 2]}"#,
+            r#"{"at": 1782900000123456789}"#,
+        ];
+        stage.send("plant/a", payloads).await?;
+        stage.refused("rows", 2).await?;
+        let rows = "t|P-17|2026-07-01 10:00:00+00|2026-07-01 12:00:00|{1.10,2}\nt||2026-07-01 10:00:00.123456+00|2026-07-01 12:00:00.123456|";
+        expect(&stage, "SELECT time = published, c, at, wall, n FROM sensorlog ORDER BY at", rows).await
+    })
+}
+
+#[test]
+fn upsert_where_and_each_shape_the_rows() -> Result<()> {
+    on_stage(async |stage| {
+        let _server = start(&stage).await?;
+        let columns = r#"--column id=.id --column value:real=.["PM2.5"] --upsert id --where .ok --each .all"#;
+        let latest = format!("{} {columns}", flags(&stage, 5432));
+        let tested = stage
+            .run(&format!(
+                r#"link test latest {latest} -t plant/a -m {{"ok":true,"all":[{{"id":"a","PM2.5":1.5}}]}}"#
+            ))
+            .await?;
+        ensure!(tested.contains("CREATE TABLE") && tested.contains(r#""value":1.5"#), "{tested}");
+        expect(&stage, "SELECT count(*) FROM pg_tables WHERE schemaname = 'public'", "0").await?;
+
+        stage.add("latest", &latest).await?;
+        let message = |number: u32| {
+            format!(
+                r#"{{"ok": {}, "all": [{{"id": "a", "PM2.5": {number}}}, {{"id": "b{}", "PM2.5": {number}}}]}}"#,
+                number < 100,
+                number % 2
+            )
+        };
+        stage.send("plant/a", (1..=100).map(message)).await?;
+        stage.link_where("latest", |link| link["position"] == 100 && link["filtered"] == 1).await?;
+        expect(&stage, "SELECT id, value FROM latest ORDER BY id", "a|99\nb0|98\nb1|99").await?;
+
+        // All elements of a message are written, or none.
+        stage.add("latest", &format!("{latest} --column who=user")).await?;
+        for payload in
+            [r#"{"ok": true, "all": [{"id": "c"}, {"id": null}]}"#, r#"{"ok": true, "all": [{"id": "d"}]}"#]
+        {
+            stage.publish(serde_json::json!({ "topic": "plant/a", "payload": payload })).await?;
+        }
+        stage.refused("latest", 1).await?;
+        expect(&stage, "SELECT id, who FROM latest WHERE id > 'b1'", "d|service").await?;
+        let tested = stage
+            .try_run(r#"link test latest -t plant/a -m {"ok":true,"all":[{"PM2.5":"much"}]}"#)
+            .await?
+            .expect_code(1)?
+            .stdout;
+        ensure!(tested.contains("would be set aside: invalid input syntax for type real"), "{tested}");
+        Ok(())
+    })
+}
+
+#[test]
+fn every_sslmode_takes_the_certificates_that_psql_takes() -> Result<()> {
+    on_stage(async |stage| {
+        stage.use_old_certificate().await?;
+        let _server = start(&stage).await?;
+        for (mode, authority, works) in [
+            ("allow", "", true),
+            ("prefer", "", true),
+            ("require&channel_binding=require", "", true),
+            ("verify-ca", "old.crt", true),
+            ("verify-full", "old.crt", true),
+            ("verify-ca", "authority.crt", false),
+            ("verify-ca", "", false),
+        ] {
+            let secret =
+                if authority.is_empty() { String::new() } else { format!("--authority-secret {authority}") };
+            let tested = stage
+                .try_run(&format!("link test rows {secret} {}?sslmode={mode}", flags(&stage, 5432)))
+                .await?;
+            ensure!(
+                tested.stdout.contains("works") == works,
+                "{mode} with {authority:?}: {}{}",
+                tested.stdout,
+                tested.stderr
+            );
+        }
+        Ok(())
+    })
+}
