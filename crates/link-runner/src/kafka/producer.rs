@@ -131,16 +131,15 @@ impl Producer {
                 None => records.extend(parts),
             }
         }
-        let Err(error) = self.send(&records) else { return Ok(Ok(left_out)) };
-        // Records that are dropped because of another one do not say why. A transaction that has failed cannot begin, and that does.
-        let error = match self.producer.begin_transaction() {
-            Err(KafkaError::Transaction(cause))
-                if cause.txn_requires_abort() && content_code(&error).is_none() =>
-            {
-                KafkaError::Transaction(cause)
-            }
-            _ => error,
-        };
+        let mut sent = self.send(&records);
+        // The client counts the records that it has dropped in an earlier transaction. This abort lets it count anew.
+        if sent.as_ref().is_err_and(|error| {
+            error.rdkafka_error_code() == Some(RDKafkaErrorCode::OutOfOrderSequenceNumber)
+        }) {
+            self.abort()?;
+            sent = self.send(&records);
+        }
+        let Err(error) = sent else { return Ok(Ok(left_out)) };
         let code = content_code(&error).ok_or_else(|| self.failed("writing", &error))?;
         self.abort()?;
         Ok(Err(match (code, &records[..]) {
@@ -175,7 +174,16 @@ impl Producer {
                 return Err(KafkaError::Flush(RDKafkaErrorCode::OperationTimedOut));
             }
         }
-        self.producer.context().error.lock().take().map_or(sent, Err)
+        let Err(error) = self.producer.context().error.lock().take().map_or(sent, Err) else { return Ok(()) };
+        // Records that are dropped because of another one do not say why. A transaction that has failed cannot begin, and that does.
+        Err(match self.producer.begin_transaction() {
+            Err(KafkaError::Transaction(cause))
+                if cause.txn_requires_abort() && content_code(&error).is_none() =>
+            {
+                KafkaError::Transaction(cause)
+            }
+            _ => error,
+        })
     }
 
     pub(super) fn abort(&mut self) -> Result<(), Failure> {

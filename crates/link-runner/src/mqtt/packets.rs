@@ -5,8 +5,8 @@ use std::convert::Infallible;
 use bytes::{Buf, Bytes, BytesMut};
 use quartet_egress::websocket::WebSocket;
 use quartet_packet::{
-    DecodeError, Decoder, DecoderRole, Packet, PacketId, PacketProblem, PacketType, Publish, QoS, Topic,
-    Version, encode,
+    DecodeError, Decoder, DecoderRole, Packet, PacketId, PacketProblem, PacketType, PubAck, PubRec, Publish,
+    QoS, ReasonCode, Topic, Version, encode,
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio_util::either::Either;
@@ -68,6 +68,14 @@ impl PacketReader {
         let dropped = self.skipped.min(self.input.len());
         self.input.advance(dropped);
         self.skipped -= dropped;
+        // Mosquitto 2.0 answers a message above its `message_size_limit` with a code that PUBACK and PUBREC do not have.
+        let is_too_large = match &mut self.input[..] {
+            [0x40 | 0x50, 3..0x80, _, _, code, ..] if *code == ReasonCode::PacketTooLarge.value() => {
+                *code = ReasonCode::UnspecifiedError.value();
+                true
+            }
+            _ => false,
+        };
         let before = self.decoder.clone();
         match self.decoder.decode(&mut self.input) {
             // Before 5.0 the broker does not know the limit, and would send this message again for ever.
@@ -80,6 +88,12 @@ impl PacketReader {
                 let publish = without_payload(&self.input).transpose()?;
                 self.skipped = if publish.is_some() { size } else { 0 };
                 Ok(publish.map(Packet::Publish))
+            }
+            Ok(Some(Packet::PubAck(ack))) if is_too_large => {
+                Ok(Some(Packet::PubAck(PubAck { reason: ReasonCode::PacketTooLarge, ..ack })))
+            }
+            Ok(Some(Packet::PubRec(ack))) if is_too_large => {
+                Ok(Some(Packet::PubRec(PubRec { reason: ReasonCode::PacketTooLarge, ..ack })))
             }
             decoded => decoded.map_err(|error| explained(&error)),
         }
