@@ -136,6 +136,10 @@ impl NodeProcess {
             Input::Delivered { packet: ServerPacket::Linked(delivery), message: Some(message) } => {
                 runner.inbox.push(Record { delivery, message: message.clone() });
             }
+            // It dies between the log's commit and the database's, which chance would seldom hit.
+            Input::Delivered { packet: ServerPacket::Relayed(_), .. } if to.is_multiple_of(3) => {
+                self.runner = None
+            }
             Input::Delivered { packet: ServerPacket::Relayed(relayed), .. } => {
                 runner.has_no_room = runner.phase != RunnerPhase::SettingAside(relayed.steps as usize);
                 runner.phase = RunnerPhase::Ready;

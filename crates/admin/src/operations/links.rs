@@ -17,7 +17,7 @@ operations! {
     RemoveLink => ChangedLink: route(DELETE, "/links/{name}", Writer);
     PauseLink => ChangedLink: route(POST, "/links/{name}/pause", Writer);
     ResumeLink => ChangedLink: route(POST, "/links/{name}/resume", Writer);
-    ListRefused => RefusedMessages: route(GET, "/links/{name}/refused", Writer).within(ALL_TIMEOUT).refuses(404);
+    ListRefused => RefusedMessages: route(GET, "/links/{name}/refused", Reader).within(ALL_TIMEOUT).refuses(404);
     ClearRefused => Cleared: route(DELETE, "/links/{name}/refused", Writer).refuses(404).refuses(409);
     RetryRefused => Retried: route(POST, "/links/{name}/retry", Writer).within(LINK_TIMEOUT).refuses(404).refuses(409);
     SkipMessages => ChangedLink: route(POST, "/links/{name}/skip", Writer).refuses(404).refuses(409);

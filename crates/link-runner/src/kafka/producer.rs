@@ -11,7 +11,9 @@ use rdkafka::config::RDKafkaLogLevel;
 use rdkafka::consumer::{BaseConsumer, Consumer, ConsumerGroupMetadata};
 use rdkafka::error::{KafkaError, KafkaResult, RDKafkaErrorCode};
 use rdkafka::message::{Header, OwnedHeaders};
-use rdkafka::producer::{BaseProducer, BaseRecord, DeliveryResult, Producer as _, ProducerContext};
+use rdkafka::producer::{
+    BaseProducer, BaseRecord, DeliveryResult, Producer as _, ProducerContext, PurgeConfig,
+};
 use rdkafka::{ClientConfig, ClientContext, Offset, TopicPartitionList};
 
 use super::client::{CALL_TIMEOUT, Trouble};
@@ -29,6 +31,8 @@ const LARGEST_RECORD: usize = 16 << 20;
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(20);
 /// The wait for deliveries has steps of this length.
 const POLL: Duration = Duration::from_millis(1);
+/// After each such time it also asks whether the transaction has failed.
+const LOOK_INTERVAL: Duration = Duration::from_millis(20);
 /// One try to reach a broker. A wrong port or password ends the attempt after it.
 const FIRST_CONTACT: Duration = Duration::from_secs(1);
 
@@ -167,23 +171,28 @@ impl Producer {
                 .send(BaseRecord { payload: record.value.as_deref(), ..base })
                 .map_err(|(error, _)| error)
         });
-        let began = Instant::now();
+        let (began, mut looked_at) = (Instant::now(), Instant::now());
         while self.producer.in_flight_count() > 0 {
             self.producer.poll(POLL);
             if began.elapsed() > DELIVERY_TIMEOUT + FIRST_CONTACT {
                 return Err(KafkaError::Flush(RDKafkaErrorCode::OperationTimedOut));
             }
+            // In a transaction that has failed, the client keeps the records that it wants to repeat until their time-out.
+            if looked_at.elapsed() > LOOK_INTERVAL {
+                looked_at = Instant::now();
+                if self.failure().is_some() {
+                    self.producer.purge(PurgeConfig::default().queue());
+                }
+            }
         }
         let Err(error) = self.producer.context().error.lock().take().map_or(sent, Err) else { return Ok(()) };
-        // Records that are dropped because of another one do not say why. A transaction that has failed cannot begin, and that does.
-        Err(match self.producer.begin_transaction() {
-            Err(KafkaError::Transaction(cause))
-                if cause.txn_requires_abort() && content_code(&error).is_none() =>
-            {
-                KafkaError::Transaction(cause)
-            }
-            _ => error,
-        })
+        // Records that are dropped because of another one do not say why.
+        Err(self.failure().filter(|_| content_code(&error).is_none()).unwrap_or(error))
+    }
+
+    /// Why the open transaction has failed, if it has. The client says that only when it is asked to begin another.
+    fn failure(&self) -> Option<KafkaError> {
+        self.producer.begin_transaction().err().filter(|error| matches!(error, KafkaError::Transaction(cause) if cause.txn_requires_abort() || cause.is_fatal()))
     }
 
     pub(super) fn abort(&mut self) -> Result<(), Failure> {
