@@ -144,11 +144,13 @@ impl<T: Send + 'static> Blocking<T> {
 
 impl<T: Send + 'static> Drop for Blocking<T> {
     fn drop(&mut self) {
-        if let Some(client) = self.0.take() {
-            // If no thread can be made, it is dropped here.
-            std::thread::Builder::new().name("links".to_owned()).spawn(move || drop(client)).ok();
-        }
+        self.0.take().into_iter().for_each(drop_elsewhere);
     }
+}
+
+/// If no thread can be made, the client is dropped here.
+pub(super) fn drop_elsewhere(client: impl Send + 'static) {
+    std::thread::Builder::new().name("links".to_owned()).spawn(move || drop(client)).ok();
 }
 
 fn ended() -> Failure {

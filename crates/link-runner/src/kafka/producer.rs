@@ -14,9 +14,9 @@ use rdkafka::message::{Header, OwnedHeaders};
 use rdkafka::producer::{
     BaseProducer, BaseRecord, DeliveryResult, Producer as _, ProducerContext, PurgeConfig,
 };
-use rdkafka::{ClientConfig, ClientContext, Offset, TopicPartitionList};
+use rdkafka::{ClientConfig, ClientContext, Message as _, Offset, TopicPartitionList};
 
-use super::client::{CALL_TIMEOUT, Trouble};
+use super::client::{CALL_TIMEOUT, Trouble, drop_elsewhere};
 use super::topics::Topics;
 use crate::failure::{Failure, WRITE_TIMEOUT};
 
@@ -55,28 +55,35 @@ struct Deliveries {
     trouble: Trouble,
     /// The first one that may be about a record, or else the first one.
     error: Mutex<Option<KafkaError>>,
+    /// The topic of that record.
+    topic: Mutex<Option<String>>,
 }
 
 pub(super) struct Producer {
+    settings: ClientConfig,
     producer: BaseProducer<Deliveries>,
+    /// It reads the position.
+    consumer: BaseConsumer<Trouble>,
     group: ConsumerGroupMetadata,
     topics: Topics,
     is_open: bool,
-    /// As it was stored at the start.
+    /// As it is stored.
     pub(super) position: u64,
 }
 
+/// The messages that were left out, by their place in the batch; or why nothing was written.
+type Staged = Result<Vec<(usize, Rejection)>, Rejection>;
+
 impl Producer {
     pub(super) fn start(
-        settings: &ClientConfig,
+        common: &ClientConfig,
         stream: String,
         topic: Option<String>,
         compression: &str,
     ) -> Result<Self, Failure> {
-        let trouble = Trouble::default();
+        let (trouble, mut settings) = (Trouble::default(), common.clone());
         let milliseconds = |time: Duration| time.as_millis().to_string();
-        let producer: BaseProducer<Deliveries> = settings
-            .clone()
+        settings
             .set("transactional.id", &stream)
             .set("transaction.timeout.ms", milliseconds(WRITE_TIMEOUT))
             .set("delivery.timeout.ms", milliseconds(DELIVERY_TIMEOUT))
@@ -89,27 +96,44 @@ impl Producer {
             // The batch bounds it.
             .set("queue.buffering.max.messages", "0")
             .set("linger.ms", "1")
-            // A request behind a refused one has a wrong sequence number, and the client would repeat it until its time-out.
-            .set("max.in.flight", "1")
             // A transaction cannot begin until Kafka has completed the one before, which takes a few milliseconds.
-            .set("retry.backoff.ms", "5")
-            .create_with_context(Deliveries { trouble: trouble.clone(), ..Deliveries::default() })
-            .map_err(|error| trouble.explain("starting", &error))?;
+            .set("retry.backoff.ms", "5");
+        let producer = new_client(&settings, &trouble)?;
         let failed = |doing: &str, error| {
             producer.poll(POLL);
             trouble.explain(doing, &error)
         };
         connect(producer.client(), &trouble, || producer.poll(POLL))
             .map_err(|error| failed("connecting", error))?;
-        create_topics(settings, topic).map_err(|error| failed("creating topics", error))?;
-        producer.init_transactions(CALL_TIMEOUT).map_err(|error| {
+        create_topics(common, topic).map_err(|error| failed("creating topics", error))?;
+        let mut reading = common.clone();
+        reading
+            .set("group.id", &stream)
+            .set("isolation.level", "read_committed")
+            .set("enable.auto.commit", "false");
+        let consumer: BaseConsumer<Trouble> =
+            reading.create_with_context(Trouble::default()).map_err(|error| failed("starting", error))?;
+        let group = consumer.group_metadata().ok_or_else(|| "the client has no consumer group".to_owned())?;
+        let mut started = Self {
+            settings,
+            producer,
+            consumer,
+            group,
+            topics: Topics::default(),
+            is_open: false,
+            position: 0,
+        };
+        started.position = started.take_over()?;
+        Ok(started)
+    }
+
+    /// Fences all earlier producers of the stream, and then reads the position.
+    fn take_over(&self) -> Result<u64, Failure> {
+        self.producer.init_transactions(CALL_TIMEOUT).map_err(|error| {
             let hint = "starting transactions (with fewer than three brokers, lower transaction.state.log.replication.factor and transaction.state.log.min.isr)";
-            failed(if matches!(&error, KafkaError::Transaction(error) if error.is_retriable()) { hint } else { "starting transactions" }, error)
+            self.failed(if matches!(&error, KafkaError::Transaction(error) if error.is_retriable()) { hint } else { "starting transactions" }, &error)
         })?;
-        let (position, group) =
-            read_position(settings, &stream).map_err(|error| failed("reading the position", error))?;
-        let group = group.ok_or_else(|| "the client has no consumer group".to_owned())?;
-        Ok(Self { producer, group, topics: Topics::default(), is_open: false, position })
+        read_position(&self.consumer).map_err(|error| self.failed("reading the position", &error))
     }
 
     fn failed(&self, doing: &str, error: &KafkaError) -> Failure {
@@ -118,42 +142,51 @@ impl Producer {
     }
 
     /// Sends the records of messages, and returns the messages that were left out. After a rejection of all, nothing is staged.
-    pub(super) fn stage(
-        &mut self,
-        messages: Vec<(usize, Vec<KafkaRecord>)>,
-    ) -> Result<Result<Vec<(usize, Rejection)>, Rejection>, Failure> {
-        let (mut left_out, mut records) = (Vec::new(), Vec::new());
-        for (place, mut parts) in messages {
-            let check = |record| self.topics.check(self.producer.client(), record).transpose();
-            match parts
-                .iter_mut()
-                .find_map(check)
-                .transpose()
-                .map_err(|error| self.failed("looking for a topic", &error))?
-            {
-                Some(rejection) => left_out.push((place, rejection)),
-                None => records.extend(parts),
+    pub(super) fn stage(&mut self, mut messages: Vec<(usize, Vec<KafkaRecord>)>) -> Result<Staged, Failure> {
+        let mut has_measured = false;
+        loop {
+            let (mut left_out, mut records) = (Vec::new(), Vec::new());
+            for (place, parts) in &mut messages {
+                let check = |record| self.topics.check(self.producer.client(), record).transpose();
+                match parts
+                    .iter_mut()
+                    .find_map(check)
+                    .transpose()
+                    .map_err(|error| self.failed("looking for a topic", &error))?
+                {
+                    Some(rejection) => left_out.push((*place, rejection)),
+                    None => records.extend(parts.iter()),
+                }
+            }
+            let Some(code) = self.send_or_abort(&records)? else { return Ok(Ok(left_out)) };
+            // The largest record for that topic is tried alone. That spares most of the halving, whose every step is a failed transaction.
+            let topic = self.producer.context().topic.lock().take();
+            let largest = records
+                .iter()
+                .filter(|record| Some(&record.topic) == topic.as_ref())
+                .max_by_key(|record| record.size());
+            let is_size =
+                code == RDKafkaErrorCode::MessageSizeTooLarge && !std::mem::replace(&mut has_measured, true);
+            match largest.filter(|_| is_size) {
+                Some(record) if records.len() == 1 || self.send_or_abort(&[record])? == Some(code) => {
+                    self.topics.is_too_large(record)
+                }
+                _ => return self.abort().map(|()| Err(Rejection::new(Hint::Open, code.to_string()))),
             }
         }
-        let mut sent = self.send(&records);
-        // The client counts the records that it has dropped in an earlier transaction. This abort lets it count anew.
-        if sent.as_ref().is_err_and(|error| {
-            error.rdkafka_error_code() == Some(RDKafkaErrorCode::OutOfOrderSequenceNumber)
-        }) {
-            self.abort()?;
-            sent = self.send(&records);
-        }
-        let Err(error) = sent else { return Ok(Ok(left_out)) };
+    }
+
+    /// Returns the code of a failure that may be about a record.
+    fn send_or_abort(&mut self, records: &[&KafkaRecord]) -> Result<Option<RDKafkaErrorCode>, Failure> {
+        let Some(error) = (!records.is_empty()).then(|| self.send(records).err()).flatten() else {
+            return Ok(None);
+        };
         let code = content_code(&error).ok_or_else(|| self.failed("writing", &error))?;
-        self.abort()?;
-        Ok(Err(match (code, &records[..]) {
-            (RDKafkaErrorCode::MessageSizeTooLarge, [record]) => self.topics.is_too_large(record),
-            _ => Rejection::new(Hint::Open, code.to_string()),
-        }))
+        self.abort().map(|()| Some(code))
     }
 
     /// Waits until Kafka has all of them.
-    fn send(&mut self, records: &[KafkaRecord]) -> KafkaResult<()> {
+    fn send(&mut self, records: &[&KafkaRecord]) -> KafkaResult<()> {
         if !std::mem::replace(&mut self.is_open, true) {
             self.producer.begin_transaction()?;
         }
@@ -195,17 +228,25 @@ impl Producer {
         self.producer.begin_transaction().err().filter(|error| matches!(error, KafkaError::Transaction(cause) if cause.txn_requires_abort() || cause.is_fatal()))
     }
 
+    /// A client that has aborted may skip sequence numbers, or stop sending. So a new one takes over, which aborts too.
     pub(super) fn abort(&mut self) -> Result<(), Failure> {
-        if std::mem::take(&mut self.is_open) {
-            self.producer
-                .abort_transaction(CALL_TIMEOUT)
-                .map_err(|error| self.failed("aborting a transaction", &error))?;
+        if !std::mem::take(&mut self.is_open) {
+            return Ok(());
         }
-        Ok(())
+        let new = new_client(&self.settings, &self.producer.context().trouble)?;
+        *new.context().topic.lock() = self.producer.context().topic.lock().take();
+        let old = std::mem::replace(&mut self.producer, new);
+        // This only spares the new one a wait.
+        old.abort_transaction(FIRST_CONTACT).ok();
+        drop_elsewhere(old);
+        match self.take_over()? == self.position {
+            true => Ok(()),
+            false => Err("another node has written for this link".to_owned().into()),
+        }
     }
 
     pub(super) fn commit(&mut self, position: u64, notes: Vec<KafkaRecord>) -> Result<(), Failure> {
-        self.send(&notes)
+        self.send(&Vec::from_iter(&notes))
             .map_err(|error| self.failed(&format!("writing to the topic {POSITION_TOPIC}"), &error))?;
         let offsets = position_list(Offset::Offset(position.cast_signed()));
         let stored = offsets.and_then(|offsets| {
@@ -218,7 +259,7 @@ impl Producer {
         while self.producer.in_flight_count() > 0 {
             self.producer.poll(POLL);
         }
-        self.is_open = false;
+        (self.is_open, self.position) = (false, position);
         self.producer.commit_transaction(CALL_TIMEOUT).map_err(|error| self.failed("committing", &error))
     }
 }
@@ -258,22 +299,19 @@ fn create_topics(settings: &ClientConfig, own: Option<String>) -> KafkaResult<()
 }
 
 /// The position, once no transaction that changes it is open; 0 if Kafka has none.
-fn read_position(settings: &ClientConfig, stream: &str) -> KafkaResult<(u64, Option<ConsumerGroupMetadata>)> {
-    let mut settings = settings.clone();
-    settings
-        .set("group.id", stream)
-        .set("isolation.level", "read_committed")
-        .set("enable.auto.commit", "false");
-    let consumer: BaseConsumer<Trouble> = settings.create_with_context(Trouble::default())?;
+fn read_position(consumer: &BaseConsumer<Trouble>) -> KafkaResult<u64> {
+    while consumer.poll(Duration::ZERO).is_some() {}
     let found = consumer.committed_offsets(position_list(Offset::Invalid)?, CALL_TIMEOUT)?;
     let stored = found
         .find_partition(POSITION_TOPIC, 0)
         .ok_or(KafkaError::OffsetFetch(RDKafkaErrorCode::UnknownPartition))?;
     stored.error()?;
-    Ok((
-        if let Offset::Offset(position) = stored.offset() { position.cast_unsigned() } else { 0 },
-        consumer.group_metadata(),
-    ))
+    Ok(if let Offset::Offset(position) = stored.offset() { position.cast_unsigned() } else { 0 })
+}
+
+fn new_client(settings: &ClientConfig, trouble: &Trouble) -> Result<BaseProducer<Deliveries>, Failure> {
+    let deliveries = Deliveries { trouble: trouble.clone(), ..Deliveries::default() };
+    settings.create_with_context(deliveries).map_err(|error| trouble.explain("starting", &error))
 }
 
 fn position_list(offset: Offset) -> KafkaResult<TopicPartitionList> {
@@ -299,10 +337,11 @@ impl ProducerContext for Deliveries {
     type DeliveryOpaque = ();
 
     fn delivery(&self, result: &DeliveryResult<'_>, (): ()) {
-        let Err((error, _)) = result else { return };
+        let Err((error, record)) = result else { return };
         let mut first = self.error.lock();
         if first.as_ref().is_none_or(|first| content_code(first).is_none() && content_code(error).is_some()) {
             *first = Some(error.clone());
+            *self.topic.lock() = Some(record.topic().to_owned());
         }
     }
 }

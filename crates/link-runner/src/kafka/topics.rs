@@ -69,9 +69,8 @@ impl Topics {
     }
 
     /// Kafka has refused this record alone for its size.
-    pub(super) fn is_too_large(&mut self, record: &KafkaRecord) -> Rejection {
+    pub(super) fn is_too_large(&mut self, record: &KafkaRecord) {
         self.too_large.insert(record.topic.clone(), (record.size(), Instant::now()));
-        too_large(&record.topic)
     }
 
     fn find(&mut self, client: &Client<impl ClientContext>, name: &str) -> KafkaResult<Known> {
