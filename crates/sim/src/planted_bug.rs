@@ -64,6 +64,10 @@ impl PlantedBug {
         matches!(self, Self::StandIn(_) | Self::Shipped(Weakness::PurgeBeforeCheckpoint))
     }
 
+    pub(crate) fn needs_link(self) -> bool {
+        self.place().0 == "link" || self == Self::Shipped(Weakness::SetAsideUnmarked)
+    }
+
     pub(crate) fn is_in_broker(self) -> bool {
         self.place().0 == "broker"
     }
