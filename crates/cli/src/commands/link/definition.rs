@@ -26,7 +26,7 @@ pub(super) struct DefinitionFlags {
     #[arg(long, value_name = "JQ")]
     each: Option<String>,
 
-    /// Send this in place of the payload, as in '{machine: $levels[1], celsius}'
+    /// Send this in place of the payload, as in '{topic: $topic, celsius}'
     #[arg(long, value_name = "JQ")]
     body: Option<String>,
 
