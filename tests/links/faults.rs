@@ -198,7 +198,9 @@ async fn progresses(cluster: &Cluster, link: &str, absent: Option<usize>) -> Res
     eventually("the link carries messages", SOON, || async {
         let (_, link) = api(asked, "GET", &path, "", &Value::Null).await?;
         let position = link["position"].as_u64();
-        ensure!(position > *first.get_or_init(|| position) && link["state"] == "running", "{link}");
+        // If the absent node has all good publishers, the link soon stands at a bad message.
+        let runs = link["state"] == "running" || absent.is_some();
+        ensure!(position > *first.get_or_init(|| position) && runs, "{link}");
         Ok((0..3).find(|node| link["node"] == Cluster::name(*node) && Some(*node) != absent))
     })
     .await

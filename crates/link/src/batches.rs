@@ -248,10 +248,14 @@ impl Batches {
         let end = Some(std::mem::take(&mut self.repeated))
             .filter(|end| *end > self.done_until())
             .unwrap_or(u64::MAX);
-        for (place, Pending { record, state, needs_own_batch }) in self.pending.iter().enumerate() {
-            if *state != State::Fresh || self.history.suspects.waits(record.position()) {
-                continue;
-            }
+        let suspects = &self.history.suspects;
+        let untried = self.pending.iter().enumerate().filter(|(_, pending)| {
+            pending.state == State::Fresh && !suspects.waits(pending.record.position())
+        });
+        // Behind a long run of bad records the newest are the likeliest witnesses. Only a target that can undo them keeps its order.
+        let looks_ahead = self.is_ordered && 2 * self.failed_alone >= suspects.patience();
+        let passed = if looks_ahead { untried.clone().count().saturating_sub(self.limit) } else { 0 };
+        for (place, Pending { record, needs_own_batch, .. }) in untried.skip(passed) {
             if self.sent.len() >= self.limit
                 || record.position() > end
                 || (*needs_own_batch && !self.sent.is_empty())

@@ -11,7 +11,7 @@ use crate::{Refusal, RefusalReason};
 
 /// Suspects in a row after which a link pauses, so that a broken target is not flooded.
 const FIRST_PATIENCE: usize = 8;
-/// The patience doubles with each pause, up to 256. An operator has to skip a longer run of bad messages.
+/// The patience doubles with each pause, up to 256. If no witness is among so many, an operator has to skip messages.
 const DOUBLINGS: u32 = 5;
 
 /// A target has not taken a message.

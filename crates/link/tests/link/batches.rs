@@ -132,6 +132,18 @@ fn a_long_run_of_bad_records_is_passed_after_some_attempts() {
 }
 
 #[test]
+fn a_target_with_transactions_finds_a_witness_at_the_end_of_the_window() {
+    for kind in [TellsEach, TellsNone] {
+        let mut trial = Trial::new(kind, Hint::Open);
+        assert_eq!(trial.attempt(1503, unless(|position| position <= 1500)), None, "{kind:?}");
+        assert!(
+            trial.written == [1501, 1502, 1503] && trial.set_aside.iter().copied().eq(1..=1500),
+            "{kind:?}"
+        );
+    }
+}
+
+#[test]
 fn the_last_record_waits_for_a_witness_or_an_operator() {
     for kind in KINDS {
         let mut trial = Trial::new(kind, Hint::Open);
