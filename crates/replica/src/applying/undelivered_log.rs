@@ -100,7 +100,12 @@ fn write(Missed { receiver, reason, count }: &Missed) {
         None => {}
     }
     let whose = if receiver.is_some() { "" } else { " for further receivers" };
-    let text = format!("messages{whose} were dropped: {}; to keep them, {}", reason.why(), reason.remedy());
+    let text = match (link, reason) {
+        (Some(name), Undelivered::Refused) => {
+            format!("messages were refused by a link's target; see quartet link refused {name}")
+        }
+        _ => format!("messages{whose} were dropped: {}; to keep them, {}", reason.why(), reason.remedy()),
+    };
     match reason.is_asked_for() {
         true => {
             tracing::info!(client_id, link, subscription, messages = count, reason = reason.name(), "{text}")
