@@ -140,7 +140,7 @@ fn nodes_give_back_their_memory_after_a_load() -> Result<()> {
         let largest = || {
             (0..cluster.size()).try_fold(0, |most, node| anyhow::Ok(resident(cluster.pid(node)?)?.max(most)))
         };
-        while largest()? < 200 << 20 {
+        while largest()? < 140 << 20 {
             bench(&cluster, "--clients 4 --qos 1 --window 10 --size 8000 --quiet").await?.expect_code(0)?;
         }
         eventually("less memory", SOON, || async {

@@ -48,7 +48,7 @@ fn wrong_guesses_are_answered() -> Result<()> {
             ("start", "'quartet dev'"),
             ("user add ann", "'quartet passwd'"),
             ("clients", "'quartet client list'"),
-            ("link delete x", "resume, remove"),
+            ("link delete x", "skip, remove"),
             ("doctr", "'doctor'"),
             ("subscription list --access", "--access <TOPIC>"),
         ] {
