@@ -13,6 +13,7 @@ import subprocess
 import sys
 import time
 
+import backlog
 import guide
 import image
 import operators
@@ -139,6 +140,8 @@ def last_words(directory):
 def one_node(story):
     story.step("one node, to try it")
     guide.follow("Try it", at="quartet")
+    story.step("a backlog larger than the pod's memory")
+    backlog.outgrow_memory()
     run("kubectl", "delete", "-k", "quartet/deploy/kubernetes/one-node")
     run("kubectl", "delete", "pvc", "--all")
 
