@@ -65,8 +65,12 @@ impl<'a> PostgresTarget<'a> {
     async fn insert(&mut self, rows: &Rows) -> Result<Option<Vec<(usize, Rejection)>>, Error> {
         let (begin, parameters) = (self.connection.beginning(), rows.parameters());
         let (client, is_careful) = (&self.connection.client, self.careful_batches > 0);
+        let several = rows.has_several_of_one_record();
         let (first, then) = match is_careful {
-            true => (statements::declare(&self.layout), statements::one_by_one(&self.tables, &self.layout)),
+            true => (
+                statements::declare(&self.layout, several),
+                statements::one_by_one(&self.tables, &self.layout, several),
+            ),
             false => (
                 statements::insert_all(&self.tables, &self.layout),
                 "SET CONSTRAINTS ALL IMMEDIATE".to_owned(),

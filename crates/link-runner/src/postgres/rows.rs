@@ -89,6 +89,10 @@ impl Rows {
         self.times.push(record.time());
     }
 
+    pub(super) fn has_several_of_one_record(&self) -> bool {
+        self.places.windows(2).any(|pair| pair[0] == pair[1])
+    }
+
     /// The arrays, in the order of [`ARRAYS`] and then of the fields.
     pub(super) fn parameters(&self) -> Vec<(&(dyn ToSql + Sync), Type)> {
         let standard: [(&(dyn ToSql + Sync), Type); 6] = [

@@ -70,8 +70,15 @@ pub(super) fn show(layout: &Layout) -> String {
     )
 }
 
-/// Gives a batch to [`one_by_one`], which can have no parameters. The cursor has the arrays of one record in each row.
-pub(super) fn declare(layout: &Layout) -> String {
+/// Gives a batch to [`one_by_one`], which can have no parameters. The cursor has one record in each row: as arrays if
+/// records have `several` rows, which costs twice as much.
+pub(super) fn declare(layout: &Layout, several: bool) -> String {
+    if !several {
+        return format!(
+            "DECLARE quartet_batch SCROLL CURSOR FOR SELECT * FROM {}",
+            batch(layout.fields.len())
+        );
+    }
     let columns = list(
         arrays(layout.fields.len()).map(|(name, _)| format!("array_agg({name} ORDER BY nth) AS {name}")),
     );
@@ -83,9 +90,16 @@ pub(super) fn declare(layout: &Layout) -> String {
 
 /// Writes each record on its own, in the server: that takes one round trip, and puts no error into the server's log. Records that have
 /// failed before a success are tried once more. It returns place, code, constraint and message of those that fail.
-pub(super) fn one_by_one(tables: &Tables<'_>, layout: &Layout) -> String {
-    let insert =
-        insert(tables, layout, &unnested(layout.fields.len(), |_, name, _| format!("quartet_record.{name}")));
+pub(super) fn one_by_one(tables: &Tables<'_>, layout: &Layout, several: bool) -> String {
+    let (source, place) = match several {
+        true => (unnested(layout.fields.len(), |_, name, _| format!("quartet_record.{name}")), "place[1]"),
+        false => {
+            let values =
+                list(arrays(layout.fields.len()).map(|(name, _)| format!("quartet_record.{name} AS {name}")));
+            (format!("(SELECT {values}, 1 AS nth) AS batch"), "place")
+        }
+    };
+    let insert = insert(tables, layout, &source);
     let classes = list(OF_THE_SERVER.map(literal));
     let block = format!(
         "#variable_conflict use_column
@@ -113,7 +127,7 @@ pub(super) fn one_by_one(tables: &Tables<'_>, layout: &Layout) -> String {
                 EXCEPTION WHEN OTHERS OR assert_failure THEN
                     IF left(SQLSTATE, 2) IN ({classes}) THEN RAISE; END IF;
                     GET STACKED DIAGNOSTICS quartet_constraint = CONSTRAINT_NAME;
-                    quartet_faults[quartet_nth] := ARRAY[quartet_record.place[1]::text, SQLSTATE, quartet_constraint, left(SQLERRM, 500)]::text;
+                    quartet_faults[quartet_nth] := ARRAY[quartet_record.{place}::text, SQLSTATE, quartet_constraint, left(SQLERRM, 500)]::text;
                     IF NOT quartet_is_again THEN quartet_again := quartet_again || quartet_nth; END IF;
                 END;
             END LOOP;

@@ -51,12 +51,14 @@ pub struct Expression {
     variables: Vec<Variable>,
     /// If not, it also works on payloads that are not text.
     reads_input: bool,
+    /// If it is a path such as `.a.b`. Following it costs a fifth of a run.
+    keys: Option<Arc<[String]>>,
 }
 
 impl Expression {
     pub(crate) fn parse(source: &str) -> Result<Self, String> {
         let term = syntax(source)?;
-        let reads_input = reads_input(&term);
+        let (reads_input, keys) = (reads_input(&term), keys(source));
         let named: Vec<_> = VARIABLES.into_iter().filter(|(name, _)| source.contains(name)).collect();
         let natives: Vec<_> = natives().collect();
         let rewriter =
@@ -93,6 +95,7 @@ impl Expression {
             filter: filter.into(),
             variables: named.into_iter().map(|(_, read)| read).collect(),
             reads_input,
+            keys,
         })
     }
 
@@ -100,6 +103,9 @@ impl Expression {
     fn results(&self, part: &Part<'_>, most: usize) -> Result<Vec<Val>, String> {
         let variables = self.variables.iter().map(|read| read(part)).collect::<Result<Vec<_>, _>>()?;
         let input = if self.reads_input { part.input()? } else { Val::Null };
+        if let Some(found) = self.keys.as_ref().and_then(|keys| scalar_at(&input, keys)) {
+            return Ok(vec![found.clone()]);
+        }
         let run = || {
             let meter = Meter::new(&self.filter.lut);
             let results = self.filter.id.run((Ctx::<Metered>::new(&meter, Vars::new(variables)), input));
@@ -195,6 +201,25 @@ fn too_long() -> String {
     format!(
         "a jq expression has at most {LONGEST} bytes, {MOST_SYMBOLS} symbols and {DEEPEST} levels of brackets"
     )
+}
+
+fn keys(source: &str) -> Option<Arc<[String]>> {
+    let is_key = |key: &&str| {
+        key.starts_with(char::is_alphabetic)
+            && key.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
+    };
+    source.strip_prefix('.')?.split('.').map(|key| Some(key).filter(is_key).map(str::to_owned)).collect()
+}
+
+/// `None` leaves the answer to jq: its errors, and the values that have to be weighed.
+fn scalar_at<'a>(input: &'a Val, keys: &[String]) -> Option<&'a Val> {
+    let found = keys.iter().try_fold(input, |value, key| match value {
+        Val::Obj(fields) => fields.get(&text(key)),
+        _ => None,
+    });
+    found.filter(|value| {
+        matches!(value, Val::TStr(_) | Val::Bool(_) | Val::Num(Num::Int(_) | Num::Float(_) | Num::Dec(_)))
+    })
 }
 
 /// `false` only where that is plain: variables and constants, with operators between them.

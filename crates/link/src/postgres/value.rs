@@ -102,6 +102,12 @@ impl ColumnType {
         let number = || Decimal::parse(&text);
         let precision = if self.modifier < 0 { MICROSECONDS } else { self.modifier.into() };
         match name {
+            // The commonest bad value. The database would say the same, and the batch would have to be written row by row.
+            "smallint" | "integer" | "bigint" | "numeric" | "real" | "double precision"
+                if is_no_number(&text) =>
+            {
+                Err(format!("invalid input syntax for type {name}: \"{}\"", crate::one_line(&text)))
+            }
             "smallint" | "integer" | "bigint" => match number() {
                 Some(number) if number.places() > 0 => changed("rounded"),
                 number => {
@@ -185,6 +191,12 @@ fn instant(number: &Decimal) -> Option<String> {
 }
 
 /// `20260301`.
+fn is_no_number(text: &str) -> bool {
+    let word = text.trim().trim_start_matches(['+', '-']);
+    !text.contains(|symbol: char| symbol.is_ascii_digit())
+        && !["nan", "inf", "infinity"].iter().any(|special| word.eq_ignore_ascii_case(special))
+}
+
 fn is_compact_date(text: &str) -> bool {
     text.len() == 8 && text.bytes().all(|digit| digit.is_ascii_digit()) && ("1970".."2100").contains(&text)
 }

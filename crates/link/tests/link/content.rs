@@ -92,6 +92,23 @@ fn a_condition_on_the_topic_takes_any_payload() {
 }
 
 #[test]
+fn a_plain_path_gives_what_jq_gives() {
+    let payloads = [
+        r#"{"a":{"b":1.50}}"#,
+        r#"{"a":{"b":"x"}}"#,
+        r#"{"a":{"b":nan}}"#,
+        r#"{"a":{"b":[1]}}"#,
+        r#"{"a":{}}"#,
+        r#"{"a":7}"#,
+        "[]",
+        "text",
+    ];
+    for payload in payloads {
+        assert_eq!(body(".a.b", payload), body("(.a.b)", payload), "{payload}");
+    }
+}
+
+#[test]
 fn the_meter_changes_no_result() {
     let payload = r#"{"a": [3, 1, [2]], "b": {"c": "x-y"}, "n": 1.5}"#;
     for (expression, result) in [

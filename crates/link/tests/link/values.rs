@@ -17,7 +17,8 @@ fn values_that_fit_are_sent() {
         ("bigint", -1, "21.0", "21"),
         ("integer", -1, "-1.5e3", "-1500"),
         ("integer", -1, "-0.0", "0"),
-        ("integer", -1, r#""warm""#, "warm"),
+        ("integer", -1, r#""0x1F""#, "0x1F"),
+        ("real", -1, r#"" -Infinity""#, " -Infinity"),
         ("numeric", CENTS, "21.500", "21.500"),
         ("numeric", -1, "1.000000000000000000001", "1.000000000000000000001"),
         ("real", -1, "21.7", "21.7"),
@@ -45,6 +46,7 @@ fn values_that_fit_are_sent() {
 fn values_that_would_change_are_refused() {
     for (name, modifier, json) in [
         ("integer", -1, "21.5"),
+        ("integer", -1, r#""warm""#),
         ("numeric", CENTS, "21.567"),
         ("numeric[]", CENTS, "[1, 1e-3]"),
         ("money", -1, "0.001"),
