@@ -23,6 +23,9 @@ use crate::clients::mailbox::MailboxItem;
 /// Fewer acknowledgements wait for this node's next command, which saves an entry. More are needed to open the window.
 const URGENT_ACKS: usize = 64;
 
+/// Most messages of one read from disk: the largest batch, since each costs the target a commit. The replica also bounds their bytes.
+const READ: usize = 4096;
+
 /// A link that this node has taken. Dropping it frees the link.
 pub(crate) struct TakenLink {
     context: Arc<ClientContext>,
@@ -51,7 +54,7 @@ impl TakenLink {
     /// Reads the next messages that are on disk only: one bounded read at a time, so that a long backlog leaves the disk to others too.
     async fn read_stored(&mut self) -> Result<(), LinkLost> {
         let items = &mut self.connection.items;
-        let found = self.reading.get_or_insert_with(|| fetching::start(&self.context, items)).await;
+        let found = self.reading.get_or_insert_with(|| fetching::start(&self.context, items, READ)).await;
         self.reading = None;
         let mut found = found.map_err(|_| LinkLost)?.into_iter();
         for item in items {
@@ -95,7 +98,7 @@ impl LinkSession for TakenLink {
                 self.read_stored().await?;
             }
             let ready = std::iter::from_fn(|| self.connection.items.pop_front_if(|item| !is_stored(item)));
-            ready
+            let events = ready
                 .map(|item| match item {
                     // A message is gone only if a later runner has acknowledged it.
                     MailboxItem::Packet { packet: ServerPacket::Linked(delivery), message } => {
@@ -106,7 +109,12 @@ impl LinkSession for TakenLink {
                         Err(LinkLost)
                     }
                 })
-                .collect()
+                .collect();
+            // The next ones are read while the target takes these.
+            if self.reading.is_none() && !self.connection.items.is_empty() {
+                self.reading = Some(fetching::start(&self.context, &self.connection.items, READ));
+            }
+            events
         })
     }
 

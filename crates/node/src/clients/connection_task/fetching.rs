@@ -14,7 +14,7 @@ use super::Task;
 use crate::clients::context::ClientContext;
 use crate::clients::mailbox::MailboxItem;
 
-/// The most messages that are read at once for one receiver: they wait in memory. The replica also bounds their bytes.
+/// The most messages that are read at once for one client: they wait in memory. The replica also bounds their bytes.
 const MESSAGES: usize = 1024;
 
 /// The same above the memory mark, where many clients may come back for their queues at once.
@@ -31,9 +31,9 @@ pub(super) async fn wait(fetching: &mut Option<Fetching>) -> Option<Vec<Option<A
     }
 }
 
-/// Starts to read the messages of the first stored items.
-pub(crate) fn start(context: &ClientContext, items: &VecDeque<MailboxItem>) -> Fetching {
-    let most = if context.memory.refuses_connects() { MESSAGES_ABOVE_MARK } else { MESSAGES };
+/// Starts to read the messages of the first `most` stored items.
+pub(crate) fn start(context: &ClientContext, items: &VecDeque<MailboxItem>, most: usize) -> Fetching {
+    let most = if context.memory.refuses_connects() { MESSAGES_ABOVE_MARK } else { most };
     let (handles, replica) = (stored(items, most), context.replica.clone());
     tokio::task::spawn_blocking(move || replica.read_messages(&handles))
 }
@@ -42,7 +42,7 @@ impl Task {
     /// Whether the next item has to wait for its message. Starts the read if necessary.
     pub(super) fn fetch(&mut self) -> bool {
         if self.fetching.is_none() && matches!(self.items.front(), Some(MailboxItem::Stored { .. })) {
-            self.fetching = Some(start(&self.context, &self.items));
+            self.fetching = Some(start(&self.context, &self.items, MESSAGES));
         }
         self.fetching.is_some()
     }
