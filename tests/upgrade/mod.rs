@@ -68,8 +68,8 @@ const FORGETFUL: &str = "[storage]\ncheckpoint_after = \"64 KiB\"\nlog_kept = \"
 /// Waits until the leader's log lacks what a node does that has just stopped; under load.
 async fn forgotten(cluster: &Cluster) -> Result<()> {
     let leader = cluster.leader().await?;
-    // From 0.4.0 on, a leader keeps its log for a follower until that has been silent for two seconds.
-    tokio::time::sleep(Duration::from_secs(2)).await;
+    // From 0.4.0 on, a leader keeps its log for a follower until that is silent for 2 s, and its last snapshot is 5 s old.
+    tokio::time::sleep(Duration::from_secs(5)).await;
     let mut passed = cluster.status_number(leader, "applied").await? as f64;
     // The log is purged after each checkpoint, so the first one's is when the second is there.
     for _ in 0..2 {
