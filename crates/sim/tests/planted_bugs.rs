@@ -7,11 +7,18 @@ use quartet_sim::{PlantedBug, SimulationRun};
 /// Most seeds for a bug: several times as many as the rarest took. It needs rare events close together, such as a crash between two syncs.
 const SEEDS: u64 = 30_000;
 
+/// The seed in `MODEL.md`. It is tried first, which saves minutes until a change makes it draw another run.
+fn known_seed(planted: PlantedBug) -> Option<u64> {
+    let (_, row) = include_str!("../MODEL.md").split_once(&format!("| {planted} | "))?;
+    row.split(' ').next()?.parse().ok()
+}
+
 #[test]
 fn every_planted_bug_is_found() {
     let mut missed = Vec::new();
     for planted in PlantedBug::all() {
-        match (1..=SEEDS).find(|seed| SimulationRun::new(*seed).with_bug(planted).run().finding.is_some()) {
+        let mut seeds = known_seed(planted).into_iter().chain(1..=SEEDS);
+        match seeds.find(|seed| SimulationRun::new(*seed).with_bug(planted).run().finding.is_some()) {
             Some(seed) => eprintln!("{planted} was found by seed {seed}"),
             None => missed.push(planted),
         }
