@@ -33,6 +33,8 @@ const DELIVERY_TIMEOUT: Duration = Duration::from_secs(20);
 const POLL: Duration = Duration::from_millis(1);
 /// After each such time it also asks whether the transaction has failed.
 const LOOK_INTERVAL: Duration = Duration::from_millis(20);
+/// Kafka completes a transaction some milliseconds after its commit. A client that begins the next one earlier waits for 20 ms.
+const COMPLETION: Duration = Duration::from_millis(4);
 /// One try to reach a broker. A wrong port or password ends the attempt after it.
 const FIRST_CONTACT: Duration = Duration::from_secs(1);
 
@@ -67,6 +69,7 @@ pub(super) struct Producer {
     group: ConsumerGroupMetadata,
     topics: Topics,
     is_open: bool,
+    committed_at: Instant,
     /// As it is stored.
     pub(super) position: u64,
 }
@@ -121,6 +124,7 @@ impl Producer {
             group,
             topics: Topics::default(),
             is_open: false,
+            committed_at: Instant::now(),
             position: 0,
         };
         started.position = started.take_over()?;
@@ -188,6 +192,7 @@ impl Producer {
     /// Waits until Kafka has all of them.
     fn send(&mut self, records: &[&KafkaRecord]) -> KafkaResult<()> {
         if !std::mem::replace(&mut self.is_open, true) {
+            std::thread::sleep(COMPLETION.saturating_sub(self.committed_at.elapsed()));
             self.producer.begin_transaction()?;
         }
         let sent = records.iter().try_for_each(|record| {
@@ -260,7 +265,9 @@ impl Producer {
             self.producer.poll(POLL);
         }
         (self.is_open, self.position) = (false, position);
-        self.producer.commit_transaction(CALL_TIMEOUT).map_err(|error| self.failed("committing", &error))
+        self.producer.commit_transaction(CALL_TIMEOUT).map_err(|error| self.failed("committing", &error))?;
+        self.committed_at = Instant::now();
+        Ok(())
     }
 }
 
