@@ -16,7 +16,7 @@ const LARGEST_BATCH: u16 = 4096;
 /// The default for HTTP: web frameworks limit a request, some to 100 kB.
 const HTTP_BATCH: u16 = 100;
 /// Its commits are cheap, and the acknowledgements of a larger batch delay clients.
-const POSTGRESQL_BATCH: u16 = 512;
+const POSTGRESQL_BATCH: u16 = 1024;
 /// A batch is one log entry, which delays clients.
 const LOCAL_BATCH: u16 = 256;
 

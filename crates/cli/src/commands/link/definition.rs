@@ -34,7 +34,7 @@ pub(super) struct DefinitionFlags {
     #[arg(long, value_name = "TEMPLATE")]
     topic: Option<String>,
 
-    /// Most messages in one transaction or request; by default 4096, for PostgreSQL 512, for HTTP 100
+    /// Most messages in one transaction or request; by default 4096, for PostgreSQL 1024, for HTTP 100
     #[arg(long, value_name = "COUNT")]
     batch: Option<u16>,
 
