@@ -48,7 +48,8 @@ def report(what):
     if found != "1Gi 0":
         raise SystemExit(f"{what}: the pod's limit and its restarts are `{found}`")
     metrics = run("kubectl", "get", "--raw", "/api/v1/namespaces/default/pods/quartet-0:9884/proxy/metrics").splitlines()
-    used, mark = (next(float(line.split()[1]) for line in metrics if line.startswith(f"quartet_memory_{name}_bytes ")) for name in ("used", "mark"))
+    values = dict(line.rsplit(" ", 1) for line in metrics if line.startswith("quartet_memory_"))
+    used, mark = float(values["quartet_memory_used_bytes"]), float(values["quartet_memory_mark_bytes"])
     if not used < mark < 1 << 30:
         raise SystemExit(f"{what}: the node uses {used} bytes, and its memory mark is {mark}")
     print(f"{what}: {used / 1e6:.0f} MB of memory", flush=True)
