@@ -47,6 +47,8 @@ function client (clientId) {
     if (connects > 1 && !connack.sessionPresent) say(`fail: ${clientId}: its session is gone`)
   })
   made.on('close', () => lost.push(clientId))
+  // It would send a PUBREC of the lost connection first, and so get that message ahead of earlier ones (docs/clients.md).
+  made.on('reconnect', () => { made.queue = made.queue.filter(({ packet }) => packet.cmd !== 'pubrec') })
   made.on('error', (error) => say(`note: ${clientId}: ${error.message}`))
   return made
 }
