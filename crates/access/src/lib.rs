@@ -29,7 +29,7 @@
 //! # fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! let list = AccessList::parse_typed("allow everyone publish presses/%u/#\nallow user ann receive presses/#\n")
 //!     .map_err(|problems| problems[0].to_string())?;
-//! let ann = Subject { user: "ann", client_id: "desk" };
+//! let ann = Subject::new("ann", "desk");
 //! assert!(list.decide(ann, Action::Publish, &Topic::try_from("presses/ann/state")?).allowed);
 //! let other = list.decide(ann, Action::Publish, &Topic::try_from("presses/bob/state")?);
 //! assert!(!other.allowed && other.rule.is_none());

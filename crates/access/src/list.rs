@@ -41,6 +41,10 @@ pub(crate) struct Compiled {
     /// For each user its own rules and those of its groups.
     users: SortedNames<Box<[NodeIndex]>>,
     clients: SortedNames<NodeIndex>,
+    /// The rules of each group, for users that are in it by the cluster.
+    groups: SortedNames<NodeIndex>,
+    /// The groups of rules that have no `group` line.
+    undeclared: Vec<String>,
 }
 
 impl AccessList {
@@ -130,6 +134,19 @@ impl AccessList {
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
+    }
+
+    /// Whether a rule is for a group, so that the groups of a [`Subject`] matter.
+    #[must_use]
+    pub fn has_groups(&self) -> bool {
+        self.0.as_deref().is_some_and(|list| !list.groups.is_empty())
+    }
+
+    /// The groups that rules name without a `group` line. Their members come from the cluster's users alone. Releases before 0.4.0 refuse
+    /// such a list.
+    #[must_use]
+    pub fn undeclared_groups(&self) -> &[String] {
+        self.0.as_deref().map_or(&[], |list| &list.undeclared)
     }
 
     /// The text of a line, without the spaces around it.
@@ -244,7 +261,10 @@ impl Compiled {
             roots.dedup();
             (name, roots.into_boxed_slice())
         });
+        let undeclared = groups.keys().filter(|group| !parsed.groups.contains_key(**group));
         Self {
+            undeclared: undeclared.map(|group| String::from(*group)).collect(),
+            groups: sorted(groups),
             text: text.into(),
             format: parsed.format,
             default_allows: parsed.default_allows,
@@ -270,7 +290,8 @@ impl Compiled {
         let everyone = (!refused).then_some(self.everyone);
         let client = find(&self.clients, subject.client_id);
         let own = own.map(|roots| roots.iter()).into_iter().flatten();
-        own.copied().chain(anonymous).chain(client.copied()).chain(everyone)
+        let groups = subject.groups.iter().filter_map(|group| find(&self.groups, group));
+        own.chain(groups).copied().chain(anonymous).chain(client.copied()).chain(everyone)
     }
 
     pub(crate) fn verdict<L: Levels + ?Sized>(

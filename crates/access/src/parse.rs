@@ -47,7 +47,6 @@ pub(crate) fn parse(text: &str) -> Result<Parsed, Vec<Problem>> {
         groups: BTreeMap::new(),
         problems,
         user: None,
-        groups_used: Vec::new(),
     };
     for (text, number) in text.split('\n').zip(1..) {
         let Some(number) = LineNumber::new(number) else { continue };
@@ -87,8 +86,6 @@ pub(crate) struct ListParser {
     problems: Problems,
     /// Mosquitto's format: the user of the following `topic` lines; `None`: anonymous clients.
     user: Option<String>,
-    /// Quartet's format: groups that rules refer to, and where.
-    groups_used: Vec<(String, LineNumber, u32)>,
 }
 
 /// The column and description of a problem.
@@ -133,13 +130,6 @@ impl ListParser {
     }
 
     fn end(mut self) -> Result<Parsed, Vec<Problem>> {
-        for (group, line, column) in core::mem::take(&mut self.groups_used) {
-            if !self.groups.contains_key(&group) {
-                let group = line::shown(&group);
-                let said = format!("group {group} has no members: write `group {group} NAME…`");
-                self.problems.add(line, column, said);
-            }
-        }
         if self.rules.is_empty() && self.default_allows.is_none() {
             let said = "the list says nothing: to deny everything, write `default deny`";
             self.problems.add(LineNumber::FIRST, 1, said.into());

@@ -1,15 +1,31 @@
 //! The client that an access list is asked about.
 
-/// A client: its authenticated user name and its client id.
+use alloc::boxed::Box;
+
+/// A client: its authenticated user name, its client id, and the groups of its user.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Subject<'a> {
     /// The user name; empty for an anonymous client.
     pub user: &'a str,
     /// The client id of its session.
     pub client_id: &'a str,
+    /// The groups that the cluster has for its user. Those that the list itself gives it count too.
+    pub groups: &'a [Box<str>],
 }
 
 impl<'a> Subject<'a> {
+    /// A client whose user has no groups of the cluster.
+    #[must_use]
+    pub fn new(user: &'a str, client_id: &'a str) -> Self {
+        Self { user, client_id, groups: &[] }
+    }
+
+    /// The same client with these groups.
+    #[must_use]
+    pub fn in_groups(self, groups: &'a [Box<str>]) -> Self {
+        Self { groups, ..self }
+    }
+
     /// The level that `%u` stands for, if any.
     pub(crate) fn user_level(self) -> Option<&'a [u8]> {
         level(self.user)

@@ -128,7 +128,7 @@ mod tests {
         assert_eq!(problems.len(), 1, "{problems:?}");
         let list = AccessList::parse_typed(&text.replace("topic a b\n", "")).expect("a list");
         assert_eq!(list.line(LineNumber::new(2).expect("a line")), Some("topic\treadwrite presses/#"));
-        let ann = Subject { user: "ann", client_id: "desk" };
+        let ann = Subject::new("ann", "desk");
         let may = |topic: &str| {
             list.decide(ann, Action::Publish, &Topic::try_from(topic).expect("a topic")).allowed
         };

@@ -222,7 +222,7 @@ proptest! {
         let has_slash = user.contains('/') || client_id.contains('/');
         let substitution = if has_slash { Substitution::WholeLevels } else { substitution };
         let list = list.with(substitution).unwrap_or(list);
-        let subject = Subject { user, client_id };
+        let subject = Subject::new(user, client_id);
         let topics = topics();
         let mut receivable = Vec::new();
         for topic in &topics {

@@ -37,7 +37,7 @@ proptest! {
         let text: String = patterns.iter().map(|(access, filter)| format!("pattern {access} {filter}\n")).collect();
         let named = AccessList::parse(&text).expect("a list");
         let plain = AccessList::parse(&text.replace("%u", user).replace("%c", client_id)).expect("a list");
-        let subject = Subject { user, client_id };
+        let subject = Subject::new(user, client_id);
         for topic in topics.iter().filter_map(|levels| Topic::try_from(levels.join("/").as_str()).ok()) {
             for action in [Action::Publish, Action::Receive] {
                 prop_assert_eq!(named.decide(subject, action, &topic), plain.decide(subject, action, &topic), "{} {}", action, topic);
@@ -60,7 +60,7 @@ fn earlier_releases_take_only_whole_levels_for_names() {
         ("ann", "whole/ann/x", true, true),
         ("a/b", "whole/a/b/x", true, false),
     ] {
-        let (subject, topic) = (Subject { user, client_id: "c" }, Topic::try_from(topic).expect("a topic"));
+        let (subject, topic) = (Subject::new(user, "c"), Topic::try_from(topic).expect("a topic"));
         let allows = |list: &AccessList| list.decide(subject, Action::Publish, &topic).allowed;
         assert_eq!((allows(&list), allows(&earlier)), (now, before), "{topic}");
     }
@@ -75,7 +75,7 @@ fn earlier_releases_take_only_whole_levels_for_names() {
 fn the_longest_name_in_the_longest_pattern_matches_nothing() {
     let list = AccessList::parse(&format!("pattern read {}\n", "%c".repeat(32_000))).expect("a list");
     let client_id = "c".repeat(65_535);
-    let subject = Subject { user: "", client_id: &client_id };
+    let subject = Subject::new("", &client_id);
     assert!(!list.decide(subject, Action::Receive, &Topic::try_from(&*client_id).expect("a topic")).allowed);
     for filter in ["+", "#", "$share/g/+"] {
         assert!(!list.decide_filter(subject, &TopicFilter::try_from(filter).expect("a filter")).allowed);

@@ -38,7 +38,7 @@ fn answer(list: &AccessList, question: &str) -> String {
     let mut words = question.splitn(4, ' ');
     let mut word = || words.next().unwrap_or_else(|| panic!("four words: {question}"));
     let (user, client_id, action, topic) = (word(), word(), word(), word());
-    let subject = Subject { user: if user == "-" { "" } else { user }, client_id };
+    let subject = Subject::new(if user == "-" { "" } else { user }, client_id);
     let decision = match action {
         "subscribe" => list.decide_filter(subject, &TopicFilter::try_from(topic).expect("a filter")),
         "publish" => list.decide(subject, Action::Publish, &Topic::try_from(topic).expect("a topic")),

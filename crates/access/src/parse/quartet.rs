@@ -3,7 +3,7 @@
 //! ```text
 //!   # a comment
 //!   default deny                                     decides where no rule matches; deny if left out
-//!   group operators ann bob "Mr. X"                  several lines of one group add up
+//!   group operators ann bob "Mr. X"                  several lines of one group add up; users of the cluster have their own
 //!   allow everyone         publish presses/%c/#
 //!   allow group operators  all     presses/#
 //!   deny  user bob         publish presses/+/command
@@ -72,7 +72,7 @@ impl ListParser {
     }
 
     fn rule(&mut self, rank: Rank, mut words: Tokens<'_>, line: LineNumber) -> Result<Rule, LineFault> {
-        let subject = self.subject(&mut words, line)?;
+        let subject = subject(&mut words)?;
         let column = words.column();
         let (publish, receive) = match words.bare().map(|word| word.text) {
             Some("publish") => (true, false),
@@ -107,23 +107,18 @@ impl ListParser {
         }
         Ok(Rule { line, rank, subject, publish, receive, filter, substitutes: true })
     }
+}
 
-    fn subject(&mut self, words: &mut Tokens<'_>, line: LineNumber) -> Result<RuleSubject, LineFault> {
-        let column = words.column();
-        match words.bare().map(|word| word.text) {
-            Some("everyone") => Ok(RuleSubject::Everyone),
-            Some("anonymous") => Ok(RuleSubject::Anonymous),
-            Some("user") => Ok(RuleSubject::User(name(words, "user NAME")?)),
-            Some("client") => Ok(RuleSubject::Client(name(words, "client ID")?)),
-            Some("group") => {
-                let column = words.column();
-                let group = name(words, "group NAME")?;
-                self.groups_used.push((group.clone(), line, column));
-                Ok(RuleSubject::Group(group))
-            }
-            Some(other) => Err((column, format!("unknown word {}: say for whom: {WHOM}", shown(other)))),
-            None => Err((column, format!("say for whom: {WHOM}"))),
-        }
+fn subject(words: &mut Tokens<'_>) -> Result<RuleSubject, LineFault> {
+    let column = words.column();
+    match words.bare().map(|word| word.text) {
+        Some("everyone") => Ok(RuleSubject::Everyone),
+        Some("anonymous") => Ok(RuleSubject::Anonymous),
+        Some("user") => Ok(RuleSubject::User(name(words, "user NAME")?)),
+        Some("client") => Ok(RuleSubject::Client(name(words, "client ID")?)),
+        Some("group") => Ok(RuleSubject::Group(name(words, "group NAME")?)),
+        Some(other) => Err((column, format!("unknown word {}: say for whom: {WHOM}", shown(other)))),
+        None => Err((column, format!("say for whom: {WHOM}"))),
     }
 }
 
