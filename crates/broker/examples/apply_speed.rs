@@ -125,6 +125,7 @@ impl Driver {
             will: None,
             address: None,
             maximum_packet_size: None,
+            login: Default::default(),
         };
         self.entry([ConnectionCommand::Connect(connect)], true);
         let slot = self.effects.iter().find_map(|effect| match effect {

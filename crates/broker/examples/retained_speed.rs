@@ -124,6 +124,7 @@ fn main() -> std::io::Result<()> {
         will: None,
         address: None,
         maximum_packet_size: None,
+        login: Default::default(),
     })));
     // Sites with a thousand devices of ten values each.
     let began = Instant::now();

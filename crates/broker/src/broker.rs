@@ -26,7 +26,7 @@ use crate::weaknesses::Weaknesses;
 use crate::{
     Admission, Boot, CloseReason, ClusterCommand, Command, CommandNumber, ConnectionCommand, ConnectionId,
     DigestVerdict, Effects, EventCounters, GroupId, LogIndex, MessageHandle, NodeId, Origin, QueueRules,
-    RetainedMessage, Room, SessionSlot, Settings, Statistics, Timestamp,
+    Registry, RetainedMessage, Room, SessionSlot, Settings, Statistics, Timestamp,
 };
 
 /// Every session, subscription and open handshake of the cluster.
@@ -65,6 +65,7 @@ pub struct Broker {
     /// Whether they still have to be written to their row.
     pub(crate) queue_rules_changed: bool,
     pub(crate) publish_keys: PublishKeys,
+    pub(crate) registry: Registry,
     /// The sessions of links by name; derived from the sessions.
     pub(crate) links: BTreeMap<Utf8String, SessionSlot>,
     /// Derived from the sessions' filters.
@@ -110,6 +111,7 @@ impl Broker {
             queue_rules: QueueRules::default(),
             queue_rules_changed: false,
             publish_keys: PublishKeys::default(),
+            registry: Registry::default(),
             links: BTreeMap::new(),
             subscriptions: Subscriptions::new(seed),
             faults: Faults::default(),
@@ -134,7 +136,11 @@ impl Broker {
 
     /// Applies one command and appends its effects, in order.
     pub fn apply(&mut self, command: impl Into<Command>, effects: &mut Effects) {
-        match command.into() {
+        let command = command.into();
+        if let Some(connection) = command.connection() {
+            self.judge_sender(connection, effects);
+        }
+        match command {
             Command::Connection(command) => match command {
                 ConnectionCommand::Connect(connect) => connect.apply(self, effects),
                 ConnectionCommand::Disconnect(disconnect) => disconnect.apply(self, effects),
@@ -165,6 +171,7 @@ impl Broker {
                 ClusterCommand::Refill(refill) => refill.apply(self, effects),
                 ClusterCommand::ReportRoom(report_room) => report_room.apply(self),
                 ClusterCommand::SetQueueRule(set_queue_rule) => set_queue_rule.apply(self),
+                ClusterCommand::ChangeRegistry(change_registry) => change_registry.apply(self, effects),
             },
         }
     }
@@ -243,11 +250,12 @@ impl Broker {
             || self.groups.first_abandoned().is_some()
             || !self.system.due.is_empty()
             || self.recheck_from.is_some()
+            || self.registry.head.sweep.is_some()
             || length(self.ends.len()) > u64::from(self.settings.remembered_ends)
             || self.next_deadline().is_some_and(|at| at <= self.time)
     }
 
-    /// When the next session or message expires, or the next delayed will or return of shared messages is due.
+    /// When the next session, message, user or ban expires, or the next delayed will or return of shared messages is due.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Timestamp> {
         let sessions = [
@@ -256,7 +264,11 @@ impl Broker {
             self.next_return(),
         ];
         let sessions = sessions.into_iter().flatten().map(|(at, _)| at);
-        sessions.chain(self.retained.first_deadline()).chain(self.next_expiry()).min()
+        sessions
+            .chain(self.retained.first_deadline())
+            .chain(self.next_expiry())
+            .chain(self.registry.next_deadline())
+            .min()
     }
 
     /// Replicated time.
@@ -275,6 +287,12 @@ impl Broker {
     #[must_use]
     pub fn retained(&self, topic: &Topic) -> Option<&RetainedMessage> {
         self.retained.get(topic).filter(|retained| !retained.expired(self.time))
+    }
+
+    /// Users, bans, tokens and the audit trail.
+    #[must_use]
+    pub fn registry(&self) -> &Registry {
+        &self.registry
     }
 
     /// The settings in force.
@@ -318,6 +336,7 @@ impl Broker {
         let (groups, access) = (self.groups.digest(), self.access.element(self.access_text));
         self.seal(self.sessions.digest(), self.ends.digest(), self.retained.digest(), groups, access)
             ^ self.publish_keys.digest()
+            ^ self.registry.digest()
     }
 
     /// The same computed from scratch. If it differs from [`digest`](Self::digest), the incremental update has a bug.
@@ -330,6 +349,7 @@ impl Broker {
         let access = self.access.element(text_digest(self.access.list.text()));
         self.seal(sessions, self.ends.recompute_digest(), retained, self.groups.recompute_digest(), access)
             ^ self.publish_keys.recompute_digest()
+            ^ self.registry.recompute_digest()
     }
 
     /// The stored messages that this state refers to, ascending, without those of backlogs.
@@ -467,6 +487,7 @@ impl PartialEq for Broker {
             && self.room == other.room
             && self.queue_rules == other.queue_rules
             && self.publish_keys.iter().eq(other.publish_keys.iter())
+            && self.registry == other.registry
             && self.weaknesses == other.weaknesses
             && self.groups.next() == other.groups.next()
             && self.groups.iter().eq(other.groups.iter())

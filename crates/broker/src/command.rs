@@ -19,10 +19,10 @@ use alloc::borrow::Cow;
 use quartet_packet::ReasonCode;
 
 use crate::{
-    AckKind, Acknowledge, AdvanceTime, ChangeLink, Configure, Connect, ConnectionId, DOUBTS_SINCE,
-    Disconnect, EndSession, LoadAccess, NodeDown, NodeUp, Publish, PublishOnce, PublishSystem, Refill, Relay,
-    RemoveRetained, ReportDisk, ReportNode, ReportRefusal, ReportRoom, SetQueueRule, Subscribe, TakeLink,
-    Unsubscribe, Upgrade, VoteDigest,
+    AckKind, Acknowledge, AdvanceTime, ChangeLink, ChangeRegistry, Configure, Connect, ConnectionId,
+    DOUBTS_SINCE, Disconnect, EndSession, LoadAccess, Login, NodeDown, NodeUp, Publish, PublishOnce,
+    PublishSystem, Refill, Relay, RemoveRetained, ReportDisk, ReportNode, ReportRefusal, ReportRoom,
+    SetQueueRule, Subscribe, TakeLink, Unsubscribe, Upgrade, VoteDigest,
 };
 
 /// The first behaviour with [`EndSession`] and [`RemoveRetained`]. Before it they are not proposed and have no effect.
@@ -97,6 +97,8 @@ pub enum ClusterCommand {
     ReportRoom(ReportRoom),
     /// An operator sets limits for the queues of one user, session or link.
     SetQueueRule(SetQueueRule),
+    /// An operator changes users, bans or tokens, or adds to the audit trail.
+    ChangeRegistry(ChangeRegistry),
 }
 
 impl ConnectionCommand {
@@ -121,8 +123,14 @@ impl ConnectionCommand {
             return Cow::Borrowed(self);
         }
         Cow::Owned(match self {
-            Self::Connect(connect) if connect.maximum_packet_size.is_some() => {
-                Self::Connect(Connect { maximum_packet_size: None, ..connect.clone() })
+            Self::Connect(connect)
+                if connect.maximum_packet_size.is_some() || connect.login != Login::default() =>
+            {
+                Self::Connect(Connect {
+                    maximum_packet_size: None,
+                    login: Login::default(),
+                    ..connect.clone()
+                })
             }
             Self::Acknowledge(acknowledge)
                 if acknowledge.acks.iter().any(|ack| ack.kind == AckKind::LeftOut) =>

@@ -12,7 +12,7 @@ use quartet_packet::{PacketId, QoS, ReasonCode, TopicFilter, Utf8String};
 
 use crate::{
     BacklogId, ConnectionId, Delivery, Limit, LinkDelivery, LogIndex, Message, MessageHandle, Origin,
-    Publish, PublishOutcome, Receiver, Relayed, Undelivered,
+    Publish, PublishOutcome, Receiver, Relayed, Undelivered, Withdrawal,
 };
 pub use effects::Effects;
 
@@ -191,6 +191,8 @@ pub enum CloseReason {
     NotAuthorized,
     /// The access list does not allow the will's topic: 0x87.
     WillNotAuthorized,
+    /// The registry does not admit the client, or no longer.
+    Withdrawn(Withdrawal),
     /// A replicated limit has been reached: 0x97.
     QuotaExceeded(Limit),
     /// A command of this connection made `apply` panic and was skipped: 0x83.

@@ -27,6 +27,7 @@ mod subscriptions_mirror_sessions;
 mod totals_are_true;
 mod wills_are_due_in_time;
 mod window_is_kept;
+mod withdrawn_are_closed;
 
 pub mod boots_and_cursors_never_go_back;
 pub mod publishing_order_is_kept;
@@ -80,6 +81,7 @@ pub const ALL: &[Invariant] = &[
     totals_are_true::INVARIANT,
     wills_are_due_in_time::INVARIANT,
     window_is_kept::INVARIANT,
+    withdrawn_are_closed::INVARIANT,
 ];
 
 /// Checks every property of one state.

@@ -40,6 +40,7 @@
 //! | --- | --- |
 //! | `cluster/` | whether a command counts: boots and numbered streams; also time, behaviour and settings |
 //! | `command/` | what each command does |
+//! | `registry/` | who may connect: users and bans; also the tokens of operators, and the audit trail |
 //! | `session/` | who owns a session, the two halves of a QoS 2 handshake (`inbound.rs`, `outbound.rs`), queues, wills, links |
 //! | `routing/` | who gets a message |
 //! | `shared/` | which consumer of a shared subscription gets it |
@@ -70,6 +71,7 @@ mod inspect;
 pub mod invariants;
 mod message;
 mod paged_map;
+mod registry;
 mod routing;
 mod session;
 mod shared;
@@ -124,6 +126,20 @@ pub use message::stored::StoredMessage;
 pub use message::undelivered::{Undelivered, UndeliveredCounts};
 pub use message::{Message, MessageHandle, PublishedBy};
 pub use paged_map::{NumberKey, PagedMap};
+pub use registry::admission::{Login, Withdrawal};
+pub use registry::audit::{AUDIT_RECORDS, AuditRecord, AuditTrail, Deed};
+pub use registry::ban::{Ban, BanTarget, Bans, MAXIMUM_BANS};
+pub use registry::change::{
+    Answer, ChangeRegistry, Changed, MAXIMUM_EDITS, Obstacle, RegistryChange, Unchanged,
+};
+pub use registry::network::Network;
+pub use registry::rows::{RegistryKey, RegistryRow};
+pub use registry::token::{ApiToken, CookieId, MAXIMUM_SIGN_OUTS, MAXIMUM_TOKENS, TokenDigest, TokenRole};
+pub use registry::user::{SecretHash, SecretId, User, UserDetails, UserGroups};
+pub use registry::user_edit::{Expects, SecretEdit, UserEdit};
+pub use registry::user_table::UserTable;
+pub use registry::withdrawal::Sweep;
+pub use registry::{REGISTRY_SINCE, Registry, RegistryHead};
 pub use routing::access::{AccessState, substitution_in, text_digest};
 pub use routing::routes::{MessageCopy, Routes};
 pub use routing::subscriptions::Subscription;

@@ -38,7 +38,7 @@ use crate::message::accounts::mix_counts;
 use crate::routing::access::ClientIdentity;
 use crate::session::users::{ANONYMOUS, user};
 use crate::stored::digest::{DigestHasher, DigestKind, length};
-use crate::{ConnectionId, Link, LogIndex, Principal, PublishedBy, Timestamp, UndeliveredCounts};
+use crate::{ConnectionId, Link, LogIndex, Login, Principal, PublishedBy, Timestamp, UndeliveredCounts};
 use filters::Filters;
 use inbound::Inbound;
 use outbound::Outbound;
@@ -76,6 +76,8 @@ pub(crate) struct Session {
     pub(crate) undelivered: Option<Box<UndeliveredCounts>>,
     /// Its last connection takes no packet above this size.
     pub(crate) maximum_packet_size: Option<u32>,
+    /// How its last connection came in.
+    pub(crate) login: Login,
     /// The first PUBLISH of its connection that waits for room in a queue.
     pub(crate) deferred: Option<PacketId>,
     pub(crate) inbound: Inbound,
@@ -102,7 +104,7 @@ impl Session {
     ) -> Self {
         let identity = identity(&client_id, &principal);
         Self {
-            user: user(seed, &principal),
+            user: user(seed, principal.0.as_bytes()),
             client_id,
             principal,
             version,
@@ -116,6 +118,7 @@ impl Session {
             overflowed: 0,
             undelivered: None,
             maximum_packet_size: None,
+            login: Login::default(),
             deferred: None,
             inbound: Inbound::default(),
             outbound: Outbound::new(window),
@@ -149,7 +152,7 @@ impl Session {
     pub(crate) fn claim(&mut self, seed: u64, principal: &Principal) {
         if self.principal != *principal {
             self.principal = Principal(principal.0.detach());
-            self.user = user(seed, principal);
+            self.user = user(seed, principal.0.as_bytes());
             self.identity = identity(&self.client_id, principal);
         }
     }
@@ -229,7 +232,7 @@ impl Session {
         let mixer = self.link.iter().fold(mixer, |mixer, link| mixer.word(link.element()));
         let mixer = self.maximum_packet_size.into_iter().map(u64::from).fold(mixer, DigestHasher::word);
         let mixer = self.deferred.iter().fold(mixer, |mixer, first| mixer.word(first.get().into()));
-        let mixer = mix_counts(self.undelivered.as_deref(), mixer);
+        let mixer = self.login.mix(mix_counts(self.undelivered.as_deref(), mixer));
         match self.connection {
             Some(ConnectionId { node, boot, serial }) => {
                 mixer.word(1).word(node.0).word(boot.0).word(serial).finish()

@@ -59,6 +59,14 @@ weaknesses! {
         20 FreeWithoutOrder,
         /// For repetitions, all messages count as having the same content. No client may notice that.
         20 AlikeContents,
+        /// A CONNECT is not judged again by the registry when it is applied.
+        23 ConnectNotJudged,
+        /// A change of the registry closes no connection.
+        23 WithdrawnConnectionKept,
+        /// A withdrawn connection counts until the sweep reaches it.
+        23 SweepAwaited,
+        /// A late or repeated change of the registry is applied.
+        23 ChangeRepeated,
     }
     connection {
         /// PUBREC is sent when the PUBLISH is proposed.

@@ -1,7 +1,7 @@
 //! Left-over work: work that one entry caused but that would take too long within it, done in bounded steps at the end of each entry.
 //!
 //! It comes from the end of a node with many connections, mass expiry of sessions and messages, delayed wills, ended sessions and groups
-//! with many messages, replays of retained messages, messages that were returned to a group, a new access list, lower limits, and `$SYS`.
+//! with many messages, replays of retained messages, messages that were returned to a group, withdrawn users, a new access list, lower limits, and `$SYS`.
 //! What is left is part of the state, so every node does the same step at the same index, also after a restart. For queries it is done
 //! already: the boot is not alive, the session is not found, the retained message is not returned.
 
@@ -17,6 +17,7 @@ impl Broker {
         let mut budget = self.settings.work_per_entry.max(1);
         self.spare = 0;
         self.detach_ended_boots(&mut budget, effects);
+        self.withdraw(&mut budget, effects);
         self.expire_sessions(&mut budget, effects);
         self.publish_due_wills(&mut budget, effects);
         self.expire_retained(&mut budget, effects);

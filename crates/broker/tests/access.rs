@@ -40,6 +40,7 @@ fn expensive_filters_are_bounded() {
             will: None,
             address: None,
             maximum_packet_size: None,
+            login: Default::default(),
         }),
         &mut effects,
     );

@@ -28,6 +28,7 @@ fn connect(broker: &mut Broker, serial: u64, client: &str) {
         will: None,
         address: None,
         maximum_packet_size: None,
+        login: Default::default(),
     });
     broker.apply(connect, &mut Effects::all());
 }

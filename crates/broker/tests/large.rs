@@ -76,6 +76,7 @@ impl Cluster {
                 will: None,
                 address: None,
                 maximum_packet_size: None,
+                login: Default::default(),
             })
             .into(),
         ));

@@ -1,6 +1,8 @@
 //! Random commands in any order: after every entry all invariants hold, two copies of the state agree, a frozen copy can be loaded again,
 //! and the routes and the message store agree with the state. `PROPTEST_CASES=10000` runs more cases.
 
+#[path = "random/registry.rs"]
+mod registry;
 #[path = "random/steps.rs"]
 mod steps;
 #[path = "random/world.rs"]

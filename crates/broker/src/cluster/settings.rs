@@ -44,9 +44,9 @@ settings! {
     /// Most sessions of one user. Limits for users do not apply to anonymous clients.
     // Half of the maximum, so that others have room.
     8 maximum_user_sessions: u32 = 500_000, CountAboveZero, since 1;
-    /// Most connections of one user in the whole cluster.
-    // As many as one node accepts.
-    9 maximum_user_connections: u32 = 10_000, CountAboveZero, since 1;
+    /// Most connections of one user in the whole cluster. Without it the limits of the nodes count. Clusters formed before 0.4.0 have
+    /// 10,000.
+    9 maximum_user_connections: u32 = 10_000 => u32::MAX, CountAboveZero, since 1;
     /// Most messages queued for all sessions of one user. Beyond it, the user's longest queue gives way. Clusters formed before 0.4.0
     /// have 10,000,000.
     10 maximum_user_queued_messages: u32 = 10_000_000 => u32::MAX, CountAboveZero, since 1;
@@ -122,6 +122,14 @@ settings! {
     /// What the queue of a link does at a limit; `same` is as `when_queue_full`. Clusters formed before 0.4.0 have `same`.
     36 when_link_queue_full: WhenLinkQueueFull = WhenLinkQueueFull::Same => WhenLinkQueueFull::Keep,
         Choice(WhenLinkQueueFull::NAMES), since 4;
+    /// Most users of the cluster (`quartet user`). Every node keeps all of them in memory.
+    37 maximum_users: u32 = 2_000_000, Count, since 4;
+    /// Whether a node closes the connections whose certificate is revoked, or whose user is gone from its password file. Clusters formed
+    /// before 0.4.0 have `false`.
+    38 close_revoked_connections: bool = false => true, Flag, since 4;
+    /// Whether the limits of a node for connections and CONNECTs follow from its open files, memory and cores, where its configuration
+    /// has none. Clusters formed before 0.4.0 have `false`.
+    39 limits_follow_machine: bool = false => true, Flag, since 4;
 }
 
 choice! {

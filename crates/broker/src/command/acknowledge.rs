@@ -112,7 +112,7 @@ impl Acknowledge {
         match freed {
             Some(Ok(true)) => broker.pump(self.session, effects),
             Some(Ok(false)) | None => {}
-            Some(Err(WrongType)) => broker.close(to, CloseReason::ProtocolError, effects),
+            Some(Err(WrongType)) => _ = broker.close(to, CloseReason::ProtocolError, effects),
         }
     }
 }

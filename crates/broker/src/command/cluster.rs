@@ -13,7 +13,7 @@ use crate::inspect::system::{NodeCounts, NodeGauges};
 use crate::routing::access::text_digest;
 use crate::{
     ACCOUNTS_SINCE, Boot, Broker, CloseReason, Effect, Effects, LogIndex, NUMBERED_SETTINGS_SINCE, NodeId,
-    Origin, POLICIES_SINCE, REMOVALS_SINCE, RouteChange, Settings,
+    Origin, POLICIES_SINCE, REGISTRY_SINCE, REMOVALS_SINCE, RouteChange, Settings,
 };
 
 /// Longest name and version of a node, in bytes: both are in the state and in topics.
@@ -260,7 +260,10 @@ impl LoadAccess {
         if self.replaces != broker.access.loaded_at {
             return;
         }
-        let Ok(list) = AccessList::restore(&self.text) else {
+        // Releases before 0.4.0 refuse a group without a line of its own.
+        let is_known =
+            |list: &AccessList| broker.behaviour >= REGISTRY_SINCE || list.undeclared_groups().is_empty();
+        let Some(list) = AccessList::restore(&self.text).ok().filter(is_known) else {
             broker.counters.refused += 1;
             return;
         };

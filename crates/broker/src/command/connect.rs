@@ -16,8 +16,8 @@ use crate::session::users::{ANONYMOUS, user};
 use crate::shared::passing_on::PASSING_ON_SINCE;
 use crate::stored::digest::length;
 use crate::{
-    Broker, CloseReason, ConnectionId, Effect, Effects, Limit, LogIndex, Message, RouteChange, ServerPacket,
-    SessionSlot, UndeliveredCounts, Weakness, WhenWillDenied,
+    Broker, CloseReason, ConnectionId, Effect, Effects, Limit, LogIndex, Login, Message, REGISTRY_SINCE,
+    RouteChange, ServerPacket, SessionSlot, UndeliveredCounts, Weakness, WhenWillDenied,
 };
 
 /// The client's identity, as the front end found it; empty for anonymous. A session belongs to its principal.
@@ -50,6 +50,8 @@ pub struct Connect {
     pub address: Option<Box<Utf8String>>,
     /// The largest packet that the client accepts, if it says so. The log has it from behaviour 4 on.
     pub maximum_packet_size: Option<u32>,
+    /// How the client has come in. The log has it from behaviour 4 on.
+    pub login: Login,
 }
 
 /// The will of a CONNECT.
@@ -70,7 +72,8 @@ impl Connect {
         if broker.sessions.indexes().owned_by(self.connection).is_some() {
             // A second CONNECT on one connection [MQTT-3.1.0-2]. The front end should have closed the connection already.
             broker.counters.refused += 1;
-            return broker.close(self.connection, CloseReason::ProtocolError, effects);
+            broker.close(self.connection, CloseReason::ProtocolError, effects);
+            return;
         }
         let held = self.living_session(broker, effects);
         match self.refusal(broker, held) {
@@ -142,6 +145,16 @@ impl Connect {
         if superseded && !broker.weaknesses.has(Weakness::NoReadAt) {
             return Some(CloseReason::Superseded);
         }
+        // Its node has judged it by a registry that may have changed since.
+        let withdrawal = broker.registry.refusal(
+            self.client_id.as_str(),
+            self.principal.0.as_str(),
+            self.login,
+            broker.time,
+        );
+        if let Some(why) = withdrawal.filter(|_| !broker.weaknesses.has(Weakness::ConnectNotJudged)) {
+            return Some(CloseReason::Withdrawn(why));
+        }
         let own = session.filter(|session| session.admits(&self.principal));
         let replaces = self.clean_start && broker.settings.clean_start_across_users;
         if own.is_none() && session.is_some_and(|session| !replaces || session.link.is_some()) {
@@ -151,7 +164,7 @@ impl Connect {
             ClientIdentity { principal: &self.principal, client_id: &self.client_id, is_link: false };
         let judged =
             self.will.as_ref().filter(|_| broker.settings.when_will_denied == WhenWillDenied::Refuse);
-        if judged.is_some_and(|will| !broker.access.publishes(client, &will.message.topic)) {
+        if judged.is_some_and(|will| !broker.rights().publishes(client, &will.message.topic)) {
             return Some(CloseReason::WillNotAuthorized);
         }
         // Ended sessions use memory until they are released. As many of them are allowed as living ones: so a session can be replaced at
@@ -169,7 +182,7 @@ impl Connect {
 
     /// The user's limit that this CONNECT would exceed. A session of its own counts already, and so does its connection.
     fn user_limit(&self, broker: &Broker, session: Option<&Session>) -> Option<Limit> {
-        let user = user(broker.seed, &self.principal);
+        let user = user(broker.seed, self.principal.0.as_bytes());
         if user == ANONYMOUS {
             return None;
         }
@@ -204,6 +217,7 @@ impl Connect {
         let (now, index, next_retained) = (broker.time, broker.index, broker.retained.next_number());
         let (seed, keeps_qos0) = (broker.seed, broker.settings.queue_qos0_messages);
         let maximum_packet_size = self.maximum_packet_size.filter(|_| broker.behaviour >= PASSING_ON_SINCE);
+        let login = if broker.behaviour >= REGISTRY_SINCE { self.login } else { Login::default() };
         let resends = !broker.weaknesses.has(Weakness::InflightNotResent);
         let skips_silent = broker.settings.recognise_repetitions_without_dup;
         broker.replace_will(slot, self.will, effects);
@@ -222,6 +236,7 @@ impl Connect {
             session.last_connect = index;
             session.version = self.version;
             session.maximum_packet_size = maximum_packet_size;
+            session.login = login;
             session.session_expiry = session_expiry;
             session.expires_at = None;
             if let Some(doubts) = session.inbound.doubts_mut() {

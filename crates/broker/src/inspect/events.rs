@@ -8,7 +8,7 @@ mod json;
 use alloc::format;
 use alloc::string::String;
 
-use quartet_packet::{PublishProperties, QoS, Topic, Utf8String};
+use quartet_packet::Utf8String;
 
 use crate::routing::fan_out::FanOut;
 use crate::{Broker, CloseReason, Effects, Message, SessionSlot, Undelivered};
@@ -62,6 +62,7 @@ impl CloseReason {
             Self::SessionTakenOver | Self::Superseded => "taken-over",
             Self::AdministrativeAction => "operator",
             Self::NotAuthorized | Self::WillNotAuthorized => "not-authorized",
+            Self::Withdrawn(why) => why.name(),
             Self::QuotaExceeded(_) => "limit",
             Self::Poisoned => "server-error",
             Self::ProtocolError => "protocol-error",
@@ -146,18 +147,10 @@ impl Broker {
         json.text("client_id", client_id.as_str());
         json.text("user", user.as_str());
         fields(&mut json);
-        Some(Message {
-            topic: Topic::try_from(format!("$events/{kind}/{}", level(client_id.as_str())).as_str()).ok()?,
-            qos: QoS::ExactlyOnce,
-            retain: false,
-            message_expiry: None,
-            properties: PublishProperties::default(),
-            payload: json.finish().into(),
-            published_by: None,
-        })
+        json.message(&format!("$events/{kind}/{}", level(client_id.as_str())))
     }
 
-    fn publish_event(&mut self, message: Option<Message>, effects: &mut Effects) -> u32 {
+    pub(crate) fn publish_event(&mut self, message: Option<Message>, effects: &mut Effects) -> u32 {
         let Some(message) = message else { return 0 };
         let fan_out = FanOut::of_message(self, message, None);
         let work = fan_out.width();
@@ -167,7 +160,7 @@ impl Broker {
 }
 
 /// A client id as one topic level. Characters that have a meaning in topics, or that clients reject there, are written with `%`.
-fn level(client_id: &str) -> String {
+pub(crate) fn level(client_id: &str) -> String {
     let mut level = String::new();
     for character in client_id.chars().take(ID_IN_TOPIC) {
         let is_special = matches!(character, '/' | '+' | '#' | '%' | '\0'..='\x1f' | '\x7f'..='\u{9f}' | '\u{fdd0}'..='\u{fdef}');

@@ -19,13 +19,17 @@
 //!
 //! Two settings leave out the checks at CONNECT and SUBSCRIBE, as Mosquitto does: `when_will_denied` and `when_subscription_denied`.
 //!
+//! A change of a user's groups counts like a new list.
+//!
 //! Without a list everything is allowed.
 
 use quartet_access::{AccessList, Action, Subject, Substitution};
 use quartet_packet::{ReasonCode, Topic, TopicFilter, Utf8String};
 
 use crate::stored::digest::{DigestHasher, DigestKind};
-use crate::{Broker, GroupId, LogIndex, MessageHandle, Principal, SessionSlot, WhenSubscriptionDenied};
+use crate::{
+    Broker, GroupId, LogIndex, MessageHandle, Principal, SessionSlot, UserTable, WhenSubscriptionDenied,
+};
 
 /// Steps that the filters of one entry may cost together, about ten milliseconds. Further filters are granted unchecked, since each
 /// delivery is checked anyway.
@@ -75,22 +79,36 @@ impl AccessState {
     pub fn needs_check(&self, handle: MessageHandle) -> bool {
         handle < self.checked_from && self.list.is_loaded()
     }
+}
 
-    pub(crate) fn publishes(&self, client: ClientIdentity<'_>, topic: &Topic) -> bool {
+/// The access list with the groups of the users.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Rights<'a> {
+    pub(crate) list: &'a AccessList,
+    pub(crate) users: &'a UserTable,
+}
+
+impl<'a> Rights<'a> {
+    pub(crate) fn publishes(self, client: ClientIdentity<'a>, topic: &Topic) -> bool {
         !self.list.is_loaded()
             || client.is_link
-            || self.list.decide(client.subject(), Action::Publish, topic).allowed
+            || self.list.decide(self.subject(client), Action::Publish, topic).allowed
     }
 
-    pub(crate) fn receives(&self, client: ClientIdentity<'_>, topic: &Topic) -> bool {
+    pub(crate) fn receives(self, client: ClientIdentity<'a>, topic: &Topic) -> bool {
         !self.list.is_loaded()
             || client.is_link
-            || self.list.decide(client.subject(), Action::Receive, topic).allowed
+            || self.list.decide(self.subject(client), Action::Receive, topic).allowed
     }
 
     /// Whether a client may take messages of this shared subscription in place of its other consumers.
-    pub(crate) fn shares(&self, client: ClientIdentity<'_>, filter: &TopicFilter) -> bool {
-        !self.list.is_loaded() || self.list.decide_filter(client.subject(), filter).allowed
+    pub(crate) fn shares(self, client: ClientIdentity<'a>, filter: &TopicFilter) -> bool {
+        !self.list.is_loaded() || self.list.decide_filter(self.subject(client), filter).allowed
+    }
+
+    fn subject(self, client: ClientIdentity<'a>) -> Subject<'a> {
+        let subject = Subject::new(client.principal.0.as_str(), client.client_id.as_str());
+        if self.list.has_groups() { subject.in_groups(self.users.groups_of(subject.user)) } else { subject }
     }
 }
 
@@ -103,17 +121,15 @@ pub(crate) struct ClientIdentity<'a> {
     pub(crate) is_link: bool,
 }
 
-impl<'a> ClientIdentity<'a> {
-    fn subject(self) -> Subject<'a> {
-        Subject { user: self.principal.0.as_str(), client_id: self.client_id.as_str() }
-    }
-}
-
 impl Broker {
     /// The access list in force.
     #[must_use]
     pub fn access(&self) -> &AccessState {
         &self.access
+    }
+
+    pub(crate) fn rights(&self) -> Rights<'_> {
+        Rights { list: &self.access.list, users: &self.registry.users }
     }
 
     /// Takes a list as it was stored or proposed. It decides as the behaviour in force says.
@@ -133,6 +149,12 @@ impl Broker {
             checked_from: self.messages.next(),
             file,
         });
+        self.recheck_messages();
+    }
+
+    /// Rights have changed: the messages that wait are checked before they are sent.
+    pub(crate) fn recheck_messages(&mut self) {
+        self.access.checked_from = self.messages.next();
         self.access_changed = true;
         self.recheck_from = (self.groups.waiting().0 > 0).then_some(GroupId(0));
     }
@@ -153,15 +175,19 @@ impl Broker {
     /// Whether a session may publish to a topic.
     pub(crate) fn may_publish(&self, slot: SessionSlot, topic: &Topic) -> bool {
         let session = self.sessions.get(slot);
-        session.is_some_and(|session| self.access.publishes(session.client(), topic))
+        session.is_some_and(|session| self.rights().publishes(session.client(), topic))
     }
 
     /// The reason code, if the access list denies a session this filter.
     pub(crate) fn refuses_filter(&mut self, slot: SessionSlot, filter: &TopicFilter) -> Option<ReasonCode> {
         let session =
             self.sessions.get(slot).filter(|_| self.access.list.is_loaded() && !self.filters_only())?;
-        let list = &self.access.list;
-        let decision = list.decide_filter_within(session.client().subject(), filter, &mut self.filter_steps);
+        let rights = Rights { list: &self.access.list, users: &self.registry.users };
+        let decision = rights.list.decide_filter_within(
+            rights.subject(session.client()),
+            filter,
+            &mut self.filter_steps,
+        );
         (!decision.allowed).then_some(ReasonCode::NotAuthorized)
     }
 

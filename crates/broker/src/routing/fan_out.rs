@@ -249,7 +249,7 @@ fn matching(broker: &Broker, topic: &Topic, publisher: Option<SessionSlot>) -> M
     merge(&mut found, publisher, copies, |slot, merged| {
         let session = matched.faults.expect(broker.sessions.get(slot), FaultKind::Subscription);
         match session.filter(|session| !session.ending && !session.expired(broker.time)) {
-            Some(session) if broker.access.receives(session.client(), topic) => {
+            Some(session) if broker.rights().receives(session.client(), topic) => {
                 matched.has_link |= session.link.is_some();
                 matched.sessions.push((slot, merged))
             }

@@ -5,7 +5,7 @@
 use quartet_packet::Utf8String;
 
 use crate::inspect::events::SessionEnd;
-use crate::routing::access::ClientIdentity;
+use crate::routing::access::{ClientIdentity, Rights};
 use crate::session::pulls::Pulls;
 use crate::session::pump_context::{PumpContext, Subscriber, WorkBudget};
 use crate::session::queue::Queue;
@@ -57,12 +57,16 @@ impl Broker {
         slot.and_then(|slot| self.sessions.get(slot)).is_some_and(|session| session.session_expiry > 0)
     }
 
-    /// Closes a connection: it owns no session any more, and its node closes the socket.
-    pub(crate) fn close(&mut self, connection: ConnectionId, reason: CloseReason, effects: &mut Effects) {
+    /// Closes a connection: it owns no session any more, and its node closes the socket. Returns the work that this cost.
+    pub(crate) fn close(
+        &mut self,
+        connection: ConnectionId,
+        reason: CloseReason,
+        effects: &mut Effects,
+    ) -> u32 {
         effects.push(Effect::Close { connection, reason });
-        if let Some(slot) = self.sessions.indexes().owned_by(connection) {
-            self.detach(slot, self.time, reason.name(), effects);
-        }
+        let slot = self.sessions.indexes().owned_by(connection);
+        slot.map_or(0, |slot| self.detach(slot, self.time, reason.name(), effects))
     }
 
     /// Closes the connection that owns a session, if there is one. The caller ends the session or gives it to another connection. The
@@ -155,7 +159,8 @@ impl Broker {
         let session = self.sessions.get(slot);
         let held_qos0 = session.is_some_and(|session| session.outbound.holds_qos0());
         let live = session.and_then(|session| self.live(session));
-        let (groups, seed, access) = (&mut self.groups, self.seed, &self.access);
+        let (groups, seed, access) =
+            (&mut self.groups, self.seed, Rights { list: &self.access.list, users: &self.registry.users });
         let (now, retained, messages) = (self.time, &self.retained, &mut self.messages);
         let mut context = PumpContext { now, retained, messages, work: &mut work, effects };
         let holds_qos0 = self.sessions.change(slot, |session| {

@@ -6,7 +6,7 @@ use quartet_packet::TopicFilter;
 
 use crate::message::references::Messages;
 use crate::message::retained::{self, RetainedMessage, RetainedMessages};
-use crate::routing::access::{AccessState, ClientIdentity};
+use crate::routing::access::{ClientIdentity, Rights};
 use crate::routing::subscriptions::Subscription;
 use crate::session::filters::Filters;
 use crate::{Effects, GroupId, Timestamp};
@@ -38,7 +38,7 @@ pub(crate) struct WorkBudget {
 pub(crate) struct Subscriber<'a> {
     pub(crate) filters: &'a Filters,
     pub(crate) client: ClientIdentity<'a>,
-    pub(crate) access: &'a AccessState,
+    pub(crate) access: Rights<'a>,
     /// The state's seed, under which publishers are hashed.
     pub(crate) seed: u64,
 }

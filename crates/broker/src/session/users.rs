@@ -1,6 +1,6 @@
 //! Usage of each user, for the limits of one user: sums over its sessions and over the retained messages that it published.
 //!
-//! A user is a [`Principal`], identified by a keyed hash, so that retained messages need not keep its name. Anonymous clients have no
+//! A user is a [`Principal`](crate::Principal), identified by a keyed hash, so that retained messages need not keep its name. Anonymous clients have no
 //! limits as a user. All of it is derived from sessions and retained messages, so it is not stored.
 
 use alloc::collections::BTreeMap;
@@ -8,7 +8,6 @@ use core::hash::Hasher;
 
 use siphasher::sip::SipHasher13;
 
-use crate::Principal;
 use crate::backlog::summary::Amount;
 use crate::stored::digest::length;
 
@@ -67,9 +66,8 @@ impl Users {
     }
 }
 
-/// The hash of a principal.
-pub(crate) fn user(seed: u64, principal: &Principal) -> u64 {
-    let name = principal.0.as_bytes();
+/// The hash of a user's name.
+pub(crate) fn user(seed: u64, name: &[u8]) -> u64 {
     if name.is_empty() {
         return ANONYMOUS;
     }

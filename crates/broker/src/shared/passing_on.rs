@@ -88,7 +88,7 @@ impl Broker {
     pub(crate) fn takes_share(&self, slot: SessionSlot, filter: &TopicFilter, size: u32) -> bool {
         self.sessions.get(slot).is_some_and(|session| {
             session.maximum_packet_size.is_none_or(|most| most > size)
-                && self.access.shares(session.client(), filter)
+                && self.rights().shares(session.client(), filter)
         })
     }
 

@@ -23,7 +23,7 @@ impl Broker {
         let alive = |origin| self.streams.alive(origin);
         let may = |slot| {
             let session = self.sessions.get(slot);
-            session.is_some_and(|session| self.access.shares(session.client(), &group.filter))
+            session.is_some_and(|session| self.rights().shares(session.client(), &group.filter))
         };
         Some(match qos {
             QoS::AtMostOnce => consumers.choose_once(group.cursor, alive, may),

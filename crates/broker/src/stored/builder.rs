@@ -96,6 +96,10 @@ impl BrokerBuilder {
                 Ok(())
             }
             Row::Retained(part) => self.retained(part),
+            Row::Registry(row) => {
+                self.broker.registry.restore(row);
+                Ok(())
+            }
             Row::UsedKey(key, used) => {
                 self.broker.publish_keys.restore(key, used);
                 Ok(())
@@ -197,6 +201,7 @@ impl BrokerBuilder {
         session.overflowed = part.overflowed;
         session.undelivered = part.undelivered;
         session.maximum_packet_size = part.maximum_packet_size;
+        session.login = part.login;
         session.deferred = part.deferred;
         session.inbound = Inbound::default();
         for (packet_id, message) in part.unreleased {
@@ -285,6 +290,7 @@ impl Broker {
         for (key, used) in parts.publish_keys {
             thaw.row(Row::UsedKey(key, used))?;
         }
+        parts.registry.into_iter().try_for_each(|row| thaw.row(Row::Registry(row)))?;
         thaw.finish()
     }
 }

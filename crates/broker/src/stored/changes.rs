@@ -19,6 +19,7 @@ use core::ops::Range;
 use quartet_packet::Utf8String;
 
 use crate::message::retained::ChangedTopics;
+use crate::registry::rows::RegistryChanges;
 use crate::session::slab::marks::{FreedSlots, SessionChange};
 use crate::shared::table::GroupChange;
 use crate::stored::frozen::{group_part, part};
@@ -39,6 +40,7 @@ pub struct Changes {
     ended: BTreeMap<Utf8String, Option<LogIndex>>,
     retained: ChangedTopics,
     publish_keys: BTreeMap<PublishKey, Option<UsedKey>>,
+    registry: RegistryChanges,
 }
 
 impl Broker {
@@ -53,6 +55,7 @@ impl Broker {
             + self.ends.changed()
             + self.retained.changed()
             + self.publish_keys.changed()
+            + self.registry.changed()
     }
 
     /// Begins to collect the changes since the last time. Call [`more_changes`](Self::more_changes) until it returns false before you
@@ -70,6 +73,7 @@ impl Broker {
             ended: self.ends.take_changed(),
             retained: self.retained.take_changed(),
             publish_keys: self.publish_keys.take_changed(),
+            registry: self.registry.take_changed(),
         }
     }
 
@@ -98,6 +102,7 @@ impl Broker {
             ended: self.ends.iter().map(|(client_id, at)| (client_id.clone(), Some(at))).collect(),
             retained: self.retained.all(),
             publish_keys: self.publish_keys.iter().map(|(key, used)| (key, Some(used))).collect(),
+            registry: self.registry.rows().map(Ok).collect(),
         }
     }
 }
@@ -160,6 +165,12 @@ impl Changes {
             each(match used {
                 Some(used) => RowChange::Put(Row::UsedKey(key, used)),
                 None => RowChange::Delete(RowKey::UsedKey(key)),
+            });
+        }
+        for change in mem::take(&mut self.registry) {
+            each(match change {
+                Ok(row) => RowChange::Put(Row::Registry(row)),
+                Err(key) => RowChange::Delete(RowKey::Registry(key)),
             });
         }
     }

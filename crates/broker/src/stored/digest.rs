@@ -6,6 +6,9 @@
 //!
 //! The hash finds accidents, not attacks. Payloads are not part of it: checksums in the log and in checkpoints protect them.
 
+use alloc::boxed::Box;
+use core::net::IpAddr;
+
 /// An odd constant without structure: the bits of the golden ratio.
 const MULTIPLIER: u64 = 0x9E37_79B9_7F4A_7C15;
 
@@ -39,6 +42,7 @@ pub(crate) enum DigestKind {
     Backlog,
     Room,
     QueueRules,
+    Registry,
 }
 
 impl DigestKind {
@@ -71,6 +75,7 @@ impl DigestKind {
             Self::Backlog => 25,
             Self::Room => 26,
             Self::QueueRules => 27,
+            Self::Registry => 28,
         }
     }
 }
@@ -117,6 +122,19 @@ impl DigestHasher {
             *to = *from;
         }
         mixer.word(u64::from_le_bytes(last))
+    }
+
+    #[must_use]
+    pub(crate) fn texts(self, texts: &[Box<str>]) -> Self {
+        texts.iter().fold(self.word(length(texts.len())), |mixer, text| mixer.bytes(text.as_bytes()))
+    }
+
+    #[must_use]
+    pub(crate) fn address(self, address: IpAddr) -> Self {
+        match address {
+            IpAddr::V4(address) => self.bytes(&address.octets()),
+            IpAddr::V6(address) => self.bytes(&address.octets()),
+        }
     }
 
     pub(crate) fn finish(self) -> u64 {

@@ -14,8 +14,8 @@ use crate::session::queue::Queue;
 use crate::shared::group::Group;
 use crate::stored::parts::{BrokerParts, GroupPart, RetainedPart, SessionPart, StateHeader};
 use crate::{
-    AccessState, Broker, GroupId, LogIndex, PublishKey, QueueItem, QueueRules, RetainedMessage, SessionSlot,
-    UsedKey,
+    AccessState, Broker, GroupId, LogIndex, PublishKey, QueueItem, QueueRules, RegistryRow, RetainedMessage,
+    SessionSlot, UsedKey,
 };
 
 /// A copy of the state, which may be sent to another thread.
@@ -29,6 +29,7 @@ pub struct FrozenBroker {
     slots: Vec<Option<Arc<Session>>>,
     ends: Vec<(Utf8String, LogIndex)>,
     publish_keys: Vec<(PublishKey, UsedKey)>,
+    registry: Vec<RegistryRow>,
 }
 
 impl Broker {
@@ -46,6 +47,7 @@ impl Broker {
             slots: self.sessions.shared(),
             ends: ends.map(|(client, at)| (client.clone(), at)).collect(),
             publish_keys: self.publish_keys.iter().collect(),
+            registry: self.registry.rows().collect(),
         }
     }
 
@@ -121,6 +123,7 @@ impl FrozenBroker {
             sessions: self.sessions().collect(),
             ends: self.ends.clone(),
             publish_keys: self.publish_keys.clone(),
+            registry: self.registry.clone(),
         }
     }
 }
@@ -178,6 +181,7 @@ pub(crate) fn part(slot: SessionSlot, session: &Session) -> SessionPart {
         passed: outbound.queue().passed(),
         queue: Vec::new(),
         backlog: outbound.queue().backlog().cloned().map(Box::new),
+        login: session.login,
         deferred: session.deferred,
         replays: outbound.replays().iter().map(|(f, replay)| (f.clone(), replay.clone())).collect(),
         replay_writing: outbound.replays().is_writing(),

@@ -3,6 +3,7 @@
 //! This is not a command: it makes a state that no node holds yet. Limits do not apply, as after a change of the settings.
 
 use alloc::collections::BTreeMap;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use quartet_packet::{PacketId, QoS, TopicFilter, Utf8String, Version};
@@ -15,8 +16,8 @@ use crate::session::users::ANONYMOUS;
 use crate::session::{NEVER, Session, UNCLAIMED};
 use crate::{
     Broker, ChangeLink, ClusterCommand, Delivery, Effect, Effects, Inflight, LinkChange, LogIndex, Message,
-    MessageHandle, NEWEST_BEHAVIOUR, Principal, RetainedMessage, SessionSlot, Settings, Subscription,
-    Timestamp,
+    MessageHandle, NEWEST_BEHAVIOUR, Principal, RegistryHead, RegistryRow, RetainedMessage, SessionSlot,
+    Settings, Subscription, Timestamp, UserEdit,
 };
 
 /// What another broker has stored. Messages are named by their index in `messages`.
@@ -30,6 +31,8 @@ pub struct ImportedState {
     pub sessions: Vec<ImportedSession>,
     /// The links.
     pub links: Vec<ImportedLink>,
+    /// The users, each with another name and other client ids.
+    pub users: Vec<UserEdit>,
 }
 
 /// The session of a client that is away.
@@ -90,7 +93,7 @@ impl ImportedState {
     /// Whether a new cluster has all of it already.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.retained.is_empty() && self.sessions.is_empty() && self.links.is_empty()
+        self.retained.is_empty() && self.sessions.is_empty() && self.links.is_empty() && self.users.is_empty()
     }
 
     /// The state at the time `now`, and the messages that it refers to.
@@ -107,6 +110,10 @@ impl ImportedState {
         let mut broker = Broker::new(seed, settings);
         broker.behaviour = NEWEST_BEHAVIOUR;
         broker.begin_entry(LogIndex(1), now);
+        for user in self.users {
+            broker.registry.put(RegistryRow::User(Arc::new(user.applied_to(None, now).at(now))));
+            broker.registry.set_head(RegistryHead { has_had_users: true, ..RegistryHead::default() });
+        }
         let messages = self.messages.into_iter().map(|message| (broker.messages.name(), message)).collect();
         let mut import = Import { broker, messages, unrouted: Vec::new() };
         // A subscription that comes before the retained messages does not get them again.
@@ -288,6 +295,7 @@ mod tests {
                 will: None,
                 address: None,
                 maximum_packet_size: None,
+                login: Default::default(),
             };
             broker.apply(ConnectionCommand::Connect(connect), &mut Effects::all());
             assert_eq!(

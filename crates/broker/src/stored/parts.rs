@@ -10,9 +10,9 @@ use quartet_packet::{PacketId, Topic, TopicFilter, Utf8String, Version};
 
 use crate::{
     AccessState, Backlog, CommandStream, ConnectionId, Delivery, Doubts, EventCounters, FullQueue, GroupId,
-    InflightMessage, KnownMessage, Link, LogIndex, MessageHandle, NodeId, Origin, Principal, PublishKey,
-    QueueItem, QueueName, QueueRules, Repetitions, Replay, RetainedMessage, Room, SessionSlot, SessionWill,
-    Settings, Subscription, SysState, Timestamp, UndeliveredCounts, UsedKey,
+    InflightMessage, KnownMessage, Link, LogIndex, Login, MessageHandle, NodeId, Origin, Principal,
+    PublishKey, QueueItem, QueueName, QueueRules, RegistryRow, Repetitions, Replay, RetainedMessage, Room,
+    SessionSlot, SessionWill, Settings, Subscription, SysState, Timestamp, UndeliveredCounts, UsedKey,
 };
 
 /// The whole state.
@@ -34,6 +34,8 @@ pub struct BrokerParts {
     pub ends: Vec<(Utf8String, LogIndex)>,
     /// Idempotency keys, ascending.
     pub publish_keys: Vec<(PublishKey, UsedKey)>,
+    /// The rows of the registry.
+    pub registry: Vec<RegistryRow>,
 }
 
 /// A topic's retained message.
@@ -142,6 +144,8 @@ pub struct SessionPart {
     pub undelivered: Option<Box<UndeliveredCounts>>,
     /// Its last connection takes no packet above this size.
     pub maximum_packet_size: Option<u32>,
+    /// How its last connection came in.
+    pub login: Login,
     /// QoS 2 identifiers that the client has not released, ascending.
     pub unreleased: Vec<(PacketId, KnownMessage)>,
     /// Most unacknowledged messages towards the current or last connection.

@@ -79,6 +79,7 @@ mod tests {
             will: Some(Will { message, delay_interval: 30 }),
             address: None,
             maximum_packet_size: None,
+            login: Default::default(),
         };
         broker.admit(ORIGIN, CommandNumber(serial));
         broker.apply(ConnectionCommand::Connect(connect), &mut Effects::all());

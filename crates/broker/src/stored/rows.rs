@@ -11,6 +11,7 @@
 //!   ended    client id       a client whose session has ended, with the index of its last CONNECT
 //!   retained topic           a retained message without its payload
 //!   used     key             an idempotency key
+//!   registry …               users, bans, tokens and the audit trail (`registry/rows.rs`)
 //! ```
 //!
 //! [`Broker::begin_changes`](crate::Broker::begin_changes) returns the changes since the last checkpoint; [`BrokerBuilder`] builds the
@@ -27,8 +28,8 @@ use quartet_packet::{Topic, Utf8String};
 
 use crate::stored::parts::{GroupPart, RetainedPart, SessionPart, StateHeader};
 use crate::{
-    AccessState, BrokerBuilder, Error, GroupId, LogIndex, PublishKey, QueueItem, QueueRules, SessionSlot,
-    UsedKey,
+    AccessState, BrokerBuilder, Error, GroupId, LogIndex, PublishKey, QueueItem, QueueRules, RegistryKey,
+    RegistryRow, SessionSlot, UsedKey,
 };
 
 /// The key of a row. Rows are read in this order.
@@ -54,6 +55,8 @@ pub enum RowKey {
     Retained(Topic),
     /// An idempotency key.
     UsedKey(PublishKey),
+    /// A row of the registry.
+    Registry(RegistryKey),
 }
 
 /// A row with its key.
@@ -98,6 +101,8 @@ pub enum Row {
     Retained(RetainedPart),
     /// An idempotency key.
     UsedKey(PublishKey, UsedKey),
+    /// A row of the registry.
+    Registry(RegistryRow),
 }
 
 impl Row {
@@ -115,6 +120,7 @@ impl Row {
             Self::Ended { client_id, .. } => RowKey::Ended(client_id.clone()),
             Self::Retained(part) => RowKey::Retained(part.topic.clone()),
             Self::UsedKey(key, _) => RowKey::UsedKey(*key),
+            Self::Registry(row) => RowKey::Registry(row.key()),
         }
     }
 }

@@ -2,6 +2,8 @@
 
 use proptest::prelude::*;
 
+use crate::registry::{Change, change};
+
 /// One command, without the values that depend on the state.
 #[derive(Clone, Debug)]
 pub(crate) enum Step {
@@ -20,7 +22,8 @@ pub(crate) enum Step {
         expiry: u32,
         receive_maximum: u16,
         late: u64,
-        principal: bool,
+        /// 0 is anonymous.
+        user: usize,
         /// Topic, QoS, delay, expiry.
         will: Option<(usize, u8, u32, Option<u32>)>,
     },
@@ -114,6 +117,11 @@ pub(crate) enum Step {
         topic: usize,
         late: bool,
     },
+    /// An operator changes users, bans or tokens. With few numbers of requests some come twice.
+    Registry {
+        request: u64,
+        change: Change,
+    },
     Poisoned {
         whose: usize,
     },
@@ -133,14 +141,15 @@ pub(crate) fn step() -> impl Strategy<Value = Step> {
     let late = prop_oneof![9 => Just(0_u64), 1 => 1_u64..12];
     let filters = prop::collection::vec((0_usize..10, 0_u8..3, any::<bool>(), 0_u8..3), 1..4);
     let whose = 0_usize..64;
+    let user = prop_oneof![6 => Just(0_usize), 1 => 1_usize..3];
     prop_oneof![
         2 => (1_u64..4, 1_u64..5).prop_map(|(node, boot)| Step::NodeUp { node, boot }),
         1 => (1_u64..4, 1_u64..5, prop::bool::weighted(0.2))
             .prop_map(|(node, boot, short)| Step::Disk { node, boot, short }),
         1 => (1_u64..4, 1_u64..5).prop_map(|(node, boot)| Step::NodeDown { node, boot }),
-        6 => (1_u64..4, 0_usize..4, prop::bool::weighted(0.2), expiry.clone(), 1_u16..5, late, prop::bool::weighted(0.05), will)
-            .prop_map(|(node, client, clean, expiry, receive_maximum, late, principal, will)| Step::Connect {
-                node, client, clean, expiry, receive_maximum, late, principal, will,
+        6 => (1_u64..4, 0_usize..4, prop::bool::weighted(0.2), expiry.clone(), 1_u16..5, late, user, will)
+            .prop_map(|(node, client, clean, expiry, receive_maximum, late, user, will)| Step::Connect {
+                node, client, clean, expiry, receive_maximum, late, user, will,
             }),
         2 => (whose.clone(), prop::option::of(expiry), any::<bool>())
             .prop_map(|(whose, expiry, will_due)| Step::Disconnect { whose, expiry, will_due }),
@@ -169,6 +178,7 @@ pub(crate) fn step() -> impl Strategy<Value = Step> {
         1 => (0_usize..4, prop::bool::weighted(0.2)).prop_map(|(client, late)| Step::EndSession { client, late }),
         1 => (0_usize..4, prop::bool::weighted(0.2)).prop_map(|(topic, late)| Step::RemoveRetained { topic, late }),
         1 => whose.prop_map(|whose| Step::Poisoned { whose }),
+        4 => (0_u64..40, change()).prop_map(|(request, change)| Step::Registry { request, change }),
         1 => Just(Step::Thaw),
         3 => (0_usize..3).prop_map(|most| Step::Rows { most }),
     ]

@@ -6,19 +6,20 @@ use bytes::Bytes;
 use proptest::prelude::*;
 use quartet_access::{Action, Subject};
 use quartet_broker::{
-    Ack, AckKind, Acknowledge, AdvanceTime, BacklogId, Boot, Broker, Changes, ClusterCommand, Command,
-    Configure, Connect, ConnectionCommand, ConnectionId, Delivery, Disconnect, Effect, Effects, EndSession,
-    FilterRequest, LoadAccess, LogIndex, Message, MessageCopy, MessageHandle, NEWEST_BEHAVIOUR, NodeCounts,
-    NodeDown, NodeGauges, NodeId, NodeUp, Origin, Principal, Publish, PublishSystem, PublishVerdict, Refill,
-    RefillPart, RefillRequest, RemoveRetained, ReportDisk, ReportNode, Routes, Rows, ServerPacket,
-    SessionSlot, Settings, Subscribe, Timestamp, Unsubscribe, Upgrade, VoteDigest, WhenQueueFull, Will,
-    invariants,
+    Ack, AckKind, Acknowledge, AdvanceTime, BacklogId, Boot, Broker, ChangeRegistry, Changes, ClusterCommand,
+    Command, Configure, Connect, ConnectionCommand, ConnectionId, Delivery, Disconnect, Effect, Effects,
+    EndSession, FilterRequest, LoadAccess, LogIndex, Message, MessageCopy, MessageHandle, NEWEST_BEHAVIOUR,
+    NodeCounts, NodeDown, NodeGauges, NodeId, NodeUp, Origin, Principal, Publish, PublishSystem,
+    PublishVerdict, Refill, RefillPart, RefillRequest, RemoveRetained, ReportDisk, ReportNode, Routes, Rows,
+    ServerPacket, SessionSlot, Settings, Subscribe, Timestamp, Unsubscribe, Upgrade, VoteDigest,
+    WhenQueueFull, Will, invariants,
 };
 use quartet_packet::{
     PacketId, PublishProperties, QoS, ReasonCode, RetainHandling, SubscriptionOptions, Topic, TopicFilter,
     Utf8String, Version,
 };
 
+use crate::registry::{USERS, login};
 use crate::steps::Step;
 
 type Outcome = Result<(), TestCaseError>;
@@ -40,8 +41,8 @@ const CLIENTS: [&str; 4] = ["c1", "c2", "c3", "c4"];
 const LISTS: [&str; 5] = [
     "",
     "default allow\ndeny client c1 receive a/#\ndeny user other all #",
-    "allow everyone all #\nallow everyone receive $SYS/#\ndeny client c2 all b",
-    "allow everyone publish #\nallow client c3 receive #\nallow client c4 receive a/#",
+    "allow everyone all #\nallow everyone receive $SYS/#\ndeny client c2 all b\ndeny group h receive a/#",
+    "allow everyone publish #\nallow group g receive #\nallow client c3 receive #\nallow client c4 receive a/#",
     "default deny",
 ];
 
@@ -261,11 +262,11 @@ impl World {
             Step::NodeDown { node, boot } => {
                 ClusterCommand::NodeDown(NodeDown { origin: origin(*node, *boot) }).into()
             }
-            Step::Connect { node, client, clean, expiry, receive_maximum, late, principal, will } => {
+            Step::Connect { node, client, clean, expiry, receive_maximum, late, user, will } => {
                 let (boot, _) = self.one.highest_boot(NodeId(*node))?;
                 self.serial += 1;
                 let connection = ConnectionId { node: NodeId(*node), boot, serial: self.serial };
-                let user = if *principal { "other" } else { "" };
+                let user = USERS[*user];
                 self.clients.insert(connection, (user, CLIENTS[*client]));
                 ConnectionCommand::Connect(Connect {
                     connection,
@@ -282,6 +283,7 @@ impl World {
                     }),
                     address: None,
                     maximum_packet_size: (*receive_maximum == 4).then_some(8),
+                    login: login(&self.one, user, *node),
                 })
                 .into()
             }
@@ -452,6 +454,14 @@ impl World {
                 let number = self.one.retained(&topic)?.number.checked_sub(u64::from(*late))?;
                 ClusterCommand::RemoveRetained(RemoveRetained { messages: vec![(topic, number)] }).into()
             }
+            Step::Registry { request, change } => ClusterCommand::ChangeRegistry(ChangeRegistry {
+                request: *request,
+                valid_until: Timestamp(self.time + 1_000),
+                asked_at: Timestamp(self.time),
+                deed: Some(Box::default()),
+                change: change.at(self.time),
+            })
+            .into(),
             Step::Poisoned { .. } | Step::Thaw | Step::Rows { .. } => return None,
         })
     }
@@ -517,7 +527,9 @@ impl World {
                     && !dup
                     && !access.needs_check(*handle)
                 {
-                    let decision = access.list.decide(Subject { user, client_id }, Action::Receive, topic);
+                    let subject =
+                        Subject::new(user, client_id).in_groups(self.one.registry().users().groups_of(user));
+                    let decision = access.list.decide(subject, Action::Receive, topic);
                     prop_assert!(decision.allowed, "{} was sent to {}, which is denied it", topic, client_id);
                 }
                 match (qos, packet_id) {

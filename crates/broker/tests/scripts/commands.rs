@@ -300,6 +300,7 @@ impl Stage {
             will: will(line)?,
             address: None,
             maximum_packet_size: line.option("maximum_packet_size")?.map(small).transpose()?,
+            login: Default::default(),
         })
         .into())
     }

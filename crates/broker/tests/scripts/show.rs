@@ -187,6 +187,7 @@ fn close(reason: CloseReason) -> String {
         CloseReason::NotAuthorized => "not authorized",
         CloseReason::WillNotAuthorized => "will not authorized",
         CloseReason::QuotaExceeded(limit) => return format!("quota exceeded: {}", limit.name()),
+        CloseReason::Withdrawn(why) => why.name(),
         CloseReason::Poisoned => "poisoned",
         CloseReason::ProtocolError => "protocol error",
     };

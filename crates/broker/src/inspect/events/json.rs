@@ -4,6 +4,10 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use core::fmt::Display;
 
+use quartet_packet::{PublishProperties, QoS, Topic};
+
+use crate::Message;
+
 /// An object with at least one field, while it is written.
 #[derive(Default)]
 pub(crate) struct JsonObject(String);
@@ -32,6 +36,19 @@ impl JsonObject {
 
     pub(crate) fn finish(self) -> String {
         self.0 + "}"
+    }
+
+    /// The event with this object as its payload.
+    pub(crate) fn message(self, topic: &str) -> Option<Message> {
+        Some(Message {
+            topic: Topic::try_from(topic).ok()?,
+            qos: QoS::ExactlyOnce,
+            retain: false,
+            message_expiry: None,
+            properties: PublishProperties::default(),
+            payload: self.finish().into(),
+            published_by: None,
+        })
     }
 
     fn name(&mut self, name: &str) {

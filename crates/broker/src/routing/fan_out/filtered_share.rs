@@ -31,10 +31,11 @@ pub(super) fn receiver(broker: &Broker, filter: &TopicFilter, share: &Share, top
     for (slot, subscription) in &share.consumers {
         let session =
             broker.sessions.get(*slot).filter(|session| !session.ending && !session.expired(broker.time));
-        let Some(session) = session.filter(|session| broker.access.receives(session.client(), topic)) else {
+        let Some(session) = session.filter(|session| broker.rights().receives(session.client(), topic))
+        else {
             continue;
         };
-        if broker.access.shares(session.client(), filter) {
+        if broker.rights().shares(session.client(), filter) {
             return ShareReceiver::Group;
         }
         allowed.push((*slot, subscription, broker.live(session).is_some()));

@@ -103,6 +103,8 @@ impl Facets {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Indexes {
     attached: BTreeMap<ConnectionId, SessionSlot>,
+    /// The attached sessions of each user.
+    connected: BTreeSet<(u64, SessionSlot)>,
     deadlines: BTreeSet<(Timestamp, SessionSlot)>,
     wills: BTreeSet<(Timestamp, SessionSlot)>,
     consumers_away: BTreeSet<(Timestamp, SessionSlot)>,
@@ -127,6 +129,11 @@ impl Indexes {
         let of = |serial| ConnectionId { node: origin.node, boot: origin.boot, serial };
         let mut owned = self.attached.range(of(0)..=of(u64::MAX));
         owned.next().map(|(_, slot)| *slot)
+    }
+
+    /// The first attached session of a user, from this slot on.
+    pub(crate) fn connected_of(&self, user: u64, from: SessionSlot) -> Option<SessionSlot> {
+        self.connected.range((user, from)..=(user, SessionSlot(u32::MAX))).next().map(|(_, slot)| *slot)
     }
 
     /// The session that expires first.
@@ -216,6 +223,11 @@ impl Indexes {
                 faults.require(other.is_none(), FaultKind::Index);
             }
         }
+        let is_connected = |facets: &Facets| facets.connection.is_some() && facets.user != ANONYMOUS;
+        replace(
+            &mut self.connected,
+            [before, after].map(|facets| is_connected(&facets).then_some((facets.user, slot))),
+        );
         let ends = reschedule(&mut self.deadlines, slot, before.expires_at, after.expires_at);
         let wills = reschedule(&mut self.wills, slot, before.will_due_at, after.will_due_at);
         let away =

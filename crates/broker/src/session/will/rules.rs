@@ -12,7 +12,7 @@ use crate::command::connect::Will;
 use crate::faults::FaultKind;
 use crate::routing::fan_out::FanOut;
 use crate::session::will::SessionWill;
-use crate::{Broker, Effect, Effects, SessionSlot, StoredMessage, Timestamp};
+use crate::{Broker, Effect, Effects, SessionSlot, StoredMessage, Timestamp, Withdrawal};
 
 impl Broker {
     /// A connection gets the session: its will replaces the previous one, which is dropped.
@@ -68,7 +68,9 @@ impl Broker {
             return 0;
         };
         // The access list may have changed since CONNECT, or was not asked then.
-        if !self.may_publish(slot, &will.message.topic) {
+        // After a change of its secret a device is still a user, and others want to know that it is gone.
+        let is_withdrawn = self.withdrawal(slot).is_some_and(|why| why != Withdrawal::SecretEnded);
+        if is_withdrawn || !self.may_publish(slot, &will.message.topic) {
             self.counters.wills_denied += 1;
             self.messages.release(will.message.handle, effects);
             return 0;

@@ -1,12 +1,14 @@
-//! IP networks such as `10.0.0.0/8`, for the trusted proxies of a listener.
+//! IP networks such as `10.0.0.0/8`, for bans and for the trusted proxies of a listener.
 
-use std::fmt;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
-use std::str::FromStr;
+use alloc::format;
+use alloc::string::String;
+use core::fmt;
+use core::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use core::str::FromStr;
 
 /// All addresses with the same prefix.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Network {
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Network {
     /// The first address of the network.
     first: IpAddr,
     /// The length of the prefix in bits.
@@ -14,7 +16,21 @@ pub(crate) struct Network {
 }
 
 impl Network {
-    pub(crate) fn contains(self, address: IpAddr) -> bool {
+    /// The network of this address with a prefix of so many bits; `None` if the address is shorter.
+    #[must_use]
+    pub fn of(address: IpAddr, prefix: u8) -> Option<Self> {
+        first(address, prefix).map(|first| Self { first, prefix })
+    }
+
+    /// Its first address, and the bits of its prefix.
+    #[must_use]
+    pub fn parts(self) -> (IpAddr, u8) {
+        (self.first, self.prefix)
+    }
+
+    /// Whether the address is in it.
+    #[must_use]
+    pub fn contains(self, address: IpAddr) -> bool {
         first(address.to_canonical(), self.prefix) == Some(self.first)
     }
 }
@@ -52,6 +68,10 @@ impl FromStr for Network {
         match first(address, prefix) {
             None => Err(format!("such an address has {longest} bits")),
             Some(first) if first != address => Err(format!("did you mean {first}/{prefix}?")),
+            // Clients are compared by their IPv4 address, also where a balancer writes it as IPv6.
+            Some(first) if first.to_canonical() != first => {
+                Ok(Self { first: first.to_canonical(), prefix: prefix.saturating_sub(96) })
+            }
             Some(first) => Ok(Self { first, prefix }),
         }
     }
@@ -65,6 +85,8 @@ impl fmt::Display for Network {
 
 #[cfg(test)]
 mod tests {
+    use alloc::string::ToString;
+
     use super::*;
 
     #[test]

@@ -1,0 +1,25 @@
+//! No connection that the registry refuses is open, unless left-over work will reach it. The indexes of users follow from the users.
+
+use alloc::format;
+
+use super::{Invariant, Violation, require};
+use crate::Broker;
+
+pub(super) const INVARIANT: Invariant = Invariant { id: "withdrawn-are-closed", check };
+
+fn check(broker: &Broker) -> Result<(), Violation> {
+    let (registry, id) = (&broker.registry, INVARIANT.id);
+    require(registry.users.is_indexed(), id, || {
+        format!("the indexes differ from the users: {:?}", registry.users)
+    })?;
+    let is_due = registry.users.first_deadline().is_some_and(|(at, _)| at <= broker.time);
+    for (slot, session) in broker.sessions.iter() {
+        let Some((connection, why)) = broker.live(session).zip(broker.withdrawal(slot)) else { continue };
+        let is_ahead =
+            registry.head.sweep.is_some_and(|sweep| sweep.next <= connection || sweep.again.is_some());
+        require(is_due || is_ahead, id, || {
+            format!("{connection:?} of {} is open despite {why:?}", session.client_id)
+        })?;
+    }
+    Ok(())
+}

@@ -1,0 +1,251 @@
+//! The command that changes the registry.
+//!
+//! A late copy of "enable" must not undo the "disable" after it. So a request has a number and an end: its answer is remembered until the
+//! end, and after the end it changes nothing.
+
+use alloc::boxed::Box;
+use alloc::collections::BTreeSet;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use super::rows::{RegistryKey, RegistryRow};
+use super::{REGISTRY_SINCE, RegistryHead};
+use crate::stored::digest::{DigestHasher, length};
+use crate::{
+    ApiToken, Ban, BanTarget, Broker, CookieId, Deed, Effects, Expects, LogIndex, MAXIMUM_BANS,
+    MAXIMUM_SIGN_OUTS, MAXIMUM_TOKENS, Timestamp, User, UserEdit, Weakness, Withdrawal,
+};
+
+/// Most users in one change: some milliseconds of `apply`.
+pub const MAXIMUM_EDITS: usize = 2000;
+
+/// An operator changes the registry.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct ChangeRegistry {
+    /// A random number, under which the [`Answer`] is found.
+    pub request: u64,
+    /// After this time the command changes nothing.
+    pub valid_until: Timestamp,
+    /// The wall clock of the node that was asked, for operators. After a long downtime replicated time is behind it.
+    pub asked_at: Timestamp,
+    /// What the audit trail gets, if the change is made.
+    pub deed: Option<Box<Deed>>,
+    /// The change.
+    pub change: RegistryChange,
+}
+
+/// A change of the registry. It is made whole or not at all.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum RegistryChange {
+    /// Adds or changes users: at most [`MAXIMUM_EDITS`], each once.
+    EditUsers(Vec<UserEdit>),
+    /// Removes a user. Its sessions stay.
+    RemoveUser(Box<str>),
+    /// Adds a ban, or replaces that of its target.
+    Ban(Box<Ban>),
+    /// Lifts a ban.
+    Unban(BanTarget),
+    /// Adds a token whose name is free.
+    AddToken(Box<ApiToken>),
+    /// Removes a token.
+    RemoveToken(Box<str>),
+    /// Ends a cookie that would hold until this time.
+    SignOut(CookieId, Timestamp),
+    /// Nothing but the record, for a change of something else.
+    Record,
+    /// The change of the record with this number has failed.
+    Failed(u64),
+}
+
+/// The answer to a [`ChangeRegistry`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Answer {
+    /// The entry that applied it.
+    pub index: LogIndex,
+    /// What became of it.
+    pub outcome: Result<Changed, Unchanged>,
+}
+
+/// A change that was made.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Changed {
+    /// Its number in the audit trail; 0 if it has none.
+    pub record: u64,
+    /// How many users or bans are new.
+    pub added: u32,
+}
+
+/// A change that was refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Unchanged {
+    /// Why.
+    pub why: Obstacle,
+    /// The place of the first edit that it concerns.
+    pub edit: u32,
+}
+
+/// Why a change is refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Obstacle {
+    /// The name is taken.
+    Exists,
+    /// There is no such user, ban or token.
+    Missing,
+    /// Another user has one of the client ids.
+    ClientIdTaken,
+    /// The limit of users, bans, tokens or sign-outs is reached.
+    Full,
+    /// A node is short of disk, so no user is added.
+    ShortOfDisk,
+}
+
+impl Obstacle {
+    /// All of them, in the order of their numbers on disk.
+    pub const ALL: [Self; 5] =
+        [Self::Exists, Self::Missing, Self::ClientIdTaken, Self::Full, Self::ShortOfDisk];
+
+    fn unless(self, is_free: bool) -> Result<(), Unchanged> {
+        is_free.then_some(()).ok_or(Unchanged { why: self, edit: 0 })
+    }
+}
+
+impl Answer {
+    pub(super) fn mix(self, mixer: DigestHasher) -> DigestHasher {
+        let mixer = mixer.word(self.index.0).flag(self.outcome.is_ok());
+        match self.outcome {
+            Ok(Changed { record, added }) => mixer.word(record).word(added.into()),
+            Err(Unchanged { why, edit }) => {
+                mixer.optional(Obstacle::ALL.iter().position(|one| *one == why).map(length)).word(edit.into())
+            }
+        }
+    }
+}
+
+impl ChangeRegistry {
+    pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
+        let is_over = self.valid_until < broker.time || broker.registry.answer(self.request).is_some();
+        if broker.behaviour < REGISTRY_SINCE || is_over && !broker.weaknesses.has(Weakness::ChangeRepeated) {
+            return;
+        }
+        let outcome = broker.change_registry(self.change, self.asked_at, effects).map(|added| Changed {
+            added,
+            record: self.deed.map_or(0, |deed| broker.record(*deed, self.asked_at, effects)),
+        });
+        let answer = Answer { index: broker.index, outcome };
+        broker.registry.put(RegistryRow::Answer(self.request, self.valid_until, answer));
+    }
+}
+
+impl Broker {
+    /// Returns how many users or bans are new.
+    fn change_registry(
+        &mut self,
+        change: RegistryChange,
+        asked_at: Timestamp,
+        effects: &mut Effects,
+    ) -> Result<u32, Unchanged> {
+        let registry = &mut self.registry;
+        match change {
+            RegistryChange::EditUsers(edits) => return self.edit_users(edits, asked_at, effects),
+            RegistryChange::RemoveUser(name) => {
+                let had_groups = !registry.users.groups_of(&name).is_empty();
+                Obstacle::Missing.unless(registry.delete(RegistryKey::User(name.clone())))?;
+                self.follow_groups(&name, had_groups);
+                self.judge_user(&name, Some(Withdrawal::Removed), effects);
+            }
+            RegistryChange::Ban(ban) => return self.ban(*ban, effects),
+            RegistryChange::Unban(target) => {
+                Obstacle::Missing.unless(registry.delete(RegistryKey::Ban(target)))?
+            }
+            RegistryChange::AddToken(token) => {
+                Obstacle::Exists.unless(!registry.tokens.contains_key(&token.name))?;
+                Obstacle::Full.unless(registry.tokens.len() < MAXIMUM_TOKENS)?;
+                registry.put(RegistryRow::Token(token));
+            }
+            RegistryChange::RemoveToken(name) => {
+                Obstacle::Missing.unless(registry.delete(RegistryKey::Token(name)))?
+            }
+            RegistryChange::SignOut(cookie, until) => {
+                Obstacle::Full.unless(registry.sign_outs.len() < MAXIMUM_SIGN_OUTS)?;
+                registry.put(RegistryRow::SignOut(cookie, until));
+            }
+            RegistryChange::Record => {}
+            RegistryChange::Failed(number) => self.record_failure(number, effects),
+        }
+        Ok(0)
+    }
+
+    fn ban(&mut self, ban: Ban, effects: &mut Effects) -> Result<u32, Unchanged> {
+        let (target, bans) = (ban.target.clone(), &self.registry.bans);
+        let is_new = bans.get(&target).is_none();
+        Obstacle::Full.unless(!is_new || bans.len() < MAXIMUM_BANS)?;
+        self.registry.put(RegistryRow::Ban(Box::new(ban)));
+        match target {
+            BanTarget::ClientId(client_id) => self.judge_client(&client_id, effects),
+            BanTarget::User(name) => self.judge_user(&name, None, effects),
+            BanTarget::Address(_) => self.begin_sweep(),
+        }
+        Ok(is_new.into())
+    }
+
+    fn edit_users(
+        &mut self,
+        edits: Vec<UserEdit>,
+        asked_at: Timestamp,
+        effects: &mut Effects,
+    ) -> Result<u32, Unchanged> {
+        let added = self.check_edits(&edits)?;
+        for edit in edits {
+            let before = self.registry.users.get(&edit.name).cloned();
+            let user = edit.applied_to(before.as_deref(), asked_at).at(self.time);
+            if before.as_deref() != Some(&user) {
+                self.put_user(user, before.as_deref(), effects);
+            }
+        }
+        Ok(added)
+    }
+
+    /// Returns how many users are new.
+    fn check_edits(&self, edits: &[UserEdit]) -> Result<u32, Unchanged> {
+        let (users, mut added, mut claimed) = (&self.registry.users, 0_u32, BTreeSet::new());
+        for (place, edit) in (0..).zip(edits) {
+            let is_new = users.get(&edit.name).is_none();
+            added += u32::from(is_new);
+            let is_taken = |id: &str| users.owner_of(id).is_some_and(|owner| owner.name != edit.name);
+            let why = match (edit.expects, is_new) {
+                (Expects::Absent, false) => Obstacle::Exists,
+                (Expects::Present, true) => Obstacle::Missing,
+                (_, true) if edit.name.is_empty() => Obstacle::Missing,
+                (_, true) if self.streams.short_of_disk() => Obstacle::ShortOfDisk,
+                (_, true) if length(users.len()) + u64::from(added) > self.settings.maximum_users.into() => {
+                    Obstacle::Full
+                }
+                _ if edit.client_ids.iter().flatten().any(|id| is_taken(id) || !claimed.insert(id)) => {
+                    Obstacle::ClientIdTaken
+                }
+                _ => continue,
+            };
+            return Err(Unchanged { why, edit: place });
+        }
+        Ok(added)
+    }
+
+    fn put_user(&mut self, user: User, before: Option<&User>, effects: &mut Effects) {
+        let is_regrouped = user.groups.names() != before.map_or(&[][..], |before| before.groups.names());
+        let has_lost_a_secret = before.is_some_and(|before| user.lacks_a_secret_of(before));
+        let (name, client_ids) = (user.name.clone(), user.client_ids().to_vec());
+        self.registry.put(RegistryRow::User(Arc::new(user)));
+        self.registry.set_head(RegistryHead { has_had_users: true, ..self.registry.head });
+        self.follow_groups(&name, is_regrouped);
+        self.judge_user(&name, has_lost_a_secret.then_some(Withdrawal::SecretEnded), effects);
+        client_ids.iter().for_each(|client_id| self.judge_client(client_id, effects));
+    }
+
+    /// Other groups are other rights for the sessions of a user.
+    fn follow_groups(&mut self, name: &str, is_regrouped: bool) {
+        if is_regrouped && self.sessions_of(name).0 > 0 {
+            self.registry.set_head(RegistryHead { regrouped_at: self.index, ..self.registry.head });
+            self.recheck_messages();
+        }
+    }
+}

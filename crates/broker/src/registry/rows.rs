@@ -1,0 +1,239 @@
+//! The registry as rows. Every change is a row that is put or deleted, so indexes, digest and checkpoints cannot miss one.
+
+use alloc::boxed::Box;
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::mem;
+
+use super::change::Answer;
+use super::{Registry, RegistryHead};
+use crate::stored::digest::{DigestHasher, DigestKind};
+use crate::{ApiToken, AuditRecord, Ban, BanTarget, CookieId, Timestamp, User};
+
+/// The key of a row of the registry.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum RegistryKey {
+    /// The small parts.
+    Head,
+    /// A user.
+    User(Box<str>),
+    /// A ban.
+    Ban(BanTarget),
+    /// A token.
+    Token(Box<str>),
+    /// A cookie that was signed out.
+    SignOut(CookieId),
+    /// The answer to a request.
+    Answer(u64),
+    /// A record of the audit trail.
+    Audit(u64),
+}
+
+/// A row of the registry.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum RegistryRow {
+    /// The small parts, unless they are empty.
+    Head(RegistryHead),
+    /// A user.
+    User(Arc<User>),
+    /// A ban.
+    Ban(Box<Ban>),
+    /// A token.
+    Token(Box<ApiToken>),
+    /// A cookie that was signed out, and until when that is remembered.
+    SignOut(CookieId, Timestamp),
+    /// The answer to a request, and until when it is remembered.
+    Answer(u64, Timestamp, Answer),
+    /// A record of the audit trail.
+    Audit(Arc<AuditRecord>),
+}
+
+/// A row to write, or to delete. They count in their order.
+pub(crate) type RegistryChanges = Vec<Result<RegistryRow, RegistryKey>>;
+
+/// What follows from all changes.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Journal {
+    /// 0 without rows, so that older releases get the same digest.
+    digest: u64,
+    /// Since the last checkpoint. Each was a part of a log entry, so the bytes of log between checkpoints bound them.
+    unwritten: RegistryChanges,
+}
+
+/// Values that are forgotten at a time.
+#[derive(Clone, Debug)]
+pub(super) struct Expiring<K, V> {
+    by_key: BTreeMap<K, (Timestamp, V)>,
+    by_time: BTreeSet<(Timestamp, K)>,
+}
+
+impl RegistryRow {
+    /// Its key.
+    #[must_use]
+    pub fn key(&self) -> RegistryKey {
+        match self {
+            Self::Head(_) => RegistryKey::Head,
+            Self::User(user) => RegistryKey::User(user.name.clone()),
+            Self::Ban(ban) => RegistryKey::Ban(ban.target.clone()),
+            Self::Token(token) => RegistryKey::Token(token.name.clone()),
+            Self::SignOut(cookie, _) => RegistryKey::SignOut(*cookie),
+            Self::Answer(request, ..) => RegistryKey::Answer(*request),
+            Self::Audit(record) => RegistryKey::Audit(record.number),
+        }
+    }
+
+    fn element(&self) -> u64 {
+        let mixer = DigestHasher::new(DigestKind::Registry);
+        match self {
+            Self::Head(RegistryHead { has_had_users, regrouped_at, sweep }) => {
+                let mixer = mixer.word(0).flag(*has_had_users).word(regrouped_at.0);
+                sweep.map_or(mixer, |sweep| sweep.mix(mixer))
+            }
+            Self::User(user) => user.mix(mixer.word(1)),
+            Self::Ban(ban) => ban.mix(mixer.word(2)),
+            Self::Token(token) => token.mix(mixer.word(3)),
+            Self::SignOut(cookie, until) => mixer.word(4).bytes(&cookie.0).word(until.0),
+            Self::Answer(request, until, answer) => answer.mix(mixer.word(5).word(*request).word(until.0)),
+            Self::Audit(record) => record.mix(mixer.word(6)),
+        }
+        .finish()
+    }
+}
+
+impl Registry {
+    /// Writes a row, in place of the one with its key.
+    pub(crate) fn put(&mut self, row: RegistryRow) {
+        self.take(&row.key());
+        let row = self.restore(row);
+        self.journal.unwritten.push(Ok(row));
+    }
+
+    /// Deletes a row. Returns whether there was one.
+    pub(super) fn delete(&mut self, key: RegistryKey) -> bool {
+        let was_there = self.take(&key);
+        self.journal.unwritten.extend(was_there.then_some(Err(key)));
+        was_there
+    }
+
+    pub(crate) fn set_head(&mut self, head: RegistryHead) {
+        if head == RegistryHead::default() {
+            self.delete(RegistryKey::Head);
+        } else if head != self.head {
+            self.put(RegistryRow::Head(head));
+        }
+    }
+
+    /// Adds a row whose key is free, and which counts as written. Returns it as it is kept.
+    pub(crate) fn restore(&mut self, row: RegistryRow) -> RegistryRow {
+        self.journal.digest ^= row.element();
+        match row {
+            RegistryRow::User(user) => return RegistryRow::User(self.users.insert(user)),
+            RegistryRow::Head(head) => self.head = head,
+            RegistryRow::Ban(ref ban) => self.bans.insert(Ban::clone(ban)),
+            RegistryRow::Token(ref token) => {
+                drop(self.tokens.insert(token.name.clone(), ApiToken::clone(token)))
+            }
+            RegistryRow::SignOut(cookie, until) => self.sign_outs.insert(cookie, until, ()),
+            RegistryRow::Answer(request, until, answer) => self.answers.insert(request, until, answer),
+            RegistryRow::Audit(ref record) => drop(self.audit.0.insert(record.number, Arc::clone(record))),
+        }
+        row
+    }
+
+    fn take(&mut self, key: &RegistryKey) -> bool {
+        let row = match key {
+            RegistryKey::Head => head_row(mem::take(&mut self.head)),
+            RegistryKey::User(name) => self.users.remove(name).map(RegistryRow::User),
+            RegistryKey::Ban(target) => self.bans.remove(target).map(Box::new).map(RegistryRow::Ban),
+            RegistryKey::Token(name) => self.tokens.remove(name).map(Box::new).map(RegistryRow::Token),
+            RegistryKey::SignOut(cookie) => {
+                self.sign_outs.remove(*cookie).map(|(until, ())| RegistryRow::SignOut(*cookie, until))
+            }
+            RegistryKey::Answer(request) => self
+                .answers
+                .remove(*request)
+                .map(|(until, answer)| RegistryRow::Answer(*request, until, answer)),
+            RegistryKey::Audit(number) => self.audit.0.remove(number).map(RegistryRow::Audit),
+        };
+        row.inspect(|row| self.journal.digest ^= row.element()).is_some()
+    }
+
+    /// All rows, in the order of their keys.
+    pub fn rows(&self) -> impl Iterator<Item = RegistryRow> {
+        let sign_outs = self.sign_outs.by_key.iter();
+        let answers = self.answers.by_key.iter();
+        head_row(self.head)
+            .into_iter()
+            .chain(self.users.after("").cloned().map(RegistryRow::User))
+            .chain(self.bans.after(None).cloned().map(Box::new).map(RegistryRow::Ban))
+            .chain(self.tokens.values().cloned().map(Box::new).map(RegistryRow::Token))
+            .chain(sign_outs.map(|(cookie, (until, ()))| RegistryRow::SignOut(*cookie, *until)))
+            .chain(answers.map(|(request, (until, answer))| RegistryRow::Answer(*request, *until, *answer)))
+            .chain(self.audit.0.values().cloned().map(RegistryRow::Audit))
+    }
+
+    /// Deletes bans, sign-outs and answers that are over, one unit of the budget each.
+    pub(crate) fn forget(&mut self, now: Timestamp, budget: &mut u32) {
+        while *budget > 0 {
+            let ban = self.bans.first_deadline().filter(|(at, _)| *at <= now);
+            let over = ban
+                .map(|(_, target)| RegistryKey::Ban(target.clone()))
+                .or_else(|| self.sign_outs.over(now).map(RegistryKey::SignOut))
+                .or_else(|| self.answers.over(now).map(RegistryKey::Answer));
+            let Some(key) = over else { return };
+            *budget -= 1;
+            self.delete(key);
+        }
+    }
+
+    pub(crate) fn changed(&self) -> usize {
+        self.journal.unwritten.len()
+    }
+
+    /// The unwritten changes, which count as written from now on.
+    pub(crate) fn take_changed(&mut self) -> RegistryChanges {
+        mem::take(&mut self.journal.unwritten)
+    }
+
+    pub(crate) fn digest(&self) -> u64 {
+        self.journal.digest
+    }
+
+    pub(crate) fn recompute_digest(&self) -> u64 {
+        self.rows().fold(0, |digest, row| digest ^ row.element())
+    }
+}
+
+fn head_row(head: RegistryHead) -> Option<RegistryRow> {
+    (head != RegistryHead::default()).then_some(RegistryRow::Head(head))
+}
+
+impl<K, V> Default for Expiring<K, V> {
+    fn default() -> Self {
+        Self { by_key: BTreeMap::new(), by_time: BTreeSet::new() }
+    }
+}
+
+impl<K: Copy + Ord, V> Expiring<K, V> {
+    pub(super) fn get(&self, key: K) -> Option<&(Timestamp, V)> {
+        self.by_key.get(&key)
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.by_key.len()
+    }
+
+    fn insert(&mut self, key: K, until: Timestamp, value: V) {
+        self.by_key.insert(key, (until, value));
+        self.by_time.insert((until, key));
+    }
+
+    fn remove(&mut self, key: K) -> Option<(Timestamp, V)> {
+        self.by_key.remove(&key).inspect(|(until, _)| _ = self.by_time.remove(&(*until, key)))
+    }
+
+    fn over(&self, now: Timestamp) -> Option<K> {
+        self.by_time.first().filter(|(until, _)| *until < now).map(|(_, key)| *key)
+    }
+}

@@ -1,0 +1,78 @@
+//! Tokens of the API and the console.
+
+use alloc::boxed::Box;
+use core::fmt;
+
+use crate::Timestamp;
+use crate::stored::digest::DigestHasher;
+
+/// Most tokens. Each request is compared with all of them.
+pub const MAXIMUM_TOKENS: usize = 1000;
+
+/// Most cookies that are remembered as signed out: far more than people use while a cookie holds.
+pub const MAXIMUM_SIGN_OUTS: usize = 65_536;
+
+/// What a token may do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum TokenRole {
+    /// Everything that changes nothing.
+    Read,
+    /// Everything.
+    Write,
+    /// Manage users, and nothing else.
+    Users,
+}
+
+/// A token, without its secret.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct ApiToken {
+    /// The name of its operator.
+    pub name: Box<str>,
+    /// What it may do.
+    pub role: TokenRole,
+    /// Checks the secret.
+    pub digest: TokenDigest,
+    /// Checks the part of a cookie that only the secret gives, so that the state is not enough to make a cookie.
+    pub cookie_digest: TokenDigest,
+    /// When it was made.
+    pub since: Timestamp,
+    /// When it ends.
+    pub until: Option<Timestamp>,
+}
+
+/// A SHA-256 that is never shown.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub struct TokenDigest(pub [u8; 32]);
+
+/// The hash of a cookie.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct CookieId(pub [u8; 16]);
+
+impl TokenRole {
+    /// All roles, in the order of their numbers on disk.
+    pub const ALL: [Self; 3] = [Self::Read, Self::Write, Self::Users];
+
+    /// Its name for operators.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Read => "read",
+            Self::Write => "write",
+            Self::Users => "users",
+        }
+    }
+}
+
+impl ApiToken {
+    pub(super) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
+        let mixer = mixer.bytes(self.name.as_bytes()).bytes(self.role.name().as_bytes());
+        let mixer = mixer.bytes(&self.digest.0).bytes(&self.cookie_digest.0);
+        mixer.word(self.since.0).optional(self.until.map(|at| at.0))
+    }
+}
+
+impl fmt::Debug for TokenDigest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("TokenDigest(…)")
+    }
+}

@@ -1,0 +1,87 @@
+//! A change of one user. It names only what changes, so that two operators do not undo each other's changes.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+
+use super::user::sorted;
+use crate::{SecretHash, Timestamp, User, UserGroups};
+
+/// A change of one user. What is `None` stays.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct UserEdit {
+    /// The user.
+    pub name: Box<str>,
+    /// What has to be true before.
+    pub expects: Expects,
+    /// What happens to its secrets.
+    pub secret: Option<SecretEdit>,
+    /// All its groups.
+    pub groups: Option<UserGroups>,
+    /// Whether it is disabled.
+    pub is_disabled: Option<bool>,
+    /// Its end, or none.
+    pub until: Option<Option<Timestamp>>,
+    /// All client ids that only it may use.
+    pub client_ids: Option<Vec<Box<str>>>,
+    /// Whether it may use no others.
+    pub only_own_client_ids: Option<bool>,
+    /// Its note.
+    pub note: Option<Box<str>>,
+}
+
+/// Whether the user has to exist.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub enum Expects {
+    /// It is added or changed.
+    #[default]
+    Either,
+    /// It is added.
+    Absent,
+    /// It is changed.
+    Present,
+}
+
+/// A change of a user's secrets.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum SecretEdit {
+    /// This is the only one from now on.
+    Replace(SecretHash),
+    /// This is the new one. The present one still counts, until this time if there is one. An older one ends.
+    Rotate(SecretHash, Option<Timestamp>),
+    /// This one, unless it has one.
+    IfNone(SecretHash),
+    /// The old secret ends.
+    EndOld,
+    /// All of them end.
+    EndAll,
+}
+
+impl UserEdit {
+    /// The user after the change. A new one counts as added at the time `now`.
+    pub(crate) fn applied_to(self, user: Option<&User>, now: Timestamp) -> User {
+        let added = u32::try_from(now.0 / 1000).unwrap_or(u32::MAX);
+        let mut user = user.cloned().unwrap_or(User { name: self.name, added, ..User::default() });
+        let mut details = user.details.take().map(|details| *details).unwrap_or_default();
+        match self.secret {
+            Some(SecretEdit::Replace(secret)) => (user.secret, details.old_secret) = (Some(secret), None),
+            // A request that is made twice must not push out the secret that the fleet still uses.
+            Some(SecretEdit::Rotate(secret, until)) if user.secret.as_ref() != Some(&secret) => {
+                details.old_secret = user.secret.replace(secret).map(|old| Box::new((old, until)));
+            }
+            Some(SecretEdit::IfNone(secret)) => user.secret = user.secret.or(Some(secret)),
+            Some(SecretEdit::EndOld) => details.old_secret = None,
+            Some(SecretEdit::EndAll) => (user.secret, details.old_secret) = (None, None),
+            Some(SecretEdit::Rotate(..)) | None => {}
+        }
+        user.groups = self.groups.unwrap_or(user.groups);
+        user.is_disabled = self.is_disabled.unwrap_or(user.is_disabled);
+        details.until = self.until.unwrap_or(details.until);
+        if let Some(ids) = self.client_ids.map(sorted) {
+            user.owns_its_name = ids == core::slice::from_ref(&user.name);
+            details.client_ids = if user.owns_its_name { Box::default() } else { ids.into() };
+        }
+        user.only_own_client_ids = self.only_own_client_ids.unwrap_or(user.only_own_client_ids);
+        details.note = self.note.unwrap_or(details.note);
+        User { details: Some(Box::new(details)), ..user }
+    }
+}

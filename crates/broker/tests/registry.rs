@@ -1,0 +1,320 @@
+//! Users and bans by example. `random.rs` has them in any order, and the simulation under faults.
+
+use bytes::Bytes;
+use quartet_broker::{
+    AUDIT_RECORDS, AdvanceTime, Ban, BanTarget, Boot, Broker, ChangeRegistry, CloseReason, ClusterCommand,
+    Command, Connect, ConnectionCommand, ConnectionId, Effect, Effects, Expects, LogIndex, Login, Message,
+    NEWEST_BEHAVIOUR, NodeId, NodeUp, Obstacle, Origin, Principal, Publish, PublishVerdict, RegistryChange,
+    SecretEdit, SecretHash, ServerPacket, SessionSlot, Settings, Timestamp, Unchanged, Upgrade, UserEdit,
+    Will, Withdrawal, invariants,
+};
+use quartet_packet::{PacketId, PublishProperties, QoS, Topic, Utf8String, Version};
+
+const NODE: Origin = Origin { node: NodeId(1), boot: Boot(1) };
+const WORK: u32 = 16;
+const OLD: SecretHash = SecretHash::Digest([1; 32]);
+const NEW: SecretHash = SecretHash::Digest([2; 32]);
+
+type Client = (ConnectionId, SessionSlot);
+
+struct Cluster {
+    broker: Broker,
+    time: u64,
+    /// The connections that were closed, in order.
+    closed: Vec<(ConnectionId, Withdrawal)>,
+}
+
+impl Cluster {
+    /// With the user `ann`, whose secret is [`OLD`].
+    fn new() -> Self {
+        let mut cluster = Self::at(NEWEST_BEHAVIOUR);
+        cluster.edit(secret(SecretEdit::Replace(OLD)));
+        cluster
+    }
+
+    fn at(behaviour: u16) -> Self {
+        let broker =
+            Broker::new(3, Settings { work_per_entry: WORK, maximum_users: 3, ..Settings::default() });
+        let mut cluster = Self { broker, time: 0, closed: Vec::new() };
+        cluster.entry(ClusterCommand::Upgrade(Upgrade { behaviour }));
+        cluster.entry(ClusterCommand::NodeUp(NodeUp { origin: NODE }));
+        cluster
+    }
+
+    fn entry(&mut self, command: impl Into<Command>) -> Effects {
+        let mut effects = Effects::all();
+        self.broker.begin_entry(LogIndex(self.broker.index().0 + 1), Timestamp(self.time));
+        self.broker.apply(command, &mut effects);
+        self.broker.end_entry(&mut effects);
+        self.closed.extend(effects.iter().filter_map(|effect| match effect {
+            Effect::Close { connection, reason: CloseReason::Withdrawn(why) } => Some((*connection, *why)),
+            _ => None,
+        }));
+        effects
+    }
+
+    fn wait_until(&mut self, time: u64) {
+        self.time = time;
+        self.entry(ClusterCommand::AdvanceTime(AdvanceTime));
+    }
+
+    fn request(&self, change: RegistryChange) -> ClusterCommand {
+        let (request, valid_until, asked_at) =
+            (self.broker.index().0, Timestamp(self.time + 1000), Timestamp(self.time));
+        ClusterCommand::ChangeRegistry(ChangeRegistry {
+            request,
+            valid_until,
+            asked_at,
+            deed: Some(Box::default()),
+            change,
+        })
+    }
+
+    /// Returns what stood in its way.
+    fn change(&mut self, change: RegistryChange) -> Option<Unchanged> {
+        let request = self.broker.index().0;
+        self.entry(self.request(change));
+        self.broker.registry().answer(request).expect("an answer").outcome.err()
+    }
+
+    fn edit(&mut self, edit: UserEdit) {
+        assert_eq!(self.change(RegistryChange::EditUsers(vec![edit])), None);
+    }
+
+    fn connect(
+        &mut self,
+        client_id: &str,
+        user: &str,
+        secret: Option<&SecretHash>,
+    ) -> Result<Client, Withdrawal> {
+        let connection = ConnectionId { node: NODE.node, boot: NODE.boot, serial: self.broker.index().0 };
+        let text = |text| Utf8String::try_from(text).expect("a name");
+        let effects = self.entry(ConnectionCommand::Connect(Connect {
+            connection,
+            read_at: self.broker.index(),
+            client_id: text(client_id),
+            principal: Principal(text(user)),
+            version: Version::V5,
+            clean_start: false,
+            session_expiry: u32::MAX,
+            receive_maximum: 1,
+            will: Some(Will { message: message(), delay_interval: 0 }),
+            address: None,
+            maximum_packet_size: None,
+            login: Login { address: Some([192, 0, 2, 7].into()), secret: secret.map(SecretHash::id) },
+        }));
+        let slot = effects.iter().find_map(|effect| match effect {
+            Effect::Send { packet: ServerPacket::ConnAck { session, .. }, .. } => Some(*session),
+            _ => None,
+        });
+        slot.map(|slot| (connection, slot)).ok_or_else(|| self.closed.pop().expect("a refusal").1)
+    }
+
+    fn acknowledges(&mut self, (connection, session): Client) -> bool {
+        let (packet_id, verdict) = (Some(PacketId::MIN), PublishVerdict::Admit);
+        let effects = self.entry(ConnectionCommand::Publish(Publish {
+            connection,
+            session,
+            packet_id,
+            message: message(),
+            verdict,
+            dup: false,
+        }));
+        effects.iter().any(|effect| matches!(effect, Effect::Send { packet: ServerPacket::PubAck(..), .. }))
+    }
+
+    fn wills_published(&self) -> u64 {
+        self.broker.statistics().counters.wills_published
+    }
+}
+
+fn message() -> Message {
+    Message {
+        topic: Topic::try_from("t").expect("a topic"),
+        qos: QoS::AtLeastOnce,
+        retain: false,
+        message_expiry: None,
+        properties: PublishProperties::default(),
+        payload: Bytes::new(),
+        published_by: None,
+    }
+}
+
+fn user(name: &str) -> UserEdit {
+    UserEdit { name: name.into(), ..UserEdit::default() }
+}
+
+fn secret(edit: SecretEdit) -> UserEdit {
+    UserEdit { secret: Some(edit), ..user("ann") }
+}
+
+fn disabled(is_disabled: bool) -> RegistryChange {
+    RegistryChange::EditUsers(vec![UserEdit { is_disabled: Some(is_disabled), ..user("ann") }])
+}
+
+fn ban(target: BanTarget, until: Option<Timestamp>) -> RegistryChange {
+    RegistryChange::Ban(Box::new(Ban {
+        target,
+        reason: "".into(),
+        by: "".into(),
+        since: Timestamp(0),
+        until,
+    }))
+}
+
+#[test]
+fn the_entry_of_a_withdrawal_closes_and_a_checked_connect_does_not_get_in() {
+    let edit = |edit| RegistryChange::EditUsers(vec![edit]);
+    for (change, why) in [
+        (disabled(true), Withdrawal::Disabled),
+        (RegistryChange::RemoveUser("ann".into()), Withdrawal::Removed),
+        (edit(UserEdit { until: Some(Some(Timestamp(0))), ..user("ann") }), Withdrawal::Ended),
+        (edit(secret(SecretEdit::Replace(NEW))), Withdrawal::SecretEnded),
+        (edit(UserEdit { only_own_client_ids: Some(true), ..user("ann") }), Withdrawal::ClientId),
+        (edit(UserEdit { client_ids: Some(vec!["phone".into()]), ..user("bob") }), Withdrawal::ClientId),
+        (ban(BanTarget::ClientId("phone".into()), None), Withdrawal::Banned),
+        (ban(BanTarget::User("ann".into()), None), Withdrawal::Banned),
+    ] {
+        let mut cluster = Cluster::new();
+        let (phone, other) = (
+            cluster.connect("phone", "ann", Some(&OLD)).unwrap(),
+            cluster.connect("other", "", None).unwrap(),
+        );
+        cluster.change(change);
+        assert_eq!(cluster.closed, [(phone.0, why)]);
+        assert_eq!((cluster.acknowledges(phone), cluster.acknowledges(other)), (false, true));
+        assert_eq!(cluster.connect("phone", "ann", Some(&OLD)), Err(why));
+        // A will is a message of its user too.
+        assert_eq!(cluster.wills_published(), u64::from(why == Withdrawal::SecretEnded), "{why:?}");
+        assert_eq!(cluster.broker.sessions_of("ann"), (1, 0));
+    }
+}
+
+/// As after `quartet user import` of the password file by which it has come in.
+#[test]
+fn a_connection_that_names_no_secret_ends_with_any_secret_of_its_user() {
+    let edit = |edit| RegistryChange::EditUsers(vec![secret(edit)]);
+    for (change, why) in [
+        (RegistryChange::RemoveUser("ann".into()), Some(Withdrawal::Removed)),
+        (edit(SecretEdit::Replace(NEW)), Some(Withdrawal::SecretEnded)),
+        (edit(SecretEdit::Rotate(NEW, None)), None),
+    ] {
+        let mut cluster = Cluster::at(NEWEST_BEHAVIOUR);
+        let phone = cluster.connect("phone", "ann", None).unwrap();
+        cluster.edit(secret(SecretEdit::Replace(OLD)));
+        cluster.change(change);
+        assert_eq!(cluster.closed, Vec::from_iter(why.map(|why| (phone.0, why))));
+    }
+}
+
+#[test]
+fn a_user_that_is_added_again_does_not_admit_the_secret_of_the_removed_one() {
+    let mut cluster = Cluster::new();
+    cluster.change(RegistryChange::RemoveUser("ann".into()));
+    cluster.edit(secret(SecretEdit::Replace(NEW)));
+    assert_eq!(cluster.connect("phone", "ann", Some(&OLD)), Err(Withdrawal::SecretEnded));
+}
+
+#[test]
+fn the_old_secret_and_the_user_end_at_their_times() {
+    let mut cluster = Cluster::new();
+    for _ in 0..2 {
+        cluster.edit(UserEdit {
+            until: Some(Some(Timestamp(900))),
+            ..secret(SecretEdit::Rotate(NEW, Some(Timestamp(500))))
+        });
+    }
+    let [old, new] =
+        [("old", OLD), ("new", NEW)].map(|(id, secret)| cluster.connect(id, "ann", Some(&secret)).unwrap());
+    assert_eq!(cluster.broker.next_deadline(), Some(Timestamp(500)));
+    cluster.wait_until(499);
+    assert_eq!(cluster.closed, []);
+    cluster.wait_until(500);
+    assert_eq!(cluster.closed, [(old.0, Withdrawal::SecretEnded)]);
+    cluster.time = 900;
+    assert!(!cluster.acknowledges(new));
+    assert_eq!((cluster.closed[1], cluster.broker.next_deadline()), ((new.0, Withdrawal::Ended), None));
+}
+
+#[test]
+fn a_ban_ends_at_its_time() {
+    let mut cluster = Cluster::new();
+    cluster.change(ban(BanTarget::Address("192.0.2.0/24".parse().unwrap()), Some(Timestamp(500))));
+    assert_eq!(cluster.connect("phone", "", None), Err(Withdrawal::Banned));
+    cluster.time = 500;
+    assert!(cluster.connect("phone", "", None).is_ok());
+    assert!(cluster.broker.registry().bans().is_empty());
+}
+
+#[test]
+fn many_connections_are_closed_in_steps_and_none_counts_meanwhile() {
+    for change in [disabled(true), ban(BanTarget::Address("192.0.2.7".parse().unwrap()), None)] {
+        let mut cluster = Cluster::new();
+        let fleet = Vec::from_iter(
+            (0..500).map(|number| cluster.connect(&format!("c{number}"), "ann", Some(&OLD)).unwrap()),
+        );
+        cluster.change(change);
+        let entry = cluster.broker.index();
+        assert!(!cluster.broker.has_closed_up_to(entry));
+        assert!(!cluster.acknowledges(fleet[499]));
+        while cluster.broker.has_work() {
+            let before = cluster.closed.len();
+            cluster.wait_until(0);
+            assert!(cluster.closed.len() - before <= usize::try_from(WORK).unwrap());
+            invariants::check_all(&cluster.broker).unwrap();
+        }
+        assert!(cluster.broker.has_closed_up_to(entry));
+        assert_eq!((cluster.closed.len(), cluster.wills_published()), (500, 0));
+    }
+}
+
+#[test]
+fn a_late_copy_of_a_request_changes_nothing() {
+    let mut cluster = Cluster::new();
+    let enable = cluster.request(disabled(false));
+    cluster.entry(enable.clone());
+    cluster.change(disabled(true));
+    for time in [0, 1000, 1001, 1002] {
+        cluster.wait_until(time);
+        cluster.entry(enable.clone());
+        assert_eq!(cluster.connect("phone", "ann", Some(&OLD)), Err(Withdrawal::Disabled));
+    }
+    assert_eq!(cluster.broker.registry().audit().newest(), 3);
+}
+
+#[test]
+fn a_batch_is_taken_whole_or_not_at_all() {
+    let owns = |name| UserEdit { client_ids: Some(vec!["phone".into()]), ..user(name) };
+    for (edits, why, edit) in [
+        (vec![user("bob"), UserEdit { expects: Expects::Absent, ..user("ann") }], Obstacle::Exists, 1),
+        (vec![UserEdit { expects: Expects::Present, ..user("bob") }], Obstacle::Missing, 0),
+        (vec![owns("bob"), owns("ann")], Obstacle::ClientIdTaken, 1),
+        (vec![user("bob"), user("cy"), user("ann"), user("di")], Obstacle::Full, 3),
+    ] {
+        let mut cluster = Cluster::new();
+        assert_eq!(cluster.change(RegistryChange::EditUsers(edits)), Some(Unchanged { why, edit }));
+        assert_eq!(
+            (cluster.broker.registry().users().len(), cluster.broker.registry().audit().newest()),
+            (1, 1)
+        );
+    }
+}
+
+#[test]
+fn the_audit_trail_keeps_the_newest() {
+    let mut cluster = Cluster::new();
+    for time in (0..).take(AUDIT_RECORDS + 4) {
+        cluster.time = time;
+        cluster.change(RegistryChange::Record);
+    }
+    let kept = Vec::from_iter(cluster.broker.registry().audit().before(u64::MAX).map(|record| record.number));
+    assert_eq!(kept, Vec::from_iter((6..=10_005).rev()));
+}
+
+#[test]
+fn before_its_behaviour_there_is_no_registry() {
+    let mut cluster = Cluster::at(3);
+    cluster.entry(cluster.request(disabled(true)));
+    assert!(cluster.connect("phone", "ann", None).is_ok());
+    assert!(cluster.broker.registry().users().is_empty());
+}
