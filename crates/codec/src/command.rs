@@ -8,7 +8,7 @@
 //!      └ 16 NodeUp   17 NodeDown   18 AdvanceTime   19 Configure (before behaviour 4)   20 Upgrade   21 VoteDigest
 //!        22 ReportNode   23 PublishSystem   24 LoadAccess   25 ReportDisk
 //!        26 EndSession   27 RemoveRetained   28 ChangeLink   29 TakeLink   30 PublishOnce   31 ReportRefusal   32 Configure
-//!        33 Refill   34 ReportRoom   35 SetQueueRule
+//!        33 Refill   34 ReportRoom   35 SetQueueRule   36 ChangeRegistry
 //!            of the cluster
 //! ```
 //!
@@ -26,6 +26,7 @@ mod connection;
 #[cfg(test)]
 mod golden;
 mod link;
+mod registry;
 mod relay;
 mod removal;
 #[cfg(test)]
@@ -70,6 +71,7 @@ mod kind {
     pub(super) const REFILL: u8 = 33;
     pub(super) const REPORT_ROOM: u8 = 34;
     pub(super) const SET_QUEUE_RULE: u8 = 35;
+    pub(super) const CHANGE_REGISTRY: u8 = 36;
 }
 
 /// Whether an encoded command is a PUBLISH or a relay, the only kinds that may reach thousands of clients.
@@ -82,6 +84,12 @@ pub fn is_publish(command: &[u8]) -> bool {
 #[must_use]
 pub fn is_refill(command: &[u8]) -> bool {
     command.first() == Some(&kind::REFILL)
+}
+
+/// Whether an encoded command changes the registry. It may have thousands of users.
+#[must_use]
+pub fn is_registry_change(command: &[u8]) -> bool {
+    command.first() == Some(&kind::CHANGE_REGISTRY)
 }
 
 /// Whether an encoded command holds acknowledgements.
@@ -127,6 +135,7 @@ pub fn encode_cluster_command(command: &ClusterCommand, out: &mut BytesMut) {
         ClusterCommand::Refill(c) => backlog::put_refill(out, c),
         ClusterCommand::ReportRoom(c) => backlog::put_report_room(out, c),
         ClusterCommand::SetQueueRule(c) => backlog::put_set_queue_rule(out, c),
+        ClusterCommand::ChangeRegistry(c) => registry::put_change_registry(out, c),
     }
 }
 

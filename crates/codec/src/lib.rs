@@ -25,6 +25,7 @@ pub mod batch;
 pub mod command;
 pub mod message;
 mod reader;
+mod registry;
 pub mod rows;
 mod settings;
 mod writer;

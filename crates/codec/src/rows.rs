@@ -13,6 +13,7 @@
 //!   48 client-id                 the index of the last CONNECT of a client whose session has ended
 //!   64 topic                     a retained message without its payload
 //!   80 key(16)                   an idempotency key: content(8) time
+//!   81 … 87                      users, bans, tokens and the audit trail: see `rows/registry.rs`
 //!   96 backlog(8) place(8)       items on disk, which are no part of the state: see [`backlog`](crate::backlog)
 //!
 //!   handle(8)                    a message, in a family of its own
@@ -27,6 +28,7 @@ mod access;
 pub(crate) mod backlog;
 pub(crate) mod full_queue;
 mod group;
+mod registry;
 mod retained;
 mod session;
 mod session_additions;
@@ -142,6 +144,7 @@ pub fn put_key(key: &RowKey, out: &mut Vec<u8>) {
             out.push(RETAINED);
             out.extend_from_slice(topic.as_bytes());
         }
+        RowKey::Registry(key) => registry::put_key(key, out),
         RowKey::UsedKey(key) => {
             out.push(USED_KEY);
             out.extend_from_slice(&key.0);
@@ -160,6 +163,7 @@ pub fn put_row(row: &Row, out: &mut BytesMut) {
         Row::Waiting { item, .. } | Row::Queued { item, .. } => put_queued(item, out),
         Row::Ended { last_connect, .. } => Writer::new(out).u64(last_connect.0),
         Row::Retained(part) => put_retained(&part.retained, out),
+        Row::Registry(row) => registry::put_row(row, out),
         Row::UsedKey(_, used) => {
             let out = &mut Writer::new(out);
             out.raw(&used.content.to_be_bytes());
@@ -238,6 +242,7 @@ pub fn decode_row(key: &[u8], value: Bytes) -> Result<Row, Malformed> {
             reader.end()?;
             Row::UsedKey(PublishKey(rest.try_into().map_err(|_| malformed("it has the wrong length"))?), used)
         }
+        kind if registry::KINDS.contains(&kind) => Row::Registry(registry::row(kind, value)?),
         _ => return Err(malformed("unknown kind of row; run a newer release")),
     })
 }

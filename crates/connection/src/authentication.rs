@@ -277,6 +277,7 @@ impl Connection {
             (Phase::AwaitAuth { connect }, AuthenticationResult::Success { identity, data }) => {
                 exchange.state = ExchangeState::Idle;
                 connect.principal = identity.principal.clone();
+                connect.login.secret = identity.secret;
                 let will = connect.will.as_ref().map(|will| will.message.topic.clone());
                 self.grants = Grants::new(now, &identity);
                 let mut named = Ok(());

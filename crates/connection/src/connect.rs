@@ -10,7 +10,7 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::num::NonZeroU32;
 
-use quartet_broker::{ConnectionCommand, LogIndex, Message, SessionSlot, Will};
+use quartet_broker::{ConnectionCommand, LogIndex, Login, Message, SessionSlot, Will};
 use quartet_packet::{Connect, Packet, Version};
 
 use crate::client::Client;
@@ -45,6 +45,7 @@ impl Connection {
             receive_maximum: client.receive_maximum,
             will: kept_will.map(will),
             address: None,
+            login: Login::default(),
             maximum_packet_size: connect.maximum_packet_size.map(NonZeroU32::get),
         };
         let client_id = client.client_id.clone();

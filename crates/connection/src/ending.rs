@@ -13,7 +13,7 @@ use alloc::string::ToString;
 use alloc::vec::Vec;
 use core::fmt;
 
-use quartet_broker::{CloseReason, ConnectionCommand, Disconnect, Limit, SessionSlot};
+use quartet_broker::{CloseReason, ConnectionCommand, Disconnect, Limit, SessionSlot, Withdrawal};
 use quartet_packet::{ConnAck, Packet, PacketType, ReasonCode, Utf8String};
 
 use crate::phase::Phase;
@@ -50,6 +50,11 @@ impl Ending {
             Self::Broken(error) => error.reason(),
             // It passes when there is room again.
             Self::Closed(CloseReason::QuotaExceeded(Limit::DiskReserve)) => return None,
+            Self::Closed(CloseReason::Withdrawn(Withdrawal::Banned)) => ReasonCode::Banned,
+            Self::Closed(CloseReason::Withdrawn(Withdrawal::Removed | Withdrawal::SecretEnded)) => {
+                ReasonCode::BadUserNameOrPassword
+            }
+            Self::Stopped(StopReason::Revoked) => ReasonCode::NotAuthorized,
             Self::Closed(reason) => code_of_close(reason)?,
             // Unlike the others, this refusal may last.
             Self::Refused(ConnectRefusal::AddressFull) => ReasonCode::QuotaExceeded,
@@ -81,6 +86,7 @@ impl Ending {
             Self::Stopped(StopReason::ServerStopping) => ReasonCode::ServerShuttingDown,
             Self::Stopped(StopReason::SlowUpload) => ReasonCode::QuotaExceeded,
             Self::Stopped(StopReason::Administrative) => ReasonCode::AdministrativeAction,
+            Self::Stopped(StopReason::Revoked) => ReasonCode::NotAuthorized,
         };
         reason.allowed_in(PacketType::Disconnect).then_some(reason)
     }
@@ -96,6 +102,7 @@ impl Ending {
             Self::Closed(reason) => reason.name(),
             Self::Refused(refusal) => reason_name(refusal.reason()),
             Self::Stopped(StopReason::Administrative) => "operator",
+            Self::Stopped(StopReason::Revoked) => "revoked",
             Self::Stopped(StopReason::ServerStopping) => "node-stopped",
             Self::Stopped(StopReason::SlowPeer | StopReason::SlowUpload | StopReason::HalfOpen) => "too-slow",
             Self::Stopped(StopReason::NotServing | StopReason::BootEnded | StopReason::SnapshotInstalled) => {
@@ -254,7 +261,9 @@ fn code_of_close(reason: CloseReason) -> Option<ReasonCode> {
         CloseReason::Superseded => return None,
         CloseReason::SessionTakenOver => ReasonCode::SessionTakenOver,
         CloseReason::AdministrativeAction => ReasonCode::AdministrativeAction,
-        CloseReason::NotAuthorized | CloseReason::WillNotAuthorized => ReasonCode::NotAuthorized,
+        CloseReason::NotAuthorized | CloseReason::WillNotAuthorized | CloseReason::Withdrawn(_) => {
+            ReasonCode::NotAuthorized
+        }
         CloseReason::QuotaExceeded(_) => ReasonCode::QuotaExceeded,
         CloseReason::Poisoned => ReasonCode::ImplementationSpecificError,
         CloseReason::ProtocolError => ReasonCode::ProtocolError,
@@ -300,6 +309,17 @@ impl fmt::Display for Ending {
             }
             Self::Closed(CloseReason::NotAuthorized) => "the session belongs to another principal",
             Self::Closed(CloseReason::WillNotAuthorized) => "not authorized to publish the will to its topic",
+            Self::Closed(CloseReason::Withdrawn(why)) => match why {
+                Withdrawal::Banned => "this client is banned",
+                Withdrawal::Disabled => "this user is disabled",
+                Withdrawal::Ended => "the end date of this user has come",
+                Withdrawal::Removed => "this user is removed",
+                Withdrawal::SecretEnded => "this password counts no more",
+                Withdrawal::ClientId => "this user may not use this client id",
+            },
+            Self::Stopped(StopReason::Revoked) => {
+                "the certificate is revoked, or the user is gone from the password file"
+            }
             Self::Closed(CloseReason::QuotaExceeded(limit)) => match limit {
                 Limit::UserSessions => "this user has reached the limit of sessions",
                 Limit::UserConnections => "this user has reached the limit of connections",

@@ -14,7 +14,7 @@ use core::time::Duration;
 
 use bytes::Bytes;
 use quartet_access::{AccessList, Action, Subject};
-use quartet_broker::Principal;
+use quartet_broker::{Principal, SecretId};
 use quartet_packet::{Connect, Topic, TopicFilter, Utf8String};
 
 use crate::{Connection, MonotonicTime};
@@ -92,6 +92,8 @@ impl fmt::Debug for ClientCredentials {
 pub struct ClientIdentity {
     /// The user's name. Sessions belong to it.
     pub principal: Principal,
+    /// The secret of the cluster's user that has proved it, if one has.
+    pub secret: Option<SecretId>,
     /// How long the credentials are valid. Then the connection ends with 0xA0, and the session stays. `None`: as long as the connection.
     pub lifetime: Option<Duration>,
     /// What the credentials allow on this connection, in addition to all other checks; an empty list allows everything.
@@ -101,7 +103,7 @@ pub struct ClientIdentity {
 impl From<Principal> for ClientIdentity {
     /// An identity that is valid as long as the connection and has no further limits.
     fn from(principal: Principal) -> Self {
-        Self { principal, lifetime: None, grants: AccessList::default() }
+        Self { principal, secret: None, lifetime: None, grants: AccessList::default() }
     }
 }
 
@@ -134,9 +136,8 @@ impl Connection {
 
     fn subject(&self) -> Subject<'_> {
         let client = self.client.as_deref();
-        Subject {
-            user: client.map_or("", |client| client.principal.0.as_str()),
-            client_id: client.map_or("", |client| client.client_id.as_str()),
-        }
+        client.map_or(Subject::new("", ""), |client| {
+            Subject::new(client.principal.0.as_str(), client.client_id.as_str())
+        })
     }
 }

@@ -102,4 +102,6 @@ pub enum StopReason {
     SlowUpload,
     /// An operator closes the connection: 0x98. The session stays.
     Administrative,
+    /// Its certificate is revoked, or its user is gone from the password file: 0x87.
+    Revoked,
 }

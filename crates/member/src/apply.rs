@@ -105,7 +105,8 @@ struct Applying<'a, H> {
 
 impl<H: Host> Applying<'_, H> {
     fn entry(mut self, index: LogIndex, content: EntryContent<'_>) -> Result<EntryOutcome, ApplyFailure> {
-        let loaded_at = self.broker.access().loaded_at;
+        let rights = |broker: &Broker| (broker.access().loaded_at, broker.registry().head().regrouped_at);
+        let rights_before = rights(self.broker);
         let end = match content {
             EntryContent::Batch(batch) => self.batch(index, batch)?,
             EntryContent::Raft(removed) => {
@@ -120,8 +121,7 @@ impl<H: Host> Applying<'_, H> {
         }
         self.outcome.faults.add(&self.broker.take_faults());
         (self.outcome.times, self.outcome.computed) = (self.watch.spent(), self.host.now());
-        let access = self.broker.access();
-        self.outcome.access = (access.loaded_at != loaded_at).then(|| access.clone());
+        self.outcome.access = (rights(self.broker) != rights_before).then(|| self.broker.access().clone());
         if self.host.sees_all() {
             self.host.see(&self.effects, self.messages);
         }

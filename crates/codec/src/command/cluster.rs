@@ -7,7 +7,7 @@ use quartet_broker::{
     NodeUp, Origin, POLICIES_SINCE, ReportDisk, Upgrade, VoteDigest,
 };
 
-use super::{backlog, kind, link, removal, system};
+use super::{backlog, kind, link, registry, removal, system};
 use crate::{Malformed, Reader, Writer, settings};
 
 pub(super) fn put_origin(out: &mut Writer<'_>, kind: u8, origin: Origin) {
@@ -101,6 +101,7 @@ pub(super) fn decode(reader: &mut Reader) -> Result<ClusterCommand, Malformed> {
         kind::REPORT_REFUSAL => ClusterCommand::ReportRefusal(link::report_refusal(reader)?),
         kind::REFILL => ClusterCommand::Refill(backlog::refill(reader)?),
         kind::REPORT_ROOM => ClusterCommand::ReportRoom(backlog::report_room(reader)?),
+        kind::CHANGE_REGISTRY => ClusterCommand::ChangeRegistry(registry::change_registry(reader)?),
         kind::SET_QUEUE_RULE => ClusterCommand::SetQueueRule(backlog::set_queue_rule(reader)?),
         _ => return Err(reader.malformed("not a kind that goes without a number")),
     })

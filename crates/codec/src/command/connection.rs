@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   Connect      serial read-at client-id principal level(1) clean(1) session-expiry receive-maximum
-//!                will(1: 0 none, 1 follows) [delay message] [address [maximum-packet-size]]; an empty address is none
+//!                will(1: 0 none, 1 follows) [delay message] [address [maximum-packet-size [login]]]; an empty address and size 0 are none
 //!   Disconnect   serial slot flags(1: expiry follows, will due, by the client) [session-expiry] [reason]
 //!   Publish      serial slot packet-id(2; 0: none, QoS 0) verdict(1: 0 admit, else the refusal) message [DUP(1)]
 //!   Acknowledge  serial slot count run*
@@ -17,13 +17,14 @@ use alloc::vec::Vec;
 use core::num::NonZeroU32;
 
 use quartet_broker::{
-    Ack, AckKind, Acknowledge, Connect, ConnectionId, Disconnect, FilterRequest, LogIndex, Origin, Principal,
-    Publish, PublishVerdict, SessionSlot, Subscribe, Unsubscribe, Will,
+    Ack, AckKind, Acknowledge, Connect, ConnectionId, Disconnect, FilterRequest, LogIndex, Login, Origin,
+    Principal, Publish, PublishVerdict, SessionSlot, Subscribe, Unsubscribe, Will,
 };
 use quartet_packet::{PacketId, QoS, ReasonCode, RetainHandling, SubscriptionOptions, TopicFilter, Version};
 
 use super::kind;
 use crate::message::{message, put_message};
+use crate::registry::{login, put_login};
 use crate::{Malformed, Reader, Writer};
 
 /// Disconnect: a Session Expiry Interval follows.
@@ -71,6 +72,7 @@ pub(super) fn put_connect(out: &mut Writer<'_>, command: &Connect) {
         will,
         address,
         maximum_packet_size,
+        login,
     } = command;
     out.u8(kind::CONNECT);
     out.u64(connection.serial);
@@ -85,10 +87,16 @@ pub(super) fn put_connect(out: &mut Writer<'_>, command: &Connect) {
         out.u32(*delay_interval);
         put_message(out, message);
     });
-    if address.is_some() || maximum_packet_size.is_some() {
+    let has_login = *login != Login::default();
+    if address.is_some() || maximum_packet_size.is_some() || has_login {
         out.bytes(address.as_ref().map_or(&[], |address| address.as_bytes()));
     }
-    maximum_packet_size.iter().for_each(|size| out.u32(*size));
+    if maximum_packet_size.is_some() || has_login {
+        out.u32(maximum_packet_size.unwrap_or(0));
+    }
+    if has_login {
+        put_login(out, *login);
+    }
 }
 
 pub(super) fn connect(origin: Origin, reader: &mut Reader) -> Result<Connect, Malformed> {
@@ -110,7 +118,8 @@ pub(super) fn connect(origin: Origin, reader: &mut Reader) -> Result<Connect, Ma
             .trailing(Reader::string)?
             .filter(|address| !address.as_bytes().is_empty())
             .map(Box::new),
-        maximum_packet_size: reader.trailing(Reader::u32)?,
+        maximum_packet_size: reader.trailing(Reader::u32)?.filter(|size| *size > 0),
+        login: reader.trailing(login)?.unwrap_or_default(),
     })
 }
 

@@ -73,6 +73,7 @@ fn connect() {
         will: None,
         address: None,
         maximum_packet_size: None,
+        login: Default::default(),
     };
     golden(
         ConnectionCommand::Connect(connect.clone()),
@@ -401,7 +402,7 @@ proptest! {
     }
 
     #[test]
-    fn hostile_bytes_are_refused_or_are_a_command(bytes in proptest::collection::vec(any::<u8>(), 0..64), kind in 0..36_u8) {
+    fn hostile_bytes_are_refused_or_are_a_command(bytes in proptest::collection::vec(any::<u8>(), 0..64), kind in 0..37_u8) {
         let mut hostile = vec![kind];
         hostile.extend(bytes);
         let hostile = Bytes::from(hostile);
@@ -467,4 +468,78 @@ fn relays() {
         ConnectionCommand::Relay(Relay { connection: CONNECTION, session: SESSION, steps }),
         b"\x07\xac\x02\x05\x04\x01\x00\x09\x03\x07\x01\x61\x01t\x01p\x01c\x01u\x02\x06\x02\x00\x03\x01k\x02\x08\x01\x00\x04\x01\x00",
     );
+}
+
+#[test]
+fn a_connect_with_a_login() {
+    use quartet_broker::{Login, SecretId};
+    let connect = Connect {
+        connection: CONNECTION,
+        read_at: LogIndex(7),
+        client_id: text("c"),
+        principal: Principal(text("u")),
+        version: Version::V5,
+        clean_start: false,
+        session_expiry: 0,
+        receive_maximum: 1,
+        will: None,
+        address: None,
+        maximum_packet_size: None,
+        login: Login { address: Some([192, 0, 2, 7].into()), secret: Some(SecretId(9)) },
+    };
+    golden(ConnectionCommand::Connect(connect), b"\x01\xac\x02\x07\x01c\x01u\x05\x00\x00\x01\x00\x00\x00\x01\x04\xc0\x00\x02\x07\x01\0\0\0\0\0\0\0\x09");
+}
+
+#[test]
+fn changes_of_the_registry() {
+    use quartet_broker::RegistryChange::{
+        AddToken, EditUsers, Failed, Record, RemoveToken, RemoveUser, SignOut, Unban,
+    };
+    use quartet_broker::{
+        BanTarget, ChangeRegistry, CookieId, Expects, RegistryChange, SecretEdit, SecretHash, UserEdit,
+    };
+
+    use crate::registry::samples::{BAN, DEED, ban, deed, token, token_bytes};
+    let edit = |secret| UserEdit { name: "u".into(), secret, ..UserEdit::default() };
+    let hash = || SecretHash::Text("h".into());
+    let whole = UserEdit {
+        expects: Expects::Present,
+        groups: Some(["g"].into_iter().collect()),
+        is_disabled: Some(true),
+        until: Some(None),
+        client_ids: Some(vec!["c".into()]),
+        only_own_client_ids: Some(false),
+        note: Some("n".into()),
+        ..edit(Some(SecretEdit::Rotate(hash(), Some(Timestamp(9)))))
+    };
+    let secrets =
+        [SecretEdit::Replace(hash()), SecretEdit::IfNone(hash()), SecretEdit::EndOld, SecretEdit::EndAll];
+    let others = [&b"\x01\x01\x01h"[..], b"\x03\x01\x01h", b"\x04", b"\x05"]
+        .map(|secret| [b"\x01u\x00", secret, &[0; 6]].concat());
+    let changes: [(RegistryChange, &[&[u8]]); 11] = [
+        (EditUsers(vec![whole]), &[b"\x01\x01\x01u\x02\x02\x01\x01h\x01\x09\x01\x01\x01g\x01\x01\x01\x00\x01\x01\x01c\x01\x00\x01\x01n"]),
+        (EditUsers(secrets.map(Some).map(edit).into()), &[b"\x01\x04", &others.concat()]),
+        (RemoveUser("u".into()), &[b"\x02\x01u"]),
+        (RegistryChange::Ban(ban()), &[b"\x03", BAN]),
+        (Unban(BanTarget::ClientId("c".into())), &[b"\x04\x00\x01c"]),
+        (Unban(BanTarget::User("u".into())), &[b"\x04\x01\x01u"]),
+        (AddToken(token()), &[b"\x05", &token_bytes()]),
+        (RemoveToken("t".into()), &[b"\x06\x01t"]),
+        (SignOut(CookieId([3; 16]), Timestamp(9)), &[b"\x07", &[3; 16], b"\x09"]),
+        (Record, &[b"\x08"]),
+        (Failed(9), &[b"\x09\x09"]),
+    ];
+    for (change, bytes) in changes {
+        let command = ChangeRegistry {
+            request: 1,
+            valid_until: Timestamp(3),
+            asked_at: Timestamp(2),
+            deed: Some(deed().into()),
+            change,
+        };
+        golden(
+            ClusterCommand::ChangeRegistry(command),
+            &[b"\x24\0\0\0\0\0\0\0\x01\x03\x02\x01", DEED, &bytes.concat()].concat(),
+        );
+    }
 }

@@ -87,6 +87,7 @@ fn connect() -> impl Strategy<Value = ConnectionCommand> {
                 will,
                 address: None,
                 maximum_packet_size: clean_start.then_some(session_expiry),
+                login: Default::default(),
             })
         },
     )

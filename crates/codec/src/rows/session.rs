@@ -7,8 +7,8 @@ use core::num::NonZeroU32;
 use bytes::{Bytes, BytesMut};
 use quartet_broker::{
     Boot, ConnectionId, Delivery, GroupId, GroupSource, Inflight, InflightMessage, KnownMessage, Link,
-    LogIndex, MessageHandle, NodeId, PacketIdRun, Principal, QueueItem, RememberedMessage, Repetitions,
-    Replay, SessionPart, SessionSlot, SessionWill, StoredMessage, Subscription, Timestamp,
+    LogIndex, Login, MessageHandle, NodeId, PacketIdRun, Principal, QueueItem, RememberedMessage,
+    Repetitions, Replay, SessionPart, SessionSlot, SessionWill, StoredMessage, Subscription, Timestamp,
 };
 use quartet_packet::{PacketId, QoS, Version};
 
@@ -55,6 +55,7 @@ pub(crate) fn put_session(session: &SessionPart, out: &mut BytesMut) {
         repetitions,
         doubts: _,
         backlog: _,
+        login: _,
         deferred: _,
         undelivered: _,
         maximum_packet_size: _,
@@ -171,6 +172,7 @@ pub(crate) fn session(bytes: Bytes) -> Result<SessionPart, Malformed> {
         doubts: None,
         undelivered: None,
         maximum_packet_size: None,
+        login: Login::default(),
         backlog: None,
         deferred: None,
     };

@@ -6,11 +6,12 @@ use alloc::sync::Arc;
 use core::num::NonZeroU64;
 
 use bytes::BytesMut;
-use quartet_broker::{DoubtTimes, Doubts, IdCount, KnownMessage, LinkMarks, RecentIds, SessionPart};
+use quartet_broker::{DoubtTimes, Doubts, IdCount, KnownMessage, LinkMarks, Login, RecentIds, SessionPart};
 
 use super::backlog::{backlog, put_backlog};
 use super::undelivered::{put_undelivered, undelivered};
 use crate::command::{partition, put_partition};
+use crate::registry::{login, put_login};
 use crate::{Malformed, Reader, Writer};
 
 /// A message for each held identifier, in their order.
@@ -21,6 +22,7 @@ const MAXIMUM_PACKET_SIZE: u8 = 4;
 const BACKLOG: u8 = 5;
 const DEFERRED: u8 = 6;
 const LINK_MARKS: u8 = 7;
+const LOGIN: u8 = 8;
 
 pub(super) fn put_additions(session: &SessionPart) -> BytesMut {
     let mut bytes = BytesMut::new();
@@ -53,6 +55,10 @@ pub(super) fn put_additions(session: &SessionPart) -> BytesMut {
         out.u8(LINK_MARKS);
         put_marks(out, &link.marks);
     }
+    if session.login != Login::default() {
+        out.u8(LOGIN);
+        put_login(out, session.login);
+    }
     bytes
 }
 
@@ -70,6 +76,7 @@ pub(super) fn additions(reader: &mut Reader, session: &mut SessionPart) -> Resul
             MAXIMUM_PACKET_SIZE => session.maximum_packet_size = Some(reader.u32()?),
             BACKLOG => session.backlog = Some(backlog(reader)?),
             DEFERRED => session.deferred = Some(reader.packet_id()?),
+            LOGIN => session.login = login(reader)?,
             LINK_MARKS if let Some(link) = &mut session.link => link.marks = Arc::new(marks(reader)?),
             _ => return Err(reader.malformed("unknown addition; run a newer release")),
         }

@@ -26,7 +26,7 @@ pub struct EntryOutcome {
     pub own_qos0: bool,
     /// Publisher and topic of its QoS 0 messages from other nodes.
     pub peers_qos0: Vec<(ConnectionId, Topic)>,
-    /// The new access list, if the entry changed it.
+    /// The access list, if the entry changed it, or the groups of a user with sessions.
     pub access: Option<AccessState>,
     /// Clients whose sessions an operator has ended.
     pub ended: Vec<Utf8String>,

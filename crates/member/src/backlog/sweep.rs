@@ -71,8 +71,12 @@ impl Sweep {
             | Row::Waiting { item: QueueItem::Message(delivery), .. } => {
                 self.in_memory(delivery);
             }
-            Row::Access(_) | Row::QueueRules(_) | Row::Ended { .. } | Row::Retained(_) | Row::UsedKey(..) => {
-            }
+            Row::Access(_)
+            | Row::QueueRules(_)
+            | Row::Ended { .. }
+            | Row::Retained(_)
+            | Row::UsedKey(..)
+            | Row::Registry(_) => {}
         }
     }
 

@@ -1,0 +1,142 @@
+//! The command that changes the registry.
+//!
+//! ```text
+//!   ChangeRegistry   request(8) valid-until asked-at [deed] kind(1) fields
+//!   an edit          name expects(1) secret-edit(1: 0 none) [secret [until]] [groups] [disabled] [[until]] [client-ids] [only-own] [note]
+//! ```
+
+use alloc::boxed::Box;
+
+use quartet_broker::{ChangeRegistry, CookieId, Expects, RegistryChange, SecretEdit, Timestamp, UserEdit};
+
+use super::kind;
+use crate::registry::{
+    array, ban, choice, deed, end, put_ban, put_choice, put_deed, put_end, put_secret, put_target, put_text,
+    put_texts, put_token, secret, target, text, texts, token,
+};
+use crate::{Malformed, Reader, Writer};
+
+const EDIT_USERS: u8 = 1;
+const REMOVE_USER: u8 = 2;
+const BAN: u8 = 3;
+const UNBAN: u8 = 4;
+const ADD_TOKEN: u8 = 5;
+const REMOVE_TOKEN: u8 = 6;
+const SIGN_OUT: u8 = 7;
+const RECORD: u8 = 8;
+const FAILED: u8 = 9;
+
+const EXPECTS: [Expects; 3] = [Expects::Either, Expects::Absent, Expects::Present];
+
+pub(super) fn put_change_registry(out: &mut Writer<'_>, command: &ChangeRegistry) {
+    let ChangeRegistry { request, valid_until, asked_at, deed, change } = command;
+    out.u8(kind::CHANGE_REGISTRY);
+    out.raw(&request.to_be_bytes());
+    out.u64(valid_until.0);
+    out.u64(asked_at.0);
+    out.option(deed.as_deref(), put_deed);
+    match change {
+        RegistryChange::EditUsers(edits) => {
+            out.u8(EDIT_USERS);
+            out.length(edits.len());
+            edits.iter().for_each(|edit| put_edit(out, edit));
+        }
+        RegistryChange::RemoveUser(name) => {
+            out.u8(REMOVE_USER);
+            put_text(out, name);
+        }
+        RegistryChange::Ban(ban) => {
+            out.u8(BAN);
+            put_ban(out, ban);
+        }
+        RegistryChange::Unban(target) => {
+            out.u8(UNBAN);
+            put_target(out, target);
+        }
+        RegistryChange::AddToken(token) => {
+            out.u8(ADD_TOKEN);
+            put_token(out, token);
+        }
+        RegistryChange::RemoveToken(name) => {
+            out.u8(REMOVE_TOKEN);
+            put_text(out, name);
+        }
+        RegistryChange::SignOut(cookie, until) => {
+            out.u8(SIGN_OUT);
+            out.raw(&cookie.0);
+            out.u64(until.0);
+        }
+        RegistryChange::Record => out.u8(RECORD),
+        RegistryChange::Failed(number) => {
+            out.u8(FAILED);
+            out.u64(*number);
+        }
+    }
+}
+
+pub(super) fn change_registry(reader: &mut Reader) -> Result<ChangeRegistry, Malformed> {
+    let (request, valid_until, asked_at) =
+        (reader.fixed_u64()?, Timestamp(reader.u64()?), Timestamp(reader.u64()?));
+    let deed = reader.option(deed)?.map(Box::new);
+    let change = match reader.u8()? {
+        EDIT_USERS => RegistryChange::EditUsers(reader.list(9, edit)?),
+        REMOVE_USER => RegistryChange::RemoveUser(text(reader)?),
+        BAN => RegistryChange::Ban(ban(reader)?),
+        UNBAN => RegistryChange::Unban(target(reader)?),
+        ADD_TOKEN => RegistryChange::AddToken(token(reader)?),
+        REMOVE_TOKEN => RegistryChange::RemoveToken(text(reader)?),
+        SIGN_OUT => RegistryChange::SignOut(CookieId(array(reader)?), Timestamp(reader.u64()?)),
+        RECORD => RegistryChange::Record,
+        FAILED => RegistryChange::Failed(reader.u64()?),
+        _ => return Err(reader.malformed("no such change of the registry")),
+    };
+    Ok(ChangeRegistry { request, valid_until, asked_at, deed, change })
+}
+
+fn put_edit(out: &mut Writer<'_>, edit: &UserEdit) {
+    let UserEdit { name, expects, secret, groups, is_disabled, until, client_ids, only_own_client_ids, note } =
+        edit;
+    put_text(out, name);
+    put_choice(out, &EXPECTS, expects);
+    let (kind, hash) = match secret {
+        None => (0, None),
+        Some(SecretEdit::Replace(hash)) => (1, Some(hash)),
+        Some(SecretEdit::Rotate(hash, _)) => (2, Some(hash)),
+        Some(SecretEdit::IfNone(hash)) => (3, Some(hash)),
+        Some(SecretEdit::EndOld) => (4, None),
+        Some(SecretEdit::EndAll) => (5, None),
+    };
+    out.u8(kind);
+    hash.into_iter().for_each(|hash| put_secret(out, hash));
+    if let Some(SecretEdit::Rotate(_, until)) = secret {
+        put_end(out, *until);
+    }
+    out.option(groups.as_ref(), |out, groups| put_texts(out, groups.names()));
+    out.option(*is_disabled, Writer::bool);
+    out.option(*until, put_end);
+    out.option(client_ids.as_deref(), put_texts);
+    out.option(*only_own_client_ids, Writer::bool);
+    out.option(note.as_deref(), put_text);
+}
+
+fn edit(reader: &mut Reader) -> Result<UserEdit, Malformed> {
+    Ok(UserEdit {
+        name: text(reader)?,
+        expects: choice(reader, &EXPECTS)?,
+        secret: match reader.u8()? {
+            0 => None,
+            1 => Some(SecretEdit::Replace(secret(reader)?)),
+            2 => Some(SecretEdit::Rotate(secret(reader)?, end(reader)?)),
+            3 => Some(SecretEdit::IfNone(secret(reader)?)),
+            4 => Some(SecretEdit::EndOld),
+            5 => Some(SecretEdit::EndAll),
+            _ => return Err(reader.malformed("no such change of a secret")),
+        },
+        groups: reader.option(texts)?.map(FromIterator::from_iter),
+        is_disabled: reader.option(Reader::bool)?,
+        until: reader.option(end)?,
+        client_ids: reader.option(texts)?,
+        only_own_client_ids: reader.option(Reader::bool)?,
+        note: reader.option(text)?,
+    })
+}
