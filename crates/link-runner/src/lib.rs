@@ -9,7 +9,6 @@
 //! handled in the same way.
 
 mod batches;
-mod certificates;
 mod failure;
 mod http;
 mod kafka;

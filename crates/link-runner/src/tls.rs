@@ -2,14 +2,13 @@
 
 use std::sync::Arc;
 
-use quartet_egress::tls;
+use quartet_egress::{tls, trust};
+use rustls::ClientConfig;
 use rustls::client::danger::ServerCertVerifier;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::{CertificateError, ClientConfig, Error, RootCertStore};
 
 use crate::Runner;
-use crate::certificates::{OwnAuthorities, has_common_name};
 
 /// What is checked of the target's certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,29 +47,7 @@ fn verifier(runner: &Runner, check: Check) -> Result<Arc<dyn ServerCertVerifier>
     if check == Check::Authority && named.is_none() {
         return Err("without a check of the host, anybody could show a certificate of a public authority; name yours with --authority-secret".to_owned());
     }
-    let own = named
-        .as_deref()
-        .map(OwnAuthorities::new)
-        .transpose()
-        .map_err(|error| format!("the authority cannot be read: {error}"))?;
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(named.unwrap_or_else(|| rustls_native_certs::load_native_certs().certs));
-    Ok(tls::verifier(move |presented| {
-        let signed = presented.check_authority(&roots);
-        signed.or_else(|error| {
-            if own.as_ref().is_some_and(|own| own.have_signed(presented)) { Ok(()) } else { Err(error) }
-        })?;
-        if check == Check::Authority || (own.is_some() && has_common_name(presented)) {
-            return Ok(());
-        }
-        // A certificate of version 1 has no alternative names.
-        presented.check_host().map_err(|error| match error {
-            Error::InvalidCertificate(CertificateError::Other(_)) => {
-                Error::General(format!("the certificate is not valid for name {}", presented.host.to_str()))
-            }
-            error => error,
-        })
-    }))
+    trust::verifier(named, check == Check::AuthorityAndHost)
 }
 
 fn certificates(runner: &Runner, name: &str) -> Result<Vec<CertificateDer<'static>>, String> {

@@ -6,8 +6,9 @@ use openssl::nid::Nid;
 use openssl::stack::Stack;
 use openssl::x509::store::{X509Store, X509StoreBuilder};
 use openssl::x509::{X509, X509PurposeId, X509StoreContext};
-use quartet_egress::tls::Presented;
 use rustls::pki_types::CertificateDer;
+
+use crate::tls::Presented;
 
 /// The authorities that an operator has named for a link.
 pub(crate) struct OwnAuthorities(X509Store);

@@ -1,0 +1,40 @@
+//! Whom a node trusts when it calls a server of its operator: the authorities that the operator names, or else those of the machine.
+
+use std::sync::Arc;
+
+use rustls::client::danger::ServerCertVerifier;
+use rustls::pki_types::CertificateDer;
+use rustls::{CertificateError, Error, RootCertStore};
+
+use crate::own_authorities::{OwnAuthorities, has_common_name};
+use crate::tls;
+
+/// Checks a server's certificate against these authorities, and with `checks_host` its name too.
+pub fn verifier(
+    named: Option<Vec<CertificateDer<'static>>>,
+    checks_host: bool,
+) -> Result<Arc<dyn ServerCertVerifier>, String> {
+    let own = named
+        .as_deref()
+        .map(OwnAuthorities::new)
+        .transpose()
+        .map_err(|error| format!("the authority cannot be read: {error}"))?;
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(named.unwrap_or_else(|| rustls_native_certs::load_native_certs().certs));
+    Ok(tls::verifier(move |presented| {
+        let signed = presented.check_authority(&roots);
+        signed.or_else(|error| {
+            if own.as_ref().is_some_and(|own| own.have_signed(presented)) { Ok(()) } else { Err(error) }
+        })?;
+        if !checks_host || (own.is_some() && has_common_name(presented)) {
+            return Ok(());
+        }
+        // A certificate of version 1 has no alternative names.
+        presented.check_host().map_err(|error| match error {
+            Error::InvalidCertificate(CertificateError::Other(_)) => {
+                Error::General(format!("the certificate is not valid for name {}", presented.host.to_str()))
+            }
+            error => error,
+        })
+    }))
+}

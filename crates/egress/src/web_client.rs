@@ -1,0 +1,93 @@
+//! Single requests to a server of HTTP or HTTPS, each on a connection of its own. The caller bounds the wait.
+
+use std::fmt::Display;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use http_body_util::{BodyExt, Limited};
+use hyper::header::{ACCEPT, CONNECTION, CONTENT_TYPE, HOST, USER_AGENT};
+use hyper::{Method, Request, Response, Uri};
+use rustls::pki_types::{CertificateDer, ServerName};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+
+use crate::http::HttpConnection;
+use crate::{tls, trust};
+
+/// Most bytes of an answer. A set of keys with their certificates has some tens of kilobytes.
+const LONGEST_ANSWER: usize = 1 << 20;
+
+/// Asks servers for JSON.
+#[derive(Clone)]
+pub struct WebClient(Option<TlsConnector>);
+
+impl WebClient {
+    /// A client for `http://` alone.
+    #[must_use]
+    pub fn plain() -> Self {
+        Self(None)
+    }
+
+    /// A client that trusts these authorities, or else those of the machine. It resumes TLS sessions.
+    pub fn trusting(authorities: Option<Vec<CertificateDer<'static>>>) -> Result<Self, String> {
+        let builder = tls::builder(rustls::DEFAULT_VERSIONS).map_err(text)?.dangerous();
+        let config = builder
+            .with_custom_certificate_verifier(trust::verifier(authorities, true)?)
+            .with_no_client_auth();
+        Ok(Self(Some(Arc::new(config).into())))
+    }
+
+    /// Sends a GET, or a POST with this JSON. Returns the whole answer, or why there is none.
+    pub async fn ask(&self, url: &Uri, json: Option<Bytes>) -> Result<Response<Bytes>, String> {
+        let mut connection = self.connect(url).await?;
+        let request = Request::builder()
+            .uri(url.path_and_query().map_or("/", |path| path.as_str()))
+            .header(HOST, url.authority().map_or("", |authority| authority.as_str()))
+            .header(ACCEPT, "application/json")
+            // Some firewalls refuse requests without it.
+            .header(USER_AGENT, concat!("quartet/", env!("CARGO_PKG_VERSION")))
+            .header(CONNECTION, "close");
+        let request = match json {
+            Some(json) => request.method(Method::POST).header(CONTENT_TYPE, "application/json").body(json),
+            None => request.body(Bytes::new()),
+        };
+        let (head, body) = connection.send(request.map_err(text)?).await.map_err(text)?.into_parts();
+        // Callers need no more than the status of a refusal.
+        let body = match head.status.is_success() {
+            true => Limited::new(body, LONGEST_ANSWER)
+                .collect()
+                .await
+                .map_err(|error| format!("its answer: {error}"))?
+                .to_bytes(),
+            false => Bytes::new(),
+        };
+        Ok(Response::from_parts(head, body))
+    }
+
+    async fn connect(&self, url: &Uri) -> Result<HttpConnection, String> {
+        let (host, is_https) =
+            (url.host().unwrap_or_default().trim_matches(['[', ']']), url.scheme_str() == Some("https"));
+        let port = url.port_u16().unwrap_or(if is_https { 443 } else { 80 });
+        let socket = TcpStream::connect((host, port)).await.map_err(text)?;
+        socket.set_nodelay(true).map_err(text)?;
+        if !is_https {
+            return HttpConnection::new(socket).await.map_err(text);
+        }
+        let connector = self.0.as_ref().ok_or("it needs TLS")?;
+        let secured = connector.connect(ServerName::try_from(host.to_owned()).map_err(text)?, socket).await;
+        HttpConnection::new(secured.map_err(|error| explained(&error.to_string()))?).await.map_err(text)
+    }
+}
+
+fn explained(tls_error: &str) -> String {
+    let advice = if tls_error.contains("UnknownIssuer") {
+        "; name the CA of its certificate with the key `authority`"
+    } else {
+        ""
+    };
+    format!("TLS: {tls_error}{advice}")
+}
+
+fn text(error: impl Display) -> String {
+    error.to_string()
+}
