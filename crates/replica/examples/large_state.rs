@@ -126,6 +126,7 @@ impl Node {
             will: None,
             address: None,
             maximum_packet_size: None,
+            login: Default::default(),
         };
         self.propose(ConnectionCommand::Connect(connect)).await;
         connection

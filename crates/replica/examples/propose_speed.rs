@@ -104,6 +104,7 @@ impl Driver {
                 will: None,
                 address: None,
                 maximum_packet_size: None,
+                login: Default::default(),
             };
             self.propose(&[ConnectionCommand::Connect(connect)]).await;
         }

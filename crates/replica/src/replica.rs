@@ -8,6 +8,7 @@ mod read_status;
 mod removal;
 #[cfg(test)]
 mod tests;
+mod token_keys;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -12,6 +12,7 @@
 
 use std::ffi::OsString;
 use std::fs::{self, File, TryLockError};
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -55,6 +56,8 @@ pub(crate) const ACCESS_AWAITED_SLOT: u8 = 2;
 pub(crate) const ACCESS_FILE_SLOT: u8 = 3;
 /// Set if the disk was found to have forgotten its boots.
 pub(crate) const STALE_SLOT: u8 = 4;
+/// The last good keys of the server of `authentication.jwt.jwks_url`, in JSON.
+pub(crate) const TOKEN_KEYS_SLOT: u8 = 5;
 
 /// This file marks a recovery as complete.
 pub(crate) const COMPLETE: &str = "complete";
@@ -82,7 +85,9 @@ pub(crate) fn hold(dir: &Path) -> Result<File, Error> {
         let (dir, why) = (dir.to_owned(), error.to_string());
         quartet_raft_log::Error::Io { dir, doing: "locking it", why }
     };
-    fs::create_dir_all(dir).map_err(io)?;
+    // It holds messages, and the hashes of passwords.
+    dir.parent().map_or(Ok(()), fs::create_dir_all).map_err(io)?;
+    fs::DirBuilder::new().recursive(true).mode(0o700).create(dir).map_err(io)?;
     let held = File::open(dir).map_err(io)?;
     let began = Instant::now();
     let mut waited = false;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quartet_access::AccessList;
-use quartet_broker::{AccessState, ClusterCommand, LoadAccess, LogIndex};
+use quartet_broker::{AccessState, ClusterCommand, LoadAccess, LogIndex, REGISTRY_SINCE};
 use tokio::sync::watch;
 
 use crate::config::{ANY_ENTRY_SIZE, HEADS};
@@ -76,6 +76,13 @@ impl Replica {
         let AccessLoad { text, replaces, from_file } = load;
         let list = if text.is_empty() { Ok(AccessList::default()) } else { AccessList::parse_typed(&text) };
         let text: Arc<str> = match list {
+            Ok(ref list)
+                if let [group, ..] = list.undeclared_groups()
+                    && self.behaviour() < REGISTRY_SINCE =>
+            {
+                let what = format!("group {group:?} has no line of its own, which nodes before 0.4.0 need");
+                return Err(Error::Access { what, remedy: "write a line `group NAME USER…` for it" });
+            }
             Ok(list) => list.text().into(),
             Err(problems) => {
                 let what = problems.first().map(ToString::to_string).unwrap_or_default();

@@ -275,6 +275,7 @@ impl Client {
             will,
             address: None,
             maximum_packet_size: None,
+            login: Default::default(),
         };
         propose(node, ConnectionCommand::Connect(connect)).await;
         let session = until("CONNACK", async || {

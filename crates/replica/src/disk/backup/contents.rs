@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use quartet_broker::{LogIndex, NEWEST_BEHAVIOUR, NodeId, Row};
+use quartet_broker::{LogIndex, NEWEST_BEHAVIOUR, NodeId, RegistryRow, Row};
 use quartet_codec::backlog::PIECE;
 use quartet_codec::message::decode_message;
 use quartet_codec::rows::{HEAD_KEY, behaviour, decode_row};
@@ -51,6 +51,10 @@ pub struct BackupContents {
     pub unreleased: u64,
     /// Retained messages, without those of `$SYS`.
     pub retained_messages: u64,
+    /// The users of the cluster, whose hashes it holds.
+    pub users: u64,
+    /// The tokens of the API.
+    pub tokens: u64,
     /// Rules of the access list; `None` if there is no list.
     pub access_rules: Option<u64>,
 }
@@ -168,6 +172,10 @@ impl BackupExaminer {
         let row = decode_row(key, value).map_err(|error| error.to_string())?;
         let on_disk = self.backlogs.row(&row)?;
         match row {
+            Row::Registry(row) => {
+                contents.users += u64::from(matches!(row, RegistryRow::User(_)));
+                contents.tokens += u64::from(matches!(row, RegistryRow::Token(_)));
+            }
             Row::Header(header) => {
                 let nodes = header.streams.iter().map(|(node, _)| node.0);
                 let next = [header.index.0, header.next_message.0, header.next_group.0, header.next_retained];
@@ -248,6 +256,7 @@ mod tests {
             will: None,
             address: None,
             maximum_packet_size: None,
+            login: Default::default(),
         };
         broker.apply(ConnectionCommand::Connect(connect), &mut Effects::all());
         broker

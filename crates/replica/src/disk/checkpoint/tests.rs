@@ -96,6 +96,7 @@ impl Living {
             will: None,
             address: None,
             maximum_packet_size: None,
+            login: Default::default(),
         };
         let effects = self.apply(ConnectionCommand::Connect(connect));
         let slot = effects.iter().find_map(|effect| match effect {

@@ -204,6 +204,7 @@ mod tests {
             will: None,
             address: None,
             maximum_packet_size: None,
+            login: Default::default(),
         })
     }
 

@@ -1,0 +1,29 @@
+//! Keeps the public keys for tokens on this node's disk. They are not replicated: each node asks their server itself.
+
+use crate::disk::data_directory::TOKEN_KEYS_SLOT;
+use crate::{Error, Replica};
+
+impl Replica {
+    /// Whether this node has a disk yet.
+    #[must_use]
+    pub fn can_store_token_keys(&self) -> bool {
+        self.formation.formed().is_some()
+    }
+
+    /// The keys that were stored last.
+    #[must_use]
+    pub fn stored_token_keys(&self) -> Option<Vec<u8>> {
+        self.formation.formed()?.log.slot(TOKEN_KEYS_SLOT).ok()?
+    }
+
+    /// Stores them if they have changed, and if this node has a disk yet.
+    ///
+    /// # Errors
+    /// [`Error::Log`].
+    pub async fn store_token_keys(&self, keys: &[u8]) -> Result<(), Error> {
+        match self.formation.formed().filter(|_| self.stored_token_keys().as_deref() != Some(keys)) {
+            Some(formed) => Ok(formed.log.save_slot(TOKEN_KEYS_SLOT, keys).await?),
+            None => Ok(()),
+        }
+    }
+}
