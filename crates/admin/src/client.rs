@@ -2,21 +2,29 @@
 
 use std::error::Error as Cause;
 use std::sync::Arc;
+use std::sync::LazyLock;
 use std::time::Duration;
 use std::{fmt, io};
 
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::future::BoxFuture;
+use nix::unistd::{Uid, User};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tonic::client::Grpc;
+use tonic::metadata::MetadataValue;
 use tonic::transport::{self, Channel, Endpoint};
 use tonic::{Code, Request, Status};
 
-use crate::grpc::{SERVICE, Unchanged, with_header};
+use crate::grpc::{FROM_NODE, LOGIN_NAME, SERVICE, Unchanged, with_header};
 use crate::row::{Parts, Row};
 use crate::table::Operation;
+
+/// Who runs this command, for the audit trail. Containers and cron set no `USER`.
+static OWN_LOGIN: LazyLock<Option<String>> = LazyLock::new(|| {
+    std::env::var("SUDO_USER").ok().or_else(|| Some(User::from_uid(Uid::current()).ok()??.name))
+});
 
 /// Largest answer that is read, in bytes. A node cuts a session with very many subscriptions and handshakes below that.
 const MAXIMUM_ANSWER: usize = 16 << 20;
@@ -61,6 +69,9 @@ pub enum Error {
     /// It refuses. The text says why.
     #[error("refuses: {0}")]
     Declined(String),
+    /// It could not finish, and the result is unknown. The text says why.
+    #[error("cannot finish: {0}")]
+    Unfinished(String),
     /// Its release is older than the operation.
     #[error("does not know this command: it needs {} on that node; upgrade it first", env!("CARGO_PKG_VERSION"))]
     Older,
@@ -84,17 +95,24 @@ pub struct Address {
     at: String,
     tls: Option<Arc<dyn Dial>>,
     cluster_id: String,
+    is_for_node: bool,
 }
 
 impl Address {
     /// A node that speaks plain TCP.
     pub fn plain(at: impl Into<String>) -> Self {
-        Self { at: at.into(), tls: None, cluster_id: String::new() }
+        Self { at: at.into(), tls: None, cluster_id: String::new(), is_for_node: false }
     }
 
     /// The same node with TLS.
     pub fn with_tls(self, dial: impl Dial + 'static) -> Self {
         Self { tls: Some(Arc::new(dial)), ..self }
+    }
+
+    /// The same node, as another node asks it. What that passes on is in the audit trail already.
+    #[must_use]
+    pub fn for_node(self) -> Self {
+        Self { is_for_node: true, ..self }
     }
 
     /// Another node of the same cluster, with the same certificate.
@@ -123,7 +141,7 @@ impl Address {
         let Row { about, wire, .. } = O::row();
         let message = with_header(&self.cluster_id, &(wire.write_request)(&request));
         let answer = async {
-            let parts = call(self.connect(within).await?, &about.name, message).await;
+            let parts = call(self.connect(within).await?, &about.name, self.request(message)).await;
             let answer = async { (wire.read_answer)(parts?).await };
             answer.await.map_err(|status| self.refusal(&status, wire.is_json, within))
         };
@@ -137,6 +155,16 @@ impl Address {
             Ok(answer) => answer,
             Err(_) => Err(Error::Silent(self.at.clone(), within)),
         }
+    }
+
+    fn request(&self, message: Bytes) -> Request<Bytes> {
+        let mut request = Request::new(message);
+        if self.is_for_node {
+            request.metadata_mut().insert(FROM_NODE, MetadataValue::from_static("1"));
+        } else if let Some(name) = &*OWN_LOGIN {
+            request.metadata_mut().insert_bin(LOGIN_NAME, MetadataValue::from_bytes(name.as_bytes()));
+        }
+        request
     }
 
     async fn connect(&self, within: Duration) -> Result<Channel, Error> {
@@ -170,7 +198,7 @@ impl Address {
         match status.code() {
             Code::DeadlineExceeded | Code::Cancelled => Error::Silent(at, within),
             // The node itself says so, of another one.
-            Code::Unavailable if is_json && status.source().is_none() => Error::Declined(why),
+            Code::Unavailable if is_json && status.source().is_none() => Error::Unfinished(why),
             Code::Unavailable => Error::Refused(at),
             Code::Aborted => Error::NotLeader,
             Code::NotFound => Error::Absent(why),
@@ -182,11 +210,11 @@ impl Address {
     }
 }
 
-async fn call(channel: Channel, name: &str, message: Bytes) -> Result<Parts<Bytes>, Status> {
+async fn call(channel: Channel, name: &str, request: Request<Bytes>) -> Result<Parts<Bytes>, Status> {
     let mut client = Grpc::new(channel).max_decoding_message_size(MAXIMUM_ANSWER);
     client.ready().await.map_err(|error| Status::unknown(error.to_string()))?;
     let path = format!("/{SERVICE}/{name}").parse().expect("the names of the table are words");
-    Ok(client.server_streaming(Request::new(message), path, Unchanged).await?.into_inner().boxed())
+    Ok(client.server_streaming(request, path, Unchanged).await?.into_inner().boxed())
 }
 
 impl fmt::Display for Address {

@@ -7,13 +7,16 @@
 //! Two protobuf messages in a row are read as one. So the header is written and read here, and no type has its fields. An answer in parts
 //! has no header. To the server and the client every answer is a stream of bytes, mostly of one message; on the wire that is a plain call.
 
+use std::collections::BTreeMap;
+
 use bytes::{Buf, BufMut, Bytes};
 use futures::future::{BoxFuture, ready};
 use futures::stream::{self, StreamExt};
 use prost::Message;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde_json::{Map, Value, json};
+use serde_json::Value;
+use serde_json::value::RawValue;
 use tonic::Status;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 
@@ -21,6 +24,12 @@ use crate::row::Parts;
 
 /// The name of the service.
 pub const SERVICE: &str = "quartet.admin.v1.Admin";
+
+/// The metadata of a call that a node makes, and not a command.
+pub const FROM_NODE: &str = "quartet-from-node";
+
+/// The metadata with the login name under which a command runs. Nothing proves it.
+pub const LOGIN_NAME: &str = "quartet-login-name-bin";
 
 /// The version of requests and answers.
 const VERSION: u32 = 1;
@@ -66,9 +75,9 @@ pub fn check_header(request: Bytes, own_cluster: &str) -> Result<(), Status> {
 
 /// The parameters of a request in JSON, for the log. As over HTTP its body is left out, which may hold secrets.
 pub fn parameters(request: Bytes) -> Option<Value> {
-    let mut fields: Map<String, Value> = read_json(request).ok()?;
+    let mut fields: BTreeMap<String, Box<RawValue>> = read_json(request).ok()?;
     fields.remove("body");
-    Some(fields.into())
+    serde_json::to_value(fields).ok()
 }
 
 /// How a request `Q` and its answer `A` become bytes.
@@ -129,7 +138,7 @@ fn read<T: Message + Default>(message: Bytes) -> Result<T, Status> {
 }
 
 fn write_json<T: Serialize>(value: &T) -> Vec<u8> {
-    Json { text: json!(value).to_string() }.encode_to_vec()
+    Json { text: serde_json::to_string(value).unwrap_or_default() }.encode_to_vec()
 }
 
 fn read_json<T: DeserializeOwned>(message: Bytes) -> Result<T, Status> {
@@ -181,6 +190,8 @@ impl Decoder for Unchanged {
 #[cfg(test)]
 mod tests {
     use tonic::Code;
+
+    use serde_json::json;
 
     use super::*;
 

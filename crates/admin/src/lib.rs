@@ -26,5 +26,5 @@ mod table;
 pub use client::{Address, Dial, Error};
 pub use fields::name_of;
 pub use operations::*;
-pub use row::{ANSWER_TIMEOUT, About, Parts, Who};
-pub use table::{Entry, Forward, Operation, Perform, Table, Work};
+pub use row::{ANSWER_TIMEOUT, About, Audited, Parts, Who};
+pub use table::{Audit, Entry, Forward, Operation, Perform, Table, Work};

@@ -11,11 +11,11 @@ use crate::table::Table;
 
 const INTRODUCTION: &str = "The API of a Quartet node for operators. Sessions and retained messages belong to the cluster, and are the \
     same on each node. HEAD works where GET does. In a query + is a space, except as a whole level of a filter. A token with the role \
-    read may use every GET but the backup, and gets the URL of a link to HTTP without user, path and query. A query that is too long \
-    for a URL may be the body of a POST with the header X-HTTP-Method-Override: GET or DELETE.";
+    read may use every GET but the backup, and gets the URL of a link to HTTP without user, path and query. A token with the role users may \
+    use /users and /sign-in alone. A query that is too long for a URL may be the body of a POST with the header X-HTTP-Method-Override: GET or DELETE.";
 
 const ERRORS: &str = "The reason. 400: a parameter is wrong; 401: the token is missing or unknown; 403: the API is closed to this \
-    machine, or the token only reads; 409: the state of the cluster does not allow it; 503: the tokens cannot be read";
+    machine, or the token lacks the role; 409: the state of the cluster does not allow it; 503: the tokens cannot be read";
 
 const IN_QUERY: &str = "Its value, if the path has - in its place. Browsers cannot send . and .. in a path";
 

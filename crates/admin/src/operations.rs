@@ -9,7 +9,9 @@
 #![expect(missing_docs, reason = "a comment becomes a description in OpenAPI, where a plain name needs none")]
 
 pub mod access;
+pub mod audit;
 pub mod backlog;
+pub mod bans;
 pub mod exchanges;
 pub mod links;
 pub mod membership;
@@ -17,9 +19,11 @@ pub mod nodes;
 pub mod retained;
 pub mod sessions;
 pub mod settings;
+pub mod tokens;
 pub mod troubles;
+pub mod users;
 
-crate::table::subjects!(nodes sessions retained links backlog access settings membership);
+crate::table::subjects!(nodes sessions retained links backlog access users bans tokens audit settings membership);
 
 /// What the file of a subject needs.
 mod prelude {
@@ -30,7 +34,9 @@ mod prelude {
 
     pub(super) use crate::fields::{Embedded, Named, is_zero};
     pub(super) use crate::row::Who::{Reader, Writer};
-    pub(super) use crate::row::{ALL_TIMEOUT, ANSWER_TIMEOUT, LEADER_TIMEOUT, Parts, call, route, stream};
+    pub(super) use crate::row::{
+        ALL_TIMEOUT, LEADER_TIMEOUT, Parts, WITHDRAWAL_TIMEOUT, between_nodes, call, route, stream,
+    };
     pub(super) use crate::table::operations;
 
     pub(super) const GET: Method = Method::GET;

@@ -27,15 +27,18 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Longest time for a change by the leader: two commits, each of which it gives up after 10 s, and the formatting of a disk.
 pub(crate) const LEADER_TIMEOUT: Duration = Duration::from_secs(25);
 
+/// Longest time for a change that all nodes confirm. A dead one is waited for until its boot has ended. The node gives up after 27 s.
+pub(crate) const WITHDRAWAL_TIMEOUT: Duration = Duration::from_secs(30);
+
 /// An answer that comes part by part.
 pub type Parts<T> = BoxStream<'static, Result<T, Status>>;
 
 /// Who may use an operation over HTTP. On the cluster's port every operator is a writer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Who {
-    /// Every token.
+    /// Tokens with the role `read` or `write`.
     Reader,
-    /// Every token but those that only read.
+    /// Tokens with the role `write`.
     Writer,
 }
 
@@ -45,6 +48,8 @@ pub struct About {
     pub name: String,
     /// Who may use it.
     pub who: Who,
+    /// Whether tokens with the role `users` may use it too.
+    pub is_for_users: bool,
     /// Whether each use has a line in the log.
     pub logged: bool,
     pub(crate) within: Duration,
@@ -59,7 +64,12 @@ pub struct Row<Q, A> {
     pub(crate) http: Option<Http<Q, A>>,
     /// The test for each status of the route but the first.
     pub(crate) cases: Vec<fn(&A) -> bool>,
+    /// What the audit trail gets before a request is carried out.
+    pub(crate) audit: fn(&Q) -> Option<Audited>,
 }
+
+/// A change for the audit trail: its kind, as the command is called, and what it changes.
+pub type Audited = (&'static str, String);
 
 pub(crate) struct Http<Q, A> {
     pub(crate) request: fn(&Parameters) -> Result<Q, Status>,
@@ -79,6 +89,16 @@ where
     Row { http: Some(Http { request: Parameters::request, answer: |answer| json!(answer) }), ..row }
 }
 
+/// A call that only nodes make. It carries JSON.
+pub(crate) fn between_nodes<
+    Q: Serialize + DeserializeOwned,
+    A: Serialize + DeserializeOwned + Send + 'static,
+>(
+    name: &str,
+) -> Row<Q, A> {
+    Row::new(name, Who::Reader, Wire::json())
+}
+
 /// A call of 0.3.0 that has no route.
 pub(crate) fn call<Q: Message + Default, A: Message + Default + 'static>(name: &str, who: Who) -> Row<Q, A> {
     Row::new(name, who, Wire::protobuf())
@@ -96,8 +116,8 @@ impl<Q, A> Row<Q, A> {
     fn new(name: &str, who: Who, wire: Wire<Q, A>) -> Self {
         let (name, logged) = (name.to_owned(), who == Who::Writer);
         let within = if who == Who::Writer { CHANGE_TIMEOUT } else { ANSWER_TIMEOUT };
-        let about = About { name, who, logged, within, at_leader: false, route: None };
-        Self { about, wire, http: None, cases: Vec::new() }
+        let about = About { name, who, is_for_users: false, logged, within, at_leader: false, route: None };
+        Self { about, wire, http: None, cases: Vec::new(), audit: |_| None }
     }
 
     /// The route is also this call of 0.3.0.
@@ -125,6 +145,18 @@ impl<Q, A> Row<Q, A> {
     /// Whether each use is logged. Without this it is, unless a reader's GET.
     pub(crate) fn logged(mut self, logged: bool) -> Self {
         self.about.logged = logged;
+        self
+    }
+
+    /// Tokens with the role `users` may use it.
+    pub(crate) fn for_users(mut self) -> Self {
+        self.about.is_for_users = true;
+        self
+    }
+
+    /// What the audit trail gets; it must have no secret. Changes of users, bans and tokens need none: they carry their record.
+    pub(crate) fn audited(mut self, audit: fn(&Q) -> Option<Audited>) -> Self {
+        self.audit = audit;
         self
     }
 

@@ -9,7 +9,7 @@ use tonic::codegen::http::StatusCode;
 use crate::exchanges::{self, Exchange};
 use crate::operations::{Handlers, entries};
 use crate::routing::Parameters;
-use crate::row::{About, Parts, Row};
+use crate::row::{About, Audited, Parts, Row};
 
 /// A request of an operator. `operations!` implements it.
 pub trait Operation: Sized + Send + 'static {
@@ -21,7 +21,7 @@ pub trait Operation: Sized + Send + 'static {
 }
 
 /// The handler of an operation. A node that lacks one does not compile.
-pub trait Perform<O: Operation>: Forward {
+pub trait Perform<O: Operation>: Forward + Audit {
     /// Carries it out. The code of an error chooses the status over HTTP, and its message is shown to the operator.
     fn perform(&self, request: O) -> impl Future<Output = Result<O::Answer, Status>> + Send;
 }
@@ -30,6 +30,31 @@ pub trait Perform<O: Operation>: Forward {
 pub trait Forward: Sync + 'static {
     /// Has the leader carry it out.
     fn at_leader<O: Operation>(&self, request: O) -> impl Future<Output = Result<O::Answer, Status>> + Send;
+}
+
+/// A node that keeps the audit trail. A change is recorded before it is tried, so that none is missing if the node dies.
+pub trait Audit {
+    /// Records a change, unless it needs the leader and this is another node. Returns the number of the record.
+    fn record(&self, change: Audited, needs_leader: bool) -> BoxFuture<'_, Option<u64>>;
+
+    /// Notes that the change of a record has failed.
+    fn record_failure(&self, number: u64) -> BoxFuture<'_, ()>;
+}
+
+/// Carries out `work` with its record in the audit trail, if it has one.
+async fn audited<A>(
+    node: &impl Audit,
+    change: Option<Audited>,
+    needs_leader: bool,
+    work: impl Future<Output = Result<A, Status>>,
+) -> Result<A, Status> {
+    let Some(change) = change else { return work.await };
+    let number = node.record(change, needs_leader).await;
+    let answer = work.await;
+    if let (Some(number), Err(_)) = (number, &answer) {
+        node.record_failure(number).await;
+    }
+    answer
 }
 
 /// The rows of a subject: `Request => Answer: row;`.
@@ -125,8 +150,9 @@ impl<N> Entry<N> {
 
 fn over_grpc<N: Perform<O>, O: Operation>(node: &N, message: Bytes) -> Later<'_, Parts<Bytes>> {
     Box::pin(async move {
-        let wire = O::row().wire;
-        Ok((wire.write_answer)(node.perform((wire.read_request)(message)?).await?))
+        let Row { about, wire, audit, .. } = O::row();
+        let request = (wire.read_request)(message)?;
+        Ok((wire.write_answer)(audited(node, audit(&request), about.at_leader, node.perform(request)).await?))
     })
 }
 
@@ -135,13 +161,17 @@ fn over_http<N: Perform<O>, O: Operation>(
     parameters: Parameters,
 ) -> Later<'_, (StatusCode, Value)> {
     Box::pin(async move {
-        let Row { about: About { at_leader, route: Some(route), .. }, http: Some(http), cases, .. } =
-            O::row()
+        let Row {
+            about: About { at_leader, route: Some(route), .. }, http: Some(http), cases, audit, ..
+        } = O::row()
         else {
             return Err(Status::internal("this operation has no route"));
         };
         let request = (http.request)(&parameters)?;
-        let answer = if at_leader { node.at_leader(request).await? } else { node.perform(request).await? };
+        let change = audit(&request);
+        let work =
+            async { if at_leader { node.at_leader(request).await } else { node.perform(request).await } };
+        let answer = audited(node, change, false, work).await?;
         let case = cases.iter().position(|test| test(&answer)).map_or(0, |place| place + 1);
         let status = StatusCode::from_u16(route.statuses[case].0).expect("a row has statuses of HTTP");
         Ok((status, (http.answer)(&answer)))
@@ -160,6 +190,16 @@ pub(crate) mod tests {
     impl Forward for Idle {
         async fn at_leader<O: Operation>(&self, request: O) -> Result<O::Answer, Status> {
             self.perform(request).await
+        }
+    }
+
+    impl Audit for Idle {
+        fn record(&self, _: Audited, _: bool) -> BoxFuture<'_, Option<u64>> {
+            Box::pin(async { None })
+        }
+
+        fn record_failure(&self, _: u64) -> BoxFuture<'_, ()> {
+            Box::pin(async {})
         }
     }
 

@@ -4,9 +4,19 @@ use super::prelude::*;
 
 operations! {
     GetAccessList => AccessList: route(GET, "/access", Reader).protobuf("AccessList");
-    LoadAccessList => AccessChanges: route(PUT, "/access", Writer).refuses(409);
+    LoadAccessList => AccessChanges: route(PUT, "/access", Writer).refuses(409)
+        .audited(|it| (!it.dry_run).then(|| loaded(&it.body.text)));
     TestAccess => Decision: route(GET, "/access/decision", Reader);
-    ReplaceAccessList => AccessList: call("LoadAccessList", Writer);
+    ReplaceAccessList => AccessList: call("LoadAccessList", Writer)
+        .audited(|it| Some(loaded(&it.text)));
+}
+
+fn loaded(text: &str) -> crate::Audited {
+    if text.is_empty() {
+        ("acl clear", String::new())
+    } else {
+        ("acl load", format!("{} lines", text.lines().count()))
+    }
 }
 
 /// The access list in force
@@ -50,6 +60,10 @@ pub struct AccessChanges {
     pub added: Vec<String>,
     pub removed: Vec<String>,
     pub rules: u64,
+    /// `loaded` of the list that is in force now
+    pub loaded: u64,
+    /// Groups of its rules that have no `group` line and no user, so far
+    pub empty_groups: Vec<String>,
 }
 
 /// Put a list in the place of the one in force. Any node accepts this, and answers once the list is in force there

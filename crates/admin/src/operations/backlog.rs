@@ -8,8 +8,10 @@ use super::prelude::*;
 operations! {
     GetBacklog => Backlog: route(GET, "/backlog", Reader);
     ListQueueRules => QueueRules: route(GET, "/backlog/limits", Reader);
-    ChangeQueueRule => QueueRule: route(PATCH, "/backlog/limits/{holder}/{name}", Writer).or_in_query().refuses(404).refuses(409);
-    RemoveQueueRule => QueueRule: route(DELETE, "/backlog/limits/{holder}/{name}", Writer).or_in_query().refuses(404).refuses(409);
+    ChangeQueueRule => QueueRule: route(PATCH, "/backlog/limits/{holder}/{name}", Writer).or_in_query().refuses(404).refuses(409)
+        .audited(|it| Some(("backlog limit", format!("{} {} {}", crate::name_of(it.holder), it.name, serde_json::json!(it.body)))));
+    RemoveQueueRule => QueueRule: route(DELETE, "/backlog/limits/{holder}/{name}", Writer).or_in_query().refuses(404).refuses(409)
+        .audited(|it| Some(("backlog limit", format!("{} {} default", crate::name_of(it.holder), it.name))));
 }
 
 /// The room for waiting messages, how long it lasts, and the longest queues

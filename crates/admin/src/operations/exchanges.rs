@@ -36,9 +36,12 @@ pub(crate) fn rows() -> [(Exchange, About); 7] {
         (Exchange::Trace, trace.about),
         (Exchange::Mqtt, mqtt.about),
         (Exchange::Publish, publish.about),
-        (Exchange::Operator, route::<GetOperator, Operator>(GET, "/sign-in", Reader).about),
-        (Exchange::SignIn, route::<SignIn, Operator>(POST, "/sign-in", Reader).describing(only_token).about),
-        (Exchange::SignOut, route::<SignOut, Operator>(DELETE, "/sign-in", Reader).about),
+        (Exchange::Operator, route::<GetOperator, Operator>(GET, "/sign-in", Reader).for_users().about),
+        (
+            Exchange::SignIn,
+            route::<SignIn, Operator>(POST, "/sign-in", Reader).for_users().describing(only_token).about,
+        ),
+        (Exchange::SignOut, route::<SignOut, Operator>(DELETE, "/sign-in", Reader).for_users().about),
     ]
 }
 
@@ -91,13 +94,13 @@ struct GetOperator {}
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 struct SignIn {}
 
-/// Sign out
+/// Sign out, on all nodes
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 struct SignOut {}
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Operator {
     pub name: String,
-    #[schemars(extend("enum" = ["write", "read"]))]
+    #[schemars(extend("enum" = ["write", "read", "users"]))]
     pub role: String,
 }

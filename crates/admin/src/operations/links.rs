@@ -13,17 +13,25 @@ const LINK_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(25);
 operations! {
     ListLinks => Links: route(GET, "/links", Reader).within(ALL_TIMEOUT);
     GetLink => Link: route(GET, "/links/{name}", Reader).within(ALL_TIMEOUT).refuses(404);
-    PutLink => ChangedLink: route(PUT, "/links/{name}", Writer).gives_if(201, "The link is new", |link: &ChangedLink| link.added);
-    RemoveLink => ChangedLink: route(DELETE, "/links/{name}", Writer);
-    PauseLink => ChangedLink: route(POST, "/links/{name}/pause", Writer);
-    ResumeLink => ChangedLink: route(POST, "/links/{name}/resume", Writer);
+    PutLink => ChangedLink: route(PUT, "/links/{name}", Writer).gives_if(201, "The link is new", |link: &ChangedLink| link.added)
+        .audited(|it| Some(("link add", it.name.clone())));
+    RemoveLink => ChangedLink: route(DELETE, "/links/{name}", Writer)
+        .audited(|it| Some(("link remove", it.name.clone())));
+    PauseLink => ChangedLink: route(POST, "/links/{name}/pause", Writer)
+        .audited(|it| Some(("link pause", it.name.clone())));
+    ResumeLink => ChangedLink: route(POST, "/links/{name}/resume", Writer)
+        .audited(|it| Some(("link resume", it.name.clone())));
     ListRefused => RefusedMessages: route(GET, "/links/{name}/refused", Reader).within(ALL_TIMEOUT).refuses(404);
-    ClearRefused => Cleared: route(DELETE, "/links/{name}/refused", Writer).refuses(404).refuses(409);
-    RetryRefused => Retried: route(POST, "/links/{name}/retry", Writer).within(LINK_TIMEOUT).refuses(404).refuses(409);
-    SkipMessages => ChangedLink: route(POST, "/links/{name}/skip", Writer).refuses(404).refuses(409);
+    ClearRefused => Cleared: route(DELETE, "/links/{name}/refused", Writer).refuses(404).refuses(409)
+        .audited(|it| Some(("link refused --clear", it.name.clone())));
+    RetryRefused => Retried: route(POST, "/links/{name}/retry", Writer).within(LINK_TIMEOUT).refuses(404).refuses(409)
+        .audited(|it| Some(("link retry", it.name.clone())));
+    SkipMessages => ChangedLink: route(POST, "/links/{name}/skip", Writer).refuses(404).refuses(409)
+        .audited(|it| Some(("link skip", it.name.clone())));
     TestLink => LinkTested: route(POST, "/links/{name}/test", Writer).within(LINK_TIMEOUT).refuses(404);
     LinksHere => Links: call("Links", Reader);
-    ChangeLink => ChangedLink: call("ChangeLink", Writer);
+    ChangeLink => ChangedLink: call("ChangeLink", Writer)
+        .audited(|it| Some((it.action().command(), it.name.clone())));
 }
 
 /// All links
@@ -288,6 +296,17 @@ pub struct ChangeLink {
     /// To remove although messages wait
     #[prost(bool, tag = 6)]
     pub force: bool,
+}
+
+impl LinkAction {
+    fn command(self) -> &'static str {
+        match self {
+            Self::Unknown | Self::Add | Self::Replace => "link add",
+            Self::Pause => "link pause",
+            Self::Resume => "link resume",
+            Self::Remove => "link remove",
+        }
+    }
 }
 
 impl ChangeLink {

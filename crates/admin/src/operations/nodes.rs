@@ -9,9 +9,12 @@ use super::troubles::{LoginFile, Trouble, TroubleKind};
 operations! {
     GetNode => Node: route(GET, "/node", Reader).protobuf("NodeStatus");
     ListNodes => Nodes: route(GET, "/nodes", Reader).within(ALL_TIMEOUT);
-    Reload => Reloaded: route(POST, "/reload", Writer).protobuf("Reload").refuses(409);
-    Drain => Draining: route(POST, "/drain", Writer).protobuf("Drain").gives(202, "The stop has begun").refuses(409);
-    DrainMember => Draining: route(POST, "/members/{name}/drain", Writer).gives(202, "The stop has begun").refuses(409);
+    Reload => Reloaded: route(POST, "/reload", Writer).protobuf("Reload").refuses(409)
+        .audited(|_| Some(("reload", String::new())));
+    Drain => Draining: route(POST, "/drain", Writer).protobuf("Drain").gives(202, "The stop has begun").refuses(409)
+        .audited(|_| Some(("drain", String::new())));
+    DrainMember => Draining: route(POST, "/members/{name}/drain", Writer).gives(202, "The stop has begun").refuses(409)
+        .audited(|it| Some(("drain", it.name.clone())));
     GetMetrics => Metrics: call("Metrics", Reader);
     Backup => Parts<BackupPart>: stream("Backup", Writer);
 }

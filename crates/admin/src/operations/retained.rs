@@ -5,7 +5,8 @@ use crate::described::Message as MessageJson;
 
 operations! {
     ListRetained => Retained: route(GET, "/retained", Reader).protobuf("Retained");
-    RemoveRetained => Removed: route(DELETE, "/retained", Writer).protobuf("RemoveRetained").refuses(409);
+    RemoveRetained => Removed: route(DELETE, "/retained", Writer).protobuf("RemoveRetained").refuses(409)
+        .audited(|it| Some(("retained delete", it.filter.clone())));
     GetRetained => RetainedMessage: route(GET, "/retained/message", Reader).protobuf("ReadRetained").refuses(404);
 }
 

@@ -11,16 +11,18 @@ operations! {
     GetSession => Session: route(GET, "/sessions/{client_id}", Reader).or_in_query().refuses(404);
     EndSession => Ended: route(DELETE, "/sessions/{client_id}", Writer).or_in_query().protobuf("EndSession").refuses(409)
         .gives(200, "The session has ended on every node")
-        .gives_if(404, "There was no such session", |answer| !answer.ended);
+        .gives_if(404, "There was no such session", |answer: &Ended| !answer.ended)
+        .audited(|it| Some(("session delete", it.client_id.clone())));
     ListSubscriptions => Subscriptions: route(GET, "/subscriptions", Reader).protobuf("Subscriptions");
     ListClients => Sessions: route(GET, "/clients", Reader);
     KickClient => Kick: route(DELETE, "/clients/{client_id}", Writer).or_in_query().refuses(502)
         .gives(202, "The connection is being closed")
         .gives_if(404, "The client is not connected", |kick: &Kick| !kick.closed && kick.node.is_none())
-        .gives_if(409, "The client has just connected to another node: try again", |kick| !kick.closed);
+        .gives_if(409, "The client has just connected to another node: try again", |kick| !kick.closed)
+        .audited(|it| Some(("client kick", it.client_id.clone())));
     ListConnections => Connections: route(GET, "/connections", Reader).within(ALL_TIMEOUT);
     FindSession => FoundSession: call("Session", Reader);
-    KickHere => Kick: call("Kick", Writer).within(ANSWER_TIMEOUT);
+    KickHere => Kick: call("Kick", Writer).within(ALL_TIMEOUT);
     ConnectionsHere => Connections: call("Connections", Reader);
     TraceHere => Parts<TracedPacket>: stream("Trace", Reader);
 }

@@ -9,7 +9,8 @@ use super::prelude::*;
 
 operations! {
     GetSettings => Settings: route(GET, "/settings", Reader).protobuf("Settings");
-    ChangeSettings => Settings: route(PATCH, "/settings", Writer).protobuf("ChangeSettings").at_leader().refuses(409);
+    ChangeSettings => Settings: route(PATCH, "/settings", Writer).protobuf("ChangeSettings").at_leader().refuses(409)
+        .audited(|it| Some(("settings", it.assignments.join(" "))));
 }
 
 /// The settings of the cluster, with their meaning

@@ -1,0 +1,47 @@
+//! The audit trail.
+
+use super::prelude::*;
+
+operations! {
+    ListAudit => AuditRecords: route(GET, "/audit", Reader);
+}
+
+/// The changes by operators, the newest first. The cluster keeps the last 10,000
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct ListAudit {
+    /// Only those with this text in any field, in any case
+    pub search: String,
+    /// `next` of the page before
+    pub from: String,
+    /// Most records on the page; 1,000 at most
+    pub limit: u32,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct AuditRecords {
+    pub records: Vec<AuditRecord>,
+    /// `from` of the next page; null: this is the last
+    pub next: Option<String>,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct AuditRecord {
+    /// Counts from 1, without gaps
+    pub number: u64,
+    /// RFC 3339
+    pub time: String,
+    pub who: String,
+    /// What has proved `who`. With `node-certificate` and `none` it is the login name that the command has sent
+    #[schemars(extend("enum" = ["token", "certificate", "node-certificate", "none"]))]
+    pub proof: String,
+    /// The operator's address
+    pub from: String,
+    /// The node that was asked
+    pub node: String,
+    /// The kind of change, as the command is called
+    pub action: String,
+    pub subject: String,
+    /// It was recorded before it was tried, and then it failed
+    pub failed: bool,
+}

@@ -1,0 +1,68 @@
+//! The cluster's tokens for the API and the console.
+
+use super::prelude::*;
+
+operations! {
+    ListTokens => Tokens: route(GET, "/tokens", Reader);
+    AddToken => AddedToken: route(POST, "/tokens", Writer).within(WITHDRAWAL_TIMEOUT).gives(201, "The token is made").refuses(409);
+    RemoveToken => Token: route(DELETE, "/tokens/{name}", Writer).within(WITHDRAWAL_TIMEOUT).or_in_query().refuses(404).refuses(409);
+}
+
+/// The tokens of the cluster, without those in the files of nodes
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ListTokens {}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct Tokens {
+    pub tokens: Vec<Token>,
+}
+
+/// `read` changes nothing, `write` may do everything, `users` may only manage users
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+#[schemars(inline)]
+pub enum TokenRole {
+    Read,
+    Write,
+    Users,
+}
+
+/// Times are RFC 3339
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct Token {
+    pub name: String,
+    pub role: TokenRole,
+    pub since: String,
+    pub until: Option<String>,
+}
+
+/// Make a token
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct AddToken {
+    pub body: NewToken,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[schemars(inline)]
+pub struct NewToken {
+    /// The name of its operator, as the audit trail has it
+    pub name: String,
+    pub role: TokenRole,
+    /// Its end: a date, a time in RFC 3339, a span from now such as `90d`, or `never`
+    pub until: Option<String>,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct AddedToken {
+    #[serde(flatten)]
+    pub token: Token,
+    /// It is shown this once
+    pub secret: String,
+}
+
+/// Remove a token. Its cookies end with it
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct RemoveToken {
+    pub name: String,
+}

@@ -1,0 +1,235 @@
+//! The users of the cluster. A change is answered when all nodes have it, and have closed the connections that it withdraws.
+
+use super::prelude::*;
+
+operations! {
+    ListUsers => Users: route(GET, "/users", Reader).for_users();
+    AddUser => ChangedUser: route(POST, "/users", Writer).for_users().within(WITHDRAWAL_TIMEOUT).gives(201, "The user is added").refuses(409);
+    ImportUsers => ImportedUsers: route(PUT, "/users", Writer).for_users().within(WITHDRAWAL_TIMEOUT).refuses(409);
+    GetUser => User: route(GET, "/users/{name}", Reader).for_users().or_in_query().refuses(404);
+    ChangeUser => ChangedUser: of_one(route(PATCH, "/users/{name}", Writer));
+    RemoveUser => ChangedUser: of_one(route(DELETE, "/users/{name}", Writer));
+    DisableUser => ChangedUser: of_one(route(POST, "/users/{name}/disable", Writer));
+    EnableUser => ChangedUser: of_one(route(POST, "/users/{name}/enable", Writer));
+    SetSecret => ChangedUser: of_one(route(POST, "/users/{name}/secret", Writer));
+    EndSecret => ChangedUser: of_one(route(DELETE, "/users/{name}/secret", Writer));
+    AwaitEntry => Done: between_nodes("awaitEntry");
+    TellVerified => Done: between_nodes("tellVerified");
+}
+
+fn of_one<Q, A>(row: crate::row::Row<Q, A>) -> crate::row::Row<Q, A> {
+    row.for_users().or_in_query().within(WITHDRAWAL_TIMEOUT).refuses(404).refuses(409)
+}
+
+/// Users, by name
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct ListUsers {
+    /// Only those with this text in their name, their note or a client id, in any case
+    pub search: String,
+    /// Only those of this group
+    pub group: String,
+    /// Only disabled ones
+    pub disabled: bool,
+    /// `next` of the page before
+    pub from: String,
+    /// Most users on the page; 1,000 at most
+    pub limit: u32,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct Users {
+    pub users: Vec<User>,
+    /// All users of the cluster
+    pub total: u64,
+    /// `from` of the next page; null: this is the last
+    pub next: Option<String>,
+}
+
+/// A person or a device. Times are RFC 3339
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct User {
+    pub name: String,
+    pub disabled: bool,
+    /// Whether `until` has come
+    pub ended: bool,
+    pub groups: Vec<String>,
+    pub client_ids: Vec<String>,
+    pub only_own_client_ids: bool,
+    pub until: Option<String>,
+    pub note: String,
+    pub added: String,
+    /// The secrets that count, the newer one first
+    pub secrets: Vec<Secret>,
+    pub sessions: u64,
+    pub connections: u64,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+pub struct Secret {
+    /// Otherwise it is a password
+    pub generated: bool,
+    /// Whether it works with SCRAM-SHA-256
+    pub scram: bool,
+    pub until: Option<String>,
+}
+
+/// What is left out stays as it is. At most one of password, secret, hash and no_secret
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct UserFields {
+    /// The user name in CONNECT, or the name in a certificate or a JWT
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub name: String,
+    /// A password of a person. It is stored with Argon2id
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub password: Option<String>,
+    /// A random secret of 128 bits or more that was generated elsewhere. It is stored as a fast digest
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub secret: Option<String>,
+    /// The hash of a password, as in a password file
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hash: Option<String>,
+    /// It has no secret, and connects with a certificate or a JWT
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub no_secret: bool,
+    /// A user that has a secret keeps it
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub keep_secret: bool,
+    /// Store keys for SCRAM-SHA-256. For a password they replace Argon2id. A secret that the node generates always has them
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub scram: bool,
+    /// Its groups in the access list
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub groups: Option<Vec<String>>,
+    /// Client ids that no other user may use
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub client_ids: Option<Vec<String>>,
+    /// Whether it may use no other client ids
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub only_own_client_ids: Option<bool>,
+    /// Its end: a date, a time in RFC 3339, a span from now such as `30d`, or `never`
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub until: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub note: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub disabled: Option<bool>,
+}
+
+/// Add a user. Without password, secret, hash and no_secret it gets a generated secret
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct AddUser {
+    pub body: UserFields,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct ChangedUser {
+    /// null: it is removed
+    pub user: Option<User>,
+    /// The secret that was generated. It is shown this once
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub secret: Option<String>,
+    pub warnings: Vec<String>,
+}
+
+/// Add or change up to 2,000 users, all or none. At most 100 of them may have a password or scram
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct ImportUsers {
+    pub body: UserBatch,
+}
+
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[schemars(inline)]
+pub struct UserBatch {
+    pub users: Vec<UserFields>,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ImportedUsers {
+    /// How many are new
+    pub added: u64,
+    /// The users with keep_secret that have another secret than the given one
+    pub kept: Vec<String>,
+    /// How many have no secret
+    pub without_secret: u64,
+    pub warnings: Vec<String>,
+}
+
+/// One user
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct GetUser {
+    pub name: String,
+}
+
+/// Change a user
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct ChangeUser {
+    pub name: String,
+    pub body: UserFields,
+}
+
+/// Remove a user, and close its connections. Its sessions stay
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct RemoveUser {
+    pub name: String,
+}
+
+/// Refuse a user, and close its connections. Its sessions stay
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct DisableUser {
+    pub name: String,
+}
+
+/// Let a disabled user in again
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct EnableUser {
+    pub name: String,
+}
+
+/// Give a user a new secret. Connections that have used a secret that ends are closed
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct SetSecret {
+    pub name: String,
+    pub body: NewSecret,
+}
+
+/// Without password and secret one is generated
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+#[schemars(inline)]
+pub struct NewSecret {
+    pub password: Option<String>,
+    /// A random secret of 128 bits or more that was generated elsewhere
+    pub secret: Option<String>,
+    /// Store keys for SCRAM-SHA-256
+    pub scram: bool,
+    /// The present secret still counts until then: a date, a time, a span such as `7d`, or `never`. Without it, it ends now
+    pub keep_old_until: Option<String>,
+}
+
+/// End the older of a user's two secrets, and close the connections that have used it
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct EndSecret {
+    pub name: String,
+}
+
+/// Answers when this node has performed an entry
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct AwaitEntry {
+    pub index: u64,
+    /// The entry bans addresses. The log lacks those of connections from before behaviour 4
+    pub bans_addresses: bool,
+}
+
+/// Passwords that a node has verified
+#[derive(Serialize, Deserialize)]
+pub struct TellVerified {
+    /// Their salted digests, in base64
+    pub body: String,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Done {}
