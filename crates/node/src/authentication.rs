@@ -3,16 +3,18 @@
 //! ```text
 //!                          ┌─ a certificate: its name, if the user name is missing or the same
 //!  CONNECT without a ──────┼─ neither user name nor password: anonymous, where the listener allows it
-//!  method: identify        └─ checks in the configured order: jwt, password_file, http
+//!  method: identify        └─ the users of the cluster, then the checks in the configured order: jwt, password_file, http
 //!                                ├─ the first check that knows the client decides: accepted or refused
 //!                                └─ no check knows it: refused
-//!  CONNECT with a method ──── its Mechanism (SCRAM), step by step: begin
+//!  CONNECT with a method ──── its Exchange (SCRAM), step by step: begin
 //! ```
 //! A refusal ends the chain, so that a wrong password cannot be right in a later check. `quartet-connection` handles the packets and calls
 //! this module. Files are read again after a change and on reload, always together; with an error in one of them the previous version of
 //! all stays in force (`rules.rs`). `guard.rs` slows guessing down and keeps it cheap for the node.
 
+pub(crate) mod api_token;
 mod attempts;
+mod cluster_users;
 mod file_error;
 mod file_stamps;
 mod guard;
@@ -26,11 +28,14 @@ pub mod password_hash;
 mod rules;
 mod scram;
 pub mod scram_keys;
-mod verified_passwords;
+pub mod secret;
+mod url;
+pub(crate) mod verified_passwords;
 mod wrong_passwords;
 
+use std::collections::HashMap;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
@@ -39,14 +44,19 @@ use quartet_admin::troubles::LoginFile;
 use quartet_broker::Principal;
 use quartet_connection::{AuthenticationResult, ClientCredentials, ClientIdentity};
 use quartet_packet::{ReasonCode, Utf8String};
+use quartet_replica::Replica;
 
 use crate::edge::listener::ClientPeer;
 use crate::metrics::authentication::{AuthenticationMetrics, DecidedBy, Outcome};
+use cluster_users::Lookup;
 pub(crate) use file_error::AuthFileError;
 pub(crate) use file_stamps::FileStamps;
 use guard::Guard;
-pub(crate) use mechanism::{Exchange, Mechanism};
+pub(crate) use mechanism::Exchange;
 pub(crate) use rules::AuthenticationRules;
+use scram::ScramExchange;
+pub(crate) use url::Url;
+use verified_passwords::VerifiedPasswords;
 
 /// Pause between two looks at the files, which take a few system calls.
 const LOOK: Duration = Duration::from_secs(1);
@@ -100,12 +110,17 @@ pub(crate) struct Authentication {
     refused: Mutex<Option<(FileStamps, AuthFileError)>>,
     /// The files at the last look.
     seen: Mutex<FileStamps>,
+    /// Users that have left the files, and when, until their connections are closed.
+    gone: Mutex<HashMap<Box<str>, Instant>>,
+    /// Has the users of the cluster. It starts after the files are read.
+    replica: OnceLock<Replica>,
     guard: Arc<Guard>,
     counters: AuthenticationMetrics,
 }
 
-pub(crate) fn methods(config: &Config) -> Vec<Utf8String> {
-    config.scram.iter().filter_map(|_| scram::method()).collect()
+/// The authentication methods that a node may offer.
+pub(crate) fn methods() -> Vec<Utf8String> {
+    scram::method().into_iter().collect()
 }
 
 /// Checks whether a node could use the configuration.
@@ -113,7 +128,7 @@ pub(crate) fn methods(config: &Config) -> Vec<Utf8String> {
 /// # Errors
 /// All errors in its files.
 pub(crate) fn check(config: &Config) -> Result<(), Vec<AuthFileError>> {
-    AuthenticationRules::load(config, &Arc::new(Guard::new(AuthenticationMetrics::default()))).map(drop)
+    AuthenticationRules::load(config).map(drop)
 }
 
 impl Authentication {
@@ -123,9 +138,15 @@ impl Authentication {
     /// All their errors.
     pub(crate) fn load(config: &Config, counters: AuthenticationMetrics) -> Result<Self, Vec<AuthFileError>> {
         let guard = Arc::new(Guard::new(counters.clone()));
-        let rules = ArcSwap::from_pointee(AuthenticationRules::load(config, &guard)?);
+        let rules = ArcSwap::from_pointee(AuthenticationRules::load(config)?);
         guard.limit_addresses(config.wrong_passwords_per_address);
-        Ok(Self { rules, refused: Mutex::default(), seen: Mutex::default(), guard, counters })
+        let (refused, seen, gone, replica) = Default::default();
+        Ok(Self { rules, refused, seen, gone, replica, guard, counters })
+    }
+
+    /// Adds the running replica.
+    pub(crate) fn attach(&self, replica: &Replica) {
+        self.replica.get_or_init(|| replica.clone());
     }
 
     /// Reads all files for a new configuration.
@@ -133,7 +154,7 @@ impl Authentication {
     /// # Errors
     /// All their errors.
     pub(crate) fn read(&self, config: &Config) -> Result<AuthenticationRules, Vec<AuthFileError>> {
-        AuthenticationRules::load(config, &self.guard).inspect_err(|_| {
+        AuthenticationRules::load(config).inspect_err(|_| {
             self.counters.files_refused.inc();
         })
     }
@@ -141,9 +162,58 @@ impl Authentication {
     /// Replaces the rules for new clients.
     pub(crate) fn put_in_force(&self, rules: AuthenticationRules) {
         self.guard.limit_addresses(rules.config.wrong_passwords_per_address);
-        self.rules.store(Arc::new(rules));
-        self.guard.wrong.forget();
+        let rules = Arc::new(rules);
+        let (before, now) = (self.rules.swap(Arc::clone(&rules)), Instant::now());
+        let gone = before.file_users().filter(|name| !rules.has_file_user(name));
+        self.gone.lock().extend(gone.map(|name| (name.into(), now)));
         *self.refused.lock() = None;
+    }
+
+    /// The users that have left the files since the last call, and when.
+    pub(crate) fn take_gone(&self) -> HashMap<Box<str>, Instant> {
+        std::mem::take(&mut self.gone.lock())
+    }
+
+    /// Whether a file of this node has this user.
+    pub(crate) fn has_file_user(&self, name: &str) -> bool {
+        self.rules.load().has_file_user(name)
+    }
+
+    /// Whether this node has another source of users than the cluster.
+    pub(crate) fn has_other_sources(&self) -> bool {
+        let rules = self.rules.load();
+        !rules.is_empty() || rules.scram.is_some()
+    }
+
+    /// What is wrong with the server of the keys for tokens.
+    pub(crate) fn key_server_failure(&self) -> Option<String> {
+        self.rules.load().key_server()?.failure()
+    }
+
+    pub(crate) fn verified(&self) -> &VerifiedPasswords {
+        &self.guard.remembered
+    }
+
+    /// Makes the hash of a new password in one of the places for hashes.
+    ///
+    /// # Errors
+    /// Too many wait for one.
+    pub(crate) async fn hash<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, ReasonCode> {
+        self.guard.hashing.run(work).await
+    }
+
+    /// Fetches the keys for tokens whenever that is due, until dropped.
+    pub(crate) async fn follow_keys(self: Arc<Self>) {
+        loop {
+            let server = self.rules.load().key_server().cloned();
+            if let Some(server) = server {
+                server.refresh(self.replica.get()).await;
+            }
+            quartet_replica::tick(LOOK).await;
+        }
     }
 
     /// The versions of the files in force.
@@ -203,7 +273,16 @@ impl Authentication {
 
     /// Begins an exchange with this method; `None` if it is not offered.
     pub(crate) fn begin(&self, method: &Utf8String, peer: &ClientPeer) -> Option<Box<dyn Exchange>> {
-        self.rules.load().mechanisms.get(method).map(|mechanism| mechanism.begin(peer))
+        let file = self.rules.load().scram.clone();
+        let is_offered =
+            scram::method().as_ref() == Some(method) && (file.is_some() || self.look_up("").has_had_users);
+        let exchange =
+            ScramExchange::new(file, self.replica.get().cloned(), Arc::clone(&self.guard), peer.clone());
+        is_offered.then(|| Box::new(exchange) as Box<dyn Exchange>)
+    }
+
+    fn look_up(&self, name: &str) -> Lookup {
+        self.replica.get().map(|replica| replica.read(|broker| Lookup::of(broker, name))).unwrap_or_default()
     }
 
     /// Identifies a client without an authentication method.
@@ -226,11 +305,11 @@ impl Authentication {
             };
             return (DecidedBy::Certificate, answer);
         }
-        // Before the rules are loaded: a password that is wrong now may be right in the next files.
         let mut attempt = self.guard.attempt(login);
         let rules = self.rules.load_full();
+        let users = self.look_up(user_name.as_ref().map_or("", Utf8String::as_str));
         let says_nothing = user_name.is_none() && password.is_none();
-        if says_nothing || (rules.is_empty() && login.anonymous) {
+        if says_nothing || (rules.is_empty() && !users.has_had_users && login.anonymous) {
             let anonymous = Principal(Utf8String::default()).into();
             return (
                 DecidedBy::Nobody,
@@ -238,7 +317,7 @@ impl Authentication {
             );
         }
         let begun = Instant::now();
-        let asked = rules.ask(login, &mut attempt).await;
+        let asked = rules.ask(login, (&users, self.replica.get()), &mut attempt).await;
         self.counters.lasted.add(begun.elapsed());
         let (by, answer) = match asked {
             // An empty name would make the client anonymous.

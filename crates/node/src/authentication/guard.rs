@@ -22,15 +22,16 @@ use quartet_packet::ReasonCode;
 use super::LoginRequest;
 use super::attempts::{AttemptKey, FailedAttempts};
 use super::hashing::Hashing;
+use super::password_hash::PasswordHash;
 use super::verified_passwords::VerifiedPasswords;
-use super::wrong_passwords::{FilesVersion, WrongPasswords};
+use super::wrong_passwords::WrongPasswords;
 use crate::metrics::authentication::AuthenticationMetrics;
 
 /// Shared by all connections of the process, and kept when files are reloaded.
 pub(super) struct Guard {
     attempts: FailedAttempts,
-    hashing: Hashing,
-    pub(super) wrong: WrongPasswords,
+    pub(super) hashing: Hashing,
+    wrong: WrongPasswords,
     pub(super) remembered: VerifiedPasswords,
     pub(super) counters: AuthenticationMetrics,
 }
@@ -38,8 +39,11 @@ pub(super) struct Guard {
 impl Guard {
     pub(super) fn new(counters: AuthenticationMetrics) -> Self {
         let hashing = Hashing::new(counters.clone());
-        let (attempts, wrong, remembered) =
-            (FailedAttempts::default(), WrongPasswords::default(), VerifiedPasswords::default());
+        let (attempts, wrong, remembered) = (
+            FailedAttempts::default(),
+            WrongPasswords::default(),
+            VerifiedPasswords::new(counters.verified.clone()),
+        );
         Self { attempts, hashing, wrong, remembered, counters }
     }
 
@@ -73,7 +77,7 @@ impl Guard {
         self.attempts.was_wrong(AttemptKey { address, user, client_id: "" }, Instant::now());
     }
 
-    /// Begins an attempt. Call this before the files are looked up.
+    /// Begins an attempt.
     pub(super) fn attempt<'a>(&'a self, login: &'a LoginRequest) -> LoginAttempt<'a> {
         let credentials = &login.credentials;
         let who = AttemptKey {
@@ -82,16 +86,15 @@ impl Guard {
             client_id: credentials.client_id.as_str(),
         };
         let password = credentials.password.as_deref().unwrap_or_default();
-        LoginAttempt { guard: self, who, password, files: self.wrong.files(), has_begun: false }
+        LoginAttempt { guard: self, who, password, has_begun: false }
     }
 }
 
 /// One client until the decision.
 pub(super) struct LoginAttempt<'a> {
-    pub(super) guard: &'a Guard,
+    guard: &'a Guard,
     who: AttemptKey<'a>,
     password: &'a [u8],
-    files: FilesVersion,
     has_begun: bool,
 }
 
@@ -108,21 +111,46 @@ impl LoginAttempt<'_> {
         Ok(())
     }
 
-    /// Runs an expensive password check. A password that was wrong before is refused without one.
+    /// Whether the password has matched this hash before, on any node.
+    pub(super) fn was_verified(&self, text: &str) -> bool {
+        self.guard.remembered.knows(self.who.user, text, self.password)
+    }
+
+    /// Whether the password matches a hash, which is `text` when it is written. That is expensive.
     ///
     /// # Errors
     /// Those of [`begin`](Self::begin) and [`Hashing::run`].
-    pub(super) async fn hash(
+    pub(super) async fn verify(&mut self, text: &str, hash: PasswordHash) -> Result<bool, ReasonCode> {
+        let is_right = self.hash(text, move |password| hash.is_of(password)).await?;
+        if is_right {
+            self.guard.remembered.keep(self.who.user, text, self.password);
+        }
+        Ok(is_right)
+    }
+
+    /// Takes as long for an unknown user. The result is ignored, even if the password matches that hash.
+    pub(super) async fn pretend(&mut self, hash: PasswordHash) -> Result<(), ReasonCode> {
+        let is_right = move |password: &[u8]| {
+            std::hint::black_box(hash.is_of(password));
+            false
+        };
+        self.hash("", is_right).await.map(drop)
+    }
+
+    /// A password that was wrong before is refused without a hash.
+    async fn hash(
         &mut self,
-        is_right: impl FnOnce() -> bool + Send + 'static,
+        text: &str,
+        is_right: impl FnOnce(&[u8]) -> bool + Send + 'static,
     ) -> Result<bool, ReasonCode> {
-        if self.guard.wrong.knows(self.files, self.who.user, self.password) {
+        if self.guard.wrong.knows(self.who.user, text, self.password) {
             return Ok(false);
         }
         self.begin()?;
-        let is_right = self.guard.hashing.run(is_right).await?;
+        let password = self.password.to_vec();
+        let is_right = self.guard.hashing.run(move || is_right(&password)).await?;
         if !is_right {
-            self.guard.wrong.keep(self.files, self.who.user, self.password);
+            self.guard.wrong.keep(self.who.user, text, self.password);
         }
         Ok(is_right)
     }

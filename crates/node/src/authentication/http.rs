@@ -7,27 +7,25 @@
 //!     404        unknown: the next check decides
 //!     others, or no answer in time: the server is down, and `when_down` decides
 //! ```
-//! It speaks plain HTTP, for a server on this machine or in the same pod; a proxy there can speak TLS. Accepted clients are cached for a
-//! while, so that a wave of reconnects does not overload the server.
+//! Accepted clients are cached for a while, so that a wave of reconnects does not overload the server.
 
 mod answer;
 mod cache;
 
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use hyper::header::{ACCEPT, CONNECTION, CONTENT_TYPE, HOST};
-use hyper::{Request, StatusCode, Uri};
-use quartet_egress::http::{HttpConnection, read_body};
+use hyper::StatusCode;
+use quartet_egress::web_client::WebClient;
 use quartet_packet::ReasonCode;
-use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 
 use super::guard::LoginAttempt;
-use super::{CheckResult, LoginRequest};
+use super::{AuthFileError, CheckResult, LoginRequest, Url};
 use answer::HttpAnswer;
 use cache::AnswerCache;
 
@@ -38,6 +36,8 @@ const MOST_REQUESTS: usize = 64;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Config {
     pub(crate) url: Url,
+    /// The CA of its certificate; `None`: those of the machine.
+    pub(crate) authority: Option<PathBuf>,
     /// The time-out of a request, including the connection.
     pub(crate) timeout: Duration,
     /// How long accepted clients are cached; zero: not at all.
@@ -54,45 +54,19 @@ pub(crate) enum WhenDown {
     Next,
 }
 
-/// `http://host:port/path`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Url(Uri);
-
-impl Url {
-    /// Parses a URL.
-    ///
-    /// # Errors
-    /// What is wrong with the URL.
-    pub(crate) fn read(text: &str) -> Result<Self, String> {
-        let uri: Uri = text.parse().map_err(|error| format!("{error}"))?;
-        match (uri.scheme_str(), uri.host()) {
-            (Some("http"), Some(host)) if !host.is_empty() && !text.contains('@') => Ok(Self(uri)),
-            (Some("https"), _) => {
-                Err("this node speaks plain HTTP here; ask a proxy on this machine that speaks TLS"
-                    .to_owned())
-            }
-            _ => Err(String::new()),
-        }
-    }
-}
-
-impl std::fmt::Display for Url {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        self.0.fmt(f)
-    }
-}
-
 pub(super) struct HttpCheck {
     config: Config,
+    client: WebClient,
     places: Semaphore,
     cache: AnswerCache,
     is_down: AtomicBool,
 }
 
 impl HttpCheck {
-    pub(super) fn new(config: &Config) -> Self {
+    pub(super) fn load(config: &Config) -> Result<Self, AuthFileError> {
+        let client = config.url.client("authentication.http.authority", config.authority.as_deref())?;
         let (places, cache) = (Semaphore::new(MOST_REQUESTS), AnswerCache::new(config.cache));
-        Self { config: config.clone(), places, cache, is_down: AtomicBool::new(false) }
+        Ok(Self { config: config.clone(), client, places, cache, is_down: AtomicBool::new(false) })
     }
 
     /// The answer of the server, or of the cache.
@@ -123,26 +97,10 @@ impl HttpCheck {
 
     async fn request(&self, login: &LoginRequest) -> Result<HttpAnswer, String> {
         let _place = self.places.acquire().await.map_err(|error| error.to_string())?;
-        let Url(url) = &self.config.url;
-        let host = url.host().unwrap_or_default().trim_matches(['[', ']']);
-        let socket = TcpStream::connect((host, url.port_u16().unwrap_or(80))).await;
-        let socket = socket.map_err(|error| error.to_string())?;
-        let mut connection = HttpConnection::new(socket).await.map_err(|error| error.to_string())?;
-        let request = Request::post(url.path_and_query().map_or("/", |path| path.as_str()))
-            .header(HOST, url.authority().map_or("", |authority| authority.as_str()))
-            .header(CONTENT_TYPE, "application/json")
-            .header(ACCEPT, "application/json")
-            .header(CONNECTION, "close")
-            .body(body(login))
-            .map_err(|error| error.to_string())?;
-        let response = connection.send(request).await.map_err(|error| error.to_string())?;
+        let response = self.client.ask(&self.config.url.0, Some(body(login))).await?;
         let status = response.status();
         match status {
-            StatusCode::OK | StatusCode::NO_CONTENT => {
-                let body =
-                    read_body(response.into_body()).await.map_err(|error| format!("its answer: {error}"))?;
-                answer::yes(login, &body)
-            }
+            StatusCode::OK | StatusCode::NO_CONTENT => answer::yes(login, response.body()),
             StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Ok(HttpAnswer::No),
             StatusCode::NOT_FOUND => Ok(HttpAnswer::Unknown),
             status => Err(format!("it answers {status}")),

@@ -14,9 +14,11 @@
 //! cannot be guessed, so clients never have to wait. It ends a connection with 0xA0 (maximum connect time): the client may connect again
 //! with a new one.
 
+pub(crate) mod key_server;
 mod keys;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use jsonwebtoken::errors::{Error, ErrorKind};
@@ -26,9 +28,12 @@ use quartet_admin::troubles::LoginFile;
 use quartet_broker::Principal;
 use quartet_connection::ClientIdentity;
 use quartet_packet::{ReasonCode, Utf8String};
+use quartet_replica::Replica;
 use serde_json::Value;
+use tokio::time::Instant;
 
 use super::{AuthFileError, CheckResult, LoginRequest};
+use key_server::KeyServer;
 use keys::TokenKey;
 
 /// The most keys that are tried for one token: it may not name its key.
@@ -37,7 +42,7 @@ const MOST_TRIED: usize = 8;
 /// How to check tokens, and which claims are used.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Config {
-    pub(crate) key: KeyFile,
+    pub(crate) key: KeySource,
     pub(crate) algorithms: Vec<Algorithm>,
     pub(crate) issuer: Option<String>,
     /// The required audience in `aud`. Without it tokens that have an `aud` are refused.
@@ -48,6 +53,23 @@ pub(crate) struct Config {
     pub(crate) topic_claims: Option<TopicClaims>,
     /// The allowed difference between the clocks of the issuer and this node.
     pub(crate) leeway: Duration,
+}
+
+/// Where the keys are.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum KeySource {
+    File(KeyFile),
+    Server(key_server::Config),
+}
+
+impl KeySource {
+    /// The file that it reads: the keys, or the CA of their server.
+    pub(super) fn path(&self) -> Option<&Path> {
+        match self {
+            Self::File(KeyFile::One(path) | KeyFile::Set(path)) => Some(path),
+            Self::Server(server) => server.authority.as_deref(),
+        }
+    }
 }
 
 /// A file with one or several keys.
@@ -66,10 +88,24 @@ pub(crate) struct TopicClaims {
     pub(crate) subscribe: String,
 }
 
+/// Why a token is refused.
+enum TokenFault {
+    /// No known key has signed it. Issuers also change a key and keep its id.
+    Key(String),
+    Other(String),
+}
+
+/// Whether a password has the form of a token.
+pub(super) fn is_token(password: &[u8]) -> bool {
+    decode_header(password).is_ok()
+}
+
 pub(super) struct JwtCheck {
     config: Config,
+    /// Those of a file.
     keys: Vec<TokenKey>,
-    pub(super) version: LoginFile,
+    pub(super) version: Option<LoginFile>,
+    pub(super) server: Option<Arc<KeyServer>>,
     /// The requirements for each algorithm.
     validations: Vec<(Algorithm, Validation)>,
 }
@@ -80,20 +116,36 @@ impl JwtCheck {
     /// # Errors
     /// What is wrong with the key file.
     pub(super) fn load(config: &Config) -> Result<Self, AuthFileError> {
-        let keys = keys::load(&config.key, &config.algorithms)?;
+        let (keys, version, server) = match &config.key {
+            KeySource::File(file) => {
+                let keys = keys::load(file, &config.algorithms)?;
+                let version = keys::version(file, &keys)?;
+                (keys, Some(version), None)
+            }
+            KeySource::Server(server) => {
+                (Vec::new(), None, Some(Arc::new(KeyServer::load(server, &config.algorithms)?)))
+            }
+        };
         let validations =
             config.algorithms.iter().map(|algorithm| (*algorithm, validation(config, *algorithm)));
-        let version = keys::version(&config.key, &keys)?;
-        Ok(Self { config: config.clone(), keys, version, validations: validations.collect() })
+        Ok(Self { config: config.clone(), keys, version, server, validations: validations.collect() })
     }
 
-    /// Checks the password if it is a token.
-    pub(super) fn ask(&self, claim: &LoginRequest) -> CheckResult {
+    /// Checks the password if it is a token. The node's replica stores the keys of a server.
+    pub(super) async fn ask(&self, claim: &LoginRequest, replica: Option<&Replica>) -> CheckResult {
         let Some(token) = &claim.credentials.password else { return CheckResult::Unknown };
         let Ok(header) = decode_header(token) else { return CheckResult::Unknown };
-        match self.identity(token, &header) {
+        let (begun, mut found) = (Instant::now(), self.identity(token, &header));
+        if let (Err(TokenFault::Key(_)), Some(server)) = (&found, &self.server) {
+            let is_fresh = server.fetch_after(begun, replica).await;
+            found = self.identity(token, &header);
+            if !is_fresh && matches!(found, Err(TokenFault::Key(_))) {
+                return CheckResult::Refused(ReasonCode::ServerUnavailable);
+            }
+        }
+        match found {
             Ok(identity) => CheckResult::Accepted(identity),
-            Err(why) => {
+            Err(TokenFault::Key(why) | TokenFault::Other(why)) => {
                 let client_id = claim.credentials.client_id.as_str();
                 // A warning, so that the log's limit for repeated lines applies.
                 tracing::warn!(client = %claim.peer.address, client_id, "a client's token is refused: {why}");
@@ -102,30 +154,40 @@ impl JwtCheck {
         }
     }
 
-    fn identity(&self, token: &[u8], header: &Header) -> Result<ClientIdentity, String> {
+    fn identity(&self, token: &[u8], header: &Header) -> Result<ClientIdentity, TokenFault> {
         if let Some(names) = &header.crit {
-            return Err(format!(
+            return Err(TokenFault::Other(format!(
                 "its header has crit = {names:?}, and this node supports none of these (RFC 7515 section 4.1.11); have it issued without them"
-            ));
+            )));
         }
         let algorithm = header.alg;
         let listed = self.validations.iter().find(|(listed, _)| *listed == algorithm);
         let (_, validation) = listed.ok_or_else(|| {
-            format!("{algorithm:?}, with which it is signed, is not in authentication.jwt.algorithms")
+            TokenFault::Other(format!(
+                "{algorithm:?}, with which it is signed, is not in authentication.jwt.algorithms"
+            ))
         })?;
-        let mut why = "no key matches; compare the kid in its header with authentication.jwt.jwks".to_owned();
+        let mut why =
+            "no key matches; compare the kid in its header with the keys of [authentication.jwt]".to_owned();
         let key_id = header.kid.as_deref();
-        for key in self.keys.iter().filter(|key| key.fits(algorithm, key_id)).take(MOST_TRIED) {
+        let fetched = self.server.as_ref().and_then(|server| server.keys());
+        for key in fetched
+            .as_deref()
+            .unwrap_or(&self.keys)
+            .iter()
+            .filter(|key| key.fits(algorithm, key_id))
+            .take(MOST_TRIED)
+        {
             match decode::<Value>(token, &key.key, validation) {
-                Ok(token) => return self.read(&token.claims),
+                Ok(token) => return self.read(&token.claims).map_err(TokenFault::Other),
                 Err(error) if *error.kind() == ErrorKind::InvalidSignature => {
                     "its signature is wrong: it was signed with another key than that of [authentication.jwt]"
                         .clone_into(&mut why);
                 }
-                Err(error) => return Err(self.in_words(&error)),
+                Err(error) => return Err(TokenFault::Other(self.in_words(&error))),
             }
         }
-        Err(why)
+        Err(TokenFault::Key(why))
     }
 
     /// Explains which claim is wrong.
@@ -183,7 +245,7 @@ impl JwtCheck {
                 problems.first().map_or_else(String::new, |problem| format!("its topics: {}", problem.text))
             })?,
         };
-        Ok(ClientIdentity { principal: Principal(user), lifetime, grants })
+        Ok(ClientIdentity { principal: Principal(user), secret: None, lifetime, grants })
     }
 }
 

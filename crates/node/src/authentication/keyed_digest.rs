@@ -1,4 +1,4 @@
-//! Recognises passwords without storing them: HMAC-SHA256 with a random key, which is new at each start and never leaves the process.
+//! Recognises passwords without storing them: HMAC-SHA256 with a random key.
 
 use aws_lc_rs::hmac::{Context, HMAC_SHA256, Key};
 
@@ -12,11 +12,15 @@ pub(super) struct KeyedDigest(Key);
 
 impl Default for KeyedDigest {
     fn default() -> Self {
-        Self(Key::new(HMAC_SHA256, &rand::random::<Digest>()))
+        Self::with_key(&rand::random::<Digest>())
     }
 }
 
 impl KeyedDigest {
+    pub(super) fn with_key(key: &[u8]) -> Self {
+        Self(Key::new(HMAC_SHA256, key))
+    }
+
     pub(super) fn of(&self, parts: &[&[u8]]) -> Digest {
         let mut context = Context::with_key(&self.0);
         for part in parts {

@@ -7,14 +7,6 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use quartet_connection::AuthenticationResult;
 
-use crate::edge::listener::ClientPeer;
-
-/// An authentication method, shared by all connections.
-pub(crate) trait Mechanism: Send + Sync {
-    /// Begins an exchange with a client, also when a connected client authenticates again.
-    fn begin(&self, peer: &ClientPeer) -> Box<dyn Exchange>;
-}
-
 /// The exchange with one client. It may be dropped at any time. The connection limits its duration, steps and bytes.
 pub(crate) trait Exchange: Send {
     fn step(&mut self, data: Option<Bytes>) -> BoxFuture<'_, AuthenticationResult>;

@@ -144,6 +144,10 @@ impl PasswordFile {
         LoginFile { setting: setting.to_owned(), digest, holds: words::count(users.len() as u64, "user") }
     }
 
+    pub(super) fn has(&self, user: &str) -> bool {
+        self.users.contains_key(user)
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.users.is_empty()
     }
@@ -151,19 +155,14 @@ impl PasswordFile {
     pub(super) async fn ask(&self, login: &LoginRequest, attempt: &mut LoginAttempt<'_>) -> CheckResult {
         let Some(user) = &login.credentials.user_name else { return CheckResult::Unknown };
         let Some(known) = self.users.get(user.as_str()) else { return CheckResult::Unknown };
-        let Some(password) = login.credentials.password.clone() else {
+        if login.credentials.password.is_none() {
             return CheckResult::Refused(ReasonCode::BadUserNameOrPassword);
-        };
-        let remembered = &attempt.guard.remembered;
-        if remembered.knows(user.as_str(), &known.text, &password) {
+        }
+        if attempt.was_verified(&known.text) {
             return CheckResult::Accepted(Principal(user.clone()).into());
         }
-        let (line, tried) = (Arc::clone(known), password.clone());
-        match attempt.hash(move || line.hash.is_of(&tried)).await {
-            Ok(true) => {
-                remembered.keep(user.as_str(), &known.text, &password);
-                CheckResult::Accepted(Principal(user.clone()).into())
-            }
+        match attempt.verify(&known.text, known.hash.clone()).await {
+            Ok(true) => CheckResult::Accepted(Principal(user.clone()).into()),
             Ok(false) => CheckResult::Refused(ReasonCode::BadUserNameOrPassword),
             Err(reason) => CheckResult::Refused(reason),
         }
@@ -176,18 +175,13 @@ impl PasswordFile {
         login: &LoginRequest,
         attempt: &mut LoginAttempt<'_>,
     ) -> Result<(), ReasonCode> {
-        let Some(password) = login.credentials.password.clone() else { return Ok(()) };
+        if login.credentials.password.is_none() {
+            return Ok(());
+        }
         let user = login.credentials.user_name.as_ref().map_or("", |user| user.as_str());
         let count = u64::try_from(self.all.len()).unwrap_or(u64::MAX).max(1);
         let place = usize::try_from(self.hasher.hash_one(user) % count).unwrap_or(0);
         let hash = self.all.get(place).map_or(&self.nobody, |known| &known.hash).clone();
-        // The result is ignored, even if the password matches that hash.
-        attempt
-            .hash(move || {
-                std::hint::black_box(hash.is_of(&password));
-                false
-            })
-            .await
-            .map(drop)
+        attempt.pretend(hash).await
     }
 }

@@ -1,20 +1,22 @@
 //! Everything read for `[authentication]`, as one value that is replaced as a whole.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
 use quartet_admin::troubles::LoginFile;
 use quartet_connection::ClientIdentity;
-use quartet_packet::{ReasonCode, Utf8String};
+use quartet_packet::ReasonCode;
+use quartet_replica::Replica;
 
+use super::cluster_users::Lookup;
 use super::file_stamps::FileStamps;
-use super::guard::{Guard, LoginAttempt};
+use super::guard::LoginAttempt;
 use super::http::HttpCheck;
-use super::jwt::{JwtCheck, KeyFile};
+use super::jwt::key_server::KeyServer;
+use super::jwt::{self, JwtCheck};
 use super::password_file::{self, PasswordFile};
-use super::scram::{self, Scram};
-use super::{AuthFileError, CheckResult, Config, IdentitySource, LoginRequest, Mechanism};
+use super::scram::ScramFile;
+use super::{AuthFileError, CheckResult, Config, IdentitySource, LoginRequest};
 use crate::metrics::authentication::DecidedBy;
 use crate::words;
 
@@ -26,7 +28,7 @@ pub(crate) struct AuthenticationRules {
     /// Their contents, by which nodes are compared.
     pub(super) versions: Vec<LoginFile>,
     checks: Vec<Check>,
-    pub(super) mechanisms: BTreeMap<Utf8String, Arc<dyn Mechanism>>,
+    pub(super) scram: Option<Arc<ScramFile>>,
 }
 
 enum Check {
@@ -42,10 +44,9 @@ impl Config {
     }
 
     pub(super) fn files(&self) -> impl Iterator<Item = &Path> {
-        let key = self.jwt.as_ref().map(|jwt| match &jwt.key {
-            KeyFile::One(path) | KeyFile::Set(path) => path.as_path(),
-        });
-        let files: [Option<&Path>; 3] = [self.password_file.as_deref(), self.scram.as_deref(), key];
+        let key = self.jwt.as_ref().and_then(|jwt| jwt.key.path());
+        let authority = self.http.as_ref().and_then(|http| http.authority.as_deref());
+        let files = [self.password_file.as_deref(), self.scram.as_deref(), key, authority];
         files.into_iter().flatten()
     }
 }
@@ -55,7 +56,7 @@ impl AuthenticationRules {
     ///
     /// # Errors
     /// All their errors.
-    pub(super) fn load(config: &Config, guard: &Arc<Guard>) -> Result<Self, Vec<AuthFileError>> {
+    pub(super) fn load(config: &Config) -> Result<Self, Vec<AuthFileError>> {
         let stamps = config.stamps();
         let (mut checks, mut faults) = (Vec::new(), Vec::new());
         for asked in &config.order {
@@ -65,18 +66,13 @@ impl AuthenticationRules {
             }
         }
         let mut versions: Vec<LoginFile> = checks.iter().filter_map(Check::version).collect();
-        let mut mechanisms = BTreeMap::new();
-        match config.scram.as_deref().map(|path| Scram::load(path, guard)).transpose() {
-            Ok(Some(scram)) => {
-                versions.push(scram.version.clone());
-                let scram: Arc<dyn Mechanism> = Arc::new(scram);
-                mechanisms.extend(scram::method().map(|method| (method, scram)));
-            }
-            Ok(None) => {}
-            Err(wrong) => faults.extend(wrong),
-        }
+        let scram = config
+            .scram
+            .as_deref()
+            .and_then(|path| ScramFile::load(path).map_err(|wrong| faults.extend(wrong)).ok());
+        versions.extend(scram.as_ref().map(|file| file.version.clone()));
         match faults.is_empty() {
-            true => Ok(Self { config: config.clone(), stamps, versions, checks, mechanisms }),
+            true => Ok(Self { config: config.clone(), stamps, versions, checks, scram: scram.map(Arc::new) }),
             false => Err(faults),
         }
     }
@@ -89,7 +85,7 @@ impl AuthenticationRules {
                 Some(format!("the password file {}: {users}", self.config.password_file.as_ref()?.display()))
             }
             Check::Jwt(_) => {
-                let (KeyFile::One(path) | KeyFile::Set(path)) = &self.config.jwt.as_ref()?.key;
+                let path = self.config.jwt.as_ref()?.key.path()?;
                 Some(format!("the key file {} for JWT", path.display()))
             }
             Check::Http(_) => None,
@@ -104,15 +100,48 @@ impl AuthenticationRules {
         self.checks.is_empty()
     }
 
-    /// Asks the checks in order. The first that knows the client decides.
+    /// The server of the keys for tokens.
+    pub(super) fn key_server(&self) -> Option<&Arc<KeyServer>> {
+        self.checks
+            .iter()
+            .find_map(|check| if let Check::Jwt(jwt) = check { jwt.server.as_ref() } else { None })
+    }
+
+    fn password_file(&self) -> Option<&PasswordFile> {
+        self.checks
+            .iter()
+            .find_map(|check| if let Check::PasswordFile(file) = check { Some(file) } else { None })
+    }
+
+    /// The users of its files. One may come twice.
+    pub(super) fn file_users(&self) -> impl Iterator<Item = &str> {
+        let of_scram = self.scram.iter().flat_map(|file| file.names());
+        self.password_file().into_iter().flat_map(|file| file.users().map(|(name, ..)| name)).chain(of_scram)
+    }
+
+    pub(super) fn has_file_user(&self, name: &str) -> bool {
+        self.password_file().is_some_and(|file| file.has(name))
+            || self.scram.as_ref().is_some_and(|file| file.has(name))
+    }
+
+    /// Asks the users of the cluster, and then the checks in order. The first that knows the client decides.
     pub(super) async fn ask(
         &self,
         login: &LoginRequest,
+        (users, replica): (&Lookup, Option<&Replica>),
         attempt: &mut LoginAttempt<'_>,
     ) -> Result<(DecidedBy, ClientIdentity), (DecidedBy, ReasonCode)> {
+        // The user name beside a token means nothing.
+        let is_token =
+            self.config.jwt.is_some() && login.credentials.password.as_deref().is_some_and(jwt::is_token);
+        match if is_token { CheckResult::Unknown } else { users.ask(login, attempt).await } {
+            CheckResult::Accepted(identity) => return Ok((DecidedBy::Users, identity)),
+            CheckResult::Refused(reason) => return Err((DecidedBy::Users, reason)),
+            CheckResult::Unknown | CheckResult::Down => {}
+        }
         let mut down = None;
         for check in &self.checks {
-            match check.ask(login, attempt).await {
+            match check.ask(login, replica, attempt).await {
                 CheckResult::Accepted(identity) => return Ok((check.by(), identity)),
                 CheckResult::Refused(reason) => return Err((check.by(), reason)),
                 CheckResult::Unknown => {}
@@ -123,11 +152,11 @@ impl AuthenticationRules {
         if let Some(by) = down {
             return Err((by, ReasonCode::ServerUnavailable));
         }
-        for check in &self.checks {
-            if let Check::PasswordFile(file) = check {
-                file.pretend(login, attempt).await.map_err(|reason| (DecidedBy::Unknown, reason))?;
-            }
-        }
+        let pretended = match self.password_file() {
+            Some(file) => file.pretend(login, attempt).await,
+            None => users.pretend(attempt).await,
+        };
+        pretended.map_err(|reason| (DecidedBy::Unknown, reason))?;
         Err((DecidedBy::Unknown, ReasonCode::BadUserNameOrPassword))
     }
 }
@@ -144,15 +173,25 @@ impl Check {
                 Some(path) => Some(Self::PasswordFile(PasswordFile::load(password_file::SETTING, path)?)),
                 None => None,
             },
-            IdentitySource::Http => {
-                config.http.as_ref().map(|http| Self::Http(Box::new(HttpCheck::new(http))))
-            }
+            IdentitySource::Http => config
+                .http
+                .as_ref()
+                .map(HttpCheck::load)
+                .transpose()
+                .map_err(|fault| vec![fault])?
+                .map(Box::new)
+                .map(Self::Http),
         })
     }
 
-    async fn ask(&self, login: &LoginRequest, attempt: &mut LoginAttempt<'_>) -> CheckResult {
+    async fn ask(
+        &self,
+        login: &LoginRequest,
+        replica: Option<&Replica>,
+        attempt: &mut LoginAttempt<'_>,
+    ) -> CheckResult {
         match self {
-            Self::Jwt(jwt) => jwt.ask(login),
+            Self::Jwt(jwt) => jwt.ask(login, replica).await,
             Self::PasswordFile(file) => file.ask(login, attempt).await,
             Self::Http(http) => http.ask(login, attempt).await,
         }
@@ -160,7 +199,7 @@ impl Check {
 
     fn version(&self) -> Option<LoginFile> {
         match self {
-            Self::Jwt(jwt) => Some(jwt.version.clone()),
+            Self::Jwt(jwt) => jwt.version.clone(),
             Self::PasswordFile(file) => Some(file.version(password_file::SETTING)),
             Self::Http(_) => None,
         }

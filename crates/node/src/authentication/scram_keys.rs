@@ -45,6 +45,14 @@ impl ScramKeys {
         Self::derive(password, &rand::random::<[u8; SALT]>(), ITERATIONS)
     }
 
+    /// The same with the salt of other keys. The node names the salt before it knows which of two passwords the client has.
+    pub(crate) fn beside(other: Option<&Self>, password: &[u8]) -> Self {
+        other.map_or_else(
+            || Self::make(password),
+            |other| Self::derive(password, &other.salt, other.iterations),
+        )
+    }
+
     fn derive(password: &[u8], salt: &[u8], iterations: NonZeroU32) -> Self {
         let mut salted = [0; HASH];
         pbkdf2::derive(PBKDF2_HMAC_SHA256, iterations, salt, password, &mut salted);

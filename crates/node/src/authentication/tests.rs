@@ -163,12 +163,11 @@ async fn while_the_login_server_is_down_its_users_are_not_called_wrong() {
     fs::write(&path, line("ann", "secret")).expect("written");
     // It takes connections and never answers.
     let server = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
-    let url =
-        http::Url::read(&format!("http://{}", server.local_addr().expect("an address"))).expect("a url");
+    let url = Url::read(&format!("http://{}", server.local_addr().expect("an address"))).expect("a url");
     let (timeout, cache) = (Duration::from_millis(10), Duration::ZERO);
     let known = load(&Config {
         order: vec![IdentitySource::Http, IdentitySource::PasswordFile],
-        http: Some(http::Config { url, timeout, cache, when_down: http::WhenDown::Next }),
+        http: Some(http::Config { url, authority: None, timeout, cache, when_down: http::WhenDown::Next }),
         ..of_file(&path)
     });
     assert_eq!(answer(&known, login(Some("ann"), Some("secret"))).await, Ok("ann".to_owned()));

@@ -1,48 +1,111 @@
-//! Remembers recently verified passwords, so that a client that reconnects does not cost another expensive hash.
+//! Remembers verified passwords, so that a client that reconnects does not cost another expensive hash.
 //!
-//! It stores a keyed digest of the password and of the hash in the file, so a changed line invalidates it. Clients that reconnect in a
-//! storm, or during an attack, are accepted at once. Each node remembers only its own clients.
+//! It keeps a salted digest of the password and of the stored hash, so a changed hash makes it useless. Such a digest is quick to guess
+//! from, so it stays in memory. Nodes tell each other theirs (`operation/admin/verified.rs`): a client that fails over is accepted at once.
 
-use std::collections::HashMap;
-use std::hash::{BuildHasher, RandomState};
+use std::collections::BTreeMap;
+use std::ops::Bound;
 
+use aws_lc_rs::constant_time::verify_slices_are_equal;
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 
 use super::keyed_digest::{Digest, KeyedDigest};
+use crate::metrics::CountGauge;
 
-/// The most passwords, of 48 bytes each. Beyond it any other one is removed.
-const MOST: usize = 65_536;
+/// The most passwords, of about 100 bytes each. Beyond it any other one is removed.
+const MOST: usize = 500_000;
 
-/// Digests by a keyed hash of the user name.
+/// The most passwords that wait to be told. They come no faster than cores hash them, and are taken several times a second.
+const MOST_UNTOLD: usize = 65_536;
+
+/// Names a user with one of its hashes.
+type Key = [u8; 16];
+type Salt = [u8; 16];
+
+/// One verified password: key, salt and digest.
+pub(crate) type Verified = [u8; 64];
+
 #[derive(Default)]
-pub(super) struct VerifiedPasswords {
-    digest: KeyedDigest,
-    hasher: RandomState,
-    digests: Mutex<HashMap<u64, Digest>>,
+pub(crate) struct VerifiedPasswords {
+    digests: Mutex<BTreeMap<Key, (Salt, Digest)>>,
+    /// Verified here, and not told yet.
+    untold: Mutex<Vec<Verified>>,
+    pub(crate) has_untold: Notify,
+    count: CountGauge,
 }
 
 impl VerifiedPasswords {
-    /// Whether this password was verified for this line.
-    pub(super) fn knows(&self, user: &str, line: &str, password: &[u8]) -> bool {
-        let kept = self.digests.lock().get(&self.hasher.hash_one(user)).copied();
-        kept.is_some_and(|kept| {
-            let digest = self.digest.of(&[user.as_bytes(), line.as_bytes(), password]);
-            aws_lc_rs::constant_time::verify_slices_are_equal(&kept, &digest).is_ok()
+    pub(super) fn new(count: CountGauge) -> Self {
+        Self { count, ..Self::default() }
+    }
+
+    /// Whether this password was verified for this hash.
+    pub(super) fn knows(&self, user: &str, hash: &str, password: &[u8]) -> bool {
+        let kept = self.digests.lock().get(&key(user, hash)).copied();
+        kept.is_some_and(|(salt, kept)| {
+            verify_slices_are_equal(&kept, &digest(salt, user, hash, password)).is_ok()
         })
     }
 
-    pub(super) fn keep(&self, user: &str, line: &str, password: &[u8]) {
-        let digest = self.digest.of(&[user.as_bytes(), line.as_bytes(), password]);
-        let key = self.hasher.hash_one(user);
-        let mut digests = self.digests.lock();
-        if digests.len() >= MOST
-            && !digests.contains_key(&key)
-            && let Some(any) = digests.keys().next().copied()
-        {
-            digests.remove(&any);
+    pub(super) fn keep(&self, user: &str, hash: &str, password: &[u8]) {
+        let salt = rand::random();
+        let verified = join(&key(user, hash), &(salt, digest(salt, user, hash, password)));
+        self.learn(&[verified]);
+        let mut untold = self.untold.lock();
+        if untold.len() < MOST_UNTOLD {
+            untold.push(verified);
         }
-        digests.insert(key, digest);
+        self.has_untold.notify_one();
     }
+
+    /// Adds what another node has verified.
+    pub(crate) fn learn(&self, all: &[Verified]) {
+        let mut digests = self.digests.lock();
+        for verified in all {
+            let key = part(verified, 0);
+            if digests.insert(key, (part(verified, 16), part(verified, 32))).is_none() && digests.len() > MOST
+            {
+                // Keys are hashes, so the neighbour is any one.
+                let next = digests.range((Bound::Excluded(key), Bound::Unbounded)).chain(&*digests).next();
+                if let Some(next) = next.map(|(key, _)| *key) {
+                    digests.remove(&next);
+                }
+            }
+        }
+        self.count.set(digests.len() as u64);
+    }
+
+    pub(crate) fn take_untold(&self) -> Vec<Verified> {
+        std::mem::take(&mut self.untold.lock())
+    }
+
+    /// Up to `most` of all that it knows: the first, or those after `last`.
+    pub(crate) fn page(&self, last: Option<&Verified>, most: usize) -> Vec<Verified> {
+        let from = last.map_or(Bound::Unbounded, |last| Bound::Excluded(part::<16>(last, 0)));
+        self.digests
+            .lock()
+            .range((from, Bound::Unbounded))
+            .take(most)
+            .map(|(key, value)| join(key, value))
+            .collect()
+    }
+}
+
+fn key(user: &str, hash: &str) -> Key {
+    part(&KeyedDigest::with_key(&[]).of(&[user.as_bytes(), hash.as_bytes()]), 0)
+}
+
+fn digest(salt: Salt, user: &str, hash: &str, password: &[u8]) -> Digest {
+    KeyedDigest::with_key(&salt).of(&[user.as_bytes(), hash.as_bytes(), password])
+}
+
+fn join(key: &Key, (salt, digest): &(Salt, Digest)) -> Verified {
+    part(&[&key[..], salt, digest].concat(), 0)
+}
+
+fn part<const N: usize>(bytes: &[u8], from: usize) -> [u8; N] {
+    std::array::from_fn(|place| bytes[from + place])
 }
 
 #[cfg(test)]
@@ -50,23 +113,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_password_for_one_line() {
-        let remembered = VerifiedPasswords::default();
-        assert!(!remembered.knows("ann", "hash", b"secret"));
-        remembered.keep("ann", "hash", b"secret");
-        assert!(remembered.knows("ann", "hash", b"secret"));
-        assert!(!remembered.knows("ann", "hash", b"secrets"));
-        assert!(!remembered.knows("ann", "new hash", b"secret"));
-        assert!(!remembered.knows("bob", "hash", b"secret"));
-    }
-
-    #[test]
-    fn no_more_than_there_is_room_for() {
-        let remembered = VerifiedPasswords::default();
-        for user in 0..=MOST {
-            remembered.keep(&user.to_string(), "hash", b"secret");
+    fn another_node_learns_a_password_for_its_user_and_hash_alone() {
+        let (here, there, later) =
+            (VerifiedPasswords::default(), VerifiedPasswords::default(), VerifiedPasswords::default());
+        here.keep("ann", "hash", b"secret");
+        here.keep("bob", "hash", b"other");
+        there.learn(&here.take_untold());
+        assert!(here.take_untold().is_empty() && there.take_untold().is_empty());
+        let first = there.page(None, 1);
+        later.learn(&first);
+        later.learn(&there.page(first.last(), 10));
+        for node in [there, later] {
+            assert!(node.knows("ann", "hash", b"secret") && node.knows("bob", "hash", b"other"));
+            assert!(!node.knows("ann", "hash", b"other") && !node.knows("ann", "new hash", b"secret"));
         }
-        assert_eq!(remembered.digests.lock().len(), MOST);
-        assert!(remembered.knows(&MOST.to_string(), "hash", b"secret"));
     }
 }

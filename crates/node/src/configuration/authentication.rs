@@ -8,9 +8,9 @@ use super::field::{Field, text};
 use super::key::Applies::{AtOnce, NextConnection};
 use super::layers::Value;
 use super::reader::ConfigReader;
-use crate::authentication::http::{self, Url, WhenDown};
-use crate::authentication::jwt::{self, KeyFile, TopicClaims};
-use crate::authentication::{Config, IdentitySource};
+use crate::authentication::http::{self, WhenDown};
+use crate::authentication::jwt::{self, KeyFile, KeySource, TopicClaims, key_server};
+use crate::authentication::{Config, IdentitySource, Url};
 
 impl IdentitySource {
     /// What has to be written before it knows any user.
@@ -55,7 +55,8 @@ impl Choice for WhenDown {
 }
 
 impl Field for Url {
-    const EXPECTED: &'static str = "write \"http://host:port/path\", as \"http://127.0.0.1:8080/mqtt\"";
+    const EXPECTED: &'static str =
+        "write \"https://host:port/path\" or the same with http, as \"http://127.0.0.1:8080/mqtt\"";
 
     fn read(value: &Value) -> Result<Self, String> {
         Self::read(text(value)?)
@@ -71,8 +72,8 @@ impl Field for Url {
 pub(super) fn read(reader: &mut ConfigReader) -> Config {
     let mut section = reader.section("authentication");
     let order: Vec<IdentitySource> = section.key("order", NextConnection,
-        "Who is asked about a user name and a password. The first that knows the user decides. Empty: all that are configured, in the \
-         order of this page.").or(Vec::new());
+        "Who is asked about a user name and a password, after the users of the cluster. The first that knows the user decides. Empty: all \
+         that are configured, in the order of this page.").or(Vec::new());
     let wrong_passwords_per_address = section.key("wrong_passwords_per_address", AtOnce,
         "How many different wrong passwords may come from one address. Beyond it, passwords from there are checked only every few seconds. \
          0: no limit, since all clients behind a balancer or a router have one address.").or(1000);
@@ -122,6 +123,20 @@ fn read_jwt(reader: &mut ConfigReader) -> Option<jwt::Config> {
          password. A changed file is read again.").file().map(KeyFile::One);
     let set = section.key("jwks", NextConnection,
         "In place of `key`: a file with a JSON Web Key Set. A changed file is read again.").file().map(KeyFile::Set);
+    let url: Option<Url> = section.key("jwks_url", NextConnection,
+        "In place of `key`: the address of a JSON Web Key Set (JWKS), or of an OpenID configuration that names one. While it is down, \
+         the last good keys count.").optional();
+    let authority = section.key("authority", NextConnection,
+        "PEM file with the CA of that server's certificate. Without it, the CAs of the machine count.")
+        .only_if((url.as_ref().is_some_and(Url::is_https), "is for a server with TLS; write jwks_url = \"https://…\"")).file();
+    let refresh = section.key("jwks_refresh", NextConnection,
+        "How often the keys are fetched from there. A token with an unknown key has them fetched at once.")
+        .or_if(Span::seconds(300), |span| match span.0.as_secs() {
+            0 => Err("write at least \"1s\"".to_owned()),
+            _ => Ok(()),
+        }).0;
+    let server = url.map(|url| KeySource::Server(key_server::Config { url, authority, refresh }));
+    let mut sources: Vec<KeySource> = key.into_iter().chain(set).map(KeySource::File).chain(server).collect();
     let algorithms: Vec<Algorithm> = section.key("algorithms", NextConnection,
         "The algorithms that may sign tokens. They must be written with a key, since a token may not choose how it is checked.")
         .or(Vec::new());
@@ -138,8 +153,9 @@ fn read_jwt(reader: &mut ConfigReader) -> Option<jwt::Config> {
             0..=MAXIMUM_LEEWAY => Ok(()),
             _ => Err("expired tokens would be accepted for hours; write 0s to 1h, and set the clocks".to_owned()),
         }).0;
-    let problem = match (&key, &set, algorithms.as_slice(), &publish, &subscribe) {
-        (Some(_), Some(_), ..) => Some(("jwks", "excludes key: a file has one key, or a set of them; leave one out")),
+    let problem = match (sources.first(), sources.get(1), algorithms.as_slice(), &publish, &subscribe) {
+        (_, Some(KeySource::Server(_)), ..) => Some(("jwks_url", "excludes key and jwks: keys come from a file or from a server; leave one out")),
+        (_, Some(_), ..) => Some(("jwks", "excludes key: a file has one key, or a set of them; leave one out")),
         (None, None, [_, ..], ..) => Some(("algorithms", "needs a key; write key = \"FILE\" or jwks = \"FILE\" beside it")),
         (None, None, ..) => None,
         (_, _, [], ..) => Some(("algorithms",
@@ -153,7 +169,7 @@ fn read_jwt(reader: &mut ConfigReader) -> Option<jwt::Config> {
         reader.problem(&key, format!("{key} {text}"));
     }
     let topic_claims = publish.zip(subscribe).map(|(publish, subscribe)| TopicClaims { publish, subscribe });
-    Some(jwt::Config { key: key.or(set)?, algorithms, issuer, audience, user_claim, topic_claims, leeway })
+    Some(jwt::Config { key: sources.pop()?, algorithms, issuer, audience, user_claim, topic_claims, leeway })
 }
 
 /// In seconds.
@@ -162,8 +178,11 @@ const MAXIMUM_LEEWAY: u64 = 3600;
 #[rustfmt::skip]
 fn read_http(reader: &mut ConfigReader) -> Option<http::Config> {
     let mut section = reader.section("authentication.http");
-    let url = section.key("url", NextConnection,
-        "A server that decides who a client is. It is asked by plain HTTP, so it is best on this machine.").optional();
+    let url: Option<Url> = section.key("url", NextConnection,
+        "A server that decides who a client is. It gets passwords, so use https unless it is on this machine.").optional();
+    let authority = section.key("authority", NextConnection,
+        "PEM file with the CA of its certificate. Without it, the CAs of the machine count.")
+        .only_if((url.as_ref().is_some_and(Url::is_https), "is for a server with TLS; write url = \"https://…\"")).file();
     let timeout = section.key("timeout", NextConnection, "How long its answer may take. After that the server counts as down.")
         .or_if(Span::seconds(2), |span| match span.0.is_zero() {
             true => Err("no server answers at once; write at least \"100ms\"".to_owned()),
@@ -174,7 +193,7 @@ fn read_http(reader: &mut ConfigReader) -> Option<http::Config> {
     let when_down = section.key("when_down", NextConnection,
         "What happens while the server is down: `deny` asks clients to come later, `next` asks the next one in `order`.")
         .or(WhenDown::Deny);
-    Some(http::Config { url: url?, timeout, cache, when_down })
+    Some(http::Config { url: url?, authority, timeout, cache, when_down })
 }
 
 impl Config {
@@ -184,10 +203,5 @@ impl Config {
             IdentitySource::PasswordFile => self.password_file.is_some(),
             IdentitySource::Http => self.http.is_some(),
         }
-    }
-
-    /// Whether any client could prove who it is.
-    pub(super) fn knows_anybody(&self) -> bool {
-        !self.order.is_empty() || !crate::authentication::methods(self).is_empty()
     }
 }

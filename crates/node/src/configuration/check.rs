@@ -7,12 +7,13 @@ use quartet_units::ByteSize;
 use super::reader::ConfigReader;
 use super::{Config, cluster, http, limits, listener, node};
 use crate::authentication;
+use crate::authentication::jwt::KeySource;
 
 /// Checks all rules, and reports problems to the reader.
 pub(super) fn all(reader: &mut ConfigReader, config: &Config) {
     let Config { node, listeners, authentication, cluster, http, limits, .. } = config;
     exposure(reader, node, listeners, cluster);
-    admission(reader, listeners, authentication);
+    key_server(reader, node, authentication);
     tokens(reader, node, http);
     ports(reader, listeners, cluster, http);
     membership(reader, node, cluster);
@@ -60,23 +61,15 @@ fn loopback(address: SocketAddr) -> SocketAddr {
     SocketAddr::new(host, address.port())
 }
 
-/// A listener that refuses every client would look broken.
-fn admission(
-    reader: &mut ConfigReader,
-    listeners: &[listener::Config],
-    authentication: &authentication::Config,
-) {
-    if authentication.knows_anybody() {
-        return;
-    }
-    for (index, _) in listeners.iter().enumerate().filter(|(_, listener)| !listener.admits_someone()) {
-        let path = format!("listener.{index}");
-        let text = format!(
-            "{path} would refuse every client: it accepts no anonymous ones, and nothing says which users there are; write \
-             anonymous = \"allow\" under this [[listener]] to let everyone in, or path = \"passwords\" under \
-             [authentication.password_file] (`quartet passwd passwords NAME` writes that file)"
-        );
-        reader.problem(&path, text);
+/// Whoever can change the keys on their way can make tokens.
+fn key_server(reader: &mut ConfigReader, node: &node::Config, authentication: &authentication::Config) {
+    if let Some(KeySource::Server(server)) = authentication.jwt.as_ref().map(|jwt| &jwt.key)
+        && server.url.is_exposed()
+        && !node.insecure
+    {
+        let text = "authentication.jwt.jwks_url gives keys over the network without TLS, so others could put in their own; write \
+                    https://, or allow it with --insecure or insecure = true under [node]";
+        reader.problem("authentication.jwt.jwks_url", text);
     }
 }
 

@@ -55,14 +55,14 @@ pub(crate) struct HttpConfig {
     pub(crate) on_loopback: Option<SocketAddr>,
     pub(crate) tls: Option<tls::Config>,
     /// `None`: there is no API.
-    pub(crate) api: Option<ApiConfig>,
+    pub(crate) api: ApiConfig,
 }
 
 /// The settings of the API.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ApiConfig {
     /// The file of operators and their tokens.
-    pub(crate) tokens: PathBuf,
+    pub(crate) tokens: Option<PathBuf>,
     /// Whether other machines may use it.
     pub(crate) from_anywhere: bool,
     /// Whether the port speaks TLS, which other machines then have to use.
@@ -86,7 +86,7 @@ impl Config {
             insecure: self.node.insecure,
             server_reference: self.node.server_reference.as_ref().map(|text| text.0.clone()),
             cluster: self.cluster.address,
-            http: self.http.for_node(),
+            http: self.http.for_node(self.node.insecure),
             cluster_certificates: self
                 .cluster
                 .certificates
@@ -101,7 +101,7 @@ impl Config {
                 payload_format_check: limits.payload_format_check,
                 // The text was checked, so only an empty one fails.
                 response_information: ResponseInformation::new(&limits.response_information).ok(),
-                authentication_methods: authentication::methods(&self.authentication),
+                authentication_methods: authentication::methods(),
                 // `ReloadableConfig` sets it for each listener.
                 admission: AdmissionPolicy::Everyone,
                 weaknesses: quartet_broker::Weaknesses::default(),
@@ -121,17 +121,14 @@ impl Config {
                 maximum_keep_alive: whole_seconds(limits.maximum_keep_alive),
             }),
             limits: Limits {
-                maximum_connections: count(limits.maximum_connections.into()),
-                maximum_half_open: count(
-                    limits.maximum_half_open.min((limits.maximum_connections / 2).max(1)).into(),
-                ),
+                capacity: limits.capacity(),
+                maximum_half_open: count(limits.maximum_half_open.into()),
                 memory_mark: limits.memory_mark.map(|size| size.0),
                 disk_reserve: self.storage.disk_reserve.0,
                 connects: connects::ConnectLimits {
                     of_client: (limits.connects_per_second, limits.connect_burst),
                     takeovers: (limits.takeovers_per_second, limits.takeover_burst),
                     of_address: (limits.address_connects_per_second, limits.address_connect_burst),
-                    in_all: (limits.total_connects_per_second, limits.total_connect_burst),
                     connections_of_address: limits.maximum_connections_per_address,
                 },
                 tcp_keepalive: limits.tcp_keepalive.0,

@@ -62,7 +62,8 @@ revocation_list: None,
         let mut section = reader.section("http.api");
         let tokens = section.key("tokens", Restart,
             "File of the operators who may use the API and the console: each line has a name, a token of 20 characters or more, and \
-             `read` for one who changes nothing. The file is read at each request. Without it there is no API and no console.").file();
+             `read` for one who changes nothing. The file is read at each request. Without it only the tokens of \
+             `quartet token add` count.").file();
         let from = section.key("from", Restart,
             "Which machines may use the API and the console. With `loopback`, the node's own machine uses them at 127.0.0.1, also if \
              `http.address` has another address. `anywhere` needs `http.certificate`.").or(ApiClients::Loopback);
@@ -76,25 +77,23 @@ revocation_list: None,
     /// Where the API also listens if `address` leaves out loopback. Only there is a request known to come from this machine: address
     /// translation and balancers make those of other machines come from its network address.
     pub fn on_loopback(&self) -> Option<SocketAddr> {
-        let address = self.address.filter(|_| self.tokens.is_some())?;
+        self.loopback().filter(|_| self.tokens.is_some())
+    }
+
+    /// The same once there are tokens, of a file or of the cluster.
+    fn loopback(&self) -> Option<SocketAddr> {
+        let address = self.address?;
         let has_loopback = address.ip().is_loopback() || address.ip().is_unspecified();
         (!has_loopback).then(|| (Ipv4Addr::LOCALHOST, address.port()).into())
     }
 
     /// The same for the running node.
-    pub(super) fn for_node(&self) -> Option<HttpConfig> {
-        let from_anywhere = self.from == ApiClients::Anywhere;
-        let api = self.tokens.clone().map(|tokens| ApiConfig {
-            tokens,
-            from_anywhere,
-            has_tls: self.tls.is_some(),
-        });
-        Some(HttpConfig {
-            address: self.address?,
-            on_loopback: self.on_loopback(),
-            tls: self.tls.clone(),
-            api,
-        })
+    pub(super) fn for_node(&self, insecure: bool) -> Option<HttpConfig> {
+        // With a file of tokens this is a fault of the configuration. The cluster may get its first token at any time.
+        let is_protected = self.tls.is_some() || insecure || self.address?.ip().is_loopback();
+        let from_anywhere = self.from == ApiClients::Anywhere && is_protected;
+        let api = ApiConfig { tokens: self.tokens.clone(), from_anywhere, has_tls: self.tls.is_some() };
+        Some(HttpConfig { address: self.address?, on_loopback: self.loopback(), tls: self.tls.clone(), api })
     }
 }
 

@@ -6,6 +6,7 @@ use quartet_units::{ByteSize, Span};
 use super::choice::Choice;
 use super::key::Applies::{AtOnce, NextConnection, Restart};
 use super::reader::ConfigReader;
+use crate::edge::limits::capacity::WrittenCapacity;
 
 /// Limits of a node's clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,7 +21,7 @@ pub struct Config {
     pub(crate) connect_timeout: Span,
     pub(crate) tcp_keepalive: Span,
     pub(crate) write_timeout: Span,
-    pub maximum_connections: u32,
+    maximum_connections: Option<u32>,
     pub(crate) maximum_half_open: u32,
     pub(crate) memory_mark: Option<ByteSize>,
     pub(crate) connects_per_second: u32,
@@ -29,8 +30,8 @@ pub struct Config {
     pub(crate) takeover_burst: u32,
     pub(crate) address_connects_per_second: u32,
     pub(crate) address_connect_burst: u32,
-    pub(crate) total_connects_per_second: u32,
-    pub(crate) total_connect_burst: u32,
+    total_connects_per_second: Option<u32>,
+    total_connect_burst: Option<u32>,
     pub(crate) maximum_connections_per_address: u32,
     pub(crate) publishes_per_second: u32,
     pub(crate) publish_bytes_per_second: ByteSize,
@@ -125,8 +126,9 @@ impl Config {
             write_timeout: section.key("write_timeout", NextConnection,
                 "A connection is closed if its client reads nothing for this long. The session stays.")
                 .or_if(Span::seconds(30), above_zero),
-            maximum_connections: section.key("maximum_connections", Restart, "Most client connections of this node.")
-                .or_if(10_000, some_client),
+            maximum_connections: section.key("maximum_connections", Restart,
+                "Most client connections of this node. Without it: as many as its open files allow, and one for each 64 KiB of \
+                 `memory_mark`, at least 10,000. Without `settings.limits_follow_machine` 10,000.").optional_if(some_client),
             maximum_half_open: section.key("maximum_half_open", Restart,
                 "Most sockets whose CONNECT has not come yet, but never more than half of `maximum_connections`. Beyond it, the node \
                  closes the oldest such socket of the address that has the most.")
@@ -152,9 +154,11 @@ impl Config {
             address_connect_burst: section.key("address_connect_burst", Restart, "Most CONNECTs from one address at once.")
                 .or_if(100, some_client),
             total_connects_per_second: section.key("total_connects_per_second", Restart,
-                "Most CONNECTs a second from all clients of this node, on average. 0: no limit.").or(2_000),
+                "Most CONNECTs a second from all clients of this node, on average. 0: no limit. Without it: 5,000 for each core; \
+                 without `settings.limits_follow_machine` 2,000.").optional(),
             total_connect_burst: section.key("total_connect_burst", Restart,
-                "Most CONNECTs from all clients at once, as after the failure of another node.").or_if(10_000, some_client),
+                "Most CONNECTs from all clients at once, as after the failure of another node. Without it: as many as the memory \
+                 allows connections; without `settings.limits_follow_machine` 10,000.").optional_if(some_client),
             maximum_connections_per_address: section.key("maximum_connections_per_address", Restart,
                 "Most connections from one address. A /64 of IPv6 counts as one address. 0: no limit, since all clients behind a balancer \
                  or a router have one address.").or(0),
@@ -174,6 +178,15 @@ impl Config {
                 "Most bytes of a message's properties, user properties included.").or(ByteSize::kib(256)),
             shutdown_timeout: section.key("shutdown_timeout", AtOnce,
                 "How long an orderly stop may take before the process ends anyway.").or_if(Span::seconds(10), above_zero),
+        }
+    }
+
+    /// The limits for all clients together, as far as they are written.
+    pub fn capacity(&self) -> WrittenCapacity {
+        WrittenCapacity {
+            connections: self.maximum_connections,
+            connects_per_second: self.total_connects_per_second,
+            connect_burst: self.total_connect_burst,
         }
     }
 

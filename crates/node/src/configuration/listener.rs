@@ -120,11 +120,6 @@ impl Config {
             proxies: self.proxies.clone(),
         }
     }
-
-    /// Whether a client could connect that no file of users names.
-    pub(super) fn admits_someone(&self) -> bool {
-        self.anonymous == Permission::Allow || self.tls.as_ref().is_some_and(ListenerTls::asks_clients)
-    }
 }
 
 /// Most listeners of one node: each costs a socket and a task, and more than a few are a mistake.

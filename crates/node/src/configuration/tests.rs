@@ -61,7 +61,7 @@ fn defaults_file_environment_flags() {
         format!("{GOOD}[limits]\nreceive_maximum = 1\nconnect_timeout = \"1s\"\nwrite_timeout = \"1s\"\n");
     let environment = [("QUARTET__LIMITS__CONNECT_TIMEOUT", "2s"), ("QUARTET__LIMITS__WRITE_TIMEOUT", "2s")];
     let config = read_over(&file, &environment, &["limits.write_timeout=3s"]).expect("good");
-    assert_eq!(config.limits.maximum_connections, 10_000, "default");
+    assert_eq!(config.limits.maximum_half_open, 2000, "default");
     assert_eq!(config.limits.receive_maximum, 1, "file over default");
     assert_eq!(config.limits.connect_timeout.0, Duration::from_secs(2), "environment over file");
     assert_eq!(config.limits.write_timeout.0, Duration::from_secs(3), "flag over environment");

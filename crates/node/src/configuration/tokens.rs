@@ -1,4 +1,4 @@
-//! The operators who may use the API: a file with a name and a token in each line.
+//! Operators who may use the API, besides those with a token of the cluster: a file with a name and a token in each line.
 //!
 //! ```text
 //!   # comment
@@ -13,6 +13,7 @@ use std::sync::Arc;
 
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use parking_lot::Mutex;
+use quartet_broker::TokenRole;
 
 use crate::text_file;
 
@@ -29,15 +30,21 @@ const MINIMUM_TOKEN: usize = 20;
 pub(crate) struct Tokens {
     path: PathBuf,
     /// The last good version.
-    last: Mutex<Option<Arc<[Operator]>>>,
+    last: Mutex<Option<Arc<[TokenLine]>>>,
 }
 
 /// One line of the file.
 #[derive(Clone)]
+pub(crate) struct TokenLine {
+    pub(crate) operator: Operator,
+    pub(crate) token: String,
+}
+
+/// The holder of a token, of the file or of the cluster.
+#[derive(Clone)]
 pub(crate) struct Operator {
     pub(crate) name: String,
-    pub(crate) token: String,
-    pub(crate) reads_only: bool,
+    pub(crate) role: TokenRole,
 }
 
 impl Tokens {
@@ -49,7 +56,7 @@ impl Tokens {
     ///
     /// # Errors
     /// The fault of the file, if no version of it was good yet.
-    pub(crate) async fn operators(&self) -> Result<Arc<[Operator]>, String> {
+    pub(crate) async fn operators(&self) -> Result<Arc<[TokenLine]>, String> {
         let path = self.path.clone();
         let read = tokio::task::spawn_blocking(move || read(&path)).await;
         Ok(match (read.unwrap_or_else(|error| Err(error.to_string())), &mut *self.last.lock()) {
@@ -67,7 +74,7 @@ impl Tokens {
 ///
 /// # Errors
 /// The first fault, with file and line.
-pub(crate) fn read(path: &Path) -> Result<Vec<Operator>, String> {
+pub(crate) fn read(path: &Path) -> Result<Vec<TokenLine>, String> {
     let text = text_file::read(path, MAXIMUM_FILE).map_err(|fault| fault.at(path))?;
     if text.trim().is_empty() {
         return Err(format!("{}: it is empty; write a line with a name and a token", path.display()));
@@ -75,7 +82,7 @@ pub(crate) fn read(path: &Path) -> Result<Vec<Operator>, String> {
     parse(&text).map_err(|(line, wrong)| format!("{}:{line}: {wrong}", path.display()))
 }
 
-fn parse(text: &str) -> Result<Vec<Operator>, (usize, String)> {
+fn parse(text: &str) -> Result<Vec<TokenLine>, (usize, String)> {
     let mut operators = Vec::new();
     for (number, line) in (1..).zip(text.lines()) {
         let mut words = line.split_whitespace();
@@ -88,10 +95,10 @@ fn parse(text: &str) -> Result<Vec<Operator>, (usize, String)> {
             (Some(name), Some(token), role @ (None | Some("read")))
                 if token.len() >= MINIMUM_TOKEN && words.next().is_none() =>
             {
-                operators.push(Operator {
-                    name: name.to_owned(),
+                let role = if role.is_some() { TokenRole::Read } else { TokenRole::Write };
+                operators.push(TokenLine {
+                    operator: Operator { name: name.to_owned(), role },
                     token: token.to_owned(),
-                    reads_only: role.is_some(),
                 });
             }
             _ => {
@@ -108,10 +115,10 @@ fn parse(text: &str) -> Result<Vec<Operator>, (usize, String)> {
 }
 
 /// The operator who has this token.
-pub(crate) fn find<'a>(operators: &'a [Operator], token: &str) -> Option<&'a Operator> {
-    let is = |known: &Operator| verify_slices_are_equal(known.token.as_bytes(), token.as_bytes()).is_ok();
+pub(crate) fn find<'a>(operators: &'a [TokenLine], token: &str) -> Option<&'a Operator> {
+    let is = |known: &TokenLine| verify_slices_are_equal(known.token.as_bytes(), token.as_bytes()).is_ok();
     // All tokens are compared, each in constant time, so the time says nothing about them.
-    operators.iter().fold(None, |found, known| if is(known) { Some(known) } else { found })
+    operators.iter().fold(None, |found, known| if is(known) { Some(&known.operator) } else { found })
 }
 
 #[cfg(test)]

@@ -24,6 +24,8 @@ pub(crate) struct AuthenticationMetrics {
     pub(crate) hashes: Counter,
     /// Clients that wait for a hash now.
     pub(crate) hashes_waiting: CountGauge,
+    /// Passwords that this node or another one has verified.
+    pub(crate) verified: CountGauge,
     /// Changed files that could not be used.
     pub(crate) files_refused: Counter,
     /// The duration of checks of user name, password or token.
@@ -42,6 +44,8 @@ pub(crate) enum DecidedBy {
     /// The listener: the client sent no credentials, or there is nothing to check them with.
     Nobody,
     Certificate,
+    /// The users of the cluster.
+    Users,
     PasswordFile,
     Jwt,
     Http,
@@ -117,6 +121,11 @@ impl AuthenticationMetrics {
             "password_hashes_waiting",
             "Clients that wait for a password hash",
             self.hashes_waiting.clone(),
+        );
+        registry.register(
+            "verified_passwords",
+            "Passwords that this node accepts without a hash, since a node has verified them",
+            self.verified.clone(),
         );
         registry.register(
             "authentication_files_refused",

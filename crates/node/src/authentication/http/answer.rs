@@ -49,7 +49,7 @@ pub(super) fn yes(login: &LoginRequest, body: &[u8]) -> Result<HttpAnswer, Strin
         }
     };
     let lifetime = lifetime.map(Duration::from_secs);
-    Ok(HttpAnswer::Yes(ClientIdentity { principal: Principal(user), lifetime, grants }))
+    Ok(HttpAnswer::Yes(ClientIdentity { principal: Principal(user), secret: None, lifetime, grants }))
 }
 
 fn filters(said: Option<&Value>) -> Result<Option<Vec<&str>>, String> {

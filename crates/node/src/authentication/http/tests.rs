@@ -44,7 +44,7 @@ impl Server {
         });
         let url = Url::read(&format!("http://{address}/who?x=1")).expect("a url");
         let (timeout, cache) = (Duration::from_secs(60), Duration::from_secs(60));
-        (server, Config { url, timeout, cache, when_down: WhenDown::Deny })
+        (server, Config { url, authority: None, timeout, cache, when_down: WhenDown::Deny })
     }
 
     fn says(&self, status: &str, body: &str) {
@@ -76,7 +76,7 @@ async fn ask(http: &HttpCheck, login: &LoginRequest) -> Result<ClientIdentity, O
 #[tokio::test]
 async fn answers_of_the_server() {
     let (server, config) = Server::start().await;
-    let http = HttpCheck::new(&Config { cache: Duration::ZERO, ..config });
+    let http = HttpCheck::load(&Config { cache: Duration::ZERO, ..config }).expect("a check");
     let ann = login("ann", b"secret");
     let user =
         |answer: Result<ClientIdentity, _>| answer.map(|identity| identity.principal.0.as_str().to_owned());
@@ -116,7 +116,7 @@ async fn answers_of_the_server() {
 #[tokio::test]
 async fn a_yes_is_remembered_and_a_server_may_be_down() {
     let (server, config) = Server::start().await;
-    let http = HttpCheck::new(&config);
+    let http = HttpCheck::load(&config).expect("a check");
     let ann = login("ann", b"secret");
     server.says("401 Unauthorized", "");
     assert_eq!(ask(&http, &ann).await, Err(Some(0x86)));
@@ -134,7 +134,8 @@ async fn a_yes_is_remembered_and_a_server_may_be_down() {
     let gone = TcpListener::bind("127.0.0.1:0").await.expect("a port").local_addr().expect("an address");
     let url = Url::read(&format!("http://{gone}")).expect("a url");
     for (when_down, expected) in [(WhenDown::Deny, Err(Some(0x88))), (WhenDown::Next, Err(None))] {
-        let down = HttpCheck::new(&Config { url: url.clone(), when_down, ..config.clone() });
+        let down =
+            HttpCheck::load(&Config { url: url.clone(), when_down, ..config.clone() }).expect("a check");
         assert_eq!(ask(&down, &ann).await, expected);
     }
 }

@@ -4,11 +4,12 @@ use std::path::Path;
 
 use aws_lc_rs::digest::{SHA256, digest};
 use bytes::Bytes;
-use jsonwebtoken::jwk::{Jwk, JwkSet, PublicKeyUse};
+use jsonwebtoken::jwk::{Jwk, PublicKeyUse};
 use jsonwebtoken::{Algorithm, DecodingKey};
 use quartet_admin::troubles::LoginFile;
 use rustls::pki_types::SubjectPublicKeyInfoDer;
 use rustls::pki_types::pem::PemObject;
+use serde_json::Value;
 use x509_parser::prelude::FromDer;
 use x509_parser::x509::SubjectPublicKeyInfo;
 
@@ -115,23 +116,27 @@ fn one(bytes: &[u8]) -> Result<DecodingKey, String> {
 
 fn set(path: &Path, algorithms: &[Algorithm]) -> Result<Vec<TokenKey>, AuthFileError> {
     let text = file_error::read_text(KEY_SET, path, LARGEST)?;
-    let set: JwkSet = serde_json::from_str(&text).map_err(|error| {
-        AuthFileError::of_file(KEY_SET, path, format!("it is no JSON Web Key Set: {error}"))
-    })?;
-    // Sets may contain keys for other purposes; these are ignored.
-    let keys: Vec<TokenKey> = set.keys.iter().filter_map(of_set).collect();
+    let set = serde_json::from_str(&text).map_err(|error| format!("it is no JSON Web Key Set: {error}"));
+    set.and_then(|set| of_set(&set, algorithms)).map_err(|wrong| AuthFileError::of_file(KEY_SET, path, wrong))
+}
+
+/// The keys of a set that can be used with these algorithms, at least one.
+pub(super) fn of_set(set: &Value, algorithms: &[Algorithm]) -> Result<Vec<TokenKey>, String> {
+    let all = set["keys"].as_array().ok_or("it is no JSON Web Key Set: it has no list \"keys\"")?;
+    // Sets may contain keys for other purposes and of unknown kinds; these are ignored.
+    let keys = all.iter().filter_map(|key| of_jwk(&serde_json::from_value(key.clone()).ok()?));
     let usable = |key: &TokenKey| algorithms.iter().any(|algorithm| key.fits(*algorithm, None));
-    let keys: Vec<TokenKey> = keys.into_iter().filter(usable).collect();
+    let keys: Vec<TokenKey> = keys.filter(usable).collect();
     match keys.is_empty() {
         true => {
-            let wrong = "none of its keys is for one of authentication.jwt.algorithms; is it the right file?";
-            Err(AuthFileError::of_file(KEY_SET, path, wrong))
+            Err("none of its keys is for one of authentication.jwt.algorithms; is it the right one?"
+                .to_owned())
         }
         false => Ok(keys),
     }
 }
 
-fn of_set(jwk: &Jwk) -> Option<TokenKey> {
+fn of_jwk(jwk: &Jwk) -> Option<TokenKey> {
     if matches!(jwk.common.public_key_use, Some(PublicKeyUse::Encryption)) {
         return None;
     }

@@ -15,7 +15,7 @@ const SECRET: &str = "0123456789abcdef0123456789abcdef";
 
 fn config(path: &Path, algorithms: &[Algorithm]) -> Config {
     Config {
-        key: KeyFile::One(path.to_owned()),
+        key: KeySource::File(KeyFile::One(path.to_owned())),
         algorithms: algorithms.to_vec(),
         issuer: None,
         audience: None,
@@ -35,7 +35,7 @@ fn claim(password: &str) -> LoginRequest {
 
 /// The identity, the code of a refusal, or `None` for a password that is not a token.
 fn ask(jwt: &JwtCheck, token: &str) -> Result<ClientIdentity, Option<u8>> {
-    match jwt.ask(&claim(token)) {
+    match futures::executor::block_on(jwt.ask(&claim(token), None)) {
         CheckResult::Accepted(identity) => Ok(identity),
         CheckResult::Refused(reason) => Err(Some(reason.value())),
         CheckResult::Unknown | CheckResult::Down => Err(None),
@@ -138,7 +138,9 @@ fn a_refusal_names_the_claim() {
     let good = json!({"sub": "ann", "iss": "here", "aud": "mqtt", "exp": now + 60});
     let said = |header: &Header, claims: &Value| {
         let token = encode(header, claims, &key).expect("signed");
-        jwt.identity(token.as_bytes(), header).expect_err("refused")
+        match jwt.identity(token.as_bytes(), header).expect_err("refused") {
+            TokenFault::Key(why) | TokenFault::Other(why) => why,
+        }
     };
     for (claim, value, words) in [
         ("sub", json!(""), "claim \"sub\" names no user"),
@@ -188,7 +190,7 @@ fn public_keys_and_sets_of_them() {
     ]});
     let path = file(directory.path(), "jwks.json", &set.to_string());
     let both = [Algorithm::ES256, Algorithm::HS256];
-    let of_set = Config { key: KeyFile::Set(path), ..config(Path::new(""), &both) };
+    let of_set = Config { key: KeySource::File(KeyFile::Set(path)), ..config(Path::new(""), &both) };
     let jwt = JwtCheck::load(&of_set).expect("good keys");
     assert_eq!(jwt.keys.len(), 2);
     assert!(ask(&jwt, &token).is_ok(), "without a key's id");
@@ -212,7 +214,7 @@ fn topics_in_claims() {
     let exp = get_current_timestamp() + 60;
     let claims = json!({"sub": "ann", "exp": exp, "pub": ["up/%u", "all"], "sub_to": "down/#"});
     let grants = ask(&jwt, &signed(Algorithm::HS256, &key, &claims)).expect("let in").grants;
-    let ann = quartet_access::Subject { user: "ann", client_id: "c" };
+    let ann = quartet_access::Subject::new("ann", "c");
     let may =
         |action, topic: &str| grants.decide(ann, action, &Topic::try_from(topic).expect("a topic")).allowed;
     use quartet_access::Action::{Publish, Receive};

@@ -15,13 +15,16 @@ const LAST: &str = "c=biws,r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,
 const SIGNATURE: &str = "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=";
 
 /// The user of the example, with the keys of its password and the example's salt.
-fn scram() -> Scram {
+fn scram() -> (Arc<ScramFile>, Arc<Guard>) {
     let salt = STANDARD.decode("W22ZaJ0SNY7soEsUEjb6gQ==").expect("base64");
     let keys = ScramKeys::of_password("pencil", &salt);
     let directory = tempfile::tempdir().expect("a directory");
     let path = directory.path().join("passwords");
     fs::write(&path, format!("user:{keys}\n")).expect("written");
-    Scram::load(&path, &Arc::new(Guard::new(AuthenticationMetrics::default()))).expect("a good file")
+    (
+        Arc::new(ScramFile::load(&path).expect("a good file")),
+        Arc::new(Guard::new(AuthenticationMetrics::default())),
+    )
 }
 
 fn peer() -> ClientPeer {
@@ -29,9 +32,11 @@ fn peer() -> ClientPeer {
 }
 
 /// A client that receives the nonce of the example.
-fn begin(scram: &Scram, peer: ClientPeer) -> ScramExchange {
-    let (users, guard) = (Arc::clone(&scram.users), Arc::clone(&scram.guard));
-    ScramExchange { users, guard, peer, nonce: NONCE.to_owned(), begun: None }
+fn begin((file, guard): &(Arc<ScramFile>, Arc<Guard>), peer: ClientPeer) -> ScramExchange {
+    ScramExchange {
+        nonce: NONCE.to_owned(),
+        ..ScramExchange::new(Some(Arc::clone(file)), None, Arc::clone(guard), peer)
+    }
 }
 
 async fn say(proving: &mut ScramExchange, text: &str) -> Result<(bool, String), u8> {
@@ -53,7 +58,7 @@ async fn the_example_of_the_standard() {
     assert_eq!(say(&mut proving, FIRST).await, Ok((false, CHALLENGE.to_owned())));
     assert_eq!(say(&mut proving, LAST).await, Ok((true, SIGNATURE.to_owned())));
     // The proof is valid only once: each client gets its own nonce.
-    let mut again = scram.begin(&peer());
+    let mut again = ScramExchange::new(Some(Arc::clone(&scram.0)), None, Arc::clone(&scram.1), peer());
     again.step(Some(FIRST.into())).await;
     assert_eq!(again.step(Some(LAST.into())).await, AuthenticationResult::Failure(ReasonCode::NotAuthorized));
 }
@@ -98,7 +103,7 @@ async fn unknown_users_look_like_known_ones() {
 async fn guesses_are_held_off() {
     let scram = scram();
     for _ in 0..10 {
-        scram.guard.was_wrong(peer().address.ip(), "user");
+        scram.1.was_wrong(peer().address.ip(), "user");
     }
     assert_eq!(say(&mut begin(&scram, peer()), FIRST).await, Err(0x9f));
 }
