@@ -7,8 +7,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::Semaphore;
-
 use crate::clients::connection_task;
 use crate::clients::context::ClientContext;
 use crate::edge::listener::tcp::TcpAcceptor;
@@ -18,20 +16,20 @@ use crate::metrics::ProxyRefused;
 /// Pause after a failed accept: long enough for resources to be freed, short enough for waiting clients.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Accepts until the future is dropped. `connections` bounds the connections of all listeners together.
+/// Accepts until the future is dropped.
 pub(crate) async fn accept(
     mut acceptor: TcpAcceptor,
     entrance: Arc<OpenListener>,
     context: Arc<ClientContext>,
-    connections: Arc<Semaphore>,
 ) {
+    let connections = &context.places.free;
     acceptor.set_keepalive(context.limits.tcp_keepalive);
     loop {
-        let permit = match Arc::clone(&connections).try_acquire_owned() {
+        let permit = match Arc::clone(connections).try_acquire_owned() {
             Ok(permit) => permit,
             Err(_) => {
                 context.metrics.limit_reached("maximum_connections");
-                let freed = Arc::clone(&connections).acquire_owned();
+                let freed = Arc::clone(connections).acquire_owned();
                 let Ok(permit) = context.kept_out.while_full(freed).await else { return };
                 permit
             }

@@ -53,7 +53,7 @@ use crate::edge::listener::{ClientPeer, Listener, OpenListener, Protocol};
 use crate::edge::transport::{Plain, Transport};
 use crate::edge::write_buffer::WriteBuffer;
 use crate::metrics::{MessageDropped, ProtocolLabel};
-use authenticating::{AuthAnswer, Authenticating};
+use authenticating::Authenticating;
 use connecting::PendingConnect;
 use fetching::Fetching;
 use handshake_clock::HandshakeClock;
@@ -145,6 +145,8 @@ struct Task {
     fetching: Option<Fetching>,
     /// The state of the client's authentication.
     authenticating: Authenticating,
+    /// When the first check of its credentials began.
+    checked_since: std::time::Instant,
     /// Bytes that were read and not processed yet.
     buffer: BytesMut,
     /// The place of the large packet that is being read, if any.
@@ -225,6 +227,7 @@ impl Task {
             items: VecDeque::new(),
             fetching: None,
             authenticating: Authenticating::default(),
+            checked_since: std::time::Instant::now(),
             buffer: BytesMut::new(),
             uploading: Uploading::default(),
             largest_packet,
@@ -295,10 +298,7 @@ impl Task {
             tokio::select! {
                 () = self.mailbox.arrived(), if !backed_up && !fetching => {}
                 found = fetching::wait(&mut self.fetching), if fetching => self.found(found),
-                answer = authenticating::wait(&mut self.authenticating) => match answer {
-                    AuthAnswer::Of(answer) => self.input(Input::AuthenticationResult(answer)),
-                    AuthAnswer::Refused(refusal) => self.input(Input::ConnectRefused(refusal)),
-                },
+                answer = authenticating::wait(&mut self.authenticating) => self.authenticated(answer),
                 way = connecting::wait(&mut self.connecting) => self.admitted(&mut transport, way),
                 () = self.mailbox.finish.requested(), if !self.connection.is_awaited() => self.connection.set_awaited(true),
                 // Always polled: a permit that is granted and not taken would be missing for all others.
@@ -387,7 +387,7 @@ impl Task {
                     verdict = self.propose(command, permit.as_deref_mut()).or(verdict)
                 }
                 Output::Route { session, message } => self.route(session, message, permit.as_deref_mut()),
-                Output::Authenticate(step) => self.authenticate(step),
+                Output::Authenticate(step) => verdict = self.authenticate(step),
                 Output::Identify(credentials) => verdict = self.identify(credentials),
                 Output::Write(bytes) => self.outgoing.push(bytes),
                 Output::WakeAt(instant) => self.alarm = Some(self.context.at(instant)),

@@ -16,6 +16,7 @@ use crate::clients::cluster_overrides::ClusterOverrides;
 use crate::clients::finish::RecentConnections;
 use crate::clients::kept_out::KeptOut;
 use crate::clients::mailboxes::Mailboxes;
+use crate::clients::places::Places;
 use crate::clients::qos0::Qos0Router;
 use crate::clients::refusal_events::RefusalEvents;
 use crate::clients::reloadable::ReloadableConfig;
@@ -41,6 +42,7 @@ pub struct ClientContext {
     pub(crate) limits: Limits,
     reloadable: ArcSwap<ReloadableConfig>,
     pub(crate) authentication: Arc<Authentication>,
+    pub(crate) places: Places,
     pub(crate) connect_limiter: Arc<ConnectLimiter>,
     pub(crate) half_open: Arc<HalfOpenSockets>,
     pub(crate) recent: RecentConnections,
@@ -76,8 +78,10 @@ impl ClientContext {
         let limits = config.limits.clone();
         let directory = config.replica.data_dir.clone();
         let disk = Arc::new(DiskReserve::new(directory, limits.disk_reserve, Arc::clone(&metrics)));
-        let half_open = Arc::new(HalfOpenSockets::new(limits.maximum_half_open, metrics.half_open.clone()));
-        let connect_limiter = Arc::new(ConnectLimiter::new(limits.connects));
+        let places = Places::new(&limits);
+        let most_half_open = limits.maximum_half_open.min((places.all() / 2).max(1));
+        let half_open = Arc::new(HalfOpenSockets::new(most_half_open, metrics.half_open.clone()));
+        let connect_limiter = Arc::new(ConnectLimiter::new(limits.connects, places.fixed));
         Self {
             origin: replica.origin(),
             serving: replica.serving(),
@@ -88,6 +92,7 @@ impl ClientContext {
             limits,
             reloadable: ArcSwap::from_pointee(ReloadableConfig::new(config)),
             authentication,
+            places,
             connect_limiter,
             half_open,
             recent: RecentConnections::default(),

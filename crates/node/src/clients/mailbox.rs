@@ -19,6 +19,7 @@ use tokio::sync::Notify;
 
 use crate::clients::finish::FinishHandle;
 use crate::clients::qos0_backlog::{BacklogReservation, Qos0Backlog, SHARE};
+use crate::clients::revoked::Proofs;
 
 /// Bytes that are taken at once, some hundred small items. The connection task holds them and they are not counted any more.
 const TAKEN: usize = 64 << 10;
@@ -68,10 +69,13 @@ pub(crate) struct Mailbox {
     arrived: Notify,
     /// Used by other connections of the same client.
     pub(crate) finish: Arc<FinishHandle>,
+    pub(super) proofs: Proofs,
     /// The most items other than QoS 0.
     capacity: usize,
     /// For operators: the client's id and address, from CONNACK on.
     pub(super) client: OnceLock<(Utf8String, SocketAddr)>,
+    /// It came before behaviour 4, so the log lacks its address.
+    pub(super) lacks_login: AtomicBool,
     /// For operators: the socket takes no more bytes.
     pub(super) blocked: AtomicBool,
 }
@@ -80,6 +84,7 @@ pub(crate) struct Mailbox {
 pub(crate) struct ConnectionView<'a> {
     pub(crate) client_id: &'a str,
     pub(crate) address: SocketAddr,
+    pub(crate) lacks_login: bool,
     pub(crate) blocked: bool,
     pub(crate) unsent_packets: usize,
     pub(crate) dropped: u64,
@@ -112,8 +117,10 @@ impl Mailbox {
             items: Mutex::default(),
             arrived: Notify::new(),
             finish: Arc::default(),
+            proofs: Proofs::default(),
             capacity,
             client: OnceLock::new(),
+            lacks_login: AtomicBool::new(false),
             blocked: AtomicBool::new(false),
         }
     }
@@ -124,6 +131,7 @@ impl Mailbox {
         Some(ConnectionView {
             client_id: client_id.as_str(),
             address: *address,
+            lacks_login: self.lacks_login.load(Ordering::Relaxed),
             blocked: self.blocked.load(Ordering::Relaxed),
             unsent_packets: items.queue.len(),
             dropped: items.dropped,

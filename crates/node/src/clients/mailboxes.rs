@@ -103,6 +103,13 @@ impl Mailboxes {
         self.send(serials.iter().map(|serial| (*serial, MailboxItem::Stop(stop))));
     }
 
+    /// Stops the connections that pass a test. The table is not locked meanwhile.
+    pub(crate) fn stop_where(&self, stop: StopReason, test: impl Fn(&Mailbox) -> bool) {
+        for mailbox in self.all().iter().filter(|mailbox| test(mailbox)) {
+            self.push(mailbox, MailboxItem::Stop(stop), &mut MessageReservation::default());
+        }
+    }
+
     /// The finish handle of a connection, if it is known.
     pub(crate) fn finish(&self, serial: u64) -> Option<Arc<FinishHandle>> {
         self.by_serial.read().get(&serial).map(|mailbox| Arc::clone(&mailbox.finish))

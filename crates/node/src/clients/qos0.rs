@@ -93,7 +93,10 @@ impl Qos0Router {
         let own = (*origin.borrow())?;
         let receivers = {
             let routes = routes.read();
-            if routes.takes_log(&message.topic, Some(session)) {
+            // A connection that the log has closed may not know it yet. The log fences its message.
+            let is_owner =
+                routes.owner(session).is_some_and(|owner| owner.serial == serial && owner.origin() == own);
+            if !is_owner || routes.takes_log(&message.topic, Some(session)) {
                 return Some(message);
             }
             let mut receivers = receivers(&routes, own, Some(session), &message);

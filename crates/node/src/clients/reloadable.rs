@@ -41,11 +41,7 @@ impl ReloadableConfig {
                 })
             })
         };
-        // Without a source of passwords no password can be wrong.
-        let anonymous = match config.authentication.order.is_empty() {
-            true => AdmissionPolicy::Everyone,
-            false => AdmissionPolicy::Credentials { anonymous: true },
-        };
+        let anonymous = AdmissionPolicy::Credentials { anonymous: true };
         let others = AdmissionPolicy::Credentials { anonymous: false };
         Self {
             connection: [AdmissionPolicy::Identified, anonymous, others].map(connection),

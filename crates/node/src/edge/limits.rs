@@ -1,5 +1,6 @@
 //! Limits of one node: connections, CONNECTs, memory, file descriptors, disk space.
 
+pub mod capacity;
 mod check_interval;
 pub(crate) mod connects;
 mod control_group;
@@ -17,12 +18,11 @@ use std::time::Duration;
 /// The configured limits of one node.
 #[derive(Clone, Debug)]
 pub struct Limits {
-    /// The most client connections at once. Each costs a file descriptor and some kilobytes. At the limit the listeners stop accepting
-    /// until a connection ends.
-    pub maximum_connections: usize,
+    /// The limits for all clients together.
+    pub(crate) capacity: capacity::WrittenCapacity,
     /// The most sockets without a CONNECT. Beyond it the oldest socket is closed, of the address that has the most. At most half of the
     /// connections, so that idle sockets cannot keep clients out.
-    pub maximum_half_open: usize,
+    pub(crate) maximum_half_open: usize,
     /// Anonymous memory in bytes above which no new client is accepted; `None`: three quarters of what the process may use.
     pub(crate) memory_mark: Option<u64>,
     /// Bytes to keep free on the disk with the data; 0 for none.

@@ -1,7 +1,6 @@
 //! Listeners for clients, and the protocols that they speak.
 
 mod keepalive;
-mod network;
 pub(crate) mod proxy_header;
 pub mod tcp;
 
@@ -13,7 +12,7 @@ use quartet_websocket::Origins;
 
 use crate::edge::tls::{self, TlsIdentity};
 use crate::metrics::ProtocolLabel;
-pub(crate) use network::Network;
+pub(crate) use quartet_broker::Network;
 
 /// A configured listener.
 #[derive(Clone, Debug)]
@@ -55,6 +54,11 @@ impl Listener {
     pub(crate) fn is_open(&self) -> bool {
         let certified = |tls: &ListenerTls| tls.config.client_certificate == tls::ClientCertificate::Required;
         !self.address.ip().is_loopback() && self.anonymous && !self.tls.as_ref().is_some_and(certified)
+    }
+
+    /// Whether a client could connect that no source of users knows.
+    pub(crate) fn admits_someone(&self) -> bool {
+        self.anonymous || self.tls.as_ref().is_some_and(ListenerTls::asks_clients)
     }
 
     /// Whether passwords from other machines arrive unencrypted. Behind a balancer this is up to the balancer.

@@ -39,6 +39,7 @@ pub use cluster_files::ClusterFiles;
 pub(crate) use file_error::TlsFileError;
 pub use identity::{TlsConfigs, TlsIdentity};
 pub(crate) use refusal::HandshakeClues;
+pub(crate) use revocation::SerialId;
 pub(crate) use verifier::take_refused;
 pub(crate) use warnings::CertificateWarning;
 

@@ -11,10 +11,13 @@
 
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use quartet_broker::{CloseReason, Connect, ConnectionCommand, ConnectionId};
+use quartet_broker::{
+    Broker, CloseReason, Connect, ConnectionCommand, ConnectionId, REGISTRY_SINCE, Withdrawal,
+};
 use quartet_connection::{CONNECT_PATIENCE, ConnectRefusal, Connection, Ending, Input};
 use quartet_packet::Utf8String;
 use quartet_replica::ProposalPermit;
@@ -91,6 +94,14 @@ impl ClientContext {
         Ok(())
     }
 
+    /// Why the registry refuses a CONNECT. The log decides; this only saves it the entry.
+    fn withdrawal(&self, Connect { client_id, principal, login, .. }: &Connect) -> Option<Withdrawal> {
+        let refusal = |broker: &Broker| {
+            broker.registry().refusal(client_id.as_str(), principal.0.as_str(), *login, broker.time())
+        };
+        self.serves().then(|| self.replica.read(refusal)).flatten()
+    }
+
     /// Reserves a place among the held CONNECTs; `None` if there are too many.
     pub(super) fn hold(&self) -> Option<OwnedSemaphorePermit> {
         let place = Arc::clone(&self.held).try_acquire_owned().ok();
@@ -141,9 +152,15 @@ impl Task {
     /// Proposes a CONNECT, or returns the input that says why not.
     pub(super) fn connect(
         &mut self,
-        connect: Connect,
+        mut connect: Connect,
         permit: Option<&mut ProposalPermit>,
     ) -> Option<Input<'static>> {
+        // A ban of addresses must not lock operators out of the console.
+        connect.login.address = self.operator.is_none().then(|| self.peer.address.ip().to_canonical());
+        self.mailbox.lacks_login.store(self.context.replica.behaviour() < REGISTRY_SINCE, Ordering::Relaxed);
+        if let Some(why) = self.context.withdrawal(&connect) {
+            return Some(Input::Closed(CloseReason::Withdrawn(why)));
+        }
         self.rights.know(&connect);
         self.check_will(&connect);
         self.send_window =

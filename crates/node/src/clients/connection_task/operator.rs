@@ -9,7 +9,7 @@ use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 
-use quartet_broker::{ConnectionCommand, FilterRequest, Principal};
+use quartet_broker::{ConnectionCommand, FilterRequest, Principal, TokenRole};
 use quartet_connection::{AuthenticationResult, ClientCredentials};
 use quartet_packet::{QoS, ReasonCode, Utf8String};
 use tokio::net::TcpStream;
@@ -49,7 +49,7 @@ pub(crate) fn spawn(
     let login = OperatorLogin {
         principal: Principal(string(format!("console:{}", operator.name))?),
         client_id: string(format!("console-{:016x}", rand::random::<u64>()))?,
-        reads_only: operator.reads_only,
+        reads_only: operator.role != TokenRole::Write,
     };
     let (inner, outer) = UnixStream::pair()?;
     inner.set_nonblocking(true)?;

@@ -12,8 +12,8 @@
 
 use quartet_access::{Action, Subject};
 use quartet_broker::{
-    AccessState, CloseReason, Connect, Message, MessageHandle, Principal, Publish, PublishVerdict,
-    ServerPacket,
+    AccessState, Broker, CloseReason, Connect, Message, MessageHandle, Principal, Publish, PublishVerdict,
+    ServerPacket, UserGroups,
 };
 use quartet_packet::{PublishProperties, ReasonCode, Topic, Utf8String};
 use quartet_replica::Replica;
@@ -30,6 +30,8 @@ pub(super) struct Rights {
     access: AccessState,
     /// Known from CONNECT on.
     client: Option<(Principal, Utf8String)>,
+    /// The groups of its user, once they were needed.
+    groups: Option<UserGroups>,
     /// The client is an operator who may publish nothing, whatever the list says.
     reads_only: bool,
 }
@@ -38,7 +40,7 @@ impl Rights {
     pub(super) fn new(replica: &Replica, reads_only: bool) -> Self {
         let mut source = replica.access();
         let access = source.borrow_and_update().clone();
-        Self { source, access, client: None, reads_only }
+        Self { source, access, client: None, groups: None, reads_only }
     }
 
     /// Notes the identity of the client.
@@ -49,12 +51,13 @@ impl Rights {
     fn now(&mut self) -> &AccessState {
         if self.source.has_changed().unwrap_or(false) {
             self.access = self.source.borrow_and_update().clone();
+            self.groups = None;
         }
         &self.access
     }
 
     /// Whether the client may perform this action on a topic.
-    fn allow(&mut self, action: Action, topic: &Topic) -> bool {
+    fn allow(&mut self, replica: &Replica, action: Action, topic: &Topic) -> bool {
         if self.reads_only && action == Action::Publish {
             return false;
         }
@@ -62,8 +65,14 @@ impl Rights {
             return true;
         }
         let Some((principal, client_id)) = &self.client else { return true };
-        let subject = Subject { user: principal.0.as_str(), client_id: client_id.as_str() };
-        self.access.list.decide(subject, action, topic).allowed
+        let subject = Subject::new(principal.0.as_str(), client_id.as_str());
+        if self.groups.is_none() && self.access.list.has_groups() {
+            let groups =
+                |broker: &Broker| broker.registry().users().get(subject.user).map(|user| user.groups.clone());
+            self.groups = Some(replica.read(groups).unwrap_or_default());
+        }
+        let groups = self.groups.as_ref().map_or(&[][..], UserGroups::names);
+        self.access.list.decide(subject.in_groups(groups), action, topic).allowed
     }
 }
 
@@ -72,15 +81,17 @@ impl Task {
     pub(super) fn check_will(&mut self, connect: &Connect) {
         if let Some(will) = &connect.will
             && self.context.replica.drops_denied_wills()
-            && !self.rights.allow(Action::Publish, &will.message.topic)
+            && !self.rights.allow(&self.context.replica, Action::Publish, &will.message.topic)
         {
             self.log_refused(RefusedRequest::Will);
         }
+        // A change of groups is announced only once the user has a session.
+        self.rights.groups = None;
     }
 
     /// Whether the client may publish a QoS 0 message beside the log. Counts a denial.
     pub(super) fn may_publish(&mut self, message: &Message) -> bool {
-        let may = self.rights.allow(Action::Publish, &message.topic);
+        let may = self.rights.allow(&self.context.replica, Action::Publish, &message.topic);
         if !may {
             self.trace(|| packet_text::DENIED.to_owned());
             self.context.metrics.denied(DeniedAction::Publish, 1);
@@ -92,7 +103,7 @@ impl Task {
     /// Removes the content of a PUBLISH that the state will refuse, so that the log does not carry it.
     pub(super) fn judge(&mut self, publish: &mut Publish) {
         if publish.verdict != PublishVerdict::Admit
-            || self.rights.allow(Action::Publish, &publish.message.topic)
+            || self.rights.allow(&self.context.replica, Action::Publish, &publish.message.topic)
         {
             return;
         }
@@ -113,7 +124,8 @@ impl Task {
 
     /// Whether a delivered message must not be sent to the client, because the list has changed.
     pub(super) fn withholds(&mut self, handle: MessageHandle, topic: &Topic) -> bool {
-        let withholds = self.rights.now().needs_check(handle) && !self.rights.allow(Action::Receive, topic);
+        let withholds = self.rights.now().needs_check(handle)
+            && !self.rights.allow(&self.context.replica, Action::Receive, topic);
         if withholds {
             self.context.metrics.denied(DeniedAction::Receive, 1);
         }

@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 use super::unanswered_connect::UnansweredConnect;
 use super::{LINGER, Task, evicted};
 use crate::edge::listener::{Listener, ListenerTls, OpenListener, Protocol, proxy_header};
-use crate::edge::tls::TlsIdentity;
+use crate::edge::tls::{SerialId, TlsIdentity};
 use crate::edge::transport::{HandshakeError, Plain, Stream, TlsSocket, WebSocket};
 use crate::metrics::{ProxyRefused, TlsHandshakeFailure, TlsHandshakeKind};
 
@@ -122,7 +122,7 @@ impl Task {
     async fn tls_handshake(
         &mut self,
         socket: TcpStream,
-        identity: &TlsIdentity,
+        identity: &Arc<TlsIdentity>,
         secured: &ListenerTls,
     ) -> Option<TlsSocket> {
         let client = self.peer.address;
@@ -137,6 +137,11 @@ impl Task {
             Ok(Ok(())) => {
                 let kind = if tls.is_resumed() { TlsHandshakeKind::Resumed } else { TlsHandshakeKind::Full };
                 self.context.metrics.edge.secured(kind);
+                if identity.can_revoke() {
+                    self.mailbox
+                        .proofs
+                        .note_certificates(identity, tls.chain().iter().filter_map(SerialId::of).collect());
+                }
                 // Otherwise the credentials identify the client, and the certificate is only checked.
                 let (Some(wanted), Some(certificate)) = (secured.identity, tls.certificate()) else {
                     return Some(tls);

@@ -1,6 +1,6 @@
 //! What to do about a client that was refused or disconnected, where the reason does not show it.
 
-use quartet_broker::{CloseReason, Limit};
+use quartet_broker::{CloseReason, Limit, Withdrawal};
 use quartet_connection::{ConnectRefusal, Ending, Error, StopReason};
 use quartet_packet::ReasonCode;
 
@@ -11,6 +11,10 @@ pub(super) fn advice(ending: Ending) -> Option<&'static str> {
         Ending::Closed(CloseReason::NotAuthorized) => {
             "give the client another id, or end the old session with `quartet session end`; with the setting \
              clean_start_across_users a Clean Start ends it"
+        }
+        Ending::Closed(CloseReason::Withdrawn(Withdrawal::Banned)) => "`quartet ban list` shows the ban",
+        Ending::Closed(CloseReason::Withdrawn(_)) => {
+            "`quartet user show` shows the user, and `quartet audit` who has changed it"
         }
         Ending::Closed(CloseReason::WillNotAuthorized) => {
             "allow the topic of its will in the access list, or set when_will_denied=drop"
@@ -41,14 +45,14 @@ fn of_error(error: Error) -> Option<&'static str> {
             "it passes when the clients have connected; if not, give the node more processors"
         }
         Error::Authentication(ReasonCode::ServerUnavailable) => {
-            "see to the server of authentication.http.url"
+            "see to the server of authentication.http.url or authentication.jwt.jwks_url"
         }
         Error::Authentication(ReasonCode::ConnectionRateExceeded) => {
             "the lines before show whose passwords were wrong"
         }
         Error::Authentication(ReasonCode::ImplementationSpecificError) => return of_error(Error::Internal),
         Error::Authentication(_) => {
-            "check its user name and password, or its token, and what [authentication] configures"
+            "check its user name and password, or its token, against `quartet user show` and what [authentication] configures"
         }
         Error::WillNotGranted => "let its credentials allow the topic of its will",
         Error::DollarTopic => "have it publish to another topic",

@@ -19,7 +19,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio_rustls::TlsAcceptor;
 
-use super::caller::Caller;
+use super::caller::{Caller, Connection};
 use super::refusal::{LogThrottle, RefusedConnection};
 use super::socket::{GrpcSocket, GrpcStream};
 use crate::edge::limits::half_open::HalfOpenSockets;
@@ -107,7 +107,9 @@ impl Acceptor {
             () = unidentified.evicted() => Err(Some(RefusedConnection::of(ClusterRefusal::Crowded))),
         };
         match shown {
-            Ok((stream, caller)) => Some(GrpcSocket { stream, caller, _place: place }),
+            Ok((stream, caller)) => {
+                Some(GrpcSocket { stream, connection: Connection { caller, from }, _place: place })
+            }
             Err(refusal) => {
                 if let Some(refusal) = refusal {
                     self.metrics.cluster_port.refused(refusal.why);

@@ -8,6 +8,7 @@
 //!   any other of the same authority       no         no
 //! ```
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use quartet_replica::CertifiedNodes;
@@ -15,7 +16,18 @@ use tonic::{Request, Status};
 
 use crate::edge::tls::holder::HolderNames;
 
-/// The authenticated caller, in the extensions of each of its requests.
+/// A connection to the cluster's port, in the extensions of each of its requests.
+#[derive(Clone, Debug)]
+pub(crate) struct Connection {
+    pub(crate) caller: Caller,
+    pub(crate) from: SocketAddr,
+}
+
+fn caller(request: &Request<()>) -> Option<&Caller> {
+    request.extensions().get::<Connection>().map(|connection| &connection.caller)
+}
+
+/// The authenticated caller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Caller {
     /// Unauthenticated: the port speaks plain TCP.
@@ -42,7 +54,7 @@ impl Caller {
 /// # Errors
 /// PERMISSION_DENIED for all others.
 pub(super) fn nodes_only(mut request: Request<()>) -> Result<Request<()>, Status> {
-    match request.extensions().get() {
+    match caller(&request) {
         Some(Caller::Unauthenticated) => Ok(request),
         Some(Caller::Certified { nodes, .. }) if !nodes.is_empty() => {
             let nodes = CertifiedNodes(Arc::clone(nodes));
@@ -61,7 +73,7 @@ pub(super) fn nodes_only(mut request: Request<()>) -> Result<Request<()>, Status
 /// # Errors
 /// PERMISSION_DENIED for all others.
 pub(crate) fn operators(request: Request<()>) -> Result<Request<()>, Status> {
-    match request.extensions().get() {
+    match caller(&request) {
         Some(Caller::Unauthenticated) => Ok(request),
         Some(Caller::Certified { nodes, operator }) if operator.is_some() || !nodes.is_empty() => Ok(request),
         Some(Caller::Certified { .. }) | None => Err(Status::permission_denied(

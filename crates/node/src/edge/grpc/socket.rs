@@ -10,12 +10,12 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio_rustls::server::TlsStream;
 use tonic::transport::server::Connected;
 
-use super::caller::Caller;
+use super::caller::Connection;
 
 /// The connection, with its caller and its permit.
 pub(super) struct GrpcSocket {
     pub(super) stream: GrpcStream,
-    pub(super) caller: Caller,
+    pub(super) connection: Connection,
     pub(super) _place: OwnedSemaphorePermit,
 }
 
@@ -26,10 +26,10 @@ pub(super) enum GrpcStream {
 }
 
 impl Connected for GrpcSocket {
-    type ConnectInfo = Caller;
+    type ConnectInfo = Connection;
 
-    fn connect_info(&self) -> Caller {
-        self.caller.clone()
+    fn connect_info(&self) -> Connection {
+        self.connection.clone()
     }
 }
 

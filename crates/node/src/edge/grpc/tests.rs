@@ -50,7 +50,7 @@ impl Port {
             let mut socket = self.inside.recv().await.expect("open").expect("a socket");
             socket.write_all(b"settings").await.expect("written");
             socket.flush().await.expect("written");
-            (socket.caller.clone(), socket)
+            (socket.connection.caller.clone(), socket)
         };
         let mut connector = Connector::to_any(ClientTls::Once(client));
         tokio::select! {
@@ -132,7 +132,7 @@ async fn tls_and_plain_clients_learn_what_the_port_speaks() {
     let mut plain = TcpStream::connect(port.address).await.expect("open");
     plain.write_all(b"P").await.expect("sent");
     let socket = port.inside.recv().await.expect("open").expect("a socket");
-    assert_eq!(socket.caller, Caller::Unauthenticated);
+    assert_eq!(socket.connection.caller, Caller::Unauthenticated);
 }
 
 #[tokio::test]

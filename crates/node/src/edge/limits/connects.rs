@@ -15,9 +15,11 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
+use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use quartet_connection::ConnectRefusal;
 
+use crate::edge::limits::capacity::Capacity;
 use crate::edge::limits::half_open::client_network;
 use crate::edge::limits::rate::RateLimit;
 
@@ -30,8 +32,6 @@ pub(crate) struct ConnectLimits {
     pub(crate) takeovers: (u32, u32),
     /// For each address.
     pub(crate) of_address: (u32, u32),
-    /// For all clients together. Clients that reconnect after a failover pass, a flood does not.
-    pub(crate) in_all: (u32, u32),
     /// The most connections of one address; 0 is no limit.
     pub(crate) connections_of_address: u32,
 }
@@ -42,7 +42,8 @@ pub(crate) struct ConnectLimiter {
     of_client: RateLimit,
     takeovers: RateLimit,
     of_address: RateLimit,
-    in_all: RateLimit,
+    /// For all clients together. Clients that reconnect after a failover pass, a flood does not.
+    in_all: ArcSwap<RateLimit>,
     connections_of_address: u32,
     /// Connections by address. Used only with a limit, and has at most one entry for each connection.
     addresses: Mutex<HashMap<IpAddr, u32>>,
@@ -56,16 +57,21 @@ pub(crate) struct AddressSlot {
 }
 
 impl ConnectLimiter {
-    pub(crate) fn new(limits: ConnectLimits) -> Self {
+    pub(crate) fn new(limits: ConnectLimits, capacity: Capacity) -> Self {
         let rate = |(per_second, burst)| RateLimit::new(per_second, burst);
         Self {
             of_client: rate(limits.of_client),
             takeovers: rate(limits.takeovers),
             of_address: rate(limits.of_address),
-            in_all: rate(limits.in_all),
+            in_all: ArcSwap::from_pointee(rate((capacity.connects_per_second, capacity.connect_burst))),
             connections_of_address: limits.connections_of_address,
             addresses: Mutex::default(),
         }
+    }
+
+    /// Replaces the limit for all clients together.
+    pub(crate) fn limit_all(&self, capacity: Capacity) {
+        self.in_all.store(Arc::new(RateLimit::new(capacity.connects_per_second, capacity.connect_burst)));
     }
 
     /// Whether a CONNECT may be proposed. Returns its slot if connections of an address are limited.
@@ -87,7 +93,7 @@ impl ConnectLimiter {
         if !self.of_address.would_admit(address, now) {
             return Err(ConnectRefusal::AddressRateExceeded);
         }
-        if !self.in_all.admit((), now) {
+        if !self.in_all.load().admit((), now) {
             return Err(ConnectRefusal::NodeRateExceeded);
         }
         let _counted = (self.of_client.admit(client_id, now), self.of_address.admit(address, now));
@@ -132,13 +138,8 @@ mod tests {
 
     use super::*;
 
-    const NONE: ConnectLimits = ConnectLimits {
-        of_client: (0, 1),
-        takeovers: (0, 1),
-        of_address: (0, 1),
-        in_all: (0, 1),
-        connections_of_address: 0,
-    };
+    const NONE: ConnectLimits =
+        ConnectLimits { of_client: (0, 1), takeovers: (0, 1), of_address: (0, 1), connections_of_address: 0 };
 
     fn address(text: &str) -> IpAddr {
         text.parse().expect("an address")
@@ -146,7 +147,10 @@ mod tests {
 
     #[test]
     fn places_of_an_address_come_back() {
-        let limits = Arc::new(ConnectLimiter::new(ConnectLimits { connections_of_address: 2, ..NONE }));
+        let limits = Arc::new(ConnectLimiter::new(
+            ConnectLimits { connections_of_address: 2, ..NONE },
+            Capacity::FIXED,
+        ));
         let now = Instant::now();
         let admit = |from: &str| limits.admit(b"a", address(from), now);
         let first = admit("192.0.2.1").expect("admitted");
@@ -160,7 +164,8 @@ mod tests {
 
     #[test]
     fn after_too_many_takeovers_a_client_keeps_its_session() {
-        let limits = Arc::new(ConnectLimiter::new(ConnectLimits { takeovers: (1, 2), ..NONE }));
+        let limits =
+            Arc::new(ConnectLimiter::new(ConnectLimits { takeovers: (1, 2), ..NONE }, Capacity::FIXED));
         let (now, from) = (Instant::now(), address("192.0.2.1"));
         for _ in 0..2 {
             assert!(limits.admit(b"a", from, now).is_ok());
@@ -174,12 +179,14 @@ mod tests {
     #[test]
     fn each_rate_has_its_refusal() {
         let (now, from) = (Instant::now(), address("192.0.2.1"));
-        for (limits, refusal) in [
-            (ConnectLimits { of_client: (1, 1), ..NONE }, ConnectRefusal::ConnectionRateExceeded),
-            (ConnectLimits { of_address: (1, 1), ..NONE }, ConnectRefusal::AddressRateExceeded),
-            (ConnectLimits { in_all: (1, 1), ..NONE }, ConnectRefusal::NodeRateExceeded),
+        let (usual, slow) =
+            (Capacity::FIXED, Capacity { connects_per_second: 1, connect_burst: 1, ..Capacity::FIXED });
+        for (limits, capacity, refusal) in [
+            (ConnectLimits { of_client: (1, 1), ..NONE }, usual, ConnectRefusal::ConnectionRateExceeded),
+            (ConnectLimits { of_address: (1, 1), ..NONE }, usual, ConnectRefusal::AddressRateExceeded),
+            (NONE, slow, ConnectRefusal::NodeRateExceeded),
         ] {
-            let limits = Arc::new(ConnectLimiter::new(limits));
+            let limits = Arc::new(ConnectLimiter::new(limits, capacity));
             assert!(limits.admit(b"a", from, now).is_ok());
             assert_eq!(limits.admit(b"a", from, now).map(|_| ()), Err(refusal));
         }

@@ -23,6 +23,11 @@ pub fn raise_limit() -> u64 {
     }
 }
 
+/// The limit in force.
+pub(crate) fn limit() -> u64 {
+    getrlimit(Resource::RLIMIT_NOFILE).map_or(u64::MAX, |(soft, _)| soft)
+}
+
 /// The limit that is needed for so many client connections.
 pub fn needed(connections: u64) -> u64 {
     connections.saturating_add(OWN)
@@ -40,8 +45,7 @@ fn own(limit: u64) -> u64 {
 
 /// The sockets for a part of the node that normally has `usual`.
 pub(crate) fn sockets(usual: usize) -> usize {
-    let limit = getrlimit(Resource::RLIMIT_NOFILE).map_or(u64::MAX, |(soft, _)| soft);
-    let part = u64::try_from(usual).unwrap_or(u64::MAX).saturating_mul(own(limit)) / OWN;
+    let part = u64::try_from(usual).unwrap_or(u64::MAX).saturating_mul(own(limit())) / OWN;
     usize::try_from(part.max(FEWEST)).unwrap_or(usize::MAX).min(usual)
 }
 

@@ -85,7 +85,7 @@ impl Certificates {
             let setting = identity.config.revocation_list.as_ref()?.setting.clone();
             let in_force = identity.in_force();
             let revocation = in_force.revocation.as_ref()?;
-            let holds = format!("{} revoked", revocation.revoked);
+            let holds = format!("{} revoked", revocation.revoked.len());
             Some(LoginFile { setting, digest: revocation.digest.clone(), holds })
         };
         self.all.lock().iter().filter_map(version).collect()

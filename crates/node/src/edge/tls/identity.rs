@@ -13,7 +13,7 @@ use x509_parser::time::ASN1Time;
 
 use super::credentials::KeyMaterial;
 use super::file_error::{FileProblem, TlsFileError};
-use super::revocation::Revocation;
+use super::revocation::{Revocation, SerialId};
 use super::validity::Validity;
 use super::{Config, PemFile};
 
@@ -99,6 +99,20 @@ impl TlsIdentity {
     /// The configuration for a handshake with a server.
     pub(crate) fn client(&self) -> Arc<ClientConfig> {
         Arc::clone(&self.in_force.load().client)
+    }
+
+    /// Whether it has revocation lists.
+    pub(crate) fn can_revoke(&self) -> bool {
+        self.config.revocation_list.is_some()
+    }
+
+    /// Whether the lists in force have one of these certificates.
+    pub(crate) fn revokes(&self, chain: &[SerialId]) -> bool {
+        self.in_force
+            .load()
+            .revocation
+            .as_ref()
+            .is_some_and(|lists| chain.iter().any(|id| lists.revoked.contains(id)))
     }
 
     pub(super) fn in_force(&self) -> Arc<TlsConfigs> {

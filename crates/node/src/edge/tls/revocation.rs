@@ -3,6 +3,7 @@
 //! A missing or unusable list is an error: nobody could know which certificates are revoked. An overdue list stays in force, with warnings
 //! before and after the date. Refusing every client for it, as OpenSSL does, would turn a forgotten date into an outage.
 
+use std::collections::HashSet;
 use std::fmt;
 
 use aws_lc_rs::digest::{SHA256, digest};
@@ -21,13 +22,29 @@ use super::{PemFile, pem};
 /// The largest file in bytes: some 400,000 revoked certificates, which take ten times as much memory.
 const LARGEST: u64 = 16 << 20;
 
+/// Names a certificate by its issuer and its serial number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct SerialId([u8; 16]);
+
+impl SerialId {
+    fn new(issuer: &[u8], serial: &[u8]) -> Self {
+        let hash = digest(&SHA256, &[issuer, serial].concat());
+        Self(std::array::from_fn(|place| hash.as_ref()[place]))
+    }
+
+    pub(crate) fn of(certificate: &CertificateDer<'_>) -> Option<Self> {
+        let (_, parsed) = X509Certificate::from_der(certificate).ok()?;
+        Some(Self::new(parsed.issuer().as_raw(), parsed.raw_serial()))
+    }
+}
+
 /// All lists of a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Revocation {
     pub(super) lists: Vec<CertificateRevocationListDer<'static>>,
     /// Of the list whose successor is due first.
     pub(super) validity: Validity,
-    pub(super) revoked: usize,
+    pub(super) revoked: HashSet<SerialId>,
     /// Of the lists, whatever their encoding in the file.
     pub(super) digest: Bytes,
 }
@@ -49,7 +66,11 @@ impl Revocation {
         }
         let validity = parsed.iter().map(|(_, validity)| *validity).min_by_key(|validity| validity.until());
         let validity = validity.ok_or_else(|| file.fault(FileProblem::NoList))?;
-        let revoked = parsed.iter().map(|(list, _)| list.iter_revoked_certificates().count()).sum();
+        let revoked = parsed.iter().flat_map(|(list, _)| {
+            list.iter_revoked_certificates()
+                .map(|one| SerialId::new(list.issuer().as_raw(), one.raw_serial()))
+        });
+        let revoked = revoked.collect();
         let all = lists.iter().map(|list| &list[..]).collect::<Vec<_>>().concat();
         let digest = Bytes::copy_from_slice(digest(&SHA256, &all).as_ref());
         Ok(Self { validity, revoked, digest, lists })
@@ -71,7 +92,7 @@ impl Revocation {
 
 impl fmt::Display for Revocation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} revoked, next list due on {}", self.revoked, self.validity.end())
+        write!(f, "{} revoked, next list due on {}", self.revoked.len(), self.validity.end())
     }
 }
 

@@ -136,6 +136,11 @@ impl TlsSocket {
         self.connection.peer_certificates().and_then(<[_]>::first)
     }
 
+    /// The same with those that lead to an authority.
+    pub(crate) fn chain(&self) -> &[CertificateDer<'static>] {
+        self.connection.peer_certificates().unwrap_or_default()
+    }
+
     /// Details of a failed handshake for the log.
     pub(crate) fn clues(&self) -> HandshakeClues<'_> {
         HandshakeClues { first: self.first, refused: self.refused.as_ref() }

@@ -27,6 +27,7 @@ fn code(ending: Ending) -> CloseCode {
             | CloseReason::AdministrativeAction
             | CloseReason::NotAuthorized
             | CloseReason::WillNotAuthorized
+            | CloseReason::Withdrawn(_)
             | CloseReason::QuotaExceeded(_) => CloseCode::Policy,
             // A live client should try again.
             CloseReason::Superseded => CloseCode::Again,
@@ -41,9 +42,9 @@ fn code(ending: Ending) -> CloseCode {
             | ConnectRefusal::NodeRateExceeded
             | ConnectRefusal::Memory,
         ) => CloseCode::Again,
-        Ending::Stopped(StopReason::SlowPeer | StopReason::HalfOpen | StopReason::Administrative) => {
-            CloseCode::Policy
-        }
+        Ending::Stopped(
+            StopReason::SlowPeer | StopReason::HalfOpen | StopReason::Administrative | StopReason::Revoked,
+        ) => CloseCode::Policy,
         Ending::Stopped(
             StopReason::ServerStopping
             | StopReason::NotServing
