@@ -43,3 +43,8 @@ fn many_sessions_are_searched_and_ranked() -> Result<()> {
 fn it_works_behind_nginx_and_a_single_sign_on() -> Result<()> {
     run("proxies.cjs")
 }
+
+#[test]
+fn users_bans_tokens_and_the_audit_trail() -> Result<()> {
+    run("users.cjs")
+}

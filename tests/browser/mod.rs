@@ -55,7 +55,7 @@ fn browse(url: &str, home: &Path) -> Result<Child> {
 }
 
 /// Where this sort of modules is, installed if need be.
-async fn modules(sort: &str) -> Result<String> {
+pub(crate) async fn modules(sort: &str) -> Result<String> {
     let setup = quartet_tests::package().join("clients/setup.sh");
     let output = Command::new(setup).arg(sort).stdin(Stdio::null()).kill_on_drop(true).output().await?;
     ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));

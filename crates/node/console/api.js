@@ -8,7 +8,16 @@ const CHANGE_TIMEOUT = 35_000;
 const LONGEST_QUERY = 4000;
 
 /** Who is signed in. */
-export const operator = { name: "", mayChange: false };
+export const operator = {
+  name: "",
+  role: "",
+  get mayChange() {
+    return this.role === "write";
+  },
+  get mayManageUsers() {
+    return this.role === "write" || this.role === "users";
+  },
+};
 
 /** A query without its empty values. It writes a space as %20, which no reader mistakes for a wildcard. */
 export function queryText(query) {
@@ -39,6 +48,11 @@ export async function read(path, query, signal) {
   return (await respond(path, query, { signal: AbortSignal.any(signals) })).json();
 }
 
+/**
+ * @param {string} method
+ * @param {string} path
+ * @param {{ query?: object, body?: object, headers?: object }} [request]
+ */
 export async function change(method, path, { query, body, headers } = {}) {
   const options = { method, headers, body: body && JSON.stringify(body), signal: AbortSignal.timeout(CHANGE_TIMEOUT) };
   return (await respond(path, query, options)).json();

@@ -12,11 +12,20 @@ const VIEWS = {
   retained: "Retained",
   watch: "Watch",
   trace: "Trace",
+  users: "Users",
   access: "Access list",
+  bans: "Bans",
   settings: "Settings",
   links: "Links",
   members: "Members",
+  tokens: "Tokens",
+  audit: "Audit trail",
 };
+
+/** The pages of one client and one user: their titles, and the views that list them. */
+const PAGES = { client: ["Client", "clients"], user: ["User", "users"] };
+
+const ROLES = { read: " (reads only)", users: " (manages users)" };
 
 const NO_COOKIE =
   "The token is right, but its cookie does not come back. Allow cookies for this host. " +
@@ -36,11 +45,12 @@ function begin(title) {
 
 async function showView() {
   const [asked, ...query] = location.hash.slice(1).split("?");
-  const view = Object.hasOwn(VIEWS, asked) || asked === "client" ? asked : "overview";
-  const current = view === "client" ? "clients" : view;
+  const views = operator.role === "users" ? { users: VIEWS.users } : VIEWS;
+  const listing = Object.hasOwn(PAGES, asked) ? PAGES[asked][1] : asked;
+  const [view, current] = Object.hasOwn(views, listing) ? [asked, listing] : Array(2).fill(Object.keys(views)[0]);
   const entry = ([name, title]) => h("a", { href: `#${name}`, "aria-current": name === current && "page" }, title);
-  update(navigation, Object.entries(VIEWS).map(entry));
-  const signal = begin(VIEWS[view] ?? "Client");
+  update(navigation, Object.entries(views).map(entry));
+  const signal = begin(VIEWS[view] ?? PAGES[view][0]);
   const module = await import(`./views/${view}.js`).catch(() => null);
   if (signal.aborted) return;
   const missing = [h("p", { role: "alert" }, "This node does not answer."), button("Try again", () => location.reload())];
@@ -48,9 +58,11 @@ async function showView() {
 }
 
 async function enter({ name, role }) {
-  Object.assign(operator, { name, mayChange: role === "write" });
-  const signOut = () => change("DELETE", "sign-in").then(() => showSignIn());
-  update(account, h("small", name, !operator.mayChange && " (reads only)"), form(signOut, h("button", "Sign out")));
+  Object.assign(operator, { name, role });
+  // With 502 the cookie is gone, but the other nodes have not learnt that.
+  const failed = (error) => (error.status === 502 ? showSignIn(error) : Promise.reject(error));
+  const signOut = () => change("DELETE", "sign-in").then(() => showSignIn(), failed);
+  update(account, h("small", name, ROLES[role]), form(signOut, h("button", "Sign out")));
   await showView();
 }
 
@@ -67,13 +79,14 @@ async function signIn({ token }) {
 }
 
 function showSignIn(error) {
-  Object.assign(operator, { name: "", mayChange: false });
+  Object.assign(operator, { name: "", role: "" });
   [navigation, account].forEach((part) => update(part));
   begin("Sign in");
   // No token is asked for where it would travel without TLS.
   if (error?.status === 403) return main.append(h("p", { role: "alert" }, error.message));
   const token = field("Token", "token", { type: "password", required: true, autocomplete: "current-password" });
-  const where = ["Your token is in the file that ", h("code", "http.api.tokens"), " names. For ", h("code", "quartet dev"), " that is "];
+  const made = [h("code", "quartet token add NAME --role write"), " makes a token. "];
+  const where = [made, "Others are in the file that ", h("code", "http.api.tokens"), " names. For ", h("code", "quartet dev"), " that is "];
   const fault = error && error.status !== 401 && h("p", { role: "alert" }, error.message);
   main.append(card(null, fault, form(signIn, token, submit("Sign in")), h("p.faint", where, h("code", "quartet-dev/tokens"), ".")));
   token.focus();

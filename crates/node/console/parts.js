@@ -107,18 +107,21 @@ export function dialog(title, content) {
 
 export const tell = (title, words) => dialog(title, (close) => [h("p", words), button("Close", close)]);
 
-/** Asks before a change. The dialog stays open with the error if the change fails, and shows the text that `act` may return. */
+/** Asks before a change. The dialog stays open with the error if the change fails, and shows the text or element that `act` may return. */
 export function ask({ title, about, fields, verb, act }) {
   dialog(title, (close) => {
     async function confirmed(values) {
       const result = await act(values);
       close();
       dispatchEvent(new Event("changed"));
-      if (result && typeof result === "string") setTimeout(() => tell("Done", result));
+      if ((result && typeof result === "string") || result instanceof Node) setTimeout(() => tell("Done", result));
     }
     return [h("p", about), form(confirmed, fields, h("div.row.wide", button("Cancel", close), submit(verb)))];
   });
 }
+
+/** A secret or token that the cluster has generated. One click selects it. */
+export const shownOnce = (what, secret, more) => h("span", `Copy this ${what} now. It is shown only once.`, h("code.secret", secret), more);
 
 /** Lets the browser save bytes or text. The type keeps it from showing them as a page. */
 export function download(fileName, content) {

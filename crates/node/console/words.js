@@ -63,3 +63,6 @@ export function queueLimits({ messages, bytes: size, age_seconds: age, when_full
 const CLOCK = new Intl.DateTimeFormat("en-GB", { hour: "2-digit", minute: "2-digit", second: "2-digit", fractionalSecondDigits: 3 });
 
 export const timeOfDay = (milliseconds) => h("time", CLOCK.format(milliseconds));
+
+/** A time in RFC 3339 and UTC, as the API writes it. */
+export const date = (time, without) => (time ? h("time", time.replace("T", " ").replace("Z", " UTC")) : without);

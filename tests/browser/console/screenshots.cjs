@@ -1,15 +1,36 @@
 // Takes the pictures of docs/console.md (`make screenshots`). With a directory as the third argument: every view there, wide and narrow.
 
 const { plant } = require("./plant.cjs");
-const { open, run } = require("./stage.cjs");
+const { open, quartet, run } = require("./stage.cjs");
 
 const everyViewIn = process.argv[4];
 const DOCUMENTED = { overview: "light", client: "dark", receivers: "light" };
-const OTHERS = ["clients", "lagging", "retained", "watch", "trace", "access", "settings", "links", "members"];
+const OTHERS = [
+  "clients",
+  "lagging",
+  "retained",
+  "watch",
+  "trace",
+  "access",
+  "settings",
+  "links",
+  "members",
+  "users",
+  "user",
+  "bans",
+  "tokens",
+  "audit",
+];
 
 run({
   async screenshots() {
     await plant();
+    if (everyViewIn) {
+      await quartet(["user", "add", "press-70", "--group", "presses", "--client-id", "press-70", "--note", "Hall 2, by the gate"]);
+      await quartet("user passwd press-70 --keep-old 7d");
+      await quartet("ban add --ip 192.0.2.0/24 --reason floods --until 1h");
+      await quartet("token add enrolment --role users");
+    }
     const tab = await open();
     async function take(path, width, colorScheme) {
       await tab.page.setViewportSize({ width, height: everyViewIn ? 800 : 560 });
@@ -17,7 +38,7 @@ run({
       await tab.page.screenshot({ path, fullPage: !everyViewIn });
     }
     for (const view of [...Object.keys(DOCUMENTED), ...(everyViewIn ? OTHERS : [])]) {
-      await tab.go(view, { id: view === "trace" ? "gateway-1" : "press-7", topic: "plant/press-1/recipe" });
+      await tab.go(view, { id: view === "trace" ? "gateway-1" : "press-7", topic: "plant/press-1/recipe", name: "press-70" });
       if (view === "overview") await tab.sees(/[2-5]\d s ago/);
       if (view === "watch") await tab.press("Watch");
       if (view === "watch" || view === "trace") await tab.row();

@@ -55,11 +55,14 @@ function editor(list, close) {
   async function preview({ text }) {
     // It names the version that it replaces, so that it does not undo the change of another operator.
     const body = { text, replaces: list.loaded };
-    const { added, removed, rules } = await change("PUT", "access", { body, query: { dry_run: true } });
+    const { added, removed, rules, empty_groups: groups = [] } = await change("PUT", "access", { body, query: { dry_run: true } });
     const lines = (level, sign, rules) => h(`span.${level}`, rules.map((rule) => `${sign} ${escaped(rule)}\n`).join(""));
     ask({
       title: "Load this version?",
-      about: `${added.length} added, ${removed.length} removed. It has ${count(rules, "rule")}, and applies at once to all clients.`,
+      about: [
+        `${added.length} added, ${removed.length} removed. It has ${count(rules, "rule")}, and applies at once to all clients.`,
+        groups.length > 0 && h("span.warning", ` No user is in these groups yet: ${escaped(groups.join(", "))}.`),
+      ],
       fields:
         added.length + removed.length > 0 && h("div.wide", scrolling("Changes", lines("bad", "-", removed), lines("good", "+", added))),
       verb: "Load",

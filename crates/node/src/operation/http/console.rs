@@ -15,9 +15,10 @@ macro_rules! files {
 
 const FILES: &[(&str, &str)] = files! {
     "api.js" "console.css" "dom.js" "icon.svg" "index.html" "live.js" "main.js" "message.js" "mqtt.js"
-    "parts.js" "views/access.js" "views/backlog.js" "views/client.js" "views/clients.js" "views/lagging.js"
-    "views/links.js" "views/members.js" "views/overview.js" "views/receivers.js" "views/retained.js"
-    "views/settings.js" "views/trace.js" "views/watch.js" "words.js"
+    "parts.js" "views/access.js" "views/audit.js" "views/backlog.js" "views/bans.js" "views/client.js"
+    "views/clients.js" "views/lagging.js" "views/links.js" "views/members.js" "views/overview.js"
+    "views/receivers.js" "views/retained.js" "views/settings.js" "views/tokens.js" "views/trace.js"
+    "views/user.js" "views/user_parts.js" "views/users.js" "views/watch.js" "words.js"
 };
 
 /// The answer, if the request is for the console.
