@@ -237,7 +237,9 @@ impl From<Ending> for EndReason {
             }
             Ending::Broken(_) => Self::ClientError,
             Ending::Closed(CloseReason::SessionTakenOver) => Self::TakenOver,
-            Ending::Closed(CloseReason::AdministrativeAction) => Self::Administrative,
+            Ending::Closed(CloseReason::AdministrativeAction | CloseReason::Withdrawn(_)) => {
+                Self::Administrative
+            }
             Ending::Closed(_) => Self::ClosedByState,
             Ending::Refused(ConnectRefusal::NotServing) => Self::ConnectNotServing,
             Ending::Refused(
@@ -254,7 +256,7 @@ impl From<Ending> for EndReason {
             Ending::Stopped(StopReason::SlowPeer) => Self::SlowPeer,
             Ending::Stopped(StopReason::HalfOpen) => Self::HalfOpen,
             Ending::Stopped(StopReason::SlowUpload) => Self::SlowUpload,
-            Ending::Stopped(StopReason::Administrative) => Self::Administrative,
+            Ending::Stopped(StopReason::Administrative | StopReason::Revoked) => Self::Administrative,
             Ending::Refused(ConnectRefusal::Memory) => Self::ConnectMemory,
         }
     }

@@ -19,7 +19,7 @@ use std::time::Instant;
 use futures::future::OptionFuture;
 use quartet_broker::ConnectionId;
 use quartet_replica::{Replica, Serving};
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 use crate::authentication::{self, Authentication};
@@ -27,7 +27,7 @@ use crate::clients::context::ClientContext;
 use crate::clients::mailboxes::{Mailboxes, OrphanedSession};
 use crate::clients::qos0::Qos0Router;
 use crate::clients::replica_sink::ReplicaSink;
-use crate::clients::{accept, connection_task};
+use crate::clients::{accept, connection_task, places, revoked};
 use crate::configuration::access_file::AccessFile;
 use crate::configuration::for_node::NodeConfig;
 use crate::edge::grpc::GrpcPort;
@@ -39,7 +39,7 @@ use crate::edge::tls::{self, Certificates};
 use crate::links::RunningLinks;
 use crate::links::supervisor::Supervisor;
 use crate::metrics::Metrics;
-use crate::operation::admin::Services;
+use crate::operation::admin::{Services, verified};
 pub use crate::operation::handle::Handle;
 use crate::operation::http::{self, Http};
 use crate::operation::life::{Life, Phase};
@@ -154,6 +154,7 @@ pub async fn run(
     let replica = tokio::task::block_in_place(|| Replica::start(replica_config, sink));
     let replica = replica.map_err(|error| Error::of_replica(error, &config.replica))?;
     qos0.start(&replica);
+    authentication.attach(&replica);
     let context = ClientContext::new(
         replica.clone(),
         mailboxes,
@@ -178,23 +179,31 @@ pub async fn run(
     let links = Supervisor::new(Arc::clone(&context), Arc::clone(&handle.links), &config);
     probes.attach(&context);
     let Services { routes, admin } = services(handle.clone());
-    asked.attach(handle.clone(), config.http.and_then(|http| http.api).zip(admin));
+    asked.attach(handle.clone(), config.http.map(|http| http.api).zip(admin.clone()));
     let grpc = grpc.start(&replica, routes, identity, Arc::clone(&context.metrics))?;
 
-    let connections = Arc::new(Semaphore::new(config.limits.maximum_connections.min(Semaphore::MAX_PERMITS)));
     let mut tasks = JoinSet::new();
     for (socket, entrance) in listeners {
-        tasks.spawn(accept::accept(socket, entrance, Arc::clone(&context), Arc::clone(&connections)));
+        tasks.spawn(accept::accept(socket, entrance, Arc::clone(&context)));
     }
     tasks.spawn(release_orphaned(Arc::clone(&context), orphaned));
     tasks.spawn(links.run());
+    if let Some(admin) = admin {
+        tasks.spawn(verified::tell(admin));
+    }
     tasks.spawn(Arc::clone(&handle.backlog).watch(replica.clone()));
     tasks.spawn(troubles::watch(handle));
     tasks.spawn(Arc::clone(&memory).watch());
+    tasks.spawn(places::follow(Arc::clone(&context)));
+    tasks.spawn(revoked::watch(Arc::clone(&context), Arc::clone(&certificates)));
     tasks.spawn(certificates.follow());
+    tasks.spawn(Arc::clone(&authentication).follow_keys());
     tasks.spawn(authentication.follow());
     tasks.spawn(Arc::clone(&context.disk).watch(replica.clone(), memory));
     tasks.spawn(report_serving(replica.clone()));
+    if config.listeners.iter().any(|listener| !listener.admits_someone()) {
+        tasks.spawn(report_no_users(Arc::clone(&context)));
+    }
     let access_file = config.access_file.clone().map(|path| AccessFile::new(path, replica.clone()).watch());
     let without_list = OptionFuture::from(access_file);
     tasks.spawn(probes.follow(replica.clone()));
@@ -261,6 +270,18 @@ async fn release_orphaned(context: Arc<ClientContext>, mut orphaned: mpsc::Recei
             let connection = ConnectionId { node: origin.node, boot: origin.boot, serial };
             connection_task::disconnect(&context, connection, session);
         }
+    }
+}
+
+/// A listener that refuses every client would look broken.
+async fn report_no_users(context: Arc<ClientContext>) {
+    let serves = context.replica.serving().wait_for(|serving| serving.is_yes()).await.is_ok();
+    let has_users = context.replica.read(|broker| !broker.registry().users().is_empty());
+    if serves && !has_users && !context.authentication.has_other_sources() {
+        tracing::warn!(
+            "a listener refuses every client, since there are no users yet; add one with `quartet user add NAME`, or write \
+             anonymous = \"allow\" under that [[listener]]"
+        );
     }
 }
 

@@ -1,9 +1,13 @@
 //! The handlers of the operations that the crate `admin` describes, a file for each subject, and their server for gRPC.
 
 mod access;
+pub(crate) mod actor;
 pub mod address;
+mod audit;
 mod backlog;
 mod backup;
+mod bans;
+mod clock;
 mod cluster;
 mod connections;
 mod grpc;
@@ -12,6 +16,7 @@ mod links;
 mod members;
 mod publish;
 mod refused;
+mod registry;
 mod reload;
 mod retained;
 mod scan;
@@ -20,13 +25,18 @@ mod session;
 mod sessions;
 mod settings;
 mod status;
+mod tokens;
 mod trace;
+pub mod user_fields;
+mod users;
+pub(crate) mod verified;
 
 pub use backlog::shown as queue_rule;
 pub(crate) use service::TABLE;
 pub use service::{Service, services};
 pub use session::session;
 pub(crate) use status::node_name;
+pub use users::MAXIMUM_SLOW;
 
 /// The admin service, in two forms.
 #[derive(Default)]

@@ -99,7 +99,12 @@ impl Sources {
         Self { probes, node: OnceLock::new(), api: OnceLock::new(), identity }
     }
 
-    /// Adds the running node, and the API if there is one.
+    /// The API, if there are tokens for it.
+    fn api(&self) -> Option<&Api> {
+        self.api.get().filter(|api| api.is_on())
+    }
+
+    /// Adds the running node and its API.
     pub(crate) fn attach(&self, node: Handle, api: Option<(ApiConfig, Arc<Service>)>) {
         if let Some((config, admin)) = api {
             self.api.get_or_init(|| Api::new(config, admin));
@@ -112,6 +117,8 @@ impl Sources {
 #[derive(Debug)]
 pub(crate) struct Http {
     listeners: Vec<TcpListener>,
+    /// Bound once the cluster has a token.
+    later: Option<SocketAddr>,
     address: SocketAddr,
 }
 
@@ -129,17 +136,9 @@ impl Http {
     pub(crate) fn bind(config: &HttpConfig) -> Result<Self, ListenError> {
         let address = config.address;
         let listener = tcp::bind(address).map_err(|source| ListenError { what: NAME, address, source })?;
-        let mut listeners = vec![listener];
-        if let Some(loopback) = config.on_loopback {
-            // Several nodes may share a machine, each with an address of its own.
-            match tcp::bind(loopback) {
-                Ok(listener) => listeners.push(listener),
-                Err(error) => tracing::warn!(
-                    "{NAME} {loopback}: {error}; this machine cannot use the API and the console there: give http.address another port"
-                ),
-            }
-        }
-        Ok(Self { listeners, address })
+        let mut later = config.on_loopback;
+        let now = later.take_if(|_| config.api.tokens.is_some()).and_then(bind_loopback);
+        Ok(Self { listeners: [listener].into_iter().chain(now).collect(), later, address })
     }
 
     /// Starts the thread that answers.
@@ -147,14 +146,14 @@ impl Http {
     /// # Errors
     /// [`ListenError`]: the system gives no thread.
     pub(crate) fn start(self, sources: Arc<Sources>) -> Result<Serving, ListenError> {
-        let Self { listeners, address } = self;
+        let Self { listeners, later, address } = self;
         let failed = |source| ListenError { what: NAME, address, source };
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(failed)?;
         let (close, closed) = oneshot::channel::<()>();
         let serve = move || {
             runtime.block_on(async {
                 tokio::select! {
-                    served = accept(listeners, sources) => if let Err(error) = served {
+                    served = accept(listeners, later, sources) => if let Err(error) = served {
                         tracing::error!("{NAME} {address}: {error}");
                     },
                     _ = closed => {}
@@ -167,7 +166,28 @@ impl Http {
     }
 }
 
-async fn accept(listeners: Vec<TcpListener>, sources: Arc<Sources>) -> std::io::Result<()> {
+fn bind_loopback(loopback: SocketAddr) -> Option<TcpListener> {
+    // Several nodes may share a machine, each with an address of its own.
+    let warn = |error: &_| {
+        tracing::warn!(
+            "{NAME} {loopback}: {error}; this machine cannot use the API and the console there: give http.address another port"
+        )
+    };
+    tcp::bind(loopback).inspect_err(warn).ok()
+}
+
+/// Waits until the API is on.
+async fn when_on(sources: &Sources) {
+    while sources.api().is_none() {
+        quartet_replica::tick(Duration::from_secs(1)).await;
+    }
+}
+
+async fn accept(
+    listeners: Vec<TcpListener>,
+    mut later: Option<SocketAddr>,
+    sources: Arc<Sources>,
+) -> std::io::Result<()> {
     let mut listeners =
         listeners.into_iter().map(tokio::net::TcpListener::from_std).collect::<Result<Vec<_>, _>>()?;
     let connections = Arc::new(Semaphore::new(open_files::sockets(MAXIMUM_CONNECTIONS)));
@@ -176,7 +196,16 @@ async fn accept(listeners: Vec<TcpListener>, sources: Arc<Sources>) -> std::io::
         let Ok(permit) = Arc::clone(&connections).acquire_owned().await else { return Ok(()) };
         // They take turns, so that a busy one does not keep the other waiting.
         listeners.rotate_left(1);
-        let (accepted, ..) = select_all(listeners.iter().map(|listener| Box::pin(listener.accept()))).await;
+        let next = tokio::select! {
+            (accepted, ..) = select_all(listeners.iter().map(|listener| Box::pin(listener.accept()))) => Some(accepted),
+            () = when_on(&sources), if later.is_some() => None,
+        };
+        let Some(accepted) = next else {
+            listeners.extend(
+                later.take().and_then(bind_loopback).map(tokio::net::TcpListener::from_std).transpose()?,
+            );
+            continue;
+        };
         match accepted {
             Ok((socket, peer)) => {
                 let sources = Arc::clone(&sources);
@@ -308,15 +337,18 @@ async fn answer(sources: &Sources, peer: HttpPeer, request: Request<Incoming>) -
             None => Answer::not_yet(),
         },
         "/openapi.json" => Answer::description(&OPENAPI),
-        path if path.starts_with("/api/") => match sources.api.get() {
+        path if path.starts_with("/api/") => match sources.api() {
             Some(api) => api.answer(peer, request).await,
             None if sources.node.get().is_none() => {
                 Answer::error(StatusCode::SERVICE_UNAVAILABLE, "the state is being read from the disk")
             }
-            None => Answer::error(StatusCode::NOT_FOUND, "there is no API here: http.api.tokens is not set"),
+            None => Answer::error(
+                StatusCode::NOT_FOUND,
+                "there is no API here: the cluster has no token (quartet token add), and http.api.tokens is not set",
+            ),
         },
         path => {
-            sources.api.get().and_then(|_| console::answer(&request)).unwrap_or_else(|| Answer::unknown(path))
+            sources.api().and_then(|_| console::answer(&request)).unwrap_or_else(|| Answer::unknown(path))
         }
     }
 }
@@ -334,7 +366,7 @@ mod tests {
         let listener = tcp::bind(SocketAddr::from(([127, 0, 0, 1], 0))).expect("a free port");
         let address = listener.local_addr().expect("bound");
         let sources = Sources::new(Arc::new(Probes::new(Arc::default())), None);
-        let serving = tokio::spawn(accept(vec![listener], Arc::new(sources)));
+        let serving = tokio::spawn(accept(vec![listener], None, Arc::new(sources)));
         let open = || std::net::TcpStream::connect(address).expect("it listens");
         let probe = || {
             let mut socket = open();

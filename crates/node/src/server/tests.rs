@@ -58,7 +58,11 @@ fn config(directory: &std::path::Path) -> NodeConfig {
         drain_wait: Duration::ZERO,
         connection: Arc::new(quartet_connection::Config::default()),
         limits: Limits {
-            maximum_connections: 100,
+            capacity: crate::edge::limits::capacity::WrittenCapacity {
+                connections: Some(100),
+                connects_per_second: Some(0),
+                connect_burst: None,
+            },
             maximum_half_open: 50,
             memory_mark: None,
             disk_reserve: 0,
@@ -66,7 +70,6 @@ fn config(directory: &std::path::Path) -> NodeConfig {
                 of_client: (100, 100),
                 takeovers: (100, 100),
                 of_address: (0, 1),
-                in_all: (0, 1),
                 connections_of_address: 0,
             },
             write_timeout: Duration::from_secs(30),
@@ -259,7 +262,7 @@ async fn one_client_id_connects_only_so_often() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn connections_are_bounded_and_the_next_waits() {
-    let node = Node::start(|config| config.limits.maximum_connections = 1).await;
+    let node = Node::start(|config| config.limits.capacity.connections = Some(1)).await;
     let (first, code) = Client::connect(&node, "a").await;
     assert_eq!(code, 0);
     let mut second = Client::open(&node).await;
@@ -391,7 +394,7 @@ async fn messages_count_though_the_client_closed_before_connack() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_connect_of_a_closed_socket_takes_no_session_over() {
-    let node = Node::start(|config| config.limits.maximum_connections = 2).await;
+    let node = Node::start(|config| config.limits.capacity.connections = Some(2)).await;
     let (mut living, _) = Client::connect(&node, "a").await;
     let (holder, _) = Client::connect(&node, "holder").await;
     // It waits in the system's backlog until CONNECT and FIN are both there.

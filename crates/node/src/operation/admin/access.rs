@@ -1,12 +1,14 @@
 //! Reads, tests and loads the access list.
 
+use std::collections::HashSet;
+
 use quartet_access::{Problem, Subject};
 use quartet_admin::Perform;
 use quartet_admin::access::{
     AccessChanges, AccessList, Action, Decision, GetAccessList, LoadAccessList, NewAccessList,
     ReplaceAccessList, TestAccess,
 };
-use quartet_broker::{AccessState, LogIndex};
+use quartet_broker::{AccessState, LogIndex, UserGroups};
 use quartet_replica::AccessLoad;
 use tonic::Status;
 
@@ -28,7 +30,8 @@ impl Perform<GetAccessList> for Service {
 impl Perform<TestAccess> for Service {
     async fn perform(&self, request: TestAccess) -> Result<Decision, Status> {
         let TestAccess { user, client_id, action, topic } = &request;
-        let (list, subject) = (in_force(self).list, Subject { user, client_id });
+        let groups = self.replica().read(|broker| broker.registry().users().groups_of(user).to_vec());
+        let (list, subject) = (in_force(self).list, Subject::new(user, client_id).in_groups(&groups));
         let decision = match action {
             Action::Publish => list.decide(subject, quartet_access::Action::Publish, &topic_name(topic)?),
             Action::Receive => list.decide(subject, quartet_access::Action::Receive, &topic_name(topic)?),
@@ -54,11 +57,24 @@ impl Perform<LoadAccessList> for Service {
         let (changes, list) = in_turn(compare).await?.map_err(|problems| {
             Status::invalid_argument(problems.iter().map(line).collect::<Vec<_>>().join("\n"))
         })?;
-        if !request.dry_run {
-            self.perform(ReplaceAccessList { text: list.text().to_owned(), replaces: loaded_at.0 }).await?;
-        }
+        let loaded = match request.dry_run {
+            true => loaded_at.0,
+            false => {
+                self.perform(ReplaceAccessList { text: list.text().to_owned(), replaces: loaded_at.0 })
+                    .await?
+                    .loaded
+            }
+        };
+        let in_use = self.replica().read(|broker| broker.registry().users().groups_in_use());
+        let in_use: HashSet<&str> = in_use.iter().flat_map(UserGroups::names).map(|name| &**name).collect();
+        let empty_groups = list
+            .undeclared_groups()
+            .iter()
+            .filter(|group| !in_use.contains(group.as_str()))
+            .cloned()
+            .collect();
         let (added, removed) = changes.keys().cloned().partition(|rule| changes[rule] > 0);
-        Ok(AccessChanges { added, removed, rules: list.len() as u64 })
+        Ok(AccessChanges { added, removed, rules: list.len() as u64, loaded, empty_groups })
     }
 }
 

@@ -25,14 +25,14 @@ impl Service {
 
     /// The address of this node, with its certificate.
     pub(super) fn address(&self) -> Result<Address, Status> {
-        self.reload.address().map_err(|fault| Status::internal(fault.to_string()))
+        self.reload.address().map(Address::for_node).map_err(|fault| Status::internal(fault.to_string()))
     }
 }
 
 /// The answer to a request that the node `name` has not carried out.
 pub(super) fn failed(name: &str, error: Error) -> Status {
     match error {
-        Error::Declined(why) | Error::Absent(why) => refused(why),
+        Error::Declined(why) | Error::Unfinished(why) | Error::Absent(why) => refused(why),
         error => Status::unavailable(format!("{name} {error}; try again")),
     }
 }

@@ -3,11 +3,12 @@
 use quartet_admin::sessions::{
     ConnectionSummary, Connections, ConnectionsHere, Kick, KickClient, KickHere, ListConnections, page_size,
 };
-use quartet_admin::{Perform, everywhere};
+use quartet_admin::{Audit, Perform, everywhere};
 use quartet_broker::Broker;
 use quartet_connection::StopReason;
 use tonic::Status;
 
+use super::actor::Actor;
 use super::status::node_name;
 use super::{Service, scan};
 use crate::clients::mailbox::ConnectionView;
@@ -53,7 +54,8 @@ fn matches(request: &ConnectionsHere, view: &ConnectionView<'_>) -> bool {
 
 impl Perform<KickClient> for Service {
     async fn perform(&self, request: KickClient) -> Result<Kick, Status> {
-        let here = self.perform(KickHere { client_id: request.client_id.clone() }).await?;
+        // It has its record already.
+        let here = Actor::run(None, self.perform(KickHere { client_id: request.client_id.clone() })).await?;
         let on = here.node().to_owned();
         let answer = everywhere::kick(&self.nodes()?, &request.client_id, here).await;
         answer.map_err(|error| Status::unavailable(format!("{on} {error}")))
@@ -68,6 +70,7 @@ impl Perform<KickHere> for Service {
         let closed = owner.is_some_and(|owner| context.origin() == Some(owner.origin()));
         if let Some(owner) = owner.filter(|_| closed) {
             tracing::info!(client_id, "an operator closes the connection of this client");
+            self.record(("client kick", client_id), false).await;
             context.mailboxes.stop(&[owner.serial], StopReason::Administrative);
         }
         let members = self.replica().status().members;

@@ -6,15 +6,17 @@ use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use quartet_admin::grpc::{self, SERVICE, Unchanged};
+use quartet_admin::grpc::{self, FROM_NODE, LOGIN_NAME, SERVICE, Unchanged};
 use quartet_admin::{Entry, Parts, Work};
 use tonic::body::Body;
 use tonic::codegen::http;
+use tonic::metadata::MetadataMap;
 use tonic::server::{Grpc, NamedService, ServerStreamingService};
 use tonic::{Request, Response, Status};
 
+use super::actor::Actor;
 use super::{Service, TABLE};
-use crate::edge::grpc::caller::Caller;
+use crate::edge::grpc::caller::{Caller, Connection};
 
 #[derive(Clone)]
 pub(super) struct Server(pub(super) Arc<Service>);
@@ -55,21 +57,39 @@ impl ServerStreamingService<Bytes> for Call {
             let Some(Entry { about, work: Work::Handler { grpc: perform, .. } }) = entry else {
                 return Err(Status::unimplemented("this node has no such call"));
             };
-            let (_, extensions, message) = request.into_parts();
+            let (metadata, extensions, message) = request.into_parts();
             grpc::check_header(message.clone(), &service.cluster_id())?;
             if about.logged {
                 let parameters =
                     grpc::parameters(message.clone()).map(|all| format!(" {all}")).unwrap_or_default();
                 tracing::info!(who = who(extensions.get()), "{}{parameters}", about.name);
             }
-            perform(&service, message).await.map(Response::new)
+            Actor::run(actor(extensions.get(), &metadata), perform(&service, message))
+                .await
+                .map(Response::new)
         })
     }
 }
 
+/// The operator of a call; `None` if a node passes it on.
+fn actor(connection: Option<&Connection>, metadata: &MetadataMap) -> Option<Actor> {
+    let Connection { caller, from } = connection?;
+    let login =
+        metadata.get_bin(LOGIN_NAME).and_then(|name| String::from_utf8(name.to_bytes().ok()?.into()).ok());
+    let login = login.as_deref().unwrap_or("a command");
+    Some(match caller {
+        Caller::Certified { operator: Some(name), .. } => Actor::new(name, "certificate", *from, None),
+        _ if metadata.contains_key(FROM_NODE) => return None,
+        Caller::Certified { nodes, .. } => {
+            Actor::new(&format!("{login}@{}", nodes.first()?), "node-certificate", *from, None)
+        }
+        Caller::Unauthenticated => Actor::new(login, "none", *from, None),
+    })
+}
+
 /// The caller, for the log.
-fn who(caller: Option<&Caller>) -> &str {
-    match caller {
+fn who(connection: Option<&Connection>) -> &str {
+    match connection.map(|connection| &connection.caller) {
         Some(Caller::Certified { nodes, operator }) => {
             operator.as_deref().or(nodes.first().map(String::as_str)).unwrap_or_default()
         }

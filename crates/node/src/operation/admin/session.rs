@@ -173,6 +173,7 @@ mod tests {
             }),
             address: None,
             maximum_packet_size: None,
+            login: Default::default(),
         });
         let filter = TopicFilter::try_from("a/#").expect("a filter");
         let subscribe = ConnectionCommand::Subscribe(Subscribe {

@@ -12,6 +12,7 @@ use quartet_broker::{
 };
 use quartet_packet::Topic;
 use quartet_replica::MemberStatus;
+use quartet_replica::Replica;
 use tonic::Status;
 
 use super::scan;
@@ -116,11 +117,12 @@ impl Perform<ListSubscriptions> for Service {
             move |broker: &Broker, from: &str, most| broker.subscription_page(asked.as_ref(), from, most);
         let page = scan::fill(self.replica(), from, page_size(limit), look).await?;
         let members = self.replica().status().members;
+        let replica = self.replica().clone();
         let of_client = move |one: &SubscriptionSummary| SubscriptionOfClient {
             client_id: one.client_id.as_str().to_owned(),
             node: one.connection.map(|owner| node_name(&members, owner.node.0)),
             subscription: subscription(&one.filter, &one.subscription, one.group.as_ref()),
-            access: topic.as_ref().map(|topic| may_receive(&list, one, topic)),
+            access: topic.as_ref().map(|topic| may_receive((&list, &replica), one, topic)),
         };
         // Finding the line of a rule takes long in a long list.
         let subscriptions = scan::in_turn(move || page.items.iter().map(of_client).collect()).await?;
@@ -128,11 +130,16 @@ impl Perform<ListSubscriptions> for Service {
     }
 }
 
-fn may_receive(list: &AccessList, one: &SubscriptionSummary, topic: &Topic) -> Decision {
+fn may_receive(
+    (list, replica): (&AccessList, &Replica),
+    one: &SubscriptionSummary,
+    topic: &Topic,
+) -> Decision {
     let Some(principal) = &one.principal else {
         return Decision { allowed: true, reason: "since it is a link".to_owned() };
     };
-    let subject = Subject { user: principal.0.as_str(), client_id: one.client_id.as_str() };
+    let groups = replica.read(|broker| broker.registry().users().groups_of(principal.0.as_str()).to_vec());
+    let subject = Subject::new(principal.0.as_str(), one.client_id.as_str()).in_groups(&groups);
     // A member of a group needs the right to its whole filter.
     let as_member = one.filter.is_shared().then(|| list.decide_filter(subject, &one.filter));
     let decision = as_member

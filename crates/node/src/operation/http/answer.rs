@@ -128,7 +128,7 @@ impl Answer {
     pub(super) fn unauthorized() -> Self {
         Self::error(
             StatusCode::UNAUTHORIZED,
-            "send `Authorization: Bearer TOKEN` with a token of http.api.tokens",
+            "send `Authorization: Bearer TOKEN` with a token of quartet token add, or of http.api.tokens",
         )
         .with(WWW_AUTHENTICATE, "Bearer")
     }
@@ -151,7 +151,7 @@ impl Answer {
 
     /// There is no such path.
     pub(super) fn unknown(path: &str) -> Self {
-        let known = "there are /livez, /startupz, /readyz (each with ?verbose) and /metrics; with http.api.tokens also /console/";
+        let known = "there are /livez, /startupz, /readyz (each with ?verbose) and /metrics; with a token (quartet token add) also /console/";
         Self::text(StatusCode::NOT_FOUND, format!("there is no {}; {known}\n", path.escape_debug()))
     }
 

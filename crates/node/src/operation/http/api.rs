@@ -22,12 +22,14 @@ use hyper::header::ALLOW;
 use hyper::{Method, Request, StatusCode};
 use quartet_admin::exchanges::Exchange;
 use quartet_admin::routing::{Miss, Parameters};
-use quartet_admin::{Entry, Who, Work};
+use quartet_admin::{About, Entry, Who, Work};
+use quartet_broker::TokenRole;
 use tonic::{Code, Status};
 
 use super::answer::Answer;
 use crate::configuration::for_node::ApiConfig;
 use crate::configuration::tokens::{Operator, SETTING};
+use crate::operation::admin::actor::Actor;
 use crate::operation::admin::{Service, TABLE};
 use sign_in::{Credential, SignIns};
 use streams::Streams;
@@ -63,8 +65,13 @@ struct Requester {
 impl Api {
     /// It must be called on the runtime of the clients.
     pub(super) fn new(config: ApiConfig, admin: Arc<Service>) -> Self {
-        let sign_ins = Arc::new(SignIns::new(config.tokens.clone()));
+        let sign_ins = Arc::new(SignIns::new(config.tokens.clone(), Arc::clone(&admin)));
         Self { streams: Streams::new(Arc::clone(&admin), Arc::clone(&sign_ins)), sign_ins, config, admin }
+    }
+
+    /// Whether there is an API: there are tokens for it.
+    pub(super) fn is_on(&self) -> bool {
+        self.sign_ins.has_tokens()
     }
 
     /// Answers a request that came from `peer`.
@@ -77,8 +84,8 @@ impl Api {
         let overriding = overriding(&request);
         let method = overriding.clone().unwrap_or_else(|| request.method().clone());
         let (Entry { about, work }, mut parameters) = TABLE.route(&method, request.uri()).map_err(missed)?;
-        if about.who == Who::Writer && requester.operator.reads_only {
-            return Err(Answer::error(StatusCode::FORBIDDEN, "this token only reads; see http.api.tokens"));
+        if let Some(why) = lacks(requester.operator.role, about) {
+            return Err(Answer::error(StatusCode::FORBIDDEN, why));
         }
         let mut target = request.uri().to_string();
         if overriding.is_some() {
@@ -89,7 +96,13 @@ impl Api {
         if about.logged {
             tracing::info!(who = requester.operator.name, "{method} {}", target.escape_debug());
         }
-        self.perform(work, parameters, requester, request).await.map_err(failed)
+        let actor = Actor::new(
+            &requester.operator.name,
+            "token",
+            peer.address,
+            own_page::text(request.headers(), "x-forwarded-for"),
+        );
+        Actor::run(Some(actor), self.perform(work, parameters, requester, request)).await.map_err(failed)
     }
 
     /// The operator of the first credential that is known. Others may be a proxy's, or those of another cluster.
@@ -130,7 +143,7 @@ impl Api {
                     parameters.body = body::text(&mut http).await?;
                 }
                 let (status, mut answer) = perform(&self.admin, parameters).await?;
-                if requester.operator.reads_only {
+                if requester.operator.role == TokenRole::Read {
                     link_keys::hide(&mut answer);
                 }
                 Ok(Answer::json(status, &answer))
@@ -145,9 +158,22 @@ impl Api {
                 publish::answer(&self.admin, &requester.operator.name, http).await
             }
             Work::Exchange(Exchange::Operator) => Ok(sign_in::describe(&requester.operator)),
-            Work::Exchange(Exchange::SignIn) => Ok(sign_in::begin(&requester, http.headers())),
-            Work::Exchange(Exchange::SignOut) => Ok(self.sign_ins.end(requester)),
+            Work::Exchange(Exchange::SignIn) => Ok(self.sign_ins.begin(&requester, http.headers())),
+            Work::Exchange(Exchange::SignOut) => Ok(self.sign_ins.end(requester).await),
         }
+    }
+}
+
+/// Why this role may not use an operation.
+fn lacks(role: TokenRole, about: &About) -> Option<&'static str> {
+    match role {
+        TokenRole::Read if about.who == Who::Writer => {
+            Some("this token only reads; see http.api.tokens, or quartet token list")
+        }
+        TokenRole::Users if !about.is_for_users => {
+            Some("this token only manages users; see quartet token list")
+        }
+        TokenRole::Read | TokenRole::Users | TokenRole::Write => None,
     }
 }
 
@@ -209,7 +235,7 @@ mod tests {
     fn other_machines_need_permission_and_tls() {
         let admits = |address: &str, [from_anywhere, has_tls, tls, cookie]: [bool; 4]| {
             let peer = HttpPeer { address: address.parse().expect("an address"), tls };
-            refusal(&ApiConfig { tokens: "tokens".into(), from_anywhere, has_tls }, peer, cookie).is_none()
+            refusal(&ApiConfig { tokens: None, from_anywhere, has_tls }, peer, cookie).is_none()
         };
         assert!(admits("[::1]:1", [false, true, false, true]));
         assert!(!admits("192.0.2.1:1", [false, true, true, false]));

@@ -55,6 +55,15 @@ pub(super) fn of(handle: &Handle, status: &Status) -> Vec<Trouble> {
         let remedy = "the version before stays in force until the file is corrected";
         troubles.push(Trouble::new(TroubleKind::LoginFileRefused, fault.setting, fault.to_string(), remedy));
     }
+    if let Some(cause) = handle.context.authentication.key_server_failure() {
+        let remedy = "see to that server, and to authentication.jwt.authority";
+        troubles.push(Trouble::new(
+            TroubleKind::LoginServerDown,
+            "authentication.jwt.jwks_url",
+            cause,
+            remedy,
+        ));
+    }
     for link in handle.links.reports(&handle.replica) {
         if !link.view.link.paused
             && link.progress.is_some_and(|progress| progress.state == RunnerState::Failing)
@@ -113,7 +122,7 @@ fn no_room(handle: &Handle) -> Option<Trouble> {
             )
         }
         NoRoom::Connections => {
-            let most = words::count(handle.context.limits.maximum_connections as u64, "connection");
+            let most = words::count(handle.context.places.all() as u64, "connection");
             let cause = format!("it is at its limit of {most}, so new clients wait");
             Trouble::new(
                 TroubleKind::ConnectionLimit,

@@ -146,7 +146,7 @@ fn kept_out(handle: &Handle) -> impl Iterator<Item = (Words, u64)> {
         Obstacle::LoginServerDown => (
             LoginServerDown,
             "",
-            "logins that the server of authentication.http.url did not decide",
+            "logins that the server of authentication.http.url or authentication.jwt.jwks_url did not decide",
             "the node's log says why",
         ),
     };

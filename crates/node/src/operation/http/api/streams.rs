@@ -105,7 +105,7 @@ impl Streams {
         let sign_ins = Arc::clone(&self.sign_ins);
         Ok(async move {
             while let Ok(Some(now)) = sign_ins.operator(&requester.credential).await
-                && now.reads_only == requester.operator.reads_only
+                && now.role == requester.operator.role
             {
                 sleep(CHECK_INTERVAL).await;
             }

@@ -1,0 +1,92 @@
+//! Adds to the audit trail, and lists it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use quartet_admin::audit::{AuditRecord, AuditRecords, ListAudit};
+use quartet_admin::sessions::page_size;
+use quartet_admin::{Audit, Audited, Perform};
+use quartet_broker::{Deed, REGISTRY_SINCE, RegistryChange};
+use quartet_replica::Role;
+use tokio::time::timeout;
+use tonic::Status;
+
+use super::clock::rfc3339;
+use super::scan::in_turn;
+use super::service::Service;
+
+/// How long a change waits for its record: enough for an election. A cluster without a majority must still be open to repairs.
+const LONGEST: Duration = Duration::from_secs(3);
+
+impl Audit for Service {
+    fn record(&self, (action, subject): Audited, needs_leader: bool) -> BoxFuture<'_, Option<u64>> {
+        Box::pin(async move {
+            let replica = self.replica();
+            let counts = replica.behaviour() >= REGISTRY_SINCE
+                && (!needs_leader || replica.status().role == Role::Leader);
+            let deed = self.deed(action, &subject).filter(|_| counts)?;
+            let number = self.try_commit(Some(deed.clone()), RegistryChange::Record).await;
+            if number.is_none() {
+                let Deed { who, from, .. } = *deed;
+                tracing::warn!(
+                    who,
+                    from,
+                    "`{action}` may be missing in the audit trail, since the log takes nothing now"
+                );
+            }
+            number
+        })
+    }
+
+    fn record_failure(&self, number: u64) -> BoxFuture<'_, ()> {
+        Box::pin(async move { _ = self.try_commit(None, RegistryChange::Failed(number)).await })
+    }
+}
+
+impl Service {
+    async fn try_commit(&self, deed: Option<Box<Deed>>, change: RegistryChange) -> Option<u64> {
+        let has_leader = *self.replica().serving().borrow() != quartet_replica::Serving::NoLeader;
+        let answer =
+            timeout(if has_leader { LONGEST } else { Duration::ZERO }, self.commit(deed, change)).await;
+        answer.ok()?.ok()?.outcome.ok().map(|changed| changed.record)
+    }
+}
+
+impl Perform<ListAudit> for Service {
+    async fn perform(&self, ListAudit { search, from, limit }: ListAudit) -> Result<AuditRecords, Status> {
+        let before = match from.as_str() {
+            "" => u64::MAX,
+            from => {
+                from.parse().map_err(|_| Status::invalid_argument("from is `next` of the page before"))?
+            }
+        };
+        let all: Vec<Arc<_>> =
+            self.replica().read(|broker| broker.registry().audit().before(before).cloned().collect());
+        in_turn(move || {
+            let search = search.to_lowercase();
+            let has =
+                |deed: &Deed| deed.fields().iter().any(|(_, text)| text.to_lowercase().contains(&search));
+            let mut found = all.iter().filter(|record| has(&record.deed));
+            let records: Vec<_> = found.by_ref().take(page_size(limit)).map(|record| shown(record)).collect();
+            let next = found.next().and(records.last()).map(|last| last.number.to_string());
+            AuditRecords { records, next }
+        })
+        .await
+    }
+}
+
+fn shown(record: &quartet_broker::AuditRecord) -> AuditRecord {
+    let [who, proof, from, node, action, subject] = record.deed.fields().map(|(_, text)| text.to_owned());
+    AuditRecord {
+        number: record.number,
+        time: rfc3339(record.time),
+        who,
+        proof,
+        from,
+        node,
+        action,
+        subject,
+        failed: record.has_failed,
+    }
+}

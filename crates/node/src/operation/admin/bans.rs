@@ -1,0 +1,116 @@
+//! Adds, lists and lifts bans.
+
+use quartet_admin::Perform;
+use quartet_admin::bans::{AddBan, Ban, BanKind, Bans, ListBans, NewBan, RemoveBan};
+use quartet_admin::sessions::page_size;
+use quartet_broker::{BanTarget, MAXIMUM_BANS, RegistryChange};
+use tonic::Status;
+
+use super::actor::Actor;
+use super::clock::{Clock, rfc3339};
+use super::registry::Reach;
+use super::service::{Service, refused};
+use super::user_fields::check_note;
+
+/// Longest client id or user name of a ban, in bytes.
+const LONGEST_VALUE: usize = 1024;
+
+impl Perform<ListBans> for Service {
+    async fn perform(&self, ListBans { from, limit }: ListBans) -> Result<Bans, Status> {
+        let after = from.split_once(':').map(|(kind, value)| {
+            let kind = serde_json::from_value(kind.into())
+                .map_err(|_| Status::invalid_argument("from is `next` of the page before"))?;
+            target(kind, value)
+        });
+        let (after, most, clock) = (after.transpose()?, page_size(limit), self.clock());
+        let found: Vec<_> = self
+            .replica()
+            .read(|broker| broker.registry().bans().after(after.as_ref()).take(most + 1).cloned().collect());
+        let next = found
+            .get(most)
+            .map(|_| found[most - 1].target.parts())
+            .map(|(kind, value)| format!("{kind}:{value}"));
+        Ok(Bans { bans: found.iter().take(most).map(|ban| shown(ban, clock)).collect(), next })
+    }
+}
+
+impl Perform<AddBan> for Service {
+    async fn perform(&self, request: AddBan) -> Result<Ban, Status> {
+        let (NewBan { kind, value, reason, until }, clock) = (request.body, self.clock());
+        check_note("the reason", &reason).map_err(Status::invalid_argument)?;
+        let ban = quartet_broker::Ban {
+            target: target(kind, &value)?,
+            reason: reason.into(),
+            by: Actor::now().map(|actor| actor.who).unwrap_or_default().into(),
+            since: clock.wall,
+            until: clock.read_future_end(until.as_deref()).map_err(Status::invalid_argument)?,
+        };
+        let answer = shown(&ban, clock);
+        let until = answer.until.iter().map(|until| format!(" until {until}"));
+        let reason = (!answer.reason.is_empty()).then(|| format!(": {}", answer.reason));
+        let subject: String = [in_words(&ban.target)].into_iter().chain(until).chain(reason).collect();
+        let full =
+            |_| refused(format!("there are {MAXIMUM_BANS} bans; lift some, or ban a range of addresses"));
+        self.change_registry(
+            ("ban add", &subject),
+            (RegistryChange::Ban(Box::new(ban)), Reach::Withdraws),
+            full,
+        )
+        .await?;
+        Ok(answer)
+    }
+}
+
+impl Perform<RemoveBan> for Service {
+    async fn perform(&self, RemoveBan { kind, value }: RemoveBan) -> Result<Ban, Status> {
+        let target = target(kind, &value)?;
+        let subject = in_words(&target);
+        let missing = || Status::not_found(format!("there is no ban of {subject:?}; see quartet ban list"));
+        let ban = self
+            .replica()
+            .read(|broker| broker.registry().bans().get(&target).cloned())
+            .ok_or_else(missing)?;
+        self.change_registry(
+            ("ban remove", &subject),
+            (RegistryChange::Unban(target), Reach::Grants),
+            |_| missing(),
+        )
+        .await?;
+        Ok(shown(&ban, self.clock()))
+    }
+}
+
+fn target(kind: BanKind, value: &str) -> Result<BanTarget, Status> {
+    match kind {
+        _ if value.is_empty() || value.len() > LONGEST_VALUE => Err(Status::invalid_argument(format!(
+            "a ban needs a client id, a user or an address of 1 to {LONGEST_VALUE} bytes"
+        ))),
+        BanKind::ClientId => Ok(BanTarget::ClientId(value.into())),
+        BanKind::User => Ok(BanTarget::User(value.into())),
+        BanKind::Address => value.parse().map(BanTarget::Address).map_err(|wrong: String| {
+            let wrong =
+                if wrong.is_empty() { "write one as 10.1.2.3, or a range as 10.1.0.0/16" } else { &wrong };
+            Status::invalid_argument(format!("{value:?} is no address: {wrong}"))
+        }),
+    }
+}
+
+fn in_words(target: &BanTarget) -> String {
+    let (kind, value) = target.parts();
+    format!("{kind} {value}")
+}
+
+fn shown(ban: &quartet_broker::Ban, clock: Clock) -> Ban {
+    Ban {
+        kind: match ban.target {
+            BanTarget::ClientId(_) => BanKind::ClientId,
+            BanTarget::User(_) => BanKind::User,
+            BanTarget::Address(_) => BanKind::Address,
+        },
+        value: ban.target.parts().1,
+        reason: ban.reason.to_string(),
+        by: ban.by.to_string(),
+        since: rfc3339(ban.since),
+        until: clock.end(ban.until),
+    }
+}

@@ -1,0 +1,95 @@
+//! The ends of users, secrets, bans and tokens: as operators write them, and in replicated time.
+
+use std::time::SystemTime;
+
+use jiff::civil::{Date, DateTime};
+use jiff::tz::Offset;
+use quartet_broker::Timestamp;
+
+/// A smaller difference between the two clocks is only the age of the last entry, in milliseconds.
+const SAME: u64 = 30_000;
+
+/// The wall clock of this node, and how far replicated time is behind it. That happens after a downtime of more than a day.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Clock {
+    pub(super) wall: Timestamp,
+    behind: i64,
+}
+
+impl Clock {
+    /// For a cluster whose time is `replicated`; `None` without a cluster.
+    pub(super) fn now(replicated: Option<Timestamp>) -> Self {
+        let wall = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis();
+        Self::at(Timestamp(u64::try_from(wall).unwrap_or(u64::MAX)), replicated)
+    }
+
+    fn at(wall: Timestamp, replicated: Option<Timestamp>) -> Self {
+        let behind = replicated.and_then(|time| wall.0.checked_signed_diff(time.0));
+        Self { wall, behind: behind.filter(|behind| behind.unsigned_abs() > SAME).unwrap_or(0) }
+    }
+
+    /// Reads a date, a time, a span from now, or `never`. A date is the start of that day, and times without an offset are UTC.
+    pub(super) fn read_end(self, text: &str) -> Result<Option<Timestamp>, String> {
+        if text == "never" {
+            return Ok(None);
+        }
+        let civil = || text.parse::<DateTime>().ok().or_else(|| Some(text.parse::<Date>().ok()?.into()));
+        let time = text.parse::<jiff::Timestamp>().ok().or_else(|| Offset::UTC.to_timestamp(civil()?).ok());
+        let in_span =
+            || self.wall.0.checked_add(quartet_units::parse_span(text).ok()?.0.as_millis().try_into().ok()?);
+        let wall = time
+            .filter(|_| text.contains('-'))
+            .map(|time| time.as_millisecond().max(0).unsigned_abs())
+            .or_else(in_span);
+        let wall = wall.ok_or_else(|| {
+            format!("{text:?} is no end; write a date as 2027-03-31, a time as 2027-03-31T18:00:00Z, a span as 30d, or never")
+        })?;
+        Ok(Some(Timestamp(wall.saturating_add_signed(-self.behind))))
+    }
+
+    /// The same for something new, which must not be over.
+    pub(super) fn read_future_end(self, text: Option<&str>) -> Result<Option<Timestamp>, String> {
+        match self.read_end(text.unwrap_or("never"))? {
+            Some(end) if end.0.saturating_add_signed(self.behind) <= self.wall.0 => {
+                Err(format!("{} is over; write a later end", text.unwrap_or_default()))
+            }
+            end => Ok(end),
+        }
+    }
+
+    pub(super) fn end(self, end: Option<Timestamp>) -> Option<String> {
+        end.map(|at| rfc3339(Timestamp(at.0.saturating_add_signed(self.behind))))
+    }
+}
+
+/// A time of the wall clock, in whole seconds.
+pub(super) fn rfc3339(time: Timestamp) -> String {
+    let time =
+        i64::try_from(time.0 / 1000).ok().and_then(|seconds| jiff::Timestamp::from_second(seconds).ok());
+    time.unwrap_or(jiff::Timestamp::MAX).to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_end_comes_at_its_date_also_where_replicated_time_is_behind() {
+        let (wall, day) = (Timestamp(1_800_000_000_000), 86_400_000);
+        for behind in [0, 5 * day] {
+            let clock = Clock::at(wall, Some(Timestamp(wall.0 - behind - if behind == 0 { 900 } else { 0 })));
+            assert_eq!(clock.read_end("1d"), Ok(Some(Timestamp(wall.0 - behind + day))));
+            for text in ["2027-03-31", "2027-03-31 00:00", "2027-03-31T02:00:00+02:00"] {
+                assert_eq!(
+                    clock.end(clock.read_end(text).expect(text)).as_deref(),
+                    Some("2027-03-31T00:00:00Z")
+                );
+            }
+            assert_eq!(clock.read_end("never"), Ok(None));
+            assert!(clock.read_future_end(Some("2020-01-01")).is_err());
+            for wrong in ["", "tomorrow", "31.03.2027", "2027-02-30", "30"] {
+                assert!(clock.read_end(wrong).is_err(), "{wrong}");
+            }
+        }
+    }
+}
