@@ -8,6 +8,7 @@
 //! `QUARTET_SEED` runs one seed alone.
 
 mod device;
+mod dynamic_security;
 mod judge;
 mod limits;
 mod rights;

@@ -84,10 +84,7 @@ fn a_file_that_no_node_would_take_fails_the_check() -> Result<()> {
         );
         stage.write("passwd", "ann:$7$101$cut off\n")?;
         let faulty = stage.import("mosquitto.conf", 0).await?.expect_code(1)?;
-        ensure!(
-            faulty.stderr.contains("passwords\", line 1") && !faulty.stdout.contains("Next"),
-            "{faulty:?}"
-        );
+        ensure!(faulty.stderr.contains("user \"ann\": ") && !faulty.stdout.contains("Next"), "{faulty:?}");
         Ok(())
     })
 }

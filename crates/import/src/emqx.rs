@@ -1,7 +1,7 @@
 //! Reads the backup that `emqx ctl data export` writes in EMQX 5.1 and later.
 //!
 //! ```text
-//!   archive ─┬─ cluster.hocon ── hocon ─┬─ users ───────────────────────────► password file
+//!   archive ─┬─ cluster.hocon ── hocon ─┬─ users ───────────────────────────► users of the cluster
 //!            │                          ├─ sources ── rule ── first_match ──► access list
 //!            └─ mnesia/TABLE ── table ──┼─ retained ────────────────────────► messages
 //!                                       └─ remainder ───────────────────────► notes only
@@ -11,10 +11,8 @@
 
 mod acl_file;
 mod archive;
-mod first_match;
 mod hash;
 mod hocon;
-mod pattern;
 mod queues;
 mod remainder;
 mod retained;
@@ -31,14 +29,14 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use quartet_broker::Message;
 
-use crate::installation::{Listener, PASSWORDS};
+use crate::installation::{Listener, user};
 use crate::note::Notes;
 use crate::{Installation, Note, Outcome};
 
 /// What a backup becomes.
 #[derive(Debug)]
 pub struct Export {
-    /// The text of a password file, if there are users. Lines with `SCRAM-SHA-256$` are for `[authentication.scram]`.
+    /// The users as lines of a password file, if there are any.
     pub password_file: Option<String>,
     /// An access list in Quartet's format; `None` if the backup says that everything was allowed.
     pub access_list: Option<String>,
@@ -58,13 +56,14 @@ impl From<Export> for Installation {
         let mut keys = Vec::new();
         match export.password_file {
             Some(text) => {
-                if text.contains(":SCRAM-SHA-256$") {
-                    installation.set("authentication.scram", "path", PASSWORDS);
-                }
-                installation.set_passwords(text.into_bytes());
+                installation.set_users(
+                    text.lines()
+                        .filter_map(|line| line.split_once(':'))
+                        .map(|(name, hash)| user(name, Some(hash))),
+                );
             }
             None if export.anonymous => {}
-            None => drop(installation.set_no_passwords()),
+            None => installation.set_users([]),
         }
         keys.extend(export.anonymous.then(|| ("anonymous", "allow".into())));
         if let Some(text) = export.access_list {

@@ -5,13 +5,13 @@ use std::fmt::Write;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
-use quartet_broker::ImportedState;
+use quartet_broker::{ImportedState, SecretEdit, SecretHash, UserEdit};
 use toml::Value;
 
 use crate::Note;
 
 /// Names of files beside the configuration.
-pub(crate) const PASSWORDS: &str = "passwords";
+const PASSWORDS: &str = "passwords";
 pub(crate) const ACCESS_LIST: &str = "access-list";
 pub(crate) const LINK_SECRETS: &str = "link-secrets";
 
@@ -109,14 +109,13 @@ impl Installation {
         shown
     }
 
-    pub(crate) fn set_passwords(&mut self, file: Vec<u8>) -> String {
-        self.files.insert(PASSWORDS.to_owned(), file);
-        self.set("authentication.password_file", "path", PASSWORDS)
-    }
-
-    /// A node does not start if nothing says which users there are, or with an empty file.
-    pub(crate) fn set_no_passwords(&mut self) -> String {
-        self.set_passwords(b"# Nobody yet: `quartet passwd FILE NAME` adds a user.\n".to_vec())
+    /// Makes them the users of the cluster. A password file without users stays for those who add theirs to one. It also has names
+    /// checked where there is no user at all.
+    pub(crate) fn set_users(&mut self, users: impl IntoIterator<Item = UserEdit>) {
+        self.state.users = users.into_iter().collect();
+        let text = "# Imported users are in the cluster: see `quartet user list`. `quartet passwd FILE NAME` adds others here.\n";
+        self.files.insert(PASSWORDS.to_owned(), text.into());
+        self.set("authentication.password_file", "path", PASSWORDS);
     }
 
     pub(crate) fn set_access_list(&mut self, file: Vec<u8>) -> String {
@@ -124,9 +123,10 @@ impl Installation {
         self.set("access", "file", ACCESS_LIST)
     }
 
-    /// The names of the password file and the access list, as far as there are any.
-    pub fn files_of_users(&self) -> impl Iterator<Item = &'static str> {
-        [PASSWORDS, ACCESS_LIST].into_iter().filter(|name| self.files.contains_key(*name))
+    /// Whether users or rights were carried over.
+    #[must_use]
+    pub fn has_users_or_rights(&self) -> bool {
+        !self.state.users.is_empty() || self.files.contains_key(ACCESS_LIST)
     }
 
     /// Where the old broker listens.
@@ -176,6 +176,15 @@ impl Installation {
             section(&mut text, &format!("{comment}[{name}]"), keys);
         }
         text
+    }
+}
+
+/// A user, with its hash as in a password file.
+pub(crate) fn user(name: &str, hash: Option<&str>) -> UserEdit {
+    UserEdit {
+        name: name.into(),
+        secret: hash.map(|hash| SecretEdit::Replace(SecretHash::Text(hash.into()))),
+        ..UserEdit::default()
     }
 }
 

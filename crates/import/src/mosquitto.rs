@@ -3,7 +3,7 @@
 //! ```text
 //!   mosquitto.conf ─ lines ─ options ─┬─ general ─────────────────► limits and settings
 //!   and include_dir          plugins  ├─ listeners ┬ addresses, tls, limits ─► listeners, certificates
-//!                                     │            └ rules ── security ──────► passwords, access list
+//!                                     │            └ rules ── security ──────► users, access list
 //!                                     └─ bridges ──────┐
 //!   mosquitto.db ─── database ─────────── state ◄──────┘ ─────────► sessions, retained messages, links
 //! ```
@@ -17,7 +17,9 @@ mod bridges;
 mod certificates;
 mod database;
 mod defaults;
+mod dynamic_security;
 mod general;
+mod go_auth;
 mod limits;
 mod lines;
 mod listeners;

@@ -7,7 +7,8 @@ mod tests {
     use std::net::IpAddr;
     use std::path::{Path, PathBuf};
 
-    use quartet_broker::{LinkChange, Settings, Timestamp, invariants};
+    use quartet_access::{AccessList, Action, Subject};
+    use quartet_broker::{LinkChange, SecretEdit, SecretHash, Settings, Timestamp, invariants};
     use quartet_import::mosquitto::Placement;
     use quartet_import::{CertificateHolder, Installation, Machine, Node, Outcome, mosquitto};
 
@@ -162,6 +163,15 @@ mod tests {
         installation.files.get(name).map(|bytes| String::from_utf8_lossy(bytes).into_owned())
     }
 
+    /// The users, as lines of a password file.
+    fn users_of(installation: &Installation) -> Vec<String> {
+        let line = |user: &quartet_broker::UserEdit| match &user.secret {
+            Some(SecretEdit::Replace(SecretHash::Text(hash))) => format!("{}:{hash}", user.name),
+            _ => user.name.to_string(),
+        };
+        installation.state.users.iter().map(line).collect()
+    }
+
     /// The note whose original has these words.
     fn note<'a>(installation: &'a Installation, words: &str) -> (Outcome, &'a str) {
         let note = installation.notes.iter().find(|note| note.original.contains(words)).expect(words);
@@ -203,8 +213,8 @@ mod tests {
             ),
         ] {
             let installation = read(&conf);
-            let files = ["passwords", "access-list"].map(|name| file(&installation, name).expect(name));
-            assert_eq!(files, ["ann:$7$hash\n", "topic a\n"], "{conf}");
+            assert_eq!(users_of(&installation), ["ann:$7$hash"], "{conf}");
+            assert_eq!(installation.files["access-list"], b"topic a\n");
             assert_eq!(note(&installation, "_file passwd").0, Outcome::Same);
             let settings = &table(&installation, &[])["settings"];
             assert_eq!(
@@ -216,7 +226,10 @@ mod tests {
             ["plugin x.so", "plugin mosquitto_password_file.so", "plugin_use lost", "clientid_prefixes a"]
         {
             let installation = read(&format!("password_file passwd; acl_file acl; listener 1 ::1; {guard}"));
-            assert!(!file(&installation, "passwords").expect(guard).contains("ann"), "{guard}");
+            assert!(
+                users_of(&installation).is_empty() && file(&installation, "passwords").is_some(),
+                "{guard}"
+            );
             assert_eq!(installation.files["access-list"], b"default deny\n");
             assert_eq!([guard, "acl_file"].map(|words| note(&installation, words).0), [Outcome::Missing; 2]);
         }
@@ -244,17 +257,54 @@ mod tests {
             b"# K\xfcche\nsesame\nann:$6$old\nbob:sesame\neve:$2b$unknown\n ann : $7$new:remark\n";
         let installation =
             read_with("password_file C:\\Program Files\\m\\odd", &[("/etc/m/odd", odd)]).expect("read");
-        let copy = file(&installation, "passwords").expect("a file");
-        assert_eq!(copy.lines().filter(|line| !line.starts_with('#')).collect::<Vec<_>>(), ["ann:$7$new"]);
+        assert_eq!(users_of(&installation), ["ann:$7$new"]);
         assert_eq!(["bob:", "eve:"].map(|user| note(&installation, user).0), [Outcome::Missing; 2]);
-        assert!(!format!("{copy} {:?}", installation.notes).contains("sesame"));
+        assert!(!format!("{:?}", installation.notes).contains("sesame"));
         let many: String = (0..100).chain([7]).map(|user| format!("u{user}:$7$hash\n")).collect();
         let installation =
             read_with("password_file many", &[("/etc/m/many", many.as_bytes())]).expect("read");
-        assert!(
-            file(&installation, "passwords")
-                .is_some_and(|copy| copy.contains("u8:") && !copy.contains("u7:"))
+        let users = users_of(&installation);
+        assert!(users.len() == 99 && !users.contains(&"u7:$7$hash".to_owned()));
+    }
+
+    #[test]
+    fn the_files_of_go_auth_allow_nothing_that_it_denied() {
+        let passwords: &[u8] = b"ann:PBKDF2$sha512$100$c2FsdA==$aGFzaA==\nbob:$2y$10$of-another-hasher\na+b:PBKDF2$sha512$100$c2FsdA==$aGFzaA==\n";
+        let list: &[u8] =
+            b"topic read news/#\ntopic deny +/secret\npattern own/%u/#\nuser ann\ntopic #\ntopic read $SYS/#\nuser nobody\ntopic #\n";
+        let conf = "listener 1 ::1\nauth_plugin /m/go-auth.so\nauth_opt_backends files\nauth_opt_files_password_path p\nauth_opt_files_acl_path l\n";
+        let read =
+            |conf: &str| read_with(conf, &[("/etc/m/p", passwords), ("/etc/m/l", list)]).expect("read");
+        let installation = read(conf);
+        assert_eq!(users_of(&installation), ["ann:$emqx$pbkdf2-sha512$100$c2FsdA==$aGFzaA=="]);
+        assert_eq!(["bob:", "a+b:"].map(|user| note(&installation, user).0), [Outcome::Missing; 2]);
+        let rights = AccessList::parse(&file(&installation, "access-list").expect("a list")).expect("a list");
+        for (user, action, topic, allowed) in [
+            ("ann", Action::Publish, "news/today", true),
+            ("ann", Action::Receive, "$SYS/load", true),
+            // There a denial wins over the rules of a user, and its wildcard matches `$SYS`.
+            ("ann", Action::Publish, "news/secret", false),
+            ("ann", Action::Receive, "$SYS/secret", false),
+            ("cy", Action::Receive, "news/today", true),
+            ("cy", Action::Publish, "news/today", false),
+            ("cy", Action::Publish, "own/cy/a", true),
+            ("nobody", Action::Publish, "news/today", false),
+        ] {
+            let decision =
+                rights.decide(Subject::new(user, "c"), action, &topic.try_into().expect("a topic"));
+            assert_eq!(decision.allowed, allowed, "{user} {action:?} {topic}");
+        }
+        assert_eq!(
+            users_of(&read(&format!("{conf}auth_opt_hasher bcrypt"))),
+            ["bob:$2b$10$of-another-hasher"]
         );
+        for unknown in ["auth_opt_backends files, postgres", "auth_opt_check_prefix true"] {
+            let closed = read(&format!("{conf}{unknown}"));
+            assert!(
+                users_of(&closed).is_empty() && closed.files["access-list"] == b"default deny\n",
+                "{unknown}"
+            );
+        }
     }
 
     #[test]
@@ -299,10 +349,7 @@ mod tests {
             ),
             &[],
         );
-        assert_eq!(
-            [&large["limits"]["maximum_connections"], &large["settings"]["maximum_user_connections"]],
-            [&30000.into(); 2]
-        );
+        assert_eq!(large["limits"]["maximum_connections"], 30000.into());
         assert_eq!(large["settings"]["maximum_session_expiry"].as_str(), Some("90 s"));
     }
 

@@ -7,10 +7,10 @@ use std::collections::BTreeSet;
 use quartet_access::{Action, RuleSubject};
 use quartet_packet::TopicFilter;
 
-use super::first_match::{Budget, Entry, TooMany};
-use super::pattern::is_plain;
 use super::term::Term;
 use super::users::Users;
+use crate::first_match::{Budget, Entry, TooMany};
+use crate::pattern::is_plain;
 
 const USER: &str = "${username}";
 const CLIENT: &str = "${clientid}";

@@ -8,12 +8,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use quartet_access::{AccessList, RuleSubject};
 
 use super::archive::{BANS, Backup, CONFIG, RULES, USERS};
-use super::first_match::{self, Budget, Entry, GROUP, TooMany, Translation};
 use super::rule::Rule;
 use super::term::Term;
 use super::users::Users;
 use super::{Error, Notes, acl_file};
 use crate::Outcome;
+use crate::first_match::{self, Budget, Entry, GROUP, TooMany, Translation};
 
 const HEAD: &str =
     "# Translated from the rules of EMQX. A denial wins; the order of lines does not matter.\ndefault deny\n";

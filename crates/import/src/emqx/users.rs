@@ -73,7 +73,7 @@ pub(super) fn translate(backup: &Backup, now: i64, notes: &mut Notes) -> Result<
             }
             false => (
                 Outcome::Missing,
-                "the backup does not show who could connect; add users with `quartet passwd`, or set anonymous = \"allow\" at the listener",
+                "the backup does not show who could connect; add users with `quartet user add`, or set anonymous = \"allow\" at the listener",
             ),
         };
         notes.add(CONFIG, "no authenticator", outcome, text);
@@ -101,7 +101,7 @@ fn report(authenticator: &Value, notes: &mut Notes) {
         ),
         _ => (
             Outcome::Missing,
-            "not imported: add its users with `quartet passwd --batch`, or check clients with [authentication.http]",
+            "not imported: add its users with `quartet user import`, or check clients with [authentication.http]",
         ),
     };
     notes.add(CONFIG, format!("authenticator {kind}"), outcome, text);
@@ -208,7 +208,6 @@ impl Users {
                 "each client must now send its client id as its user name, and rules for client ids hold for these names",
             ),
             (of_listener, "they can connect to every listener"),
-            (scram, "[authentication.scram] must name that file"),
             (unknown && scram, "the backup lacks their authenticator, so 4096 iterations are assumed"),
             (
                 unknown && !scram,
@@ -217,7 +216,7 @@ impl Users {
             ),
         ];
         let (mut outcome, mut text) =
-            (Outcome::Same, format!("{} in the password file", self.secrets.len() - before));
+            (Outcome::Same, format!("{} of them are users of the cluster", self.secrets.len() - before));
         for (_, remark) in remarks.iter().filter(|(applies, _)| *applies) {
             outcome = Outcome::Differs;
             text += &format!("; {remark}");
@@ -245,7 +244,7 @@ impl Users {
         if self.secrets.contains_key(name) {
             return Err("another authenticator has a user of this name, whose password is kept");
         }
-        let secret = secret.ok_or("its hash is damaged, too short, too costly, or for SCRAM-SHA-512; set a password with `quartet passwd`")?;
+        let secret = secret.ok_or("its hash is damaged, too short, too costly, or for SCRAM-SHA-512; add it with `quartet user add`")?;
         self.secrets.insert(name.to_owned(), secret);
         self.superusers.extend(superuser.then(|| name.to_owned()));
         Ok(())

@@ -36,6 +36,11 @@ pub(super) fn translate(path: &Path, text: &str, is_of_plugin: bool, import: &mu
     // In Mosquitto a list without rules allows nothing.
     let has_rules = copy.lines().map(str::trim).any(|line| !line.is_empty() && !line.starts_with('#'));
     import.installation.set_access_list(if has_rules { copy.into_bytes() } else { DENY_ALL.to_vec() });
+    judge_late(path, import);
+}
+
+/// Mosquitto refuses no client for its will, and filters messages.
+pub(super) fn judge_late(path: &Path, import: &mut Import<'_>) {
     for (what, key, value) in [
         ("a will is judged when it is due", "when_will_denied", "drop"),
         ("a subscription is granted, and its messages are filtered", "when_subscription_denied", "filter"),

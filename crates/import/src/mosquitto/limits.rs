@@ -1,13 +1,11 @@
 //! Limits that Mosquitto has for each listener, and Quartet for the node.
 
-use quartet_broker::Settings;
-
 use super::lines::{Line, Section};
 use super::{Import, defaults};
 use crate::Outcome;
 
-const USUAL_CONNECTIONS: &str = "a node takes 10,000 connections, and so does one user: limits.maximum_connections and \
-                                 settings.maximum_user_connections raise that";
+const USUAL_CONNECTIONS: &str =
+    "a node takes as many connections as its open files and its memory allow; see limits.maximum_connections";
 
 pub(super) fn of_listeners(
     listeners: &[&Section<'_>],
@@ -49,10 +47,6 @@ fn connections(
     };
     let most = most.min(u32::MAX.into());
     let key = import.installation.set("limits", "maximum_connections", most);
-    // Whole fleets share one user.
-    if most > Settings::default().maximum_user_connections.into() {
-        import.installation.set("settings", "maximum_user_connections", most);
-    }
     let text = format!("{key}, for all listeners of a node");
     own().for_each(|line| {
         line.say(if listeners.len() == 1 { Outcome::Same } else { Outcome::Differs }, &text)

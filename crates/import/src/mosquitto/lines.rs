@@ -36,7 +36,10 @@ impl Line {
     /// Its text without secrets. Options of plugins may have any.
     pub(super) fn shown(&self) -> String {
         let is_secret = match plugins::option_name(self) {
-            Some(name) => !matches!(name, "password_file" | "acl_file"),
+            Some(name) => {
+                !(name.ends_with("_path")
+                    || matches!(name, "password_file" | "acl_file" | "config_file" | "backends"))
+            }
             None => self.option.ends_with("password") || self.option == "bridge_psk",
         };
         match options::scope(self) {

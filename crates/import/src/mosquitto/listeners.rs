@@ -158,7 +158,7 @@ fn sharing<'a>(
 
 /// Keeps listeners none of which may let anybody in, for users that are added later.
 fn closed<'a>(listeners: Vec<OldListener<'a>>, import: &mut Import<'_>) -> Vec<OldListener<'a>> {
-    import.installation.set_no_passwords();
+    import.installation.set_users([]);
     for guard in listeners.iter().flat_map(|listener| &listener.rules.guards) {
         import.installation.set_access_list(access_list::DENY_ALL.to_vec());
         guard.say(
@@ -169,7 +169,7 @@ fn closed<'a>(listeners: Vec<OldListener<'a>>, import: &mut Import<'_>) -> Vec<O
     if listeners.is_empty() {
         let address = SocketAddr::new(Ipv4Addr::LOCALHOST.into(), PORT);
         import.installation.listeners.push(Listener { address, keys: Vec::new(), is_open: false });
-        let text = format!("a node needs one: {address}, for users that you add with `quartet passwd`");
+        let text = format!("a node needs one: {address}, for users that you add with `quartet user add`");
         import.notes.add("listeners", "none could be carried over", Outcome::Differs, text);
     }
     listeners
@@ -232,7 +232,7 @@ impl<'a> OldListener<'a> {
         let differences = [
             is_unset.then_some("anonymous clients are refused, whom Mosquitto 2.0.11 lets in here"),
             (!self.lets_in()).then_some(
-                "it lets nobody in: add users with `quartet passwd`, or write anonymous = \"allow\"",
+                "it lets nobody in: add users with `quartet user add`, or write anonymous = \"allow\"",
             ),
             is_confined
                 .then_some("only this machine reaches it: for others, write the address into quartet.toml"),

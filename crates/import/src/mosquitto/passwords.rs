@@ -1,10 +1,12 @@
-//! A `password_file` without the lines that Mosquitto passes over. A node would refuse the whole file for them.
+//! The users of a `password_file`, without the lines that Mosquitto passes over.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::Path;
 
+use quartet_broker::UserEdit;
+
 use super::Import;
-use crate::Outcome;
+use crate::{Outcome, installation};
 
 /// The beginnings of the hashes that Mosquitto knows.
 const HASHES: [&str; 3] = ["$6$", "$7$", "$argon2"];
@@ -13,52 +15,42 @@ const HASHES: [&str; 3] = ["$6$", "$7$", "$argon2"];
 /// takes any.
 const ORDERED_USERS: usize = 64;
 
-/// Carries over the text of the file at `path`. Returns the users that can connect.
-pub(super) fn translate(path: &Path, text: &str, import: &mut Import<'_>) -> BTreeSet<String> {
+/// The users that can connect by the text of the file at `path`.
+pub(super) fn translate(path: &Path, text: &str, import: &mut Import<'_>) -> Vec<UserEdit> {
     let mut lines_of: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
     for (number, line) in (1..).zip(text.lines()) {
         if let Some((user, _)) = entry(line).filter(|(_, hash)| is_hash(hash)) {
             lines_of.entry(user).or_default().push(number);
         }
     }
-    let (mut copy, mut users) = (String::new(), BTreeSet::new());
+    let mut users = Vec::new();
     for (number, line) in (1..).zip(text.lines()) {
         // The line itself may be a secret.
         let (original, outcome, why) = match entry(line) {
-            None if line.trim().is_empty() || is_comment(line) => {
-                copy.extend([line, "\n"]);
-                continue;
-            }
+            None if line.trim().is_empty() || is_comment(line) => continue,
             None => ("a line without a user".to_owned(), Outcome::Same, "left out, as by Mosquitto"),
             Some((user, hash)) => match lines_of.get(user).map(Vec::as_slice).filter(|_| is_hash(hash)) {
                 None => (
                     format!("{user}:…"),
                     Outcome::Missing,
-                    "left out, as by Mosquitto: it has no hash. `quartet passwd` adds the user",
+                    "left out, as by Mosquitto: it has no hash. `quartet user add` adds the user",
                 ),
                 Some([_, _, ..]) if lines_of.len() > ORDERED_USERS => (
                     format!("{user}:…"),
                     Outcome::Missing,
-                    "left out: Mosquitto may take any line of this user. `quartet passwd` adds the user",
+                    "left out: Mosquitto may take any line of this user. `quartet user add` adds the user",
                 ),
                 Some([.., last]) if *last != number => {
                     (format!("{user}:…"), Outcome::Same, "left out: the last line of a user counts")
                 }
                 Some(_) => {
-                    copy.extend([user, ":", hash, "\n"]);
-                    users.insert(user.to_owned());
+                    users.push(installation::user(user, Some(hash)));
                     continue;
                 }
             },
         };
-        // The numbers of the lines stay.
-        copy.push_str("# left out by `quartet import`\n");
         import.notes.add(&format!("{}:{number}", path.display()), original, outcome, why);
     }
-    match users.is_empty() {
-        true => import.installation.set_no_passwords(),
-        false => import.installation.set_passwords(copy.into_bytes()),
-    };
     users
 }
 

@@ -1,5 +1,7 @@
-//! Plugins. Two of Mosquitto 2.1 only read a password file or an access list, and two keep nobody out. Any other may be a guard.
+//! Plugins. Two of Mosquitto 2.1 only read a password file or an access list, and two keep nobody out. Dynamic security and the files
+//! of go-auth are translated. Any other may be a guard.
 
+use super::go_auth::GoAuth;
 use super::lines::Line;
 use crate::Outcome;
 
@@ -13,9 +15,29 @@ pub(super) enum Effect<'a> {
     Passwords(&'a Line),
     /// The same for an access list.
     AccessList(&'a Line),
+    /// It has users and rights of its own.
+    Store(UserStore<'a>),
     /// It keeps nobody out.
     None,
     Unknown,
+}
+
+/// A plugin with users and rights of its own.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum UserStore<'a> {
+    /// With the line that names its file.
+    DynamicSecurity(&'a Line),
+    GoAuth(GoAuth<'a>),
+}
+
+impl<'a> UserStore<'a> {
+    /// The lines that name its users and its rights.
+    pub(super) fn files(self) -> (&'a Line, Option<&'a Line>) {
+        match self {
+            Self::DynamicSecurity(file) => (file, Some(file)),
+            Self::GoAuth(plugin) => (plugin.passwords, plugin.access_list),
+        }
+    }
 }
 
 /// The plugins of a configuration, each with the line that loads it.
@@ -38,6 +60,12 @@ impl<'a> Plugins<'a> {
                     option("password_file").map_or(Effect::Unknown, Effect::Passwords)
                 }
                 "mosquitto_acl_file" => option("acl_file").map_or(Effect::Unknown, Effect::AccessList),
+                "mosquitto_dynamic_security" => option("config_file")
+                    .map(UserStore::DynamicSecurity)
+                    .map_or(Effect::Unknown, Effect::Store),
+                "go-auth" => GoAuth::of(options.clone().collect())
+                    .map(UserStore::GoAuth)
+                    .map_or(Effect::Unknown, Effect::Store),
                 "mosquitto_persist_sqlite" => {
                     plugins.store = Some(line);
                     Effect::None
@@ -49,6 +77,7 @@ impl<'a> Plugins<'a> {
                 Effect::Passwords(_) | Effect::AccessList(_) => {
                     line.say(Outcome::Same, "not needed: a node reads such a file")
                 }
+Effect::Store(_) => line.say(Outcome::Differs, "its users and rights are those of the cluster now: change them with `quartet user` and `quartet acl`"),
                 Effect::None => line.say(Outcome::Missing, "there are no plugins; this one keeps nobody out"),
                 Effect::Unknown => line.say(Outcome::Missing, "there are no plugins"),
             }

@@ -2,7 +2,7 @@
 
 use super::lines::{Line, Section};
 use super::options::Sections;
-use super::plugins::{Effect, Plugins};
+use super::plugins::{Effect, Plugins, UserStore};
 use crate::Outcome;
 
 /// The rules of one listener.
@@ -12,6 +12,8 @@ pub(super) struct Rules<'a> {
     pub(super) passwords: Vec<&'a Line>,
     /// The same for access lists.
     pub(super) access_lists: Vec<&'a Line>,
+    /// The plugin that reads those files in its own way.
+    pub(super) store: Option<UserStore<'a>>,
     /// Lines that may keep clients out in a way that Quartet lacks.
     pub(super) guards: Vec<&'a Line>,
     /// The line that decides about anonymous clients.
@@ -32,21 +34,35 @@ impl<'a> Rules<'a> {
             passwords: Vec::from_iter(own.get("password_file")),
             access_lists: Vec::from_iter(own.get("acl_file")),
             guards: Vec::from_iter(sections.general.get("clientid_prefixes")),
+            store: None,
             anonymous,
             // Mosquitto's mode for this machine alone needs no credentials, also beside a password file.
             is_open: anonymous.map_or(Ok(sections.is_local_only()), Line::is_true)?,
         };
+        let mut stores = Vec::new();
         for line in sections.general.lines().chain(listener.lines()) {
             let Some(effect) = plugins.used_by(line) else { continue };
             match effect {
                 Effect::Passwords(file) => rules.passwords.push(file),
                 Effect::AccessList(file) => rules.access_lists.push(file),
+                Effect::Store(store) => stores.push((line, store)),
                 Effect::None => continue,
                 Effect::Unknown => rules.guards.push(line),
             }
             if line.option == "plugin_use" {
                 line.say(Outcome::Same, "the listener has the plugin's file");
             }
+        }
+        match stores[..] {
+            [(_, store)] if rules.passwords.is_empty() && rules.access_lists.is_empty() => {
+                let (passwords, access_list) = store.files();
+                (rules.passwords, rules.access_lists, rules.store) =
+                    (vec![passwords], Vec::from_iter(access_list), Some(store));
+                // go-auth refuses clients without a name itself.
+                rules.is_open &= matches!(store, UserStore::DynamicSecurity(_));
+            }
+            // Mosquitto asks several sources in an order that has changed between its releases.
+            _ => rules.guards.extend(stores.iter().map(|(line, _)| *line)),
         }
         for line in rules.passwords.iter().chain(&rules.access_lists) {
             // Until a listener that is carried over says otherwise.

@@ -1,11 +1,12 @@
-//! Who may connect and what they may do. Quartet has one password file and one access list for all listeners.
+//! Who may connect and what they may do. Quartet has one set of users and one access list for all listeners.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use super::lines::Line;
+use super::plugins::UserStore;
 use super::rules::Rules;
-use super::{Import, access_list, passwords};
+use super::{Import, access_list, dynamic_security, go_auth, passwords};
 use crate::Outcome;
 
 /// A file that all listeners share.
@@ -20,7 +21,9 @@ struct SharedFile {
 pub(super) struct Security {
     passwords: Option<SharedFile>,
     access_list: Option<SharedFile>,
-    /// The names in the password file.
+    /// Whether they are those of a plugin with users and rights of its own.
+    has_store: bool,
+    /// The names of the users.
     users: BTreeSet<String>,
     /// Whether a listener takes user names from certificates, as Mosquitto did.
     pub(super) has_certified_users: bool,
@@ -34,6 +37,13 @@ impl Security {
         rules: &Rules<'a>,
         import: &mut Import<'_>,
     ) -> Result<Option<&'a Line>, String> {
+        // One file means other rights in a plugin.
+        let is_other_kind =
+            rules.store.is_some() != self.has_store && (self.has_passwords() || self.has_access_list());
+        if let Some(line) = rules.passwords.iter().chain(&rules.access_lists).next().filter(|_| is_other_kind)
+        {
+            return Ok(Some(line));
+        }
         let [mut passwords, mut list] = [None, None];
         let kinds = [
             (&rules.passwords, &self.passwords, &mut passwords),
@@ -49,21 +59,44 @@ impl Security {
                 }
             }
         }
-        if let Some(file) = passwords {
-            self.users = passwords::translate(&file.path, &file.text, import);
-            self.passwords = Some(file);
-        }
-        if let Some(file) = list {
-            let is_of_plugin = rules.access_lists.iter().any(|line| line.option != "acl_file");
-            access_list::translate(&file.path, &file.text, is_of_plugin, import);
-            self.access_list = Some(file);
-        }
-        let keys =
-            [(&rules.passwords, "authentication.password_file.path"), (&rules.access_lists, "access.file")];
-        for (lines, key) in keys {
-            for line in lines {
-                line.say(Outcome::Same, format!("{key} is a copy of {}", import.find(&line.value).display()));
+        let users = match (rules.store, &passwords) {
+            (_, None) => None,
+            (None, Some(file)) => Some(passwords::translate(&file.path, &file.text, import)),
+            (Some(UserStore::DynamicSecurity(_)), Some(file)) => {
+                Some(dynamic_security::translate(&file.path, &file.text, import)?)
             }
+            (Some(UserStore::GoAuth(plugin)), Some(file)) => {
+                Some(plugin.users(&file.path, &file.text, import))
+            }
+        };
+        if let Some(users) = users {
+            self.users = users.iter().map(|user| user.name.to_string()).collect();
+            import.installation.set_users(users);
+        }
+        match (rules.store, &list) {
+            (_, None) | (Some(UserStore::DynamicSecurity(_)), _) => {}
+            (None, Some(file)) => {
+                let is_of_plugin = rules.access_lists.iter().any(|line| line.option != "acl_file");
+                access_list::translate(&file.path, &file.text, is_of_plugin, import);
+            }
+            (Some(UserStore::GoAuth(_)), Some(file)) => {
+                go_auth::access_list(&file.path, &file.text, &self.users, import)?
+            }
+        }
+        (self.passwords, self.access_list) =
+            (self.passwords.take().or(passwords), self.access_list.take().or(list));
+        self.has_store |= rules.store.is_some();
+        for line in &rules.access_lists {
+            line.say(
+                Outcome::Same,
+                format!("access.file is a copy of {}", import.find(&line.value).display()),
+            );
+        }
+        if let Some(line) = rules.store.and_then(|store| store.files().1) {
+            line.say(Outcome::Same, "access.file has its rules");
+        }
+        for line in &rules.passwords {
+            line.say(Outcome::Same, format!("users of the cluster: {}", self.users.len()));
         }
         Ok(None)
     }
@@ -102,7 +135,7 @@ impl Security {
             true => (
                 Outcome::Differs,
                 "anonymous = \"allow\". Without a password file, user names are ignored: a client that sends one has the rights of \
-                 anonymous clients. Give the users passwords with `quartet passwd`",
+                 anonymous clients. Give the users passwords with `quartet user add`",
             ),
             false => {
                 (Outcome::Same, "anonymous = \"allow\"; for other machines that needs node.insecure = true")

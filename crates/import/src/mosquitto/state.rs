@@ -104,7 +104,8 @@ pub(super) fn translate(
         let (what, outcome, text) = kind.note();
         note(&format!("{what}: {count}"), outcome, text);
     }
-    import.installation.state = state;
+    import.installation.state =
+        ImportedState { users: std::mem::take(&mut import.installation.state.users), ..state };
     Ok(())
 }
 

@@ -149,7 +149,7 @@ fn check(rules: &[Rule], no_match: bool) {
                 ["c", "ann", "d"].into_iter().flat_map(|client| [(client, true), (client, false)])
             {
                 let action = if publishes { Action::Publish } else { Action::Receive };
-                let here = list.decide(Subject { user, client_id: client }, action, &topic).allowed;
+                let here = list.decide(Subject::new(user, client), action, &topic).allowed;
                 if !here && (!same || name.starts_with('$')) {
                     continue;
                 }

@@ -15,7 +15,7 @@ use quartet_packet::covers;
 use super::pattern::{for_subject, overlap};
 
 /// The group of the users who need no exception.
-pub(super) const GROUP: &str = "users";
+pub(crate) const GROUP: &str = "users";
 
 /// Bounds the time: rules for users are compared with all rules for client ids.
 const MOST_COMPARISONS: usize = 200_000_000;
@@ -24,22 +24,22 @@ const MOST_COMPARISONS: usize = 200_000_000;
 const MOST_BYTES: usize = 64 * MAXIMUM_TEXT;
 
 /// The rules are beyond what an access list takes.
-pub(super) struct TooMany;
+pub(crate) struct TooMany;
 
 /// The work and memory that a translation has used.
 #[derive(Default)]
-pub(super) struct Budget {
+pub(crate) struct Budget {
     comparisons: usize,
     bytes: usize,
 }
 
 impl Budget {
-    pub(super) fn compare(&mut self, count: usize) -> Result<(), TooMany> {
+    pub(crate) fn compare(&mut self, count: usize) -> Result<(), TooMany> {
         self.comparisons += count;
         if self.comparisons > MOST_COMPARISONS { Err(TooMany) } else { Ok(()) }
     }
 
-    pub(super) fn keep(&mut self, subject: &RuleSubject, filter: &str) -> Result<(), TooMany> {
+    pub(crate) fn keep(&mut self, subject: &RuleSubject, filter: &str) -> Result<(), TooMany> {
         self.bytes += size_of::<Entry>() + subject.to_string().len() + filter.len();
         if self.bytes > MOST_BYTES { Err(TooMany) } else { Ok(()) }
     }
@@ -47,32 +47,32 @@ impl Budget {
 
 /// A rule for one subject, action and filter.
 #[derive(Clone, PartialEq, Eq)]
-pub(super) struct Entry {
-    /// The number of EMQX's rule; it gives the order.
-    pub(super) rule: usize,
-    pub(super) allows: bool,
-    pub(super) subject: RuleSubject,
-    pub(super) action: Action,
-    pub(super) filter: String,
-    /// `eq` with wildcards: it matches only a subscription with this very filter.
-    pub(super) verbatim: bool,
+pub(crate) struct Entry {
+    /// The number of the other broker's rule; it gives the order.
+    pub(crate) rule: usize,
+    pub(crate) allows: bool,
+    pub(crate) subject: RuleSubject,
+    pub(crate) action: Action,
+    pub(crate) filter: String,
+    /// It matches only a subscription with this very filter.
+    pub(crate) verbatim: bool,
 }
 
 #[derive(Default)]
-pub(super) struct Translation {
-    pub(super) entries: Vec<Entry>,
+pub(crate) struct Translation {
+    pub(crate) entries: Vec<Entry>,
     /// The members of [`GROUP`].
-    pub(super) group: Vec<String>,
+    pub(crate) group: Vec<String>,
     /// Allowing rules that lose something, each with a denying rule that is the cause.
-    pub(super) losses: BTreeMap<usize, usize>,
+    pub(crate) losses: BTreeMap<usize, usize>,
     /// Allowing rules with an entry that is left out, and the denying rules that cover it.
-    pub(super) covered: BTreeSet<(usize, usize)>,
+    pub(crate) covered: BTreeSet<(usize, usize)>,
     /// The users whom a second pass may help, and the rules to split for them.
     exceptions: BTreeSet<String>,
     to_split: BTreeSet<usize>,
 }
 
-pub(super) fn translate<'a>(
+pub(crate) fn translate<'a>(
     entries: &[Entry],
     users: impl Iterator<Item = &'a String>,
     budget: &mut Budget,
@@ -215,7 +215,7 @@ impl Entry {
         Some(Self { subject: subject.clone(), filter, ..*self })
     }
 
-    /// Whether EMQX may apply this rule to a subscription. It compares the filter as if it were a topic.
+    /// Whether the other broker may apply this rule to a subscription. It compares the filter as if it were a topic.
     fn matches_subscription(&self, filter: &str) -> bool {
         match self.verbatim {
             true => self.filter == filter,

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use quartet_access::RuleSubject;
 
 /// Whether `%u` or `%c` stands for this name at every level.
-pub(super) fn is_plain(name: &str) -> bool {
+pub(crate) fn is_plain(name: &str) -> bool {
     !name.is_empty() && !name.contains(['/', '+', '#', '%', '$']) && !name.contains(char::is_control)
 }
 
@@ -14,7 +14,7 @@ fn is_name(level: &str) -> bool {
 }
 
 /// The filter as it holds for one user or client.
-pub(super) fn for_subject<'a>(filter: &'a str, subject: &RuleSubject) -> Cow<'a, str> {
+pub(crate) fn for_subject<'a>(filter: &'a str, subject: &RuleSubject) -> Cow<'a, str> {
     match subject {
         RuleSubject::User(name) if filter.contains("%u") && is_plain(name) => {
             filter.replace("%u", name).into()
@@ -24,10 +24,20 @@ pub(super) fn for_subject<'a>(filter: &'a str, subject: &RuleSubject) -> Cow<'a,
     }
 }
 
+/// The topics that both filters match for every client; `None` if there are none.
+pub(crate) fn common(one: &str, other: &str) -> Option<String> {
+    let is_dollar = |filter: &str| filter.starts_with('$');
+    let agree = |(one, other): (&str, &str)| {
+        one == other || [one, other].iter().any(|level| matches!(*level, "+" | "#"))
+    };
+    let is_certain = is_dollar(one) == is_dollar(other) && one.split('/').zip(other.split('/')).all(agree);
+    overlap(one, other).filter(|_| is_certain)
+}
+
 /// A part of `denied` that has all its topics in `allowed`; `None` if there are none.
 ///
 /// Releases of EMQX differ in whether a leading wildcard matches `$…`. So it does in a denial, and does not in an allowance.
-pub(super) fn overlap(denied: &str, allowed: &str) -> Option<String> {
+pub(crate) fn overlap(denied: &str, allowed: &str) -> Option<String> {
     if denied.starts_with('$') && !allowed.starts_with('$') {
         return None;
     }
