@@ -4,8 +4,10 @@
 //! standard error. 2: the command line is wrong, or (`cluster status`) the cluster acknowledges nothing.
 
 mod acl;
+mod audit;
 mod backlog;
 mod backup;
+mod ban;
 mod bench;
 pub(crate) mod calendar;
 mod cert;
@@ -43,7 +45,9 @@ mod subscription;
 pub(crate) mod table;
 mod target;
 mod terminal;
+mod token;
 mod trace;
+mod user;
 
 use std::process::ExitCode;
 
@@ -90,7 +94,14 @@ enum Command {
     #[command(subcommand)]
     Subscription(subscription::Command),
     #[command(subcommand)]
+    User(user::Command),
+    #[command(subcommand)]
+    Ban(ban::Command),
+    #[command(subcommand)]
     Acl(acl::Command),
+    #[command(subcommand)]
+    Token(token::Command),
+    Audit(audit::Arguments),
     #[command(subcommand)]
     Link(link::Command),
     #[command(subcommand)]
@@ -147,6 +158,10 @@ impl Arguments {
             Command::Log(command) => log::run(command),
             Command::Session(command) => block_on(session::run(command)),
             Command::Subscription(command) => block_on(subscription::run(command)),
+            Command::User(command) => block_on(user::run(command)),
+            Command::Ban(command) => block_on(ban::run(command)),
+            Command::Token(command) => block_on(token::run(command)),
+            Command::Audit(arguments) => block_on(audit::run(arguments)),
             Command::Acl(command) => block_on(acl::run(command)),
             Command::Link(command) => block_on(link::run(command)),
             Command::Backlog(command) => block_on(backlog::run(command)),

@@ -8,7 +8,7 @@ const ANSWERS: &[(&[&str], &str)] = &[
     (&["start", "run", "up", "init"], "'quartet dev' runs a local cluster, 'quartet server' one node"),
     (&["stop", "down", "restart"], "'quartet drain NODE' stops a node; Ctrl-C stops 'quartet dev'"),
     (&["version"], "'quartet --version' prints the version"),
-    (&["user", "users", "password"], "'quartet passwd' adds, lists and removes users"),
+    (&["password", "device", "devices"], "'quartet user' adds, lists and removes users and devices"),
     (&["node", "nodes", "members", "info", "health"], "'quartet status' shows the nodes and their health"),
     (&["topic", "topics"], "see 'quartet retained list' and 'quartet subscription list'"),
     (&["bridge", "bridges"], "a bridge is a link: see 'quartet link add --help'"),

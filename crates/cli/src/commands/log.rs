@@ -8,6 +8,7 @@ mod dump;
 mod json;
 mod line;
 mod point;
+mod registry;
 mod replay;
 mod source;
 mod state;

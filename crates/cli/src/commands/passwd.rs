@@ -2,7 +2,7 @@
 
 mod batch;
 mod hashing;
-mod prompt;
+pub(super) mod prompt;
 mod users;
 
 use std::ffi::OsString;

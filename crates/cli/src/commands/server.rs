@@ -11,6 +11,7 @@ use std::time::Duration;
 use anyhow::{Context, anyhow, bail};
 use clap::Args;
 use quartet_node::configuration::{Config, Overrides};
+use quartet_node::edge::limits::capacity::Capacity;
 use quartet_node::edge::limits::open_files;
 use quartet_node::edge::listener::tcp::ListenError;
 use quartet_node::operation::reload::Reload;
@@ -91,7 +92,7 @@ pub(crate) fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let first_state = file.with_file_name(import::STATE);
     let reload = Arc::new(Reload::new(file, set, &config, set_level));
     let files = open_files::raise_limit();
-    let wanted = u64::from(config.limits.maximum_connections);
+    let wanted = u64::from(config.limits.capacity().or(Capacity::FIXED).connections);
     let connections = open_files::connections(files, wanted);
     if connections < wanted {
         warn!(
@@ -112,9 +113,6 @@ pub(crate) fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
         };
         let mut config = config.for_node();
         config.replica.first_state = Some(first_state);
-        let connections = usize::try_from(connections).unwrap_or(usize::MAX);
-        config.limits.maximum_connections = config.limits.maximum_connections.min(connections);
-        config.limits.maximum_half_open = config.limits.maximum_half_open.min((connections / 2).max(1));
         server::run(config, services, stop).await.map_err(with_holder)?;
         info!("stopped");
         Ok(ExitCode::SUCCESS)

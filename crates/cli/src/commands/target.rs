@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow, bail};
 use clap::Args;
-use quartet_admin::Address;
 use quartet_admin::members::{self, Member};
+use quartet_admin::{Address, Error, Operation};
 use quartet_node::configuration::{Config, Overrides};
 use quartet_node::edge::tls;
 use quartet_node::operation::admin::address;
@@ -62,6 +62,24 @@ impl Target {
         members::newest_of(&self.members().await?)
             .cloned()
             .map_err(|error| anyhow!("{error}; {}", self.advice()))
+    }
+
+    /// Has a member carry out an operation: the one that has applied most, of those that serve if any does.
+    pub(super) async fn ask<O: Operation>(&self, request: O) -> anyhow::Result<O::Answer> {
+        let member = self.serving().await?;
+        member.address.ask(request).await.map_err(|error| match error {
+            Error::Absent(why) => anyhow!(why),
+            error => anyhow!("{} {error}", member.name),
+        })
+    }
+
+    /// The member that has applied most, of those that serve if any does. One that is cut off may have applied as much.
+    pub(super) async fn serving(&self) -> anyhow::Result<Member> {
+        let mut members = self.members().await?;
+        if members.iter().any(Member::serving) {
+            members.retain(Member::serving);
+        }
+        members::newest_of(&members).cloned().map_err(|error| anyhow!("{error}; {}", self.advice()))
     }
 
     /// One node: the member with this name, or the only node whose address is given.

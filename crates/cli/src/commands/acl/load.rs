@@ -4,9 +4,12 @@ use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use anyhow::ensure;
 use clap::Args;
+use quartet_admin::access::{LoadAccessList, NewAccessList};
 
 use super::difference::difference;
+use crate::commands::style::WARNING;
 use crate::commands::target::Target;
 
 /// Load an access list for the whole cluster, in place of the one in force
@@ -34,6 +37,10 @@ pub(crate) struct Arguments {
     #[arg(long)]
     dry_run: bool,
 
+    /// Load it only if the list in force is still the one from this entry, which `quartet acl show` prints; 0: there never was one
+    #[arg(long, value_name = "ENTRY")]
+    replaces: Option<u64>,
+
     #[command(flatten)]
     target: Target,
 }
@@ -41,6 +48,26 @@ pub(crate) struct Arguments {
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let list = super::read(&arguments.file)?;
     let (member, reply, old) = super::in_force(&arguments.target).await?;
+    ensure!(
+        arguments.replaces.is_none_or(|seen| seen == reply.loaded),
+        "the list in force is that of entry {}; read it with quartet acl show, and make your change to it",
+        reply.loaded
+    );
+    if !list.undeclared_groups().is_empty() {
+        // A typing error in a group's name would deny nothing.
+        let body = NewAccessList { text: list.text().to_owned(), replaces: None };
+        for group in member
+            .ask(LoadAccessList { dry_run: true, body })
+            .await
+            .iter()
+            .flat_map(|changes| &changes.empty_groups)
+        {
+            writeln!(
+                anstream::stderr(),
+                "{WARNING}group {group:?} has no members so far: no user is in it, and no line names any{WARNING:#}"
+            )?;
+        }
+    }
     let mut out = anstream::stdout();
     let rules = super::count_rules(&list);
     write!(out, "{}", difference(&old, &list))?;

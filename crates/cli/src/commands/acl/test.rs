@@ -4,9 +4,11 @@ use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use anyhow::Context;
+use anyhow::{Context, bail};
 use clap::{Args, ValueEnum};
 use quartet_access::{AccessList, Action, Decision, Subject};
+use quartet_admin::Error;
+use quartet_admin::users::GetUser;
 use quartet_packet::{Topic, TopicFilter};
 
 use crate::commands::style::{BAD, GOOD};
@@ -43,6 +45,10 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "FILE", conflicts_with_all = ["dir", "address"])]
     file: Option<PathBuf>,
 
+    /// A group of the user, besides those that the cluster has for it. Repeat it for more
+    #[arg(long = "group", value_name = "NAME")]
+    groups: Vec<String>,
+
     #[command(flatten)]
     target: Target,
 }
@@ -55,20 +61,29 @@ enum ClientAction {
 }
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
+    let mut groups: Vec<Box<str>> = arguments.groups.iter().map(|group| group.as_str().into()).collect();
     let list = match &arguments.file {
         Some(file) => super::read(file)?,
-        None => super::in_force(&arguments.target).await?.2,
+        None => {
+            let (member, _, list) = super::in_force(&arguments.target).await?;
+            match member.address.ask(GetUser { name: arguments.user.clone() }).await {
+                Ok(user) if arguments.user != "-" => groups.extend(user.groups.into_iter().map(Box::from)),
+                Ok(_) | Err(Error::Absent(_) | Error::Older) => {}
+                Err(error) => bail!("{} {error}", member.name),
+            }
+            list
+        }
     };
-    let decision = arguments.ask(&list)?;
+    let decision = arguments.ask(&list, &groups)?;
     let (word, style) = if decision.allowed { ("allowed", GOOD) } else { ("denied", BAD) };
     writeln!(anstream::stdout(), "{style}{word}{style:#} {}", list.reason(decision))?;
     Ok(if decision.allowed { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 impl Arguments {
-    fn ask(&self, list: &AccessList) -> anyhow::Result<Decision> {
+    fn ask(&self, list: &AccessList, groups: &[Box<str>]) -> anyhow::Result<Decision> {
         let user = if self.user == "-" { "" } else { &self.user };
-        let subject = Subject { user, client_id: &self.client_id };
+        let subject = Subject::new(user, &self.client_id).in_groups(groups);
         let topic =
             || Topic::try_from(self.topic.as_str()).with_context(|| format!("topic {:?}", self.topic));
         Ok(match self.action {
@@ -92,8 +107,9 @@ mod tests {
         let ask = |user: &str, action, topic: &str| {
             let target = Target::default();
             let (user, client_id, topic) = (user.to_owned(), "c".to_owned(), topic.to_owned());
-            let arguments = Arguments { user, client_id, action, topic, file: None, target };
-            arguments.ask(&list).map(|decision| (decision.allowed, list.reason(decision)))
+            let arguments =
+                Arguments { user, client_id, action, topic, file: None, groups: Vec::new(), target };
+            arguments.ask(&list, &[]).map(|decision| (decision.allowed, list.reason(decision)))
         };
         let said = |allowed, why: &str| (allowed, why.to_owned());
         assert_eq!(

@@ -25,11 +25,11 @@ const PART_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Back up a running cluster into one file
 ///
-/// The backup contains all sessions, queues, open handshakes, retained messages, settings and the
-/// access list, and everything that was acknowledged to a client before the command began. Clients are
+/// The backup contains all sessions, queues, open handshakes, retained messages, settings, the
+/// access list, users, bans and tokens, and everything that was acknowledged to a client before the command began. Clients are
 /// served meanwhile.
 /// The file appears when it is complete. Only you can read it, since it contains what clients have
-/// published.
+/// published, and the hashes of passwords.
 ///
 /// Exit codes: 0 the backup is complete; 1 there is none.
 ///

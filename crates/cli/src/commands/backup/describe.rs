@@ -27,6 +27,8 @@ pub(super) fn text(contents: &BackupContents) -> String {
         inflight,
         unreleased,
         retained_messages,
+        users,
+        tokens,
         access_rules,
     } = contents;
     let members: Vec<_> = members.iter().map(|(_, name)| escaped(name)).collect();
@@ -45,11 +47,14 @@ pub(super) fn text(contents: &BackupContents) -> String {
          sessions      {sessions}, with {} and {} queued\n\
          handshakes    {inflight} towards clients, {unreleased} from clients\n\
          and           {}, {rules}, the settings\n\
+         users         {users}, and {}{}\n\
          size          {}\n",
         index.0,
         words::count(*subscriptions, "subscription"),
         words::count(*queued_messages, "message"),
         words::count(*retained_messages, "retained message"),
+        words::count(*tokens, "API token"),
+        if users + tokens > 0 { ", with their hashes: let nobody else read this file" } else { "" },
         words::bytes(*bytes),
     )
 }
@@ -65,6 +70,7 @@ pub(crate) fn to_json(contents: &BackupContents) -> Value {
         "queued_messages": contents.queued_messages,
         "inflight": contents.inflight, "unreleased": contents.unreleased,
         "retained_messages": contents.retained_messages, "access_rules": contents.access_rules,
+        "users": contents.users, "tokens": contents.tokens,
     })
 }
 

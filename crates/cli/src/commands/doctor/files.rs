@@ -1,12 +1,13 @@
 //! Checks whether the process may open as many files and sockets as its connections need.
 
 use quartet_node::configuration::Config;
+use quartet_node::edge::limits::capacity::Capacity;
 use quartet_node::edge::limits::open_files;
 
 use super::finding::{Finding, Severity};
 
 pub(super) fn check(config: &Config) -> Finding {
-    judge(open_files::raise_limit(), u64::from(config.limits.maximum_connections))
+    judge(open_files::raise_limit(), u64::from(config.limits.capacity().or(Capacity::FIXED).connections))
 }
 
 fn judge(limit: u64, connections: u64) -> Finding {

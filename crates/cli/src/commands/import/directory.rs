@@ -12,7 +12,9 @@ use std::os::unix::fs::{DirBuilderExt, symlink};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
+use quartet_broker::{SecretEdit, SecretHash};
 use quartet_import::{CLUSTER_AUTHORITY, Installation, Node, Note};
+use quartet_node::authentication::password_hash::PasswordHash;
 use quartet_node::configuration::{Config, Overrides};
 use quartet_node::edge::tls::holder::HolderRole;
 use quartet_replica::BackupContents;
@@ -22,6 +24,9 @@ use crate::certificate::authority::{Authority, Holder};
 use crate::commands::backup;
 use crate::new_file::{self, PRIVATE};
 use crate::port_holder;
+
+/// Most hashes that the report names as unusable.
+const MOST_USER_FAULTS: usize = 20;
 
 pub(super) const CONFIGURATION: &str = "quartet.toml";
 pub(crate) const STATE: &str = "state.backup";
@@ -44,8 +49,8 @@ pub(super) struct Written {
     pub(super) listeners: Vec<String>,
     /// Whether the nodes use the places of the package.
     pub(super) is_for_package: bool,
-    /// The names of the files of users and rights.
-    pub(super) copies: Vec<&'static str>,
+    /// Whether users or rights were carried over.
+    pub(super) has_users_or_rights: bool,
     /// The old broker's certificates and keys that the nodes read.
     pub(super) followed: BTreeSet<PathBuf>,
     pub(super) notes: Vec<Note>,
@@ -82,7 +87,7 @@ pub(super) fn write(
         directory: directory.to_owned(),
         nodes: nodes.iter().map(|node| (node.clone(), own(node))).collect(),
         is_for_package: data_dir == INSTALLED_DATA && directory != IMAGE_CONFIGURATION,
-        copies: installation.files_of_users().collect(),
+        has_users_or_rights: installation.has_users_or_rights(),
         followed: installation.followed.clone(),
         listeners: Vec::new(),
         notes: Vec::new(),
@@ -121,6 +126,18 @@ pub(super) fn write(
             format!("the package's service cannot see {}; have it renewed under /etc, and write that path into {CONFIGURATION}", file.display())
         }));
         written.listeners = config.listeners.iter().map(|listener| listener.address.to_string()).collect();
+        written.faults.extend(
+            installation
+                .state
+                .users
+                .iter()
+                .filter_map(|user| {
+                    let Some(SecretEdit::Replace(SecretHash::Text(hash))) = &user.secret else { return None };
+                    let fault = PasswordHash::read(hash).err()?;
+                    Some(format!("user {:?}: {}", user.name, fault.split(';').next().unwrap_or_default()))
+                })
+                .take(MOST_USER_FAULTS),
+        );
         if !installation.state.is_empty() {
             let (settings, file) = (config.for_node().replica.settings, create(&path)?);
             quartet_replica::write_first_state(installation.state, settings, BufWriter::new(&file))

@@ -75,7 +75,8 @@ fn summary(out: &mut String, written: &Written) -> fmt::Result {
     if let Some(state) = &written.state {
         writeln!(
             out,
-            "{}; {} with {}, {} and {}",
+            "{}; {}; {} with {}, {} and {}",
+            count(state.users, "user"),
             count(state.retained_messages, "retained message"),
             count(state.sessions, "session"),
             count(state.subscriptions, "subscription"),
@@ -90,11 +91,10 @@ fn summary(out: &mut String, written: &Written) -> fmt::Result {
         return Ok(());
     }
     writeln!(out, "node-1 listens on {}", written.listeners.join(", "))?;
-    if !written.copies.is_empty() {
+    if written.has_users_or_rights {
         writeln!(
             out,
-            "users and rights are in {} now: later changes to the old broker's files do not count",
-            written.copies.join(" and ")
+            "users and rights are the cluster's now: later changes to the old broker's files do not count"
         )?;
     }
     for file in &written.followed {

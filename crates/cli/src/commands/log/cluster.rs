@@ -6,6 +6,8 @@ use quartet_broker::{ClusterCommand, Origin, Refill};
 use quartet_node::operation::admin;
 use quartet_node::words;
 
+use crate::commands::table::escaped;
+
 pub(super) fn describe(command: &ClusterCommand) -> String {
     let boot = |origin: Origin| (origin.node.0, origin.boot.0);
     match command {
@@ -69,6 +71,7 @@ pub(super) fn describe(command: &ClusterCommand) -> String {
             let memory = if report.short_of_memory { ", and is short of memory" } else { "" };
             format!("· node {node} has {disk} of disk for backlogs{}{memory}", measured.unwrap_or_default())
         }
+        ClusterCommand::ChangeRegistry(change) => format!("· {}", escaped(&super::registry::line(change))),
         ClusterCommand::SetQueueRule(set) => {
             let QueueRule { holder, name, values } = admin::queue_rule(&set.holder, set.rule);
             let all = [

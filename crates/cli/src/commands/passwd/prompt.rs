@@ -15,7 +15,7 @@ const CTRL_C: u8 = 3;
 const LONGEST_LINE: usize = 4096;
 
 /// Asks twice, until both answers are the same.
-pub(super) fn new_password(user: &str) -> anyhow::Result<Vec<u8>> {
+pub(crate) fn new_password(user: &str) -> anyhow::Result<Vec<u8>> {
     let terminal = OpenOptions::new().read(true).write(true).open("/dev/tty");
     let terminal = terminal.context("there is no terminal to ask for a password; give it with --stdin")?;
     loop {

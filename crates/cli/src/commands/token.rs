@@ -1,0 +1,110 @@
+//! `quartet token …`.
+
+use std::io::Write;
+use std::process::ExitCode;
+
+use clap::{Subcommand, ValueEnum};
+use quartet_admin::name_of;
+use quartet_admin::tokens::{AddToken, ListTokens, NewToken, RemoveToken, TokenRole, Tokens};
+
+use super::pages;
+use super::table::{Align, Cell, Table, escaped_name};
+use super::target::Target;
+
+/// Make, list and remove the tokens of the HTTP API and the console.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// Make a token for all nodes, and print it once
+    ///
+    /// The token alone goes to standard output. With the first one, each node that has http.address serves
+    /// the API and the console.
+    ///
+    /// Examples:
+    ///   quartet token add alice --role write
+    ///   quartet token add factory --role users --until 90d
+    #[command(verbatim_doc_comment)]
+    Add {
+        /// The name of its operator, as the audit trail has it
+        #[arg(value_name = "NAME")]
+        name: String,
+
+        /// What it may do
+        #[arg(long, value_name = "ROLE")]
+        role: Role,
+
+        /// When it ends: 90d, 2027-03-31, or never
+        #[arg(long, value_name = "WHEN")]
+        until: Option<String>,
+
+        #[command(flatten)]
+        target: Target,
+    },
+    /// List the tokens of the cluster, without those of http.api.tokens
+    List {
+        #[command(flatten)]
+        target: Target,
+
+        /// Print JSON for programs
+        #[arg(long)]
+        json: bool,
+    },
+    /// Remove a token; whoever has signed in with it is signed out
+    Remove {
+        /// The name of its operator
+        #[arg(value_name = "NAME")]
+        name: String,
+
+        #[command(flatten)]
+        target: Target,
+    },
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub(crate) enum Role {
+    /// Everything that changes nothing
+    Read,
+    /// Everything
+    Write,
+    /// Manage users, and nothing else
+    Users,
+}
+
+pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
+    let mut out = anstream::stdout();
+    match command {
+        Command::Add { name, role, until, target } => {
+            let role = match role {
+                Role::Read => TokenRole::Read,
+                Role::Write => TokenRole::Write,
+                Role::Users => TokenRole::Users,
+            };
+            let added = target.ask(AddToken { body: NewToken { name, role, until } }).await?;
+            writeln!(
+                anstream::stderr(),
+                "This is the token of {}; it is not shown again:",
+                escaped_name(&added.token.name)
+            )?;
+            writeln!(out, "{}", added.secret)?;
+        }
+        Command::List { target, json } => {
+            pages::print(async |_| target.ask(ListTokens {}).await, json, table).await?
+        }
+        Command::Remove { name, target } => {
+            let token = target.ask(RemoveToken { name }).await?;
+            writeln!(out, "the token of {} is removed on all nodes", escaped_name(&token.name))?;
+        }
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+fn table(page: &Tokens) -> Table {
+    let mut table = Table::new(&["name", "role", "since", "until"].map(|name| (name, Align::Left)));
+    for token in &page.tokens {
+        table.row(
+            [&token.name, &name_of(token.role), &token.since, token.until.as_deref().unwrap_or("-")]
+                .map(Cell::plain)
+                .into(),
+        );
+    }
+    table
+}

@@ -1,0 +1,57 @@
+//! `quartet user …`: the users of the cluster.
+
+mod change;
+mod file;
+mod flags;
+mod import;
+mod list;
+
+use std::process::ExitCode;
+
+use clap::Subcommand;
+
+/// Add, change and remove the users and devices of the cluster.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    Add(change::Add),
+    List(list::List),
+    Show(list::Show),
+    Change(change::Change),
+    Passwd(change::Passwd),
+    /// Refuse a user on all nodes, and close its connections; its sessions stay
+    ///
+    /// Once this has answered, no node accepts anything more from the user, whatever proves its name.
+    ///
+    /// Examples:
+    ///   quartet user disable press-7
+    #[command(verbatim_doc_comment)]
+    Disable(change::One),
+    /// Let a disabled user in again
+    Enable(change::One),
+    /// Remove a user, and close its connections; its sessions stay
+    ///
+    /// A user that connects with a certificate or a JWT only loses its groups. Disable it to keep it out.
+    ///
+    /// Examples:
+    ///   quartet user remove press-7
+    #[command(verbatim_doc_comment)]
+    Remove(change::One),
+    Import(import::Arguments),
+    Export(list::Export),
+}
+
+pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
+    match command {
+        Command::Add(arguments) => arguments.run().await,
+        Command::List(arguments) => arguments.run().await,
+        Command::Show(arguments) => arguments.run().await,
+        Command::Change(arguments) => arguments.run().await,
+        Command::Passwd(arguments) => arguments.run().await,
+        Command::Disable(user) => user.disable().await,
+        Command::Enable(user) => user.enable().await,
+        Command::Remove(user) => user.remove().await,
+        Command::Import(arguments) => import::run(arguments).await,
+        Command::Export(arguments) => arguments.run().await,
+    }?;
+    Ok(ExitCode::SUCCESS)
+}

@@ -1,0 +1,184 @@
+//! `quartet user add`, `change`, `passwd`, `disable`, `enable` and `remove`.
+
+use std::io::Write;
+
+use anyhow::ensure;
+use clap::Args;
+use quartet_admin::Operation;
+use quartet_admin::users::{
+    AddUser, ChangeUser, ChangedUser, DisableUser, EnableUser, EndSecret, NewSecret, RemoveUser, SetSecret,
+    UserFields,
+};
+
+use super::flags::{PasswordFlags, UserFlags};
+use crate::commands::style::WARNING;
+use crate::commands::table::{escaped, escaped_name};
+use crate::commands::target::Target;
+
+/// One user of a cluster.
+#[derive(Args, Debug)]
+pub(crate) struct One {
+    /// The user's name
+    #[arg(value_name = "NAME")]
+    name: String,
+
+    #[command(flatten)]
+    target: Target,
+
+    /// Print JSON for programs
+    #[arg(long)]
+    json: bool,
+}
+
+/// Add a user, and print its generated secret once
+///
+/// The secret alone goes to standard output. A client sends the name as its user name, and the secret as
+/// its password.
+///
+/// Exit codes: 0 added; 1 the name is taken, or the change was not confirmed.
+///
+/// Examples:
+///   quartet user add press-7 --group presses --client-id press-7
+///   quartet user add ann --ask --group operators --until 2027-12-31
+///   quartet user add press-8 --no-secret --group presses
+#[derive(Args, Debug)]
+#[command(verbatim_doc_comment)]
+pub(crate) struct Add {
+    #[command(flatten)]
+    user: One,
+
+    #[command(flatten)]
+    password: PasswordFlags,
+
+    /// Give it no secret: it connects with a certificate or a JWT
+    #[arg(long, conflicts_with_all = ["stdin", "ask", "scram"])]
+    no_secret: bool,
+
+    #[command(flatten)]
+    flags: UserFlags,
+}
+
+/// Change the groups, client ids, end or note of a user
+///
+/// What is not named stays. --group and --client-id replace the whole list.
+///
+/// Examples:
+///   quartet user change press-7 --group presses --group hall-2
+///   quartet user change ann --until never
+#[derive(Args, Debug)]
+#[command(verbatim_doc_comment)]
+pub(crate) struct Change {
+    #[command(flatten)]
+    user: One,
+
+    #[command(flatten)]
+    flags: UserFlags,
+}
+
+/// Give a user a new secret, and print it once
+///
+/// The old secret ends, and connections that have used it are closed. With --keep-old both count, so
+/// that a fleet can change over.
+///
+/// Examples:
+///   quartet user passwd press-7 --keep-old 7d
+///   quartet user passwd press-7 --end-old
+///   quartet user passwd ann --ask
+#[derive(Args, Debug)]
+#[command(verbatim_doc_comment)]
+pub(crate) struct Passwd {
+    #[command(flatten)]
+    user: One,
+
+    #[command(flatten)]
+    password: PasswordFlags,
+
+    /// The present secret still counts until then: a span such as 7d, a date, or never
+    #[arg(long, value_name = "WHEN", num_args = 0..=1, default_missing_value = "never")]
+    keep_old: Option<String>,
+
+    /// Make no new secret, but end the older of two now
+    #[arg(long, conflicts_with_all = ["stdin", "ask", "scram", "keep_old"])]
+    end_old: bool,
+}
+
+impl Add {
+    pub(super) async fn run(self) -> anyhow::Result<()> {
+        let (name, password) = (self.user.name.clone(), self.password.read(&self.user.name)?);
+        let body = UserFields {
+            name,
+            password,
+            scram: self.password.scram,
+            no_secret: self.no_secret,
+            ..self.flags.fields()
+        };
+        self.user.ask(AddUser { body }, "is added").await
+    }
+}
+
+impl Change {
+    pub(super) async fn run(self) -> anyhow::Result<()> {
+        let body = self.flags.fields();
+        ensure!(
+            body != UserFields::default(),
+            "say what changes: --group, --client-id, --only-own-client-ids, --until or --note"
+        );
+        self.user.ask(ChangeUser { name: self.user.name.clone(), body }, "is changed").await
+    }
+}
+
+impl Passwd {
+    pub(super) async fn run(self) -> anyhow::Result<()> {
+        let name = self.user.name.clone();
+        if self.end_old {
+            return self.user.ask(EndSecret { name }, "has no old secret any more").await;
+        }
+        let done = if self.keep_old.is_some() {
+            "has a new secret beside the old one"
+        } else {
+            "has a new secret, and the old one has ended"
+        };
+        let body = NewSecret {
+            password: self.password.read(&name)?,
+            secret: None,
+            scram: self.password.scram,
+            keep_old_until: self.keep_old,
+        };
+        self.user.ask(SetSecret { name, body }, done).await
+    }
+}
+
+impl One {
+    pub(super) async fn disable(self) -> anyhow::Result<()> {
+        self.ask(
+            DisableUser { name: self.name.clone() },
+            "is disabled on all nodes, and its connections are closed",
+        )
+        .await
+    }
+
+    pub(super) async fn enable(self) -> anyhow::Result<()> {
+        self.ask(EnableUser { name: self.name.clone() }, "is enabled").await
+    }
+
+    pub(super) async fn remove(self) -> anyhow::Result<()> {
+        self.ask(RemoveUser { name: self.name.clone() }, "is removed on all nodes").await
+    }
+
+    async fn ask(&self, request: impl Operation<Answer = ChangedUser>, done: &str) -> anyhow::Result<()> {
+        let changed = self.target.ask(request).await?;
+        let (mut out, mut errors, name) = (anstream::stdout(), anstream::stderr(), escaped_name(&self.name));
+        for warning in &changed.warnings {
+            writeln!(errors, "{WARNING}{}{WARNING:#}", escaped(warning))?;
+        }
+        match &changed.secret {
+            _ if self.json => writeln!(out, "{}", serde_json::json!(changed))?,
+            Some(secret) => {
+                writeln!(errors, "{name} {done}. This is its secret; it is not shown again:")?;
+                writeln!(out, "{secret}")?;
+            }
+            None => writeln!(out, "{name} {done}")?,
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,90 @@
+//! The flags that several commands for users have.
+
+use std::io::Read;
+
+use anyhow::{Context, ensure};
+use clap::Args;
+use quartet_admin::users::UserFields;
+use quartet_node::text_file;
+
+use crate::commands::passwd::prompt;
+
+/// Most bytes that are read for a password: more than a node takes, so that it says why.
+const LONGEST: u64 = 8192;
+
+/// Where a password comes from. Without one the node generates a secret.
+#[derive(Args, Debug)]
+pub(super) struct PasswordFlags {
+    /// Read a password from standard input, in place of a generated secret
+    #[arg(long, conflicts_with = "ask")]
+    stdin: bool,
+
+    /// Ask for a password at the terminal
+    #[arg(long)]
+    ask: bool,
+
+    /// Let the password work with SCRAM-SHA-256 too. It is then stored with PBKDF2, not Argon2id. A generated secret always works with it
+    #[arg(long)]
+    pub(super) scram: bool,
+}
+
+/// What a user has besides its secrets.
+#[derive(Args, Debug)]
+pub(super) struct UserFlags {
+    /// A group of the user in the access list. Repeat it for more; '' is none
+    #[arg(long = "group", value_name = "NAME")]
+    groups: Vec<String>,
+
+    /// A client id that no other user may use. Repeat it for more; '' is none
+    #[arg(long = "client-id", value_name = "ID")]
+    client_ids: Vec<String>,
+
+    /// The user may use no other client ids
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    only_own_client_ids: Option<bool>,
+
+    /// When the user ends: 2027-03-31, 2027-03-31T18:00:00Z, 30d, or never
+    #[arg(long, value_name = "WHEN")]
+    until: Option<String>,
+
+    /// Text for other operators
+    #[arg(long, value_name = "TEXT")]
+    note: Option<String>,
+}
+
+impl PasswordFlags {
+    pub(super) fn read(&self, user: &str) -> anyhow::Result<Option<String>> {
+        let mut bytes = Vec::new();
+        match (self.stdin, self.ask) {
+            (true, _) => {
+                _ = std::io::stdin().take(LONGEST).read_to_end(&mut bytes).context("standard input")?
+            }
+            (_, true) => bytes = prompt::new_password(user)?,
+            _ => return Ok(None),
+        }
+        let text = String::from_utf8(text_file::secret(bytes)).ok().context("the password is not UTF-8")?;
+        let password = text.trim_end_matches(['\r', '\n']);
+        ensure!(!password.is_empty(), "the password is empty; nothing is changed");
+        ensure!(
+            !password.contains('\n'),
+            "standard input has several lines; give one password, or use quartet user import"
+        );
+        Ok(Some(password.to_owned()))
+    }
+}
+
+impl UserFlags {
+    pub(super) fn fields(self) -> UserFields {
+        let list = |names: Vec<String>| {
+            (!names.is_empty()).then(|| names.into_iter().filter(|name| !name.is_empty()).collect())
+        };
+        UserFields {
+            groups: list(self.groups),
+            client_ids: list(self.client_ids),
+            only_own_client_ids: self.only_own_client_ids,
+            until: self.until,
+            note: self.note,
+            ..UserFields::default()
+        }
+    }
+}

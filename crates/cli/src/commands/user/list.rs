@@ -1,0 +1,204 @@
+//! `quartet user list`, `show` and `export`.
+
+use std::io::{BufWriter, Write};
+
+use clap::Args;
+use quartet_admin::users::{GetUser, ListUsers, Secret, User, UserFields, Users};
+use quartet_node::words;
+
+use crate::commands::pages;
+use crate::commands::style::{BAD, GOOD};
+use crate::commands::table::{Align, Cell, Table, escaped, escaped_name};
+use crate::commands::target::Target;
+
+/// Which users.
+#[derive(Args, Debug)]
+struct Selection {
+    /// Only users with this text in their name, their note or a client id
+    #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+    search: String,
+
+    /// Only the users of this group
+    #[arg(long, value_name = "NAME", default_value = "", hide_default_value = true)]
+    group: String,
+
+    /// Only disabled users
+    #[arg(long)]
+    disabled: bool,
+
+    #[command(flatten)]
+    target: Target,
+}
+
+/// List users by name
+///
+/// Examples:
+///   quartet user list --group presses
+///   quartet user list --search hall-2 --json
+#[derive(Args, Debug)]
+#[command(verbatim_doc_comment)]
+pub(crate) struct List {
+    #[command(flatten)]
+    selection: Selection,
+
+    /// Print JSON for programs, one object for each page
+    #[arg(long)]
+    json: bool,
+}
+
+/// Show one user; never its secret
+///
+/// Exit codes: 0 shown; 1 there is no such user, or no node answers.
+#[derive(Args, Debug)]
+#[command(verbatim_doc_comment)]
+pub(crate) struct Show {
+    /// The user's name
+    #[arg(value_name = "NAME")]
+    name: String,
+
+    #[command(flatten)]
+    target: Target,
+
+    /// Print JSON for programs
+    #[arg(long)]
+    json: bool,
+}
+
+/// Print users as lines of JSON that `quartet user import` reads
+///
+/// Secrets and their hashes are left out, and an import leaves them as they are. Only a backup has them.
+///
+/// Examples:
+///   quartet user export --group presses > presses.jsonl
+#[derive(Args, Debug)]
+#[command(verbatim_doc_comment)]
+pub(crate) struct Export {
+    #[command(flatten)]
+    selection: Selection,
+}
+
+impl Selection {
+    async fn pages(&self) -> anyhow::Result<impl AsyncFn(String) -> anyhow::Result<Users>> {
+        let member = self.target.newest().await?;
+        let all = ListUsers {
+            search: self.search.clone(),
+            group: self.group.clone(),
+            disabled: self.disabled,
+            ..ListUsers::default()
+        };
+        Ok(async move |from| member.ask(ListUsers { from, ..all.clone() }).await)
+    }
+}
+
+impl List {
+    pub(super) async fn run(self) -> anyhow::Result<()> {
+        pages::print(self.selection.pages().await?, self.json, table).await
+    }
+}
+
+impl Show {
+    pub(super) async fn run(self) -> anyhow::Result<()> {
+        let user = self.target.ask(GetUser { name: self.name }).await?;
+        let text = if self.json { format!("{:#}\n", serde_json::json!(user)) } else { describe(&user) };
+        Ok(write!(anstream::stdout(), "{text}")?)
+    }
+}
+
+impl Export {
+    pub(super) async fn run(self) -> anyhow::Result<()> {
+        let mut out = BufWriter::new(std::io::stdout());
+        let write = |page: Users, _: &_| {
+            for user in page.users {
+                writeln!(out, "{}", serde_json::to_string(&fields(user))?)?;
+            }
+            Ok(())
+        };
+        pages::each(self.selection.pages().await?, write).await?;
+        Ok(out.flush()?)
+    }
+}
+
+fn fields(user: User) -> UserFields {
+    UserFields {
+        name: user.name,
+        groups: Some(user.groups),
+        client_ids: Some(user.client_ids),
+        only_own_client_ids: Some(user.only_own_client_ids),
+        until: Some(user.until.unwrap_or_else(|| "never".to_owned())),
+        note: Some(user.note),
+        disabled: Some(user.disabled),
+        ..UserFields::default()
+    }
+}
+
+fn state(user: &User) -> &'static str {
+    match user {
+        User { disabled: true, .. } => "disabled",
+        User { ended: true, .. } => "ended",
+        _ => "enabled",
+    }
+}
+
+fn table(page: &Users) -> Table {
+    let left = |name| (name, Align::Left);
+    let columns = [
+        left("user"),
+        left("state"),
+        ("connections", Align::Right),
+        left("groups"),
+        left("until"),
+        left("note"),
+    ];
+    let mut table = Table::new(&columns).dropping(&["note", "until", "connections"]);
+    for user in &page.users {
+        table.row(vec![
+            Cell::plain(&user.name),
+            Cell::styled(state(user), if user.disabled || user.ended { BAD } else { GOOD }),
+            Cell::plain(user.connections),
+            Cell::plain(user.groups.join(", ")),
+            Cell::plain(user.until.as_deref().unwrap_or("-")),
+            Cell::plain(&user.note),
+        ]);
+    }
+    table
+}
+
+fn describe(user: &User) -> String {
+    let list = |names: &[String]| names.iter().map(|name| escaped_name(name)).collect::<Vec<_>>().join(", ");
+    let secret = |Secret { generated, scram, until }: &Secret| {
+        let until = until.as_ref().map(|until| format!(", until {until}")).unwrap_or_default();
+        format!(
+            "{}{}{until}",
+            if *generated { "generated" } else { "a password" },
+            if *scram { ", also for SCRAM" } else { "" }
+        )
+    };
+    let others = if user.only_own_client_ids { "; it may use no others" } else { "" };
+    let lines = [
+        ("user", escaped_name(&user.name)),
+        ("state", state(user).to_owned()),
+        (
+            "secret",
+            user.secrets.first().map_or_else(|| "none: it needs a certificate or a JWT".to_owned(), secret),
+        ),
+        ("old secret", user.secrets.get(1).map(secret).unwrap_or_default()),
+        ("groups", list(&user.groups)),
+        ("client ids", format!("{}{others}", list(&user.client_ids))),
+        ("until", user.until.clone().unwrap_or_default()),
+        ("note", escaped(&user.note)),
+        ("added", user.added.clone()),
+        (
+            "now",
+            format!(
+                "{}, {}",
+                words::count(user.connections, "connection"),
+                words::count(user.sessions, "session")
+            ),
+        ),
+    ];
+    lines
+        .iter()
+        .filter(|(_, value)| !value.is_empty())
+        .map(|(what, value)| format!("{what:<12}{value}\n"))
+        .collect()
+}
