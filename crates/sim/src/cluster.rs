@@ -29,6 +29,7 @@ use crate::socket::{
     DENIED_TOPIC, FIRST_RETAINED, MessageId, RETAINED_TOPICS, Socket, SocketId, Sockets, WorkloadMessage,
 };
 use crate::trace::RunTrace;
+use crate::withdrawals::Withdrawals;
 
 /// Most TCP connections, with half-open ones. Beyond it clients wait.
 pub(crate) const SOCKETS: usize = 24;
@@ -63,6 +64,7 @@ pub(crate) struct Cluster {
     /// The state that new servers begin with.
     pub(crate) formatted: Snapshot,
     pub(crate) wills: checkers::wills::WillModel,
+    pub(crate) withdrawals: Withdrawals,
     /// The target, in a run with a link.
     pub(crate) database: Option<Database>,
 }
@@ -74,6 +76,9 @@ impl Cluster {
         let mut options = RunOptions::draw(&mut random);
         if options.raft.is_none() && planted.is_some_and(PlantedBug::under_the_log) {
             options.raft = Some(RaftOptions::draw(&mut random, options.nodes));
+        }
+        if planted.map_or(seed.is_multiple_of(5), PlantedBug::needs_withdrawals) {
+            options.add_withdrawals(&mut random);
         }
         let is_in_broker = planted.is_some_and(PlantedBug::is_in_broker);
         if is_in_broker && planted != Some(PlantedBug::Shipped(Weakness::WillKeptAfterDisconnect)) {
@@ -120,6 +125,7 @@ impl Cluster {
             history: ClientHistory::default(),
             sessions: checkers::session_present::SessionModel::default(),
             wills: checkers::wills::WillModel::default(),
+            withdrawals: Withdrawals::default(),
             raft,
             formatted,
             database: has_link.then(Database::default),
@@ -221,6 +227,7 @@ impl Cluster {
             }
             StepKind::OperatorLimits => self.operator_limits()?,
             StepKind::OperatorRemoves => self.operator_removes()?,
+            StepKind::OperatorWithdraws => self.operator_withdraws()?,
             StepKind::TimePasses => self.now += self.random.between(1, self.options.time_step) as u64,
         }
         self.sockets.sweep();
@@ -246,7 +253,7 @@ impl Cluster {
     /// A client connects to a node, unless the node is down.
     pub(crate) fn client_connects(&mut self, index: usize, node: usize) {
         let Some(process) = &self.nodes[node].process else { return };
-        let id = self.sockets.open(index, self.nodes[node].id, process.applied());
+        let id = self.sockets.open(index, self.nodes[node].id, process.applied(), self.step);
         let Some(socket) = self.sockets.get(id) else { return };
         self.clients[index].connect(socket, &mut self.random, self.step, &mut self.history);
         self.trace.note(self.step, &("connects", index, node, id, socket.eager));
@@ -334,6 +341,7 @@ impl Cluster {
             Some(packet) => {
                 self.trace.note(self.step, &("client", socket.client, id, "reads", &packet));
                 client.receive(packet, socket.eager, self.step, &mut self.history)?;
+                self.withdrawals.check(client, (id, socket.opened), &self.history)?;
                 Ok(true)
             }
             None if !socket.node_open => {

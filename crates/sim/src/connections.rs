@@ -20,6 +20,7 @@ use crate::node::NodeProcess;
 use crate::options::ClientPlan;
 use crate::socket::{Socket, SocketId, Sockets};
 use crate::wire::{bytes_of, client_id, packets_of};
+use crate::withdrawals::log_in;
 
 /// Connections have no clock but this. Keep alive is off in the workload, and a client sends CONNECT at once.
 const BEGINNING: MonotonicTime = MonotonicTime(0);
@@ -33,6 +34,7 @@ pub(crate) struct NodeConnection {
     client: usize,
     version: Version,
     takes_large: bool,
+    has_user: bool,
     driven: DrivenConnection,
     /// Its CONNECT, until CONNACK.
     pending: Option<PendingConnect>,
@@ -106,12 +108,13 @@ impl NodeProcess {
         let (id, config) = (self.connection_id(self.serials), Arc::clone(&self.connection_config));
         let mut driven = DrivenConnection::new(id, Utf8String::default(), config, BEGINNING);
         driven.connection.set_arrived_after(socket.arrived);
-        let ClientPlan { version, takes_large, .. } = *plan;
+        let ClientPlan { version, takes_large, has_user, .. } = *plan;
         let connection = NodeConnection {
             socket: socket.id,
             client: socket.client,
             version,
             takes_large,
+            has_user,
             driven,
             pending: None,
             now: BEGINNING,
@@ -268,7 +271,7 @@ impl NodeProcess {
         outputs: Vec<Output>,
     ) -> Result<(), Finding> {
         for output in outputs {
-            // All clients are anonymous, and none publishes at QoS 0.
+            // No client has a password, and none publishes at QoS 0.
             let (Output::Propose(mut command), Some(connection)) =
                 (output, self.connections.get_mut(&serial))
             else {
@@ -279,6 +282,9 @@ impl NodeProcess {
                     publish.verdict = PublishVerdict::Refuse(ReasonCode::NotAuthorized);
                 }
                 ConnectionCommand::Connect(connect) => {
+                    if connection.has_user {
+                        log_in(connect, connection.client);
+                    }
                     let is_held = self.broker.owner_of(&connect.client_id).is_some();
                     connection.pending = Some(PendingConnect {
                         connect: connect.clone(),

@@ -3,12 +3,13 @@
 use core::fmt;
 
 /// The properties whose violation an application notices.
-const HARMS: [&str; 8] = [
+const HARMS: [&str; 9] = [
     "no acknowledged message is lost",
     "no message twice at qos 2",
     "an identifier names one message until it is released",
     "publishing order per publisher, topic and qos",
     "no refused message",
+    crate::withdrawals::PROPERTY,
     "nothing new after unsubscribe",
     "session present is true",
     "a subscriber has the retained messages",

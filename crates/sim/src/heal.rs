@@ -70,6 +70,7 @@ impl Cluster {
 
     fn round(&mut self, left: &mut [usize]) -> Result<(), Finding> {
         self.maintain_members()?;
+        self.operator_admits()?;
         for node in 0..self.nodes.len() {
             self.node_turns(node)?;
             self.stream_delivers(node, usize::MAX)?;
@@ -122,6 +123,7 @@ impl Cluster {
             && self.log.tip().refill_requests(None).next().is_none()
             && self.nodes.iter().all(|node| node.process.as_ref().is_none_or(quiet))
             && self.members_run()
+            && self.withdrawals.are_over()
             && self.clients.iter().all(crate::client::SimulatedClient::is_idle)
             && self.sockets.all().iter().all(|socket| {
                 socket.up.is_empty() && socket.down.is_empty() && socket.client_open && socket.node_open

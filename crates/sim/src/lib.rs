@@ -48,6 +48,7 @@ mod subscriber;
 mod trace;
 mod underlay;
 mod wire;
+mod withdrawals;
 
 pub use finding::Finding;
 pub use planted_bug::{PlantedBug, StandInBug};

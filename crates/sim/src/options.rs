@@ -61,6 +61,8 @@ pub(crate) struct ClientPlan {
     pub(crate) session_expiry: u32,
     /// Will Delay Intervals in seconds, one of which is drawn for each connection; empty if it has no wills.
     pub(crate) will_delays: &'static [u32],
+    /// It has a user and an address, which an operator withdraws at times.
+    pub(crate) has_user: bool,
 }
 
 impl ClientPlan {
@@ -125,12 +127,13 @@ pub(crate) struct Weights {
     pub(crate) access_changes: usize,
     pub(crate) operator_removes: usize,
     pub(crate) operator_limits: usize,
+    pub(crate) operator_withdraws: usize,
     pub(crate) client_returns: usize,
 }
 
 impl Weights {
     /// Each kind of step and its weight.
-    pub(crate) fn table(&self) -> [(StepKind, usize); 24] {
+    pub(crate) fn table(&self) -> [(StepKind, usize); 25] {
         [
             (StepKind::ClientActs, self.client_acts),
             (StepKind::NodeReads, self.node_reads),
@@ -156,6 +159,7 @@ impl Weights {
             (StepKind::OperatorRemoves, self.operator_removes),
             (StepKind::OperatorLimits, self.operator_limits),
             (StepKind::ClientReturns, self.client_returns),
+            (StepKind::OperatorWithdraws, self.operator_withdraws),
         ]
     }
 }
@@ -187,6 +191,7 @@ pub(crate) enum StepKind {
     OperatorRemoves,
     OperatorLimits,
     ClientReturns,
+    OperatorWithdraws,
 }
 
 /// Everything that the seed decides before the first step.
@@ -240,6 +245,15 @@ impl RunOptions {
         let is_own = receiver == Some(usize::from(id.publisher))
             && !self.clients[usize::from(id.publisher)].version.is_v5();
         self.overflows && (self.settings.when_queue_full != WhenQueueFull::Keep || is_will(id) || is_own)
+    }
+
+    /// Gives the clients users, and the run an operator who withdraws them.
+    pub(crate) fn add_withdrawals(&mut self, random: &mut Random) {
+        self.weights.operator_withdraws = random.between(2, 20);
+        for plan in &mut self.clients {
+            // The model of wills does not know that those of withdrawn users are dropped.
+            (plan.has_user, plan.will_delays) = (true, &[]);
+        }
     }
 
     /// Draws the options of a run.
@@ -427,6 +441,7 @@ fn draw_plan(random: &mut Random, index: usize, topics: u8, sessions_end: bool) 
         clean_start: if sessions_end && random.chance(60) { random.between(5, 60) } else { 0 },
         session_expiry: if sessions_end { [0, 1, 3, 60, u32::MAX][random.below(5)] } else { u32::MAX },
         will_delays: wills[random.below(wills.len())],
+        has_user: false,
     };
     if plan.lasting() && random.chance(25) {
         plan.speak_3_1_1();
@@ -451,6 +466,7 @@ fn draw_consumer(random: &mut Random, sessions_end: bool) -> ClientPlan {
         clean_start: if ends && random.chance(60) { random.between(5, 60) } else { 0 },
         session_expiry: if ends { [0, 1, 3, 60, u32::MAX][random.below(5)] } else { u32::MAX },
         will_delays: &[],
+        has_user: false,
     }
 }
 
@@ -485,6 +501,7 @@ fn draw_weights(random: &mut Random) -> Weights {
         access_changes: 0,
         operator_removes: 0,
         operator_limits: 0,
+        operator_withdraws: 0,
         client_returns: 0,
     }
 }

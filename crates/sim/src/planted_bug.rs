@@ -68,6 +68,10 @@ impl PlantedBug {
         self.place().0 == "link" || self == Self::Shipped(Weakness::SetAsideUnmarked)
     }
 
+    pub(crate) fn needs_withdrawals(self) -> bool {
+        self.place().1 == 23
+    }
+
     pub(crate) fn is_in_broker(self) -> bool {
         self.place().0 == "broker"
     }

@@ -17,7 +17,7 @@ impl NodeProcess {
         dup: bool,
     ) -> Result<bool, Finding> {
         let (access, client_id) = (self.broker.access(), client_id(client));
-        let subject = Subject { user: "", client_id: client_id.as_str() };
+        let subject = Subject::new("", client_id.as_str());
         let denied = !access.list.decide(subject, Action::Receive, &message.topic).allowed;
         if denied && !access.needs_check(handle) {
             let detail = format!("client {client} gets {handle:?} on {}, DUP: {dup}", message.topic);

@@ -161,6 +161,8 @@ pub(crate) struct Socket {
     pub(crate) serial: Option<u64>,
     /// The index that the node had applied when the client came.
     pub(crate) arrived: LogIndex,
+    /// The step at which the client came.
+    pub(crate) opened: u64,
     /// The node has proposed its CONNECT, and does not hold it for another try.
     pub(crate) is_proposed: bool,
 }
@@ -174,7 +176,7 @@ pub(crate) struct Sockets {
 
 impl Sockets {
     /// A client connects to a node.
-    pub(crate) fn open(&mut self, client: usize, node: NodeId, arrived: LogIndex) -> SocketId {
+    pub(crate) fn open(&mut self, client: usize, node: NodeId, arrived: LogIndex, step: u64) -> SocketId {
         self.made += 1;
         let id = SocketId(self.made);
         self.all.push(Socket {
@@ -189,6 +191,7 @@ impl Sockets {
             eager: false,
             serial: None,
             arrived,
+            opened: step,
             is_proposed: false,
         });
         id

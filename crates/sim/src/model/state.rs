@@ -293,6 +293,7 @@ pub(crate) fn connect(connection: ConnectionId, read_at: LogIndex, client: &str)
         will: None,
         address: None,
         maximum_packet_size: None,
+        login: Default::default(),
     }
 }
 

@@ -145,6 +145,7 @@ impl PublisherAndBroker {
             will: None,
             address: None,
             maximum_packet_size: None,
+            login: Default::default(),
         }));
         for effect in effects {
             if let Effect::Send { packet: ServerPacket::ConnAck { session, .. }, .. } = effect {
