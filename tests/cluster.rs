@@ -70,5 +70,6 @@ mod topics;
 mod trace;
 mod undelivered;
 mod upgrade;
+mod users;
 mod websocket;
 mod wills;

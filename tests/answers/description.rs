@@ -17,7 +17,7 @@ impl Description {
     }
 
     /// Each method with its path.
-    pub(super) fn routes(&self) -> Vec<(String, String)> {
+    pub(crate) fn routes(&self) -> Vec<(String, String)> {
         let keys =
             |value: &Value| Vec::from_iter(value.as_object().into_iter().flat_map(|all| all.keys().cloned()));
         let paths = &self.document["paths"];
@@ -64,6 +64,9 @@ impl Description {
 
     fn conforms(&self, schema: &Value, value: &Value) -> Result<()> {
         let schema = self.resolved(schema)?;
+        if let Some(choices) = schema["anyOf"].as_array() {
+            return self.conforms(&choices[usize::from(value.is_null())], value);
+        }
         let is = match value {
             Value::Null => schema["nullable"] == true,
             Value::Bool(_) => schema["type"] == "boolean",

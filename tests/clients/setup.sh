@@ -4,6 +4,7 @@
 #   tests/clients/setup.sh node      MQTT.js; prints the directory for NODE_PATH
 #   tests/clients/setup.sh node-red  Node-RED; prints the directory of its modules
 #   tests/clients/setup.sh browser   Playwright without its browsers, axe and MQTT.js; prints the directory for NODE_PATH
+#   tests/clients/setup.sh oidc      oidc-provider, a certified OpenID Connect server; prints the directory for NODE_PATH
 # These also build the programs of docs/clients.md and of answers/, and print their directory:
 #   tests/clients/setup.sh go        paho.mqtt.golang, paho.golang; needs Go 1.19 or newer, and fetches a later one if they ask for it
 #   tests/clients/setup.sh java      Paho's two clients and HiveMQ's; needs a JDK and Maven
@@ -14,7 +15,7 @@
 set -euo pipefail
 cd "$(dirname "$0")"
 
-sort=${1:?usage: tests/clients/setup.sh python|node|node-red|browser|go|java|c}
+sort=${1:?usage: tests/clients/setup.sh python|node|node-red|browser|oidc|go|java|c}
 cache=${QUARTET_CLIENTS:-$HOME/.cache/quartet/clients}
 guide=$PWD/../../docs/clients.md
 go_release=1.26.8
@@ -47,8 +48,9 @@ case $sort in
   # Node-RED pins what it needs itself; the date pins what that needs, without a lock file of thousands of lines.
   node-red) pins="node-red@4.1.18 --before=2026-12-01" ;;
   browser) pins="playwright-core@1.64.1 axe-core@4.11.0 mqtt@5.16.0 --before=2026-12-24" ;;
+  oidc) pins="oidc-provider@8.8.1 --before=2026-12-24" ;;
   go | java | c) cd "answers/$sort"; pins=$(find . -type f | sort | xargs cat; for file in "${files[@]}"; do from_guide "$file"; done) ;;
-  *) echo "quartet: $sort is no sort of client: python, node, node-red, browser, go, java or c" >&2; exit 1 ;;
+  *) echo "quartet: $sort is no sort of client: python, node, node-red, browser, oidc, go, java or c" >&2; exit 1 ;;
 esac
 quietly=(--silent --omit=dev --omit=optional --ignore-scripts --no-audit --no-fund)
 directory=$cache/$sort-$(cksum <<<"$pins" | cut -d' ' -f1)
@@ -69,7 +71,7 @@ if [ ! -e "$directory/installed" ]; then
         cp package.json package-lock.json "$directory"
         npm ci --prefix "$directory" "${quietly[@]}" >&2
         ;;
-      node-red | browser)
+      node-red | browser | oidc)
         # shellcheck disable=SC2086 # several words
         npm install --prefix "$directory" $pins --no-package-lock "${quietly[@]}" >&2
         ;;
@@ -93,6 +95,6 @@ if [ ! -e "$directory/installed" ]; then
 fi
 case $sort in
   python) echo "$directory/bin/python3" ;;
-  node | node-red | browser) echo "$directory/node_modules" ;;
+  node | node-red | browser | oidc) echo "$directory/node_modules" ;;
   *) echo "$directory" ;;
 esac

@@ -64,7 +64,7 @@ impl Known {
 }
 
 /// Runs `quartet passwd` with these arguments, and gives it this input.
-async fn passwd(arguments: &[&Path], input: &str) -> Result<Output> {
+pub(crate) async fn passwd(arguments: &[&Path], input: &str) -> Result<Output> {
     run(Command::new(quartet_binary()?).arg("passwd").args(arguments), input).await
 }
 
@@ -108,12 +108,12 @@ async fn signing(arguments: &[&str]) -> Result<String> {
 }
 
 /// The code of the CONNACK that one CONNECT gets.
-async fn answer(address: SocketAddr, connect: &Connect) -> Result<u8> {
+pub(crate) async fn answer(address: SocketAddr, connect: &Connect) -> Result<u8> {
     answer_or_close(address, connect).await?.context("closed without a CONNACK")
 }
 
 /// The same; none if the connection is closed without one.
-async fn answer_or_close(address: SocketAddr, connect: &Connect) -> Result<Option<u8>> {
+pub(crate) async fn answer_or_close(address: SocketAddr, connect: &Connect) -> Result<Option<u8>> {
     let mut client = Client::open(address, connect.version, &connect.client_id).await?;
     client.send(&connect.bytes()).await?;
     match client.next(COMMAND).await? {

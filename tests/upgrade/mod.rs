@@ -13,6 +13,7 @@ mod packets;
 mod queues;
 mod stored;
 mod traveller;
+mod users;
 
 use std::path::PathBuf;
 use std::time::Duration;

@@ -1,0 +1,48 @@
+//! Bans close what is connected, and refuse it until they end.
+
+use anyhow::{Result, ensure};
+use quartet_tests::{Connect, LIMIT, Version, story, until};
+use serde_json::{Value, json};
+
+use super::{Plant, is_thrown_out, login};
+use crate::credentials::answer;
+
+const BANNED: u8 = 0x8a;
+
+#[test]
+fn a_ban_closes_and_refuses_until_it_is_lifted_or_ends() -> Result<()> {
+    story(LIMIT, async {
+        let plant = Plant::start().await?;
+        let ann = login("phone", "ann", &plant.run("user add ann").await?);
+        for whom in ["--client-id phone", "--user ann", "--ip 127.0.0.0/8"] {
+            let (client, mut other) = (
+                plant.connect(1, &ann).await?,
+                plant.connect(2, &Connect::clean(Version::V5, "other")).await?,
+            );
+            plant.run(&format!("ban add {whom} --reason floods")).await?;
+            plant.refuses(&ann, BANNED).await?;
+            plant.refuses(&Connect { version: Version::V311, ..ann.clone() }, 5).await?;
+            is_thrown_out(client).await?;
+            ensure!(other.ping().await.is_err() == whom.starts_with("--ip"), "{whom} and another client");
+            ensure!(plant.ask(2, "GET bans", Value::Null, 200).await?["bans"][0]["reason"] == "floods");
+            plant.run(&format!("ban remove {whom}")).await?;
+            plant.tries(&format!("ban remove {whom}")).await?.expect_code(1)?;
+        }
+        let mut client = plant.connect(1, &ann).await?;
+        plant.ask(1, "POST bans", json!({ "kind": "address", "value": "192.0.2.0/24" }), 201).await?;
+        client.publish("t", "from elsewhere", 1, 1).await?;
+        plant.ask(2, "DELETE bans/address/192.0.2.0%2F24", Value::Null, 200).await?;
+        for wrong in [
+            json!({ "kind": "address", "value": "10.0.0.0/33" }),
+            json!({ "kind": "user", "value": "ann", "until": "2020-01-01" }),
+        ] {
+            plant.ask(0, "POST bans", wrong, 400).await?;
+        }
+        plant.run("ban add --user ann --until 2s").await?;
+        is_thrown_out(client).await?;
+        until("the ban has ended", || async { Ok(answer(plant.cluster.address(2), &ann).await? == 0) })
+            .await?;
+        ensure!(plant.ask(2, "GET bans", Value::Null, 200).await?["bans"] == json!([]));
+        Ok(())
+    })
+}

@@ -1,0 +1,103 @@
+//! The users, bans and tokens of a cluster, and the audit trail. The rules are in `crates/broker/tests/registry.rs`.
+
+mod access;
+mod bans;
+mod files;
+mod operators;
+mod secrets;
+mod servers;
+mod withdrawal;
+
+use anyhow::{Result, ensure};
+use quartet_tests::{Client, Cluster, ClusterOptions, Connect, Finished, SOON, Version, http, until};
+use serde_json::Value;
+
+use crate::answers::description::Description;
+use crate::credentials::answer;
+
+const WRONG_PASSWORD: u8 = 0x86;
+const NOT_AUTHORIZED: u8 = 0x87;
+
+/// A cluster, and a token that may write.
+struct Plant {
+    cluster: Cluster,
+    token: String,
+}
+
+impl Plant {
+    async fn start() -> Result<Self> {
+        Self::start_with(ClusterOptions::default()).await
+    }
+
+    async fn start_with(options: ClusterOptions) -> Result<Self> {
+        let cluster = Cluster::start_with(options).await?;
+        has_registry(&cluster).await?;
+        let mut plant = Self { cluster, token: String::new() };
+        plant.token = plant.run("token add ops --role write").await?;
+        Ok(plant)
+    }
+
+    /// What a command prints that succeeds.
+    async fn run(&self, words: &str) -> Result<String> {
+        Ok(self.tries(words).await?.expect_code(0)?.stdout.trim().to_owned())
+    }
+
+    async fn tries(&self, words: &str) -> Result<Finished> {
+        self.cluster.run(0, &Vec::from_iter(words.split(' '))).await
+    }
+
+    /// A request to the API, as `METHOD PATH`. Its answer is as the description says.
+    async fn ask(&self, node: usize, request: &str, body: Value, status: u16) -> Result<Value> {
+        let told = self.ask_as(&format!("Authorization: Bearer {}", self.token), node, request, body).await?;
+        ensure!(told.status == status, "{request}: {told:?}");
+        let (method, path) = request.split_once(' ').unwrap_or_default();
+        let description = Description::of(self.cluster.http_address(node)).await?;
+        description.check(method, &format!("/api/v1/{path}"), &status.to_string(), &told.body)?;
+        Ok(serde_json::from_str(&told.body)?)
+    }
+
+    async fn ask_as(&self, header: &str, node: usize, request: &str, body: Value) -> Result<http::Told> {
+        let (method, path) = request.split_once(' ').unwrap_or_default();
+        let (address, body) =
+            (self.cluster.http_address(node), if body.is_null() { String::new() } else { body.to_string() });
+        http::request(
+            address,
+            method,
+            &format!("/api/v1/{path}"),
+            &[header, &format!("Origin: http://{address}")],
+            &body,
+        )
+        .await
+    }
+
+    async fn connect(&self, node: usize, connect: &Connect) -> Result<Client> {
+        Client::connect(self.cluster.address(node), connect).await
+    }
+
+    /// Every node refuses this CONNECT with this code, at the first try.
+    async fn refuses(&self, connect: &Connect, code: u8) -> Result<()> {
+        for node in 0..self.cluster.size() {
+            let answered = answer(self.cluster.address(node), connect).await?;
+            ensure!(answered == code, "node {node} answers {connect:?} with {answered:#04x}");
+        }
+        Ok(())
+    }
+}
+
+/// A new cluster gets the newest behaviour a moment after it serves.
+async fn has_registry(cluster: &Cluster) -> Result<()> {
+    until("every node has behaviour 4", || async {
+        Ok(cluster.status_from(0).await?.iter().all(|node| node.all["behaviour"].as_u64() >= Some(4)))
+    })
+    .await
+}
+
+fn login(client_id: &str, user: &str, secret: &str) -> Connect {
+    Connect::kept(Version::V5, client_id).with_login(user, secret)
+}
+
+async fn is_thrown_out(mut client: Client) -> Result<()> {
+    let code = client.closed_within(SOON).await?;
+    ensure!(code == Some(NOT_AUTHORIZED), "closed with {code:02x?}");
+    Ok(())
+}
