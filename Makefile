@@ -10,7 +10,7 @@ export PYTHONDONTWRITEBYTECODE := 1
 CARGO := cargo
 QUARTET := $(CARGO_TARGET_DIR)/release/quartet
 
-TARGETS := help run build release setup setup-tests quick core test test-long test-kubernetes test-install lint fix bench bench-backlog bench-links \
+TARGETS := help run build release setup setup-tests quick core test test-long test-kubernetes test-install lint fix bench bench-backlog bench-users bench-links \
   chaos-table screenshots clean
 .PHONY: $(TARGETS)
 .DEFAULT_GOAL := help
@@ -92,6 +92,9 @@ screenshots: setup-tests build ## Take the pictures of docs/console.md again
 
 bench-backlog: build ## Memory and speed with long queues (docs/measurements.md)
 	@benches/backlog.py $(QUARTET) $(ARGS)
+
+bench-users: build ## A fleet that comes back, and a million users (docs/measurements.md)
+	@benches/users.py $(QUARTET) $(ARGS)
 
 bench-links: setup-tests build ## Links to PostgreSQL, Kafka and a second cluster (docs/measurements.md)
 	@benches/links.py $(QUARTET) $(ARGS)
