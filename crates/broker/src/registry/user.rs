@@ -135,7 +135,9 @@ impl User {
             .bytes(self.name.as_bytes())
             .optional(self.secret.as_ref().map(|secret| secret.id().0))
             .texts(self.groups.names())
-            .flag(self.is_disabled).flag(self.owns_its_name).flag(self.only_own_client_ids)
+            .flag(self.is_disabled)
+            .flag(self.owns_its_name)
+            .flag(self.only_own_client_ids)
             .word(self.added.into());
         let Some(details) = &self.details else { return mixer };
         mixer

@@ -52,13 +52,12 @@ impl Settings {
         self
     }
 
-    /// These settings for a cluster that is formed at this behaviour. Without backlogs, queues without a limit get the old ones.
+    /// These settings for a cluster that is formed at this behaviour. Before backlogs, limits that are lifted get their old values.
     #[must_use]
     pub fn to_form(mut self, behaviour: u16) -> Self {
         let old = Self::default();
-        for limit in
-            SETTINGS.iter().filter(|limit| behaviour < BACKLOG_SINCE && limit.key.contains("_queued_"))
-        {
+        let is_lifted = |key: &str| key.contains("_queued_") || key == "maximum_user_connections";
+        for limit in SETTINGS.iter().filter(|limit| behaviour < BACKLOG_SINCE && is_lifted(limit.key)) {
             if (limit.get)(&self) == limit.most {
                 (limit.set)(&mut self, (limit.get)(&old));
             }
