@@ -9,7 +9,7 @@ pub(super) fn advice(ending: Ending) -> Option<&'static str> {
     Some(match ending {
         Ending::Broken(error) => return of_error(error),
         Ending::Closed(CloseReason::NotAuthorized) => {
-            "give the client another id, or end the old session with `quartet session end`; with the setting \
+            "give the client another id, or end the old session with `quartet session delete`; with the setting \
              clean_start_across_users a Clean Start ends it"
         }
         Ending::Closed(CloseReason::Withdrawn(Withdrawal::Banned)) => "`quartet ban list` shows the ban",
