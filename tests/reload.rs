@@ -28,7 +28,7 @@ fn a_reload_applies_changes_and_names_the_rest() -> Result<()> {
         fs::write(&file, changed)?;
         cluster.node(0).signal(Signal::SIGHUP)?;
         cluster.logs(0, &["limits.receive_maximum: 7 -> 9, done, for new connections"]).await?;
-        cluster.logs(0, &["limits.maximum_connections: 10000 -> 77, needs a restart"]).await?;
+        cluster.logs(0, &["limits.maximum_connections: nothing -> 77, needs a restart"]).await?;
         let after = Client::connect(cluster.address(0), &connect()).await?;
         ensure!(told(&after) == Some(9), "told {:?} after the reload", told(&after));
         before.ping().await?;

@@ -46,7 +46,7 @@ fn wrong_guesses_are_answered() -> Result<()> {
     story(LIMIT, async {
         for (guess, answer) in [
             ("start", "'quartet dev'"),
-            ("user add ann", "'quartet passwd'"),
+            ("users", "'quartet user list'"),
             ("clients", "'quartet client list'"),
             ("link delete x", "skip, remove"),
             ("doctr", "'doctor'"),

@@ -124,7 +124,7 @@ fn every_change_is_in_the_audit_trail_and_an_event() -> Result<()> {
             ("DELETE users/ann", Value::Null, 200, "user remove"),
             ("PUT access", json!({ "text": "default allow" }), 200, "acl load"),
             ("DELETE clients/phone", Value::Null, 202, "client kick"),
-            ("DELETE sessions/phone", Value::Null, 200, "session end"),
+            ("DELETE sessions/phone", Value::Null, 200, "session delete"),
             ("POST reload", Value::Null, 200, "reload"),
         ];
         for (request, body, status, action) in changes {
@@ -141,7 +141,7 @@ fn every_change_is_in_the_audit_trail_and_an_event() -> Result<()> {
             );
         }
         plant.tries("link remove none").await?.expect_code(1)?;
-        let last = plant.run("audit --limit 1").await?;
+        let last = plant.run("audit -n 1").await?;
         ensure!(!last.contains("link remove") || last.contains("failed"), "{last}");
         Ok(())
     })

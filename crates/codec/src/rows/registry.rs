@@ -124,7 +124,7 @@ fn head(reader: &mut Reader) -> Result<RegistryHead, Malformed> {
 }
 
 fn put_user(out: &mut Writer<'_>, user: &User) {
-let User { name, secret, groups, is_disabled, owns_its_name, only_own_client_ids, added, details } = user;
+    let User { name, secret, groups, is_disabled, owns_its_name, only_own_client_ids, added, details } = user;
     put_text(out, name);
     out.option(secret.as_ref(), put_secret);
     put_texts(out, groups.names());
@@ -149,8 +149,8 @@ fn user(reader: &mut Reader) -> Result<User, Malformed> {
         secret: reader.option(secret)?,
         groups: texts(reader)?.into_iter().collect(),
         is_disabled: reader.bool()?,
-owns_its_name: reader.bool()?,
-only_own_client_ids: reader.bool()?,
+        owns_its_name: reader.bool()?,
+        only_own_client_ids: reader.bool()?,
         added: reader.u32()?,
         details: reader.option(|reader| {
             Ok(Box::new(UserDetails {
@@ -211,7 +211,9 @@ mod tests {
             name: "u".into(),
             secret,
             groups,
-            is_disabled: true, owns_its_name: false, only_own_client_ids: true,
+            is_disabled: true,
+            owns_its_name: false,
+            only_own_client_ids: true,
             added: 6,
             details: Some(details.into()),
         };

@@ -377,7 +377,7 @@ fn a_challenge_that_does_not_fit() {
 /// Of authentication data only the length is shown.
 #[test]
 fn secrets_are_not_shown() {
-    let shown = format!("{:?} {:?} {:?}", step(true, b"secret"), go_on(b"secret"), success("alice"));
-    assert!(!shown.contains("secret") && !shown.contains("last"), "{shown}");
+    let shown = format!("{:?} {:?} {:?}", step(true, b"hidden"), go_on(b"hidden"), success("alice"));
+    assert!(!shown.contains("hidden") && !shown.contains("last"), "{shown}");
     assert!(shown.contains("alice"));
 }

@@ -461,8 +461,7 @@ fn a_certificate_and_credentials() {
     let required = format!("{GOOD}{listener}client_certificate = \"required\"\n");
     let config = read(&format!("{required}{passwords}")).expect("good");
     assert_eq!(config.listeners[1].tls.as_ref().expect("tls").identity, None);
-    let fault = read(&required).expect_err("there are no passwords");
-    assert!(fault.contains("listener.1 would refuse every client"), "{fault}");
+    read(&required).expect("the users of the cluster have passwords");
     let said = with(&format!("{listener}client_certificate = \"optional\"\n{passwords}"));
     assert!(
         said.contains("listener.1.identity = \"credentials\"") && said.contains("\"required\""),
@@ -502,15 +501,10 @@ fn only_clients_on_loopback_may_read_sys_by_default() {
     assert!(error.contains("listener.1.sys = \"alow\": did you mean \"allow\"?"), "{error}");
 }
 
-/// The error names both remedies.
 #[test]
-fn a_listener_that_would_refuse_every_client_is_a_fault() {
-    assert_eq!(
-        broken("anonymous = \"allow\"\n", "\n"),
-        "dir/q.toml:5:1: listener.0 would refuse every client: it accepts no anonymous ones, and nothing says which users there \
-         are; write anonymous = \"allow\" under this [[listener]] to let everyone in, or path = \"passwords\" under \
-         [authentication.password_file] (`quartet passwd passwords NAME` writes that file)"
-    );
+fn a_listener_is_closed_to_anonymous_clients_unless_it_says_otherwise() {
+    let closed = read(&GOOD.replace("anonymous = \"allow\"\n", "\n")).expect("users of the cluster come in");
+    assert!(!closed.for_node().listeners[0].anonymous);
     let denied = GOOD.replace("\"allow\"", "\"deny\"");
     let config =
         read(&format!("{denied}[authentication.password_file]\npath = \"users\"\n")).expect("users come in");

@@ -142,10 +142,10 @@ async fn a_yes_is_remembered_and_a_server_may_be_down() {
 
 #[test]
 fn urls() {
-    for url in ["http://127.0.0.1:8080/who", "http://[::1]/", "http://auth.svc:80"] {
+    for url in ["http://127.0.0.1:8080/who", "http://[::1]/", "http://auth.svc:80", "https://a/"] {
         assert_eq!(Url::read(url).map(|read| read.0.to_string().starts_with(url)), Ok(true), "{url}");
     }
-    for url in ["", "/who", "auth:80", "https://a/", "ftp://a/", "http://u:p@a/"] {
+    for url in ["", "/who", "auth:80", "ftp://a/", "http://u:p@a/"] {
         assert!(Url::read(url).is_err(), "{url}");
     }
 }

@@ -91,7 +91,7 @@ mod tests {
         let request = || {
             let mut request = Request::new(());
             if let Some(caller) = caller.clone() {
-                request.extensions_mut().insert(caller);
+                request.extensions_mut().insert(Connection { caller, from: ([127, 0, 0, 1], 1).into() });
             }
             request
         };
