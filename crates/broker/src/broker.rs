@@ -9,6 +9,8 @@ use quartet_packet::{Topic, Utf8String};
 use crate::cluster::behaviour::FIRST_BEHAVIOUR;
 use crate::cluster::stream::Streams;
 use crate::cluster::votes::Votes;
+use crate::collector::Collectors;
+use crate::delayed::table::DelayedMessages;
 use crate::faults::Faults;
 use crate::inspect::system::SysState;
 use crate::message::publish_keys::PublishKeys;
@@ -66,6 +68,8 @@ pub struct Broker {
     pub(crate) queue_rules_changed: bool,
     pub(crate) publish_keys: PublishKeys,
     pub(crate) registry: Registry,
+    pub(crate) collectors: Collectors,
+    pub(crate) delayed: DelayedMessages,
     /// The sessions of links by name; derived from the sessions.
     pub(crate) links: BTreeMap<Utf8String, SessionSlot>,
     /// Derived from the sessions' filters.
@@ -112,6 +116,8 @@ impl Broker {
             queue_rules_changed: false,
             publish_keys: PublishKeys::default(),
             registry: Registry::default(),
+            collectors: Collectors::default(),
+            delayed: DelayedMessages::default(),
             links: BTreeMap::new(),
             subscriptions: Subscriptions::new(seed),
             faults: Faults::default(),
@@ -172,6 +178,9 @@ impl Broker {
                 ClusterCommand::ReportRoom(report_room) => report_room.apply(self),
                 ClusterCommand::SetQueueRule(set_queue_rule) => set_queue_rule.apply(self),
                 ClusterCommand::ChangeRegistry(change_registry) => change_registry.apply(self, effects),
+                ClusterCommand::History(history) => history.apply(self, effects),
+                ClusterCommand::PublishDue(publish_due) => publish_due.apply(self, effects),
+                ClusterCommand::CancelDelayed(cancel_delayed) => cancel_delayed.apply(self),
             },
         }
     }
@@ -251,11 +260,12 @@ impl Broker {
             || !self.system.due.is_empty()
             || self.recheck_from.is_some()
             || self.registry.head.sweep.is_some()
+            || self.collectors.queues().any(|(_, queue)| queue.progress.is_behind)
             || length(self.ends.len()) > u64::from(self.settings.remembered_ends)
             || self.next_deadline().is_some_and(|at| at <= self.time)
     }
 
-    /// When the next session, message, user or ban expires, or the next delayed will or return of shared messages is due.
+    /// When the next session, message, user or ban expires, or the next delayed message, will, job or return of shared messages is due.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Timestamp> {
         let sessions = [
@@ -268,6 +278,9 @@ impl Broker {
             .chain(self.retained.first_deadline())
             .chain(self.next_expiry())
             .chain(self.registry.next_deadline())
+            .chain(self.collectors.next_deadline())
+            // One that is due waits for the leader to read it, and for no entry.
+            .chain(self.delayed.after(None).next().map(|first| first.due).filter(|due| *due > self.time))
             .min()
     }
 
@@ -337,6 +350,8 @@ impl Broker {
         self.seal(self.sessions.digest(), self.ends.digest(), self.retained.digest(), groups, access)
             ^ self.publish_keys.digest()
             ^ self.registry.digest()
+            ^ self.collectors.digest()
+            ^ self.delayed.digest()
     }
 
     /// The same computed from scratch. If it differs from [`digest`](Self::digest), the incremental update has a bug.
@@ -350,6 +365,8 @@ impl Broker {
         self.seal(sessions, self.ends.recompute_digest(), retained, self.groups.recompute_digest(), access)
             ^ self.publish_keys.recompute_digest()
             ^ self.registry.recompute_digest()
+            ^ self.collectors.digest()
+            ^ self.delayed.recompute_digest()
     }
 
     /// The stored messages that this state refers to, ascending, without those of backlogs.
@@ -401,7 +418,7 @@ impl Broker {
             sessions: length(self.sessions.len()),
             connected: length(self.sessions.indexes().attached()),
             ending: length(self.sessions.indexes().ending()),
-            queued_messages: totals.queued + group_messages,
+            queued_messages: totals.queued + group_messages + self.collectors.jobs(),
             queued_bytes: totals.queued_bytes + group_bytes,
             waiting: self.waiting(),
             inflight: totals.inflight,
@@ -488,6 +505,8 @@ impl PartialEq for Broker {
             && self.queue_rules == other.queue_rules
             && self.publish_keys.iter().eq(other.publish_keys.iter())
             && self.registry == other.registry
+            && self.collectors.iter().eq(other.collectors.iter())
+            && self.delayed.iter().eq(other.delayed.iter())
             && self.weaknesses == other.weaknesses
             && self.groups.next() == other.groups.next()
             && self.groups.iter().eq(other.groups.iter())

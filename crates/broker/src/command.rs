@@ -9,6 +9,7 @@ pub(crate) mod connect;
 pub(crate) mod disconnect;
 pub(crate) mod link;
 pub(crate) mod publish;
+pub(crate) mod publish_due;
 pub(crate) mod publish_once;
 pub(crate) mod relay;
 pub(crate) mod subscribe;
@@ -99,6 +100,12 @@ pub enum ClusterCommand {
     SetQueueRule(SetQueueRule),
     /// An operator changes users, bans or tokens, or adds to the audit trail.
     ChangeRegistry(ChangeRegistry),
+    /// The leader has found messages of a stream for a reader.
+    History(crate::History),
+    /// The leader has read delayed messages and dead jobs.
+    PublishDue(crate::PublishDue),
+    /// An operator cancels delayed messages.
+    CancelDelayed(crate::CancelDelayed),
 }
 
 impl ConnectionCommand {

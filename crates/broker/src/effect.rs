@@ -132,6 +132,8 @@ pub enum ServerPacket {
         message_expiry: Option<u32>,
         /// Identifiers of the subscriptions that this copy is for ([MQTT-3.3.4-3]).
         subscription_identifiers: Vec<u32>,
+        /// Its position in a stream, or its attempt as a job.
+        label: crate::Label,
     },
     /// Answer to a QoS 1 PUBLISH. Before 5.0 [`QuotaExceeded`](ReasonCode::QuotaExceeded) means that the message was accepted though a
     /// queue is full: the client gets a plain success, and its socket is not read for a while.

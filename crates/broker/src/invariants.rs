@@ -11,6 +11,7 @@ mod expiries_are_indexed;
 mod groups_do_not_stall;
 mod groups_follow_consumers;
 mod inflight_is_indexed;
+mod jobs_are_where_they_seem;
 mod messages_are_accounted_for;
 mod nothing_stalls;
 mod owners_are_unique_and_alive;
@@ -65,6 +66,7 @@ pub const ALL: &[Invariant] = &[
     groups_do_not_stall::INVARIANT,
     groups_follow_consumers::INVARIANT,
     inflight_is_indexed::INVARIANT,
+    jobs_are_where_they_seem::INVARIANT,
     messages_are_accounted_for::INVARIANT,
     nothing_stalls::INVARIANT,
     owners_are_unique_and_alive::INVARIANT,

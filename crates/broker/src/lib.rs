@@ -40,6 +40,8 @@
 //! | --- | --- |
 //! | `cluster/` | whether a command counts: boots and numbered streams; also time, behaviour and settings |
 //! | `command/` | what each command does |
+//! | `collector/` | streams with their readers, and work queues with their workers |
+//! | `delayed/` | messages that are published later |
 //! | `registry/` | who may connect: users and bans; also the tokens of operators, and the audit trail |
 //! | `session/` | who owns a session, the two halves of a QoS 2 handshake (`inbound.rs`, `outbound.rs`), queues, wills, links |
 //! | `routing/` | who gets a message |
@@ -64,7 +66,9 @@ extern crate std;
 mod backlog;
 mod broker;
 mod cluster;
+mod collector;
 mod command;
+mod delayed;
 mod effect;
 mod faults;
 mod inspect;
@@ -95,6 +99,16 @@ pub use cluster::settings::{
 pub use cluster::stream::{Admission, CommandNumber, CommandStream};
 pub use cluster::timestamp::{LogIndex, Timestamp};
 pub use cluster::votes::DigestVerdict;
+pub use collector::history::reading::{History, HistoryRequest, Past, Reading, is_notice};
+pub use collector::history::request::{STARTS, STREAM_PREFIX, Start, StreamRequest};
+pub use collector::history::signature::{SignatureFilter, TopicSignature};
+pub use collector::history::stream::{MessageStream, StreamRules};
+pub use collector::mark::{Label, Mark};
+pub use collector::work_queue::line::{JobFailure, Line, OpenJob, Stage};
+pub use collector::work_queue::rules::{JobKey, WorkRules};
+pub use collector::work_queue::view::WorkView;
+pub use collector::work_queue::{QUEUE_PREFIX, WorkProgress, WorkQueue};
+pub use collector::{COLLECTORS_SINCE, Collector, CollectorKind, CollectorRules, MAXIMUM_COLLECTORS};
 pub use command::acknowledge::{Ack, AckKind, Acknowledge};
 pub use command::cluster::{
     AdvanceTime, Configure, EndSession, LoadAccess, NodeDown, NodeUp, PublishSystem, RemoveRetained,
@@ -104,11 +118,15 @@ pub use command::connect::{Connect, Principal, Will};
 pub use command::disconnect::Disconnect;
 pub use command::link::{ChangeLink, LinkChange, TakeLink};
 pub use command::publish::{Publish, PublishVerdict};
+pub use command::publish_due::{Due, DueMessage, PublishDue};
 pub use command::publish_once::{PublishOnce, PublishOutcome};
 pub use command::relay::{RELAY_SINCE, Relay, RelaySink, RelaySource, RelayStep, Relayed};
 pub use command::subscribe::{FilterRequest, Subscribe};
 pub use command::unsubscribe::Unsubscribe;
 pub use command::{ClusterCommand, Command, ConnectionCommand, REMOVALS_SINCE};
+pub use delayed::table::{DelayedMessage, DelayedMessages};
+pub use delayed::topic::Delay;
+pub use delayed::{CancelDelayed, MAXIMUM_DELAYED};
 pub use effect::{CloseReason, Effect, Effects, RouteChange, ServerPacket, SessionSlot};
 pub use faults::{Fault, FaultKind, Faults};
 pub use inspect::events::ReportRefusal;

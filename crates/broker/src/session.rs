@@ -32,13 +32,15 @@ pub(crate) mod will;
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 
-use quartet_packet::{PacketId, Utf8String, Version};
+use quartet_packet::{PacketId, TopicFilter, Utf8String, Version};
 
 use crate::message::accounts::mix_counts;
 use crate::routing::access::ClientIdentity;
 use crate::session::users::{ANONYMOUS, user};
 use crate::stored::digest::{DigestHasher, DigestKind, length};
-use crate::{ConnectionId, Link, LogIndex, Login, Principal, PublishedBy, Timestamp, UndeliveredCounts};
+use crate::{
+    ConnectionId, Link, LogIndex, Login, Principal, PublishedBy, Reading, Timestamp, UndeliveredCounts,
+};
 use filters::Filters;
 use inbound::Inbound;
 use outbound::Outbound;
@@ -188,7 +190,13 @@ impl Session {
 
     /// Whether its reader will soon need items from disk.
     pub(crate) fn is_hungry(&self) -> bool {
-        self.outbound.queue().is_hungry(2 * u64::from(self.reader_window()))
+        let queue = self.outbound.queue();
+        queue.is_hungry(2 * u64::from(self.reader_window())) || queue.is_pulled_dry()
+    }
+
+    /// The reading that will soon need messages of its stream, with its filter.
+    pub(crate) fn hungry_reading(&self) -> Option<(&TopicFilter, &Reading)> {
+        self.outbound.due_reading().filter(|(_, reading)| reading.is_hungry(self.reader_window()))
     }
 
     /// Whether all its content is released.

@@ -67,6 +67,22 @@ weaknesses! {
         23 SweepAwaited,
         /// A late or repeated change of the registry is applied.
         23 ChangeRepeated,
+        /// Messages that a reader has got are taken again from a late `History`.
+        24 HistoryRepeated,
+        /// A reader is not told that messages were deleted before it got them.
+        24 MissedUntold,
+        /// A reader that subscribes again begins at its start again.
+        24 ReadingRestarted,
+        /// Jobs with one key do not wait for each other.
+        25 KeyIgnored,
+        /// A job at QoS 2 goes to another worker when a connection ends.
+        25 OpenJobMoved,
+        /// A worker that returns gets a job again that has gone to another.
+        25 LostJobSentAgain,
+        /// A delayed message is due at once.
+        26 DelayIgnored,
+        /// A late `PublishDue` publishes a delayed message again.
+        26 DelayedRepeated,
     }
     connection {
         /// PUBREC is sent when the PUBLISH is proposed.

@@ -30,6 +30,8 @@ impl Broker {
         self.release_abandoned(&mut budget, effects);
         // Last, since a message that needs room makes it itself.
         self.expire_queued(&mut budget, effects);
+        self.shorten_streams(&mut budget);
+        self.dispatch_jobs(effects);
         self.publish_keys.expire(self.time, &mut budget);
         while budget > 0 && self.ends.forget_beyond(self.settings.remembered_ends) {
             budget -= 1;

@@ -177,8 +177,8 @@ fn the_entry_of_a_withdrawal_closes_and_a_checked_connect_does_not_get_in() {
     ] {
         let mut cluster = Cluster::new();
         let (phone, other) = (
-            cluster.connect("phone", "ann", Some(&OLD)).unwrap(),
-            cluster.connect("other", "", None).unwrap(),
+            cluster.connect("phone", "ann", Some(&OLD)).expect("it is changed"),
+            cluster.connect("other", "", None).expect("it is changed"),
         );
         cluster.change(change);
         assert_eq!(cluster.closed, [(phone.0, why)]);
@@ -200,7 +200,7 @@ fn a_connection_that_names_no_secret_ends_with_any_secret_of_its_user() {
         (edit(SecretEdit::Rotate(NEW, None)), None),
     ] {
         let mut cluster = Cluster::at(NEWEST_BEHAVIOUR);
-        let phone = cluster.connect("phone", "ann", None).unwrap();
+        let phone = cluster.connect("phone", "ann", None).expect("it is changed");
         cluster.edit(secret(SecretEdit::Replace(OLD)));
         cluster.change(change);
         assert_eq!(cluster.closed, Vec::from_iter(why.map(|why| (phone.0, why))));
@@ -224,8 +224,8 @@ fn the_old_secret_and_the_user_end_at_their_times() {
             ..secret(SecretEdit::Rotate(NEW, Some(Timestamp(500))))
         });
     }
-    let [old, new] =
-        [("old", OLD), ("new", NEW)].map(|(id, secret)| cluster.connect(id, "ann", Some(&secret)).unwrap());
+    let [old, new] = [("old", OLD), ("new", NEW)]
+        .map(|(id, secret)| cluster.connect(id, "ann", Some(&secret)).expect("it is changed"));
     assert_eq!(cluster.broker.next_deadline(), Some(Timestamp(500)));
     cluster.wait_until(499);
     assert_eq!(cluster.closed, []);
@@ -239,7 +239,10 @@ fn the_old_secret_and_the_user_end_at_their_times() {
 #[test]
 fn a_ban_ends_at_its_time() {
     let mut cluster = Cluster::new();
-    cluster.change(ban(BanTarget::Address("192.0.2.0/24".parse().unwrap()), Some(Timestamp(500))));
+    cluster.change(ban(
+        BanTarget::Address("192.0.2.0/24".parse().expect("it is changed")),
+        Some(Timestamp(500)),
+    ));
     assert_eq!(cluster.connect("phone", "", None), Err(Withdrawal::Banned));
     cluster.time = 500;
     assert!(cluster.connect("phone", "", None).is_ok());
@@ -248,11 +251,13 @@ fn a_ban_ends_at_its_time() {
 
 #[test]
 fn many_connections_are_closed_in_steps_and_none_counts_meanwhile() {
-    for change in [disabled(true), ban(BanTarget::Address("192.0.2.7".parse().unwrap()), None)] {
+    for change in [disabled(true), ban(BanTarget::Address("192.0.2.7".parse().expect("it is changed")), None)]
+    {
         let mut cluster = Cluster::new();
-        let fleet = Vec::from_iter(
-            (0..500).map(|number| cluster.connect(&format!("c{number}"), "ann", Some(&OLD)).unwrap()),
-        );
+        let fleet =
+            Vec::from_iter((0..500).map(|number| {
+                cluster.connect(&format!("c{number}"), "ann", Some(&OLD)).expect("it is changed")
+            }));
         cluster.change(change);
         let entry = cluster.broker.index();
         assert!(!cluster.broker.has_closed_up_to(entry));
@@ -260,8 +265,8 @@ fn many_connections_are_closed_in_steps_and_none_counts_meanwhile() {
         while cluster.broker.has_work() {
             let before = cluster.closed.len();
             cluster.wait_until(0);
-            assert!(cluster.closed.len() - before <= usize::try_from(WORK).unwrap());
-            invariants::check_all(&cluster.broker).unwrap();
+            assert!(cluster.closed.len() - before <= usize::try_from(WORK).expect("it is changed"));
+            invariants::check_all(&cluster.broker).expect("it is changed");
         }
         assert!(cluster.broker.has_closed_up_to(entry));
         assert_eq!((cluster.closed.len(), cluster.wills_published()), (500, 0));

@@ -59,7 +59,7 @@ pub struct ReportRoom {
 /// How much of the budget is used.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct BacklogUse {
-    /// Bytes that all queues use. A message for several queues counts once.
+    /// Bytes that all queues, streams and delayed messages use. A message for several queues counts once.
     pub used: u64,
     /// The most that they may use; `None` without a budget.
     pub budget: Option<u64>,
@@ -119,8 +119,9 @@ impl Broker {
     #[must_use]
     pub fn backlog_use(&self) -> BacklogUse {
         let (in_memory, on_disk) = (self.in_memory(), self.on_disk());
+        let kept = on_disk.plus(self.collectors.on_disk()).plus(self.delayed.size());
         // Sums over queues are too high where queues share messages, and the other two while they lag behind.
-        let used = in_memory.bytes.min(self.messages.bytes()) + on_disk.weight().min(self.room.estimate());
+        let used = in_memory.bytes.min(self.messages.bytes()) + kept.weight().min(self.room.estimate());
         let (set, percent) =
             (self.settings.backlog_budget, u64::from(self.settings.backlog_disk_percent).min(100));
         let smallest = self.room.nodes.iter().map(|(node, room)| (room.disk / 100 * percent, *node)).min();

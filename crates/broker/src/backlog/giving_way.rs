@@ -45,6 +45,11 @@ impl Broker {
 
     /// Drops some messages to make room in the queue `name`; false if no queue gives way.
     pub(crate) fn give_way(&mut self, name: QueueName, excess: Excess, effects: &mut Effects) -> bool {
+        if excess.limit == Limit::BacklogBudget
+            && self.stream_gives_way(excess.by.bytes, self.stream_to_beat(name))
+        {
+            return true;
+        }
         let drops_own = || (self.limits_of(name).when_full == WhenQueueFull::DropOldest).then_some(name);
         let Some(loser) = self.longer_queue(name, excess.limit).or_else(drops_own) else { return false };
         let is_oldest = self.limits_of(loser).when_full == WhenQueueFull::DropOldest;
@@ -71,6 +76,17 @@ impl Broker {
             self.count_undelivered(loser, Undelivered::QueueFull, dropped, effects);
         }
         dropped > 0
+    }
+
+    /// A stream that is larger than this gives way for the queue `name`. For one that keeps, any stream does: history counts less than an
+    /// acknowledged message that nobody has got.
+    fn stream_to_beat(&self, name: QueueName) -> u64 {
+        let keeps = self.limits_of(name).when_full == WhenQueueFull::Keep;
+        self.longest()
+            .next()
+            .filter(|_| !keeps)
+            .and_then(|longest| self.queue(longest))
+            .map_or(0, |queue| queue.size().weight())
     }
 
     /// The queue that gives way for `name`. It must be clearly longer, or queues of one length would take turns in dropping runs.

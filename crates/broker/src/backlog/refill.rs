@@ -57,9 +57,7 @@ impl Refill {
 impl RefillPart {
     fn apply(self, broker: &mut Broker, effects: &mut Effects) {
         let Self { queue, backlog, from, mut items } = self;
-        let Some(wanted) = broker.refill_request(queue).filter(|wanted| wanted.backlog == backlog) else {
-            return;
-        };
+        let Some(wanted) = broker.refill_of(queue, backlog) else { return };
         // The first items may have been dropped or refilled since they were read.
         let gone = if broker.weaknesses.has(Weakness::RefillRepeated) {
             Some(0)
@@ -77,6 +75,11 @@ impl RefillPart {
             return broker.faults.count(FaultKind::Queue);
         }
         items.iter().for_each(|item| broker.messages.refer(item.handle, item.size, 1));
+        if let QueueName::Session(slot) = queue
+            && broker.line_refill(slot, backlog).is_some()
+        {
+            return broker.refill_line(slot, backlog, items);
+        }
         broker.change_queue(queue, |queue| queue.refill(items.into_iter().map(QueueItem::Message)));
         match queue {
             QueueName::Session(slot) => broker.pump(slot, effects),
@@ -94,14 +97,25 @@ impl Broker {
         later
             .chain(all.take_while(move |name| Some(*name) <= after))
             .filter_map(|name| self.refill_request(name))
+            .chain(self.collectors.queues().flat_map(|(slot, _)| self.line_refills(slot)))
+    }
+
+    /// What this backlog of a queue has to give, if anything. A work queue has one for each long line too.
+    #[must_use]
+    pub fn refill_of(&self, queue: QueueName, backlog: BacklogId) -> Option<RefillRequest> {
+        let of_line =
+            || if let QueueName::Session(slot) = queue { self.line_refill(slot, backlog) } else { None };
+        self.refill_request(queue).filter(|wanted| wanted.backlog == backlog).or_else(of_line)
     }
 
     /// What this queue needs from disk, if anything.
-    #[must_use]
-    pub fn refill_request(&self, queue: QueueName) -> Option<RefillRequest> {
+    fn refill_request(&self, queue: QueueName) -> Option<RefillRequest> {
         let window = match queue {
             QueueName::Session(slot) => {
-                self.sessions.get(slot).filter(|session| session.is_hungry())?.reader_window()
+                match self.sessions.get(slot).filter(|session| session.is_hungry())?.reader_window() {
+                    0 => self.settings.maximum_inflight,
+                    window => window,
+                }
             }
             QueueName::Group(id) => {
                 self.groups.get(id).filter(|group| group.is_hungry())?;

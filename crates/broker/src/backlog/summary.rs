@@ -33,7 +33,7 @@ pub struct BacklogRun {
     pub expires_by: Option<Timestamp>,
 }
 
-/// The summary of a backlog. It is never empty.
+/// The summary of a backlog. Only that of a stream may be empty.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Backlog {
     /// Its name.
@@ -44,7 +44,7 @@ pub struct Backlog {
     pub qos0_below: u64,
     /// A hash of all items that it ever had, for the digest.
     pub chain: u64,
-    /// For a group: a consumer has asked for messages since the last refill.
+    /// For a group or a work queue: a consumer has asked for messages since the last refill.
     pub is_pulled: bool,
     runs: Vec<BacklogRun>,
     /// The others follow from the runs.
@@ -63,6 +63,10 @@ pub(crate) struct Amount {
 impl Amount {
     pub(crate) fn weight(self) -> u64 {
         weight(self.messages, self.bytes)
+    }
+
+    pub(crate) fn plus(self, other: Self) -> Self {
+        Self { messages: self.messages + other.messages, bytes: self.bytes + other.bytes }
     }
 
     /// Replaces a part of this sum.
@@ -154,8 +158,19 @@ impl Backlog {
 
     /// Adds an item and returns its place. A run is not closed below `shortest_run`.
     pub(crate) fn push(&mut self, delivery: &Delivery, now: Timestamp, shortest_run: Amount) -> u64 {
+        self.push_to(delivery, now, Some(shortest_run))
+    }
+
+    /// The same. Without `shortest_run` the item begins a run.
+    pub(crate) fn push_to(
+        &mut self,
+        delivery: &Delivery,
+        now: Timestamp,
+        shortest_run: Option<Amount>,
+    ) -> u64 {
         let (place, all) = (self.end, self.size.weight());
         let is_open = |run: &BacklogRun| {
+            let Some(shortest_run) = shortest_run else { return false };
             let is_short = run.count < shortest_run.messages && run.bytes < shortest_run.bytes;
             run.places().end == place && (is_short || weight(run.count, run.bytes) < all / PARTS)
         };
@@ -198,7 +213,7 @@ impl Backlog {
         let Some(run) = self.runs.first() else { return Amount::default() };
         let average = run.bytes.div_ceil(run.count);
         let messages = wanted.messages.max(wanted.bytes.div_ceil(average.max(1))).clamp(1, run.count);
-        self.shorten_first(Amount { messages, bytes: average * messages })
+        self.shorten_first(Amount { messages, bytes: average.saturating_mul(messages) })
     }
 
     /// Drops the last run. To drop a part would leave ever more short runs, since the next item begins a new one.

@@ -72,6 +72,7 @@ impl Acknowledge {
         let freed = broker.sessions.change(self.session, |session| {
             let mut freed = false;
             for ack in &self.acks {
+                let counts = !session.outbound.has_job(ack.packet_id);
                 match ack.step(session, weaknesses, passes_on) {
                     Step::Answer(packet) => effects.push(send(to, packet)),
                     Step::Received(packet, handle) => {
@@ -79,13 +80,13 @@ impl Acknowledge {
                         freed |= session.link.is_some();
                         effects.push(send(to, packet));
                         messages.release(handle, effects);
-                        ends.count(*ack);
+                        ends.count(counts.then_some(*ack));
                     }
                     Step::Done(handle) => {
                         freed = true;
                         if let Some(handle) = handle {
                             messages.release(handle, effects);
-                            ends.count(*ack);
+                            ends.count(counts.then_some(*ack));
                         }
                     }
                     Step::Back(group, delivery) => {
@@ -93,7 +94,7 @@ impl Acknowledge {
                         if ack.kind == AckKind::Discard {
                             ends.too_large.push((group, delivery));
                         } else if !groups.give_back(group, delivery, messages, effects) {
-                            ends.count(*ack);
+                            ends.count(Some(*ack));
                         }
                     }
                     Step::Nothing => {}
@@ -103,6 +104,9 @@ impl Acknowledge {
             Ok(freed)
         });
         broker.count_delivered(ends.delivered);
+        if !broker.collectors.is_empty() {
+            broker.jobs_answered(self.session, &self.acks, effects);
+        }
         for reason in ends.undelivered {
             broker.count_undelivered(QueueName::Session(self.session), reason, 1, effects);
         }
@@ -127,10 +131,12 @@ struct MessageEnds {
 }
 
 impl MessageEnds {
-    fn count(&mut self, ack: Ack) {
-        match ack.undelivered() {
-            Some(reason) => self.undelivered.push(reason),
-            None => self.delivered += 1,
+    /// A job has no `ack` here: its queue counts it.
+    fn count(&mut self, ack: Option<Ack>) {
+        match ack.map(Ack::undelivered) {
+            Some(Some(reason)) => self.undelivered.push(reason),
+            Some(None) => self.delivered += 1,
+            None => {}
         }
     }
 }

@@ -11,9 +11,9 @@ use crate::inspect::events::SessionEnd;
 use crate::session::link::link_client_id;
 use crate::session::{NEVER, Session};
 use crate::{
-    Broker, CloseReason, ConnectionId, Effect, Effects, LINKS_SINCE, Link, LogIndex, MAXIMUM_LINKS,
-    Principal, QueueRule, RouteChange, RuleHolder, ServerPacket, SessionSlot, Subscription,
-    refused_queue_name,
+    Broker, COLLECTORS_SINCE, CloseReason, CollectorKind, CollectorRules, ConnectionId, Effect, Effects,
+    LINKS_SINCE, Link, LogIndex, MAXIMUM_COLLECTORS, MAXIMUM_LINKS, Principal, QueueRule, RouteChange,
+    RuleHolder, ServerPacket, SessionSlot, StreamRequest, Subscription, collector, refused_queue_name,
 };
 
 /// An operator adds, changes or removes a link.
@@ -47,6 +47,8 @@ pub enum LinkChange {
     Remove,
     /// Lets the next runner set aside the messages up to this position that its target does not have.
     Skip(u64),
+    /// Adds the link of a stream or a work queue, or replaces its rules. It must have the name that [`CollectorKind::link`] gives.
+    Collect(CollectorRules),
 }
 
 impl LinkChange {
@@ -54,7 +56,7 @@ impl LinkChange {
     #[must_use]
     pub fn name(&self) -> &'static str {
         match self {
-            Self::Define { .. } => "define",
+            Self::Define { .. } | Self::Collect(_) => "define",
             Self::Pause => "pause",
             Self::Resume => "resume",
             Self::Remove => "remove",
@@ -80,12 +82,21 @@ impl ChangeLink {
                 LinkChange::Pause => link.paused = true,
                 LinkChange::Resume => link.paused = false,
                 LinkChange::Skip(until) => Arc::make_mut(&mut link.marks).skipped = *until,
-                LinkChange::Remove => {}
+                LinkChange::Remove | LinkChange::Collect(_) => {}
             }
         });
         match self.change {
             LinkChange::Define { filters, options, .. } => {
                 set_filters(broker, slot, &filters, options, effects)
+            }
+            LinkChange::Collect(rules) => {
+                let Some((_, name)) =
+                    CollectorKind::of_link(self.name.as_str()).filter(|(kind, _)| *kind == rules.kind())
+                else {
+                    return;
+                };
+                set_filters(broker, slot, rules.filters(), collector::OPTIONS, effects);
+                broker.define_collector(slot, name, rules);
             }
             LinkChange::Pause | LinkChange::Resume | LinkChange::Skip(_) => {}
             LinkChange::Remove => {
@@ -97,16 +108,25 @@ impl ChangeLink {
 
     /// Creates the session of a new link, if this command may.
     fn add(&self, broker: &mut Broker, effects: &mut Effects) -> Option<SessionSlot> {
-        let LinkChange::Define { definition, .. } = &self.change else { return None };
+        let (definition, has_room) = match &self.change {
+            LinkChange::Define { definition, .. } => {
+                (Arc::clone(definition), broker.link_count() < MAXIMUM_LINKS)
+            }
+            LinkChange::Collect(_) => (
+                "{}".into(),
+                broker.behaviour >= COLLECTORS_SINCE && broker.collectors.len() < MAXIMUM_COLLECTORS,
+            ),
+            LinkChange::Pause | LinkChange::Resume | LinkChange::Remove | LinkChange::Skip(_) => return None,
+        };
         let client_id = link_client_id(self.name.as_str())?;
         if broker.behaviour < LINKS_SINCE
-            || broker.link_count() >= MAXIMUM_LINKS
+            || !has_room
             || broker.sessions.find(client_id.as_bytes()).is_some()
             || broker.ends.supersedes(client_id.as_bytes(), self.read_at)
         {
             return None;
         }
-        broker.add_link(&self.name, Arc::clone(definition), effects)
+        broker.add_link(&self.name, definition, effects)
     }
 }
 
@@ -146,6 +166,7 @@ impl Broker {
         if let Some(holder) = holder.filter(|holder| self.queue_rules.get(holder).is_some()) {
             self.set_queue_rule(holder, QueueRule::default());
         }
+        self.remove_collector(slot, effects);
         effects.push(Effect::Route(RouteChange::Link { session: slot, exists: false }));
         self.end_session(slot, SessionEnd::Operator, effects);
         self.release_session(slot, effects);
@@ -159,14 +180,23 @@ fn set_filters(
     options: SubscriptionOptions,
     effects: &mut Effects,
 ) {
+    // A stream that is gone gives nothing, but the link keeps its filter.
+    let of_stream = |filter: &TopicFilter| {
+        StreamRequest::parse(filter.as_str()).filter(|_| broker.behaviour >= COLLECTORS_SINCE)?.in_session()
+    };
+    let wanted =
+        Vec::from_iter(filters.iter().map(|filter| of_stream(filter).unwrap_or_else(|| filter.detach())));
     let before = broker.sessions.get(slot).into_iter().flat_map(|session| session.filters.iter());
-    let gone: Vec<_> =
-        before.map(|(filter, _)| filter.clone()).filter(|old| !filters.contains(old)).collect();
+    let gone: Vec<_> = before.map(|(filter, _)| filter.clone()).filter(|old| !wanted.contains(old)).collect();
     for filter in gone {
         broker.remove_subscription(slot, filter.as_bytes(), effects);
     }
-    for filter in filters.iter().filter(|filter| !filter.is_shared()) {
-        broker.add_subscription(slot, filter.detach(), Subscription { options, identifier: None }, effects);
+    let subscription = Subscription { options, identifier: None };
+    for (filter, in_session) in filters.iter().zip(wanted).filter(|(filter, _)| !filter.is_shared()) {
+        match broker.collecting(filter, options.qos) {
+            Some(Ok(collecting)) => broker.add_collecting(slot, collecting, subscription, effects),
+            Some(Err(_)) | None => broker.add_subscription(slot, in_session, subscription, effects),
+        }
     }
 }
 

@@ -14,11 +14,12 @@ use quartet_packet::{PacketId, QoS, ReasonCode};
 
 use crate::effect::send;
 use crate::routing::fan_out::{FanOut, QueueAdmission};
+use crate::session::Session;
 use crate::session::inbound::{self, Arriving, Inbound, Recognised};
 use crate::session::repetitions::{self, Content};
 use crate::{
-    Broker, ConnectionId, DOUBTS_SINCE, Effects, KnownMessage, Limit, Message, POLICIES_SINCE, ServerPacket,
-    SessionSlot, Weakness, WhenPublishDenied,
+    Broker, ConnectionId, DOUBTS_SINCE, Delay, Effects, KnownMessage, Limit, Message, POLICIES_SINCE,
+    ServerPacket, SessionSlot, Weakness, WhenPublishDenied,
 };
 
 /// The verdict of the front end's rules (a token's claims, quotas) on a PUBLISH. The access list is checked here.
@@ -86,6 +87,14 @@ impl Publish {
             broker.counters.reached.count(limit);
             return effects.push(send(to, answer.with(ReasonCode::QuotaExceeded)));
         }
+        if let Some(delay) = broker.delay_of(&self.message.topic) {
+            let session = self.session;
+            let reason = self.delay(&delay, broker, effects);
+            if !reason.is_error() {
+                answer.hold(broker, session, memory);
+            }
+            return effects.push(send(to, answer.with(reason)));
+        }
         let mut fan_out = FanOut::of_message(broker, self.message, Some(self.session));
         // The last check that can refuse it: from here on the state changes.
         let reason = match fan_out.queue_admission(Some(self.session), broker, effects) {
@@ -105,7 +114,22 @@ impl Publish {
         effects.push(answer);
     }
 
-    /// Whether it has to wait for a queue that keeps. Before 5.0 a client cannot be refused, so it gets no answer, and its connection
+    fn delay(self, delay: &Delay, broker: &mut Broker, effects: &mut Effects) -> ReasonCode {
+        let session = broker.sessions.get(self.session);
+        let (published_by, is_v5) =
+            (session.map(Session::as_publisher), session.is_some_and(|session| session.version.is_v5()));
+        match broker
+            .delay(delay, Message { published_by, ..self.message }, effects)
+            .map_err(|limit| broker.count_refused(limit))
+        {
+            Ok(()) => ReasonCode::Success,
+            Err(()) if is_v5 => ReasonCode::QuotaExceeded,
+            // Before 5.0 the other code would count as success. This one closes the connection.
+            Err(()) => ReasonCode::UnspecifiedError,
+        }
+    }
+
+    /// Whether it has to wait for a queue that keeps, or for room among the delayed messages. Before 5.0 a client cannot be refused, so it gets no answer, and its connection
     /// proposes the message again. Until that succeeds all later ones are deferred too, so that they keep their order.
     fn is_deferred(&self, broker: &mut Broker, effects: &mut Effects) -> bool {
         let session = broker.sessions.get(self.session).filter(|session| !session.version.is_v5());
@@ -116,10 +140,21 @@ impl Publish {
         {
             return true;
         }
-        let may_wait =
-            broker.may_keep() && broker.waiting() > 0 && !is_held && self.refusal(broker).is_none();
-        let fan_out = may_wait.then(|| FanOut::of_message(broker, self.message.clone(), Some(self.session)));
-        let limit = fan_out.and_then(|fan_out| fan_out.kept_out(self.session, broker, effects));
+        let is_new = |broker: &Broker| !is_held && self.refusal(broker).is_none();
+        let limit = if let Some(delay) = broker.delay_of(&self.message.topic) {
+            // Its own messages may be what fills the budget, and it could not acknowledge them meanwhile.
+            let may_wait =
+                (!broker.delayed.is_empty() || broker.waiting() > session.waiting()) && is_new(broker);
+            may_wait.then(|| broker.admit_delayed(&delay, self.message.size()).err()).flatten()
+        } else if broker.may_keep() && broker.waiting() > 0 && is_new(broker) {
+            FanOut::of_message(broker, self.message.clone(), Some(self.session)).kept_out(
+                self.session,
+                broker,
+                effects,
+            )
+        } else {
+            None
+        };
         if let Some(limit) = limit {
             broker.count_refused(limit);
         }
@@ -200,9 +235,11 @@ impl Publish {
 
     /// Why the publisher may not publish it, if so.
     fn refusal(&self, broker: &Broker) -> Option<ReasonCode> {
+        let delay = broker.delay_of(&self.message.topic);
+        let topic = delay.as_ref().map_or(&self.message.topic, |delay| &delay.topic);
         match self.verdict {
             PublishVerdict::Refuse(reason) => Some(reason),
-            PublishVerdict::Admit if !broker.may_publish(self.session, &self.message.topic) => {
+            PublishVerdict::Admit if !broker.may_publish(self.session, topic) => {
                 Some(ReasonCode::NotAuthorized)
             }
             PublishVerdict::Admit => None,

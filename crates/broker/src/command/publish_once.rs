@@ -54,11 +54,18 @@ impl PublishOnce {
             broker.counters.reached.count(limit);
             return PublishOutcome::Refused(limit);
         }
-        let mut fan_out = FanOut::of_message(broker, self.message, None);
-        if let QueueAdmission::Full(limit) = fan_out.queue_admission(None, broker, effects) {
-            return PublishOutcome::Refused(limit);
+        if let Some(delay) = broker.delay_of(&self.message.topic) {
+            if let Err(limit) = broker.delay(&delay, self.message, effects) {
+                broker.count_refused(limit);
+                return PublishOutcome::Refused(limit);
+            }
+        } else {
+            let mut fan_out = FanOut::of_message(broker, self.message, None);
+            if let QueueAdmission::Full(limit) = fan_out.queue_admission(None, broker, effects) {
+                return PublishOutcome::Refused(limit);
+            }
+            fan_out.run(broker, effects);
         }
-        fan_out.run(broker, effects);
         broker.publish_keys.insert(self.key, UsedKey { content: self.content, at: broker.time });
         PublishOutcome::Published
     }

@@ -8,12 +8,14 @@ use core::num::NonZeroU32;
 
 use quartet_packet::{PacketId, QoS, ReasonCode, RetainHandling, SubscriptionOptions, TopicFilter};
 
+use crate::collector::subscribing::is_collecting;
 use crate::effect::send;
 use crate::session::Session;
 use crate::session::filters::cost;
 use crate::stored::digest::length;
 use crate::{
-    Broker, ConnectionId, Effect, Effects, Limit, RouteChange, ServerPacket, SessionSlot, Subscription,
+    Broker, COLLECTORS_SINCE, ConnectionId, Effect, Effects, Limit, RouteChange, ServerPacket, SessionSlot,
+    Subscription,
 };
 
 /// One filter of a SUBSCRIBE.
@@ -100,16 +102,31 @@ fn subscribe(
     subscription: Subscription,
     effects: &mut Effects,
 ) -> ReasonCode {
-    if let Some(refusal) = broker.refuses_filter(slot, filter) {
+    let collecting = match broker.collecting(filter, subscription.options.qos).transpose() {
+        Ok(collecting) => collecting,
+        Err(refusal) => return refusal,
+    };
+    if let Some(refusal) =
+        broker.refuses_filter(slot, collecting.as_ref().map_or(filter, |collecting| &collecting.topics))
+    {
         return refusal;
     }
-    let filter = filter.detach();
+    let (asked, filter) =
+        (filter, collecting.as_ref().map_or_else(|| filter.detach(), |collecting| collecting.filter.clone()));
     let session = broker.sessions.get(slot);
     if let Some(limit) = session.and_then(|session| limit(broker, session, &filter)) {
         broker.counters.reached.count(limit);
         return ReasonCode::QuotaExceeded;
     }
-    broker.add_subscription(slot, filter, subscription, effects);
+    if let Some(collecting) = collecting {
+        // It was a member of the shared subscription before the queue was added.
+        if asked.is_shared() {
+            broker.remove_subscription(slot, asked.as_bytes(), effects);
+        }
+        broker.add_collecting(slot, collecting, subscription, effects);
+    } else {
+        broker.add_subscription(slot, filter, subscription, effects);
+    }
     match subscription.options.qos {
         QoS::AtMostOnce => ReasonCode::Success,
         QoS::AtLeastOnce => ReasonCode::GrantedQos1,
@@ -133,7 +150,9 @@ impl Broker {
             RetainHandling::SendIfNew => old.is_none(),
             RetainHandling::DoNotSend => false,
         };
-        if replays && !filter.is_shared() && self.retained.len() > 0 {
+        let has_retained =
+            !(filter.is_shared() || self.behaviour >= COLLECTORS_SINCE && is_collecting(&filter));
+        if replays && has_retained && self.retained.len() > 0 {
             let below = self.retained.next_number();
             self.sessions.change(slot, |session| session.outbound.replay(filter.clone(), below));
         }

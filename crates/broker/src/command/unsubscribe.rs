@@ -39,8 +39,16 @@ impl Unsubscribe {
         let mut ended = false;
         let mut removed = Vec::new();
         for filter in &self.filters {
-            let Some(had_replay) = broker.remove_subscription(self.session, filter.as_bytes(), effects)
-            else {
+            let had_replay =
+                broker.remove_subscription(self.session, filter.as_bytes(), effects).or_else(|| {
+                    let meant = broker.collecting_filters(self.session, filter.as_str()).into_iter();
+                    meant
+                        .filter_map(|filter| {
+                            broker.remove_subscription(self.session, filter.as_bytes(), effects)
+                        })
+                        .reduce(|one, other| one | other)
+                });
+            let Some(had_replay) = had_replay else {
                 let is_invalid = broker.behaviour() >= INVALID_FILTERS_SINCE && !is_filter(filter);
                 codes.push(match is_invalid {
                     true => ReasonCode::TopicFilterInvalid,

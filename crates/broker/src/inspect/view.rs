@@ -40,6 +40,8 @@ pub struct SessionView {
     pub queued_bytes: u64,
     /// Filters whose retained messages are still being sent, in order.
     pub replays: Vec<TopicFilter>,
+    /// Filters that still read the past of a stream, with their next positions.
+    pub readings: Vec<(TopicFilter, u64)>,
     /// Messages that were not queued because of its limits.
     pub overflowed: u64,
     /// Messages that it will never get.
@@ -98,6 +100,11 @@ impl Broker {
             queued_messages: outbound.queue().len(),
             queued_bytes: outbound.queue().bytes(),
             replays: outbound.replays().iter().map(|(filter, _)| filter.clone()).collect(),
+            readings: outbound
+                .replays()
+                .iter()
+                .filter_map(|(filter, replay)| Some((filter.clone(), replay.reading.as_ref()?.position())))
+                .collect(),
             overflowed: session.overflowed,
             undelivered: session.undelivered.as_deref().copied().unwrap_or_default(),
             subscriptions: subscriptions.map(|(f, s)| (f.clone(), *s)).collect(),

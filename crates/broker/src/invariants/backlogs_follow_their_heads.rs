@@ -17,7 +17,6 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         broker.groups.iter().map(|(id, group)| (QueueName::Group(id), group.is_hungry(), group.abandoned));
     let mut ids = BTreeSet::new();
     for (name, is_hungry, has_ended) in sessions.chain(groups) {
-        let is_asked_for = || broker.refill_requests(None).any(|request| request.queue == name);
         let Some((queue, backlog)) = broker.queue(name).and_then(|queue| Some((queue, queue.backlog()?)))
         else {
             continue;
@@ -28,8 +27,11 @@ fn check(broker: &Broker) -> Result<(), Violation> {
             .iter()
             .all(|run| run.count > 0 && core::mem::replace(&mut end, run.places().end) <= run.first);
         let is_named = ids.insert(backlog.id) && backlog.id.0 <= broker.room.backlogs;
-        let is_indexed =
-            is_hungry == is_asked_for() && has_ended != broker.longest().any(|other| other == name);
+        let is_indexed = is_hungry
+            == broker
+                .refill_requests(None)
+                .any(|request| (request.queue, request.backlog) == (name, backlog.id))
+            && has_ended != broker.longest().any(|other| other == name);
         require(
             backlog.messages() > 0 && ascend && end <= backlog.end && is_named && is_indexed,
             INVARIANT.id,

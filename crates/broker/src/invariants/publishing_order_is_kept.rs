@@ -31,7 +31,7 @@ pub fn check(broker: &Broker, kept: &BTreeSet<MessageHandle>) -> Result<(), Viol
         let mut last: Option<&Delivery> = None;
         for delivery in flights.chain(queued) {
             let handle = delivery.handle;
-            let is_kept = kept.contains(&handle) || delivery.passed_on;
+            let is_kept = kept.contains(&handle) || delivery.passed_on || delivery.mark != crate::Mark::None;
             let follows = last.is_none_or(|last| {
                 let copy = last.subscription_identifiers != delivery.subscription_identifiers;
                 last.handle < handle || (copy && last.handle == handle)

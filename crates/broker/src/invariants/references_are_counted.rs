@@ -26,6 +26,11 @@ fn check(broker: &Broker) -> Result<(), Violation> {
             *references.entry(handle).or_insert(0_u32) += 1;
         }
     }
+    for job in
+        broker.collectors.queues().flat_map(|(_, queue)| queue.lines()).flat_map(|(_, line)| &line.jobs)
+    {
+        *references.entry(job.handle).or_insert(0_u32) += 1;
+    }
     for (_, retained) in broker.retained.iter() {
         *references.entry(retained.handle).or_insert(0_u32) += 1;
     }

@@ -62,7 +62,7 @@ pub(crate) fn mix_counts(counts: Option<&UndeliveredCounts>, mixer: DigestHasher
 impl Broker {
     /// The copies that are neither delivered nor counted as undelivered.
     pub(crate) fn waiting(&self) -> u64 {
-        self.sessions.indexes().totals().waiting + self.groups.waiting().0
+        self.sessions.indexes().totals().waiting + self.groups.waiting().0 + self.collectors.jobs()
     }
 
     /// Begins the accounts of a state that has none.

@@ -53,6 +53,9 @@ reasons! {
     PublisherDenied "publisher_denied", "the publisher was not allowed to publish, which MQTT 3.1.1 cannot say", "allow the topic in the access list";
     Characters "control_characters", "their topic or properties had characters at which clients close the connection", "let the publisher leave them out";
     ShortOfDisk "short_of_disk", "they were QoS 0 messages for a link, and a node was short of disk", "free disk space on that node";
+    Deleted "deleted_from_stream", "a stream deleted these positions before its reader got there; not all of them need have matched",
+        "let the stream keep more, or the reader read faster";
+    DeadLetter "dead_letter", "the last attempt of these jobs failed", "see the log of the workers, and the dead letters of the queue";
 }
 
 /// The codes with which a front end gives its reason in a [`Discard`](crate::AckKind::Discard). Every other error is `Refused`.

@@ -8,6 +8,7 @@
 //!
 //! Before anything changes, `fan_out/refusal.rs` can refuse the publisher because of a full queue.
 
+mod collecting;
 mod filtered_share;
 mod refusal;
 
@@ -27,9 +28,11 @@ use crate::session::queue::room::QueueLoad;
 use crate::session::users::ANONYMOUS;
 use crate::shared::consumers::ConsumerChoice;
 use crate::{
-    BACKLOG_SINCE, Broker, ConnectionId, Effect, Effects, GroupId, Limit, Message, MessageHandle, QueueName,
-    RELAY_SINCE, ServerPacket, SessionSlot, Timestamp, Undelivered, WhenQueueFull,
+    BACKLOG_SINCE, Broker, ConnectionId, Effect, Effects, GroupId, Label, Limit, Mark, Message,
+    MessageHandle, PublishedBy, QueueName, RELAY_SINCE, ServerPacket, SessionSlot, Timestamp, TopicSignature,
+    Undelivered, WhenQueueFull,
 };
+use collecting::CopyKind;
 use filtered_share::ShareReceiver;
 use refusal::Admitted;
 pub(crate) use refusal::QueueAdmission;
@@ -56,11 +59,13 @@ pub(crate) struct FanOut {
 #[derive(Default)]
 struct Matched {
     /// The copies for living sessions, in ascending slots.
-    sessions: SmallVec<[(SessionSlot, MessageCopy); 1]>,
+    sessions: SmallVec<[(SessionSlot, MessageCopy, CopyKind); 1]>,
     /// The shared subscriptions, in ascending ids.
     groups: Vec<GroupId>,
     /// The receivers that may not read its topic.
     denied: Vec<QueueName>,
+    /// The streams, ascending. Their readers are among `sessions`.
+    streams: Vec<(SessionSlot, TopicSignature)>,
     has_link: bool,
     faults: Faults,
 }
@@ -112,7 +117,7 @@ enum MessageBytes {
 impl FanOut {
     /// A message of a PUBLISH. `publisher` is its session, for No Local ([MQTT-3.8.3-3]).
     pub(crate) fn of_message(broker: &Broker, mut message: Message, publisher: Option<SessionSlot>) -> Self {
-        let matched = matching(broker, &message.topic, publisher);
+        let matched = matching(broker, &message.topic, (publisher, message.published_by.as_deref()));
         if matched.has_link && broker.behaviour >= RELAY_SINCE && message.published_by.is_none() {
             message.published_by =
                 publisher.and_then(|slot| broker.sessions.get(slot)).map(Session::as_publisher);
@@ -127,7 +132,7 @@ impl FanOut {
         let subscription = broker.sessions.get(link).and_then(|session| session.filters.iter().next());
         let qos = subscription.map_or(QoS::AtLeastOnce, |(_, subscription)| subscription.options.qos);
         let copy = MessageCopy { qos, retain_as_published: true, subscription_identifiers: Vec::new() };
-        let matched = Matched { sessions: [(link, copy)].into(), ..Matched::default() };
+        let matched = Matched { sessions: [(link, copy, CopyKind::Plain)].into(), ..Matched::default() };
         let qos = message.qos.max(QoS::AtLeastOnce);
         Self { qos, link_time: Some(time), ..Self::new(message, matched, Retention::Unchanged) }
     }
@@ -156,7 +161,7 @@ impl FanOut {
     /// A message that is stored already. Its expiry counts from now. It takes over the caller's reference.
     pub(crate) fn of_stored(broker: &Broker, stored: StoredMessage, publisher: Option<SessionSlot>) -> Self {
         Self {
-            matched: matching(broker, &stored.topic, publisher),
+            matched: matching(broker, &stored.topic, (publisher, None)),
             qos: stored.qos,
             retain: stored.retain,
             message_expiry: stored.message_expiry,
@@ -172,13 +177,14 @@ impl FanOut {
 
     /// Whether any session receives it. Run it even if none does.
     pub(crate) fn is_wanted(&self) -> bool {
-        !self.matched.sessions.is_empty() || !self.matched.groups.is_empty()
+        self.width() > 0
     }
 
     /// The number of copies: the work that running it costs.
     pub(crate) fn width(&self) -> u32 {
         let matched = &self.matched;
-        u32::try_from(matched.sessions.len() + matched.groups.len()).unwrap_or(u32::MAX)
+        u32::try_from(matched.sessions.len() + matched.groups.len() + matched.streams.len())
+            .unwrap_or(u32::MAX)
     }
 
     /// Sends it to connected receivers, queues it for the others, and retains it if requested.
@@ -214,8 +220,15 @@ impl FanOut {
             run.broker.count_matched(1);
             run.drop_copy(receiver, Undelivered::ReceiverDenied);
         }
-        for (slot, merged) in self.matched.sessions {
-            run.give(slot, merged);
+        for (slot, signature) in self.matched.streams {
+            run.append(slot, signature);
+        }
+        for (slot, merged, kind) in self.matched.sessions {
+            match kind {
+                CopyKind::Plain => run.give(slot, merged, Mark::None),
+                CopyKind::Job(key) => run.give(slot, merged, key.map_or(Mark::None, Mark::Key)),
+                CopyKind::Read(stream) => run.give_to_reader(slot, merged, stream),
+            }
         }
         for group in self.matched.groups {
             run.share(group);
@@ -229,7 +242,11 @@ impl FanOut {
 }
 
 /// The receivers of a message on this topic. Consumers of shared subscriptions are checked when one is chosen.
-fn matching(broker: &Broker, topic: &Topic, publisher: Option<SessionSlot>) -> Matched {
+fn matching(
+    broker: &Broker,
+    topic: &Topic,
+    (publisher, by): (Option<SessionSlot>, Option<&PublishedBy>),
+) -> Matched {
     let mut found = MatchedSubscriptions::new();
     let (mut matched, mut consumers) = (Matched::default(), Vec::new());
     broker.subscriptions.matching(
@@ -251,7 +268,7 @@ fn matching(broker: &Broker, topic: &Topic, publisher: Option<SessionSlot>) -> M
         match session.filter(|session| !session.ending && !session.expired(broker.time)) {
             Some(session) if broker.rights().receives(session.client(), topic) => {
                 matched.has_link |= session.link.is_some();
-                matched.sessions.push((slot, merged))
+                matched.sessions.push((slot, merged, CopyKind::Plain))
             }
             Some(_) => matched.denied.push(QueueName::Session(slot)),
             None => {}
@@ -260,8 +277,11 @@ fn matching(broker: &Broker, topic: &Topic, publisher: Option<SessionSlot>) -> M
     if !consumers.is_empty() {
         // The order of the trie may differ between nodes.
         consumers.sort_unstable_by(|one, other| one.1.cmp(&other.1));
-        matched.sessions.extend(consumers.into_iter().map(|(slot, _, copy)| (slot, copy)));
-        matched.sessions.sort_by_key(|(slot, _)| *slot);
+        matched.sessions.extend(consumers.into_iter().map(|(slot, _, copy)| (slot, copy, CopyKind::Plain)));
+        matched.sessions.sort_by_key(|(slot, ..)| *slot);
+    }
+    if matched.has_link && !broker.collectors.is_empty() {
+        matched.collect(broker, topic, (publisher, by));
     }
     matched
 }
@@ -292,7 +312,7 @@ struct FanOutRun<'a> {
 }
 
 impl FanOutRun<'_> {
-    fn give(&mut self, slot: SessionSlot, merged: MessageCopy) {
+    fn give(&mut self, slot: SessionSlot, merged: MessageCopy, mark: Mark) {
         let owner = self.broker.sessions.get(slot);
         let to = owner.and_then(|session| self.broker.live(session));
         let qos = owner.map_or(QoS::AtMostOnce, |session| session.outbound.qos(self.qos, merged.qos));
@@ -306,10 +326,12 @@ impl FanOutRun<'_> {
             _ if qos > self.qos && self.broker.streams.short_of_disk() => {
                 self.drop_qos0(QueueName::Session(slot), Undelivered::ShortOfDisk)
             }
-            (qos @ QoS::AtMostOnce, to) if self.keeps_qos0(slot, to) => self.deliver(slot, to, qos, merged),
-            (QoS::AtMostOnce, Some(to)) => self.send_once(to, merged),
+            (qos @ QoS::AtMostOnce, to) if self.keeps_qos0(slot, to) => {
+                self.deliver(slot, to, (qos, mark), merged)
+            }
+            (QoS::AtMostOnce, Some(to)) => self.send_once(to, merged, Label::None),
             (QoS::AtMostOnce, None) => self.drop_qos0(QueueName::Session(slot), Undelivered::AwayAtQos0),
-            (qos @ (QoS::AtLeastOnce | QoS::ExactlyOnce), to) => self.deliver(slot, to, qos, merged),
+            (qos @ (QoS::AtLeastOnce | QoS::ExactlyOnce), to) => self.deliver(slot, to, (qos, mark), merged),
         }
     }
 
@@ -340,7 +362,7 @@ impl FanOutRun<'_> {
     }
 
     /// Sends it at QoS 0 to a connected subscriber.
-    fn send_once(&mut self, to: ConnectionId, merged: MessageCopy) {
+    fn send_once(&mut self, to: ConnectionId, merged: MessageCopy, label: Label) {
         self.store();
         self.broker.count_delivered(1);
         let packet = ServerPacket::Publish {
@@ -351,17 +373,28 @@ impl FanOutRun<'_> {
             retain: self.retain && merged.retain_as_published,
             message_expiry: self.message_expiry,
             subscription_identifiers: merged.subscription_identifiers,
+            label,
         };
         self.effects.push(send(to, packet));
     }
 
-    fn deliver(&mut self, slot: SessionSlot, to: Option<ConnectionId>, qos: QoS, merged: MessageCopy) {
+    fn deliver(
+        &mut self,
+        slot: SessionSlot,
+        to: Option<ConnectionId>,
+        (qos, mark): (QoS, Mark),
+        merged: MessageCopy,
+    ) {
         let now = self.broker.time;
         let broker = &mut *self.broker;
         let Some(session) = broker.faults.expect(broker.sessions.get(slot), FaultKind::Session) else {
             return;
         };
-        let link_time = session.outbound.link_time(self.link_time.unwrap_or(now));
+        let link_time = if let Mark::Position(_) = mark {
+            now
+        } else {
+            session.outbound.link_time(self.link_time.unwrap_or(now))
+        };
         let waits = to.is_none() || !session.outbound.sends_at_once();
         if waits && self.broker.expires_at_once(self.expires_at) {
             return self.broker.count_expired(QueueName::Session(slot), 1, self.effects);
@@ -375,6 +408,7 @@ impl FanOutRun<'_> {
             retain: self.retain && merged.retain_as_published,
             subscription_identifiers: merged.subscription_identifiers,
             link_time,
+            mark,
             ..self.as_published()
         };
         let in_memory = if waits { self.queue(name, delivery) } else { Some(self.refer(delivery)) };
@@ -507,7 +541,11 @@ impl FanOutRun<'_> {
             let retain_as_published = subscription.options.retain_as_published;
             let subscription_identifiers = subscription.identifier.iter().map(|id| id.get()).collect();
             let qos = QoS::AtMostOnce;
-            self.send_once(to, MessageCopy { qos, retain_as_published, subscription_identifiers });
+            self.send_once(
+                to,
+                MessageCopy { qos, retain_as_published, subscription_identifiers },
+                Label::None,
+            );
         }
     }
 

@@ -178,11 +178,21 @@ impl Subscriptions {
     pub(crate) fn matching(
         &self,
         topic: &Topic,
+        visit: impl FnMut(SessionSlot, &Subscription),
+        visit_share: impl FnMut(&TopicFilter, &Share),
+    ) {
+        self.matching_levels(topic.as_bytes().split(|byte| *byte == b'/'), visit, visit_share);
+    }
+
+    /// The same for the topic with these levels.
+    pub(crate) fn matching_levels<'a>(
+        &self,
+        levels: impl Iterator<Item = &'a [u8]>,
         mut visit: impl FnMut(SessionSlot, &Subscription),
         mut visit_share: impl FnMut(&TopicFilter, &Share),
     ) {
-        let levels: smallvec::SmallVec<[&[u8]; 16]> = topic.as_bytes().split(|byte| *byte == b'/').collect();
-        let dollar = topic.is_dollar();
+        let levels: smallvec::SmallVec<[&[u8]; 16]> = levels.collect();
+        let dollar = levels.first().is_some_and(|first| first.starts_with(b"$"));
         let mut show = |subscribers: &Subscribers| {
             for (session, subscription) in subscribers {
                 visit(*session, subscription);

@@ -57,23 +57,31 @@ pub(crate) struct HeldMessages {
     pub(crate) bytes: u64,
     /// Those that can go back to a group.
     pub(crate) returnable: u64,
+    /// Jobs of work queues. They are not among `messages`, since their queues account for them.
+    pub(crate) jobs: u64,
 }
 
 impl HeldMessages {
     pub(crate) fn add(&mut self, message: &InflightMessage) {
-        self.messages += u64::from(message.step.delivery().is_some());
+        self.messages += u64::from(message.step.delivery().is_some_and(|delivery| !delivery.is_job()));
+        self.jobs += u64::from(message.is_job());
         self.bytes += message.step.size();
         self.returnable += u64::from(message.is_returnable());
     }
 
     pub(crate) fn remove(&mut self, message: &InflightMessage) {
-        self.messages -= u64::from(message.step.delivery().is_some());
+        self.messages -= u64::from(message.step.delivery().is_some_and(|delivery| !delivery.is_job()));
+        self.jobs -= u64::from(message.is_job());
         self.bytes -= message.step.size();
         self.returnable -= u64::from(message.is_returnable());
     }
 }
 
 impl InflightMessage {
+    pub(crate) fn is_job(&self) -> bool {
+        self.step.delivery().is_some_and(Delivery::is_job)
+    }
+
     /// Whether it is a QoS 1 message of a group.
     pub(crate) fn is_returnable(&self) -> bool {
         self.from.is_some() && matches!(self.step, Inflight::AwaitingPubAck(_))

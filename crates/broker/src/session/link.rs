@@ -15,7 +15,7 @@ use alloc::sync::Arc;
 
 use quartet_packet::{PacketId, Utf8String};
 
-use super::refused::{is_refused_queue, refused_queue_name};
+use super::refused::refused_queue_name;
 use crate::stored::digest::{DigestHasher, DigestKind, length};
 use crate::{Broker, ConnectionId, LogIndex, MessageHandle, SessionSlot, Timestamp, Undelivered};
 
@@ -165,6 +165,11 @@ pub fn link_name(client_id: &str) -> Option<&str> {
     client_id.strip_prefix(CLIENT_ID_PREFIX)
 }
 
+/// Whether it is the link of an operator. The others keep refused messages, or belong to a collector.
+fn has_runner(name: &str) -> bool {
+    !name.contains('/')
+}
+
 impl Broker {
     /// The number of links.
     #[must_use]
@@ -178,7 +183,7 @@ impl Broker {
     }
 
     fn link_names(&self) -> impl Iterator<Item = &str> {
-        self.links.keys().map(Utf8String::as_str).filter(|name| !is_refused_queue(name))
+        self.links.keys().map(Utf8String::as_str).filter(|name| has_runner(name))
     }
 
     /// The link with this name.
@@ -220,7 +225,7 @@ impl Broker {
 
     /// Pauses all links of a state that begins a new cluster: it may be a copy, which must not write to the targets of its original.
     pub fn pause_links(&mut self) {
-        for (_, slot) in self.links.iter().filter(|(name, _)| !is_refused_queue(name.as_str())) {
+        for (_, slot) in self.links.iter().filter(|(name, _)| has_runner(name.as_str())) {
             self.sessions
                 .change(*slot, |session| session.link.iter_mut().for_each(|link| link.paused = true));
         }

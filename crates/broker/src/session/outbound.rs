@@ -29,6 +29,7 @@
 
 mod acknowledgements;
 mod inherited;
+mod past;
 mod qos0_batch;
 mod replaying;
 
@@ -214,7 +215,7 @@ impl Outbound {
     /// `below`.
     pub(crate) fn replay(&mut self, filter: TopicFilter, below: u64) {
         let place = self.next_place();
-        self.replays.put(filter, Replay { place, below, from: Vec::new() }, &mut self.faults);
+        self.replays.put(filter, Replay { place, below, from: Vec::new(), reading: None }, &mut self.faults);
     }
 
     /// Removes the replay of an unsubscribed filter; false if there was none.
@@ -498,6 +499,7 @@ impl Outbound {
             retain: delivery.retain,
             message_expiry,
             subscription_identifiers: delivery.subscription_identifiers.clone(),
+            label: delivery.label(),
         }
     }
 

@@ -83,6 +83,7 @@ impl Broker {
             session.unpumped = false;
             session.outbound.detach();
         });
+        self.worker_lost(slot, false, effects);
         self.session_event("disconnected", slot, effects, |json| json.text("reason", reason.name()));
         self.arm_will(slot, self.time, effects);
     }
@@ -111,7 +112,8 @@ impl Broker {
             return 0;
         };
         effects.push(Effect::Route(RouteChange::Detached { session: slot }));
-        let work = self.session_event("disconnected", slot, effects, |json| json.text("reason", reason));
+        let work = self.worker_lost(slot, false, effects)
+            + self.session_event("disconnected", slot, effects, |json| json.text("reason", reason));
         if expiry > 0 {
             return work + self.arm_will(slot, at, effects);
         }
@@ -137,7 +139,8 @@ impl Broker {
             self.ends.remember(client_id, last_connect);
         }
         self.leave_groups(slot);
-        self.publish_will(slot, effects)
+        self.worker_lost(slot, true, effects)
+            + self.publish_will(slot, effects)
             + self.session_event("session-ended", slot, effects, |json| json.text("reason", end.name()))
     }
 

@@ -14,7 +14,7 @@ use quartet_packet::QoS;
 
 use crate::session::NEVER;
 use crate::stored::digest::{DigestHasher, DigestKind, length};
-use crate::{Backlog, MessageHandle, Timestamp};
+use crate::{Backlog, Mark, MessageHandle, Timestamp};
 pub(crate) use on_disk::IN_BACKLOG;
 
 /// A message for one session.
@@ -32,20 +32,22 @@ pub struct Delivery {
     pub size: u32,
     /// Identifiers of the subscriptions that this copy is for, ascending ([MQTT-3.3.4-3]).
     pub subscription_identifiers: Vec<u32>,
-    /// For a link: when it got the message. 0 for a client, since an `Option` would make every queue larger.
+    /// For a link and from a stream: when that got the message. Otherwise 0, since an `Option` would make every queue larger.
     pub link_time: Timestamp,
     /// Whether it was too large for another consumer of a shared subscription. It may then be behind later messages.
     pub passed_on: bool,
     /// If the queue's limit of age has set `expires_at`: the seconds by which the Message Expiry Interval is longer, or `u32::MAX` if there
     /// is none. Otherwise 0.
     pub outlives: u32,
+    /// What a stream or a work queue has noted on it.
+    pub mark: Mark,
 }
 
 impl Delivery {
     /// A message without RETAIN, expiry and subscription identifiers.
     #[must_use]
     pub fn new(handle: MessageHandle, qos: QoS, size: u32) -> Self {
-        let (retain, expires_at, subscription_identifiers, link_time, passed_on, outlives) =
+        let (retain, expires_at, subscription_identifiers, link_time, passed_on, outlives, mark) =
             Default::default();
         Self {
             handle,
@@ -57,6 +59,7 @@ impl Delivery {
             link_time,
             passed_on,
             outlives,
+            mark,
         }
     }
 
@@ -97,6 +100,7 @@ impl Delivery {
         for identifier in &self.subscription_identifiers {
             mixer = mixer.word(u64::from(*identifier));
         }
+        let mixer = self.mark.mix(mixer);
         let mixer = if self.passed_on { mixer.flag(true) } else { mixer };
         let mixer = if self.outlives > 0 { mixer.word(self.outlives.into()) } else { mixer };
         // Left out for clients, so that older releases get the same digest.

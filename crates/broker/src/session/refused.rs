@@ -22,10 +22,6 @@ pub fn refused_queue_name(name: &str) -> String {
     format!("{name}{SUFFIX}")
 }
 
-pub(crate) fn is_refused_queue(name: &str) -> bool {
-    name.ends_with(SUFFIX)
-}
-
 /// The name of the link that a queue of refused messages belongs to.
 pub(crate) fn owner_of_refused(name: &str) -> Option<&str> {
     name.strip_suffix(SUFFIX)

@@ -18,11 +18,13 @@
 //!
 //! QoS 0 messages have no window and are sent in batches (`outbound/qos0_batch.rs`).
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use quartet_packet::TopicFilter;
 
+use crate::Reading;
 use crate::faults::{FaultKind, Faults};
 use crate::stored::digest::{DigestHasher, DigestKind};
 
@@ -35,6 +37,8 @@ pub struct Replay {
     pub below: u64,
     /// The position of the walk over the retained topics; empty at the beginning.
     pub from: Vec<u8>,
+    /// With this it shows the past of a stream, and no retained messages.
+    pub reading: Option<Box<Reading>>,
 }
 
 /// All replays of a session.
@@ -139,10 +143,10 @@ impl Replays {
 }
 
 fn element(filter: &TopicFilter, replay: &Replay) -> u64 {
-    DigestHasher::new(DigestKind::Replay)
+    let mixer = DigestHasher::new(DigestKind::Replay)
         .bytes(filter.as_bytes())
         .word(replay.place)
         .word(replay.below)
-        .bytes(&replay.from)
-        .finish()
+        .bytes(&replay.from);
+    replay.reading.iter().fold(mixer, |mixer, reading| reading.mix(mixer)).finish()
 }

@@ -27,9 +27,6 @@ use crate::session::queue::{Delivery, ExpiryChange, Queue, QueueItem};
 use crate::stored::digest::{DigestHasher, DigestKind};
 use crate::{MessageHandle, SessionSlot, Subscription, Timestamp, UndeliveredCounts};
 
-/// A group that is read is refilled below this many items in memory: two of the widest usual windows.
-const AHEAD: u64 = 2048;
-
 /// The id of a group while it has consumers. It counts up and is never reused: a new consumer of an abandoned share gets a new group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct GroupId(pub u64);
@@ -107,9 +104,7 @@ impl Group {
 
     /// Whether its consumers will soon need items from disk.
     pub(crate) fn is_hungry(&self) -> bool {
-        !self.abandoned
-            && self.queue.backlog().is_some_and(|backlog| backlog.is_pulled)
-            && self.queue.is_hungry(AHEAD)
+        !self.abandoned && self.queue.is_pulled_dry()
     }
 
     /// A consumer asks for messages. Without that nothing is refilled, so that the groups of absent consumers stay on disk.

@@ -100,6 +100,15 @@ impl BrokerBuilder {
                 self.broker.registry.restore(row);
                 Ok(())
             }
+            Row::Collector(slot, collector) => {
+                collector.jobs().for_each(|job| self.broker.messages.refer(job.handle, job.size, 1));
+                self.broker.collectors.restore(slot, collector);
+                Ok(())
+            }
+            Row::Delayed(message) => {
+                self.broker.delayed.restore(message);
+                Ok(())
+            }
             Row::UsedKey(key, used) => {
                 self.broker.publish_keys.restore(key, used);
                 Ok(())
@@ -291,6 +300,7 @@ impl Broker {
             thaw.row(Row::UsedKey(key, used))?;
         }
         parts.registry.into_iter().try_for_each(|row| thaw.row(Row::Registry(row)))?;
+        parts.others.into_iter().try_for_each(|row| thaw.row(row))?;
         thaw.finish()
     }
 }

@@ -18,6 +18,8 @@ use core::ops::Range;
 
 use quartet_packet::Utf8String;
 
+use crate::collector::CollectorChanges;
+use crate::delayed::table::DelayedChanges;
 use crate::message::retained::ChangedTopics;
 use crate::registry::rows::RegistryChanges;
 use crate::session::slab::marks::{FreedSlots, SessionChange};
@@ -41,6 +43,8 @@ pub struct Changes {
     retained: ChangedTopics,
     publish_keys: BTreeMap<PublishKey, Option<UsedKey>>,
     registry: RegistryChanges,
+    collectors: CollectorChanges,
+    delayed: DelayedChanges,
 }
 
 impl Broker {
@@ -56,6 +60,8 @@ impl Broker {
             + self.retained.changed()
             + self.publish_keys.changed()
             + self.registry.changed()
+            + self.collectors.changed()
+            + self.delayed.changed()
     }
 
     /// Begins to collect the changes since the last time. Call [`more_changes`](Self::more_changes) until it returns false before you
@@ -74,6 +80,8 @@ impl Broker {
             retained: self.retained.take_changed(),
             publish_keys: self.publish_keys.take_changed(),
             registry: self.registry.take_changed(),
+            collectors: self.collectors.take_changed(),
+            delayed: self.delayed.take_changed(),
         }
     }
 
@@ -103,6 +111,12 @@ impl Broker {
             retained: self.retained.all(),
             publish_keys: self.publish_keys.iter().map(|(key, used)| (key, Some(used))).collect(),
             registry: self.registry.rows().map(Ok).collect(),
+            collectors: self
+                .collectors
+                .iter()
+                .map(|(slot, collector)| (slot, Some(collector.clone())))
+                .collect(),
+            delayed: self.delayed.iter().map(|message| (message.number, Some(*message))).collect(),
         }
     }
 }
@@ -172,6 +186,16 @@ impl Changes {
                 Ok(row) => RowChange::Put(Row::Registry(row)),
                 Err(key) => RowChange::Delete(RowKey::Registry(key)),
             });
+        }
+        for (slot, collector) in mem::take(&mut self.collectors) {
+            each(collector.map_or(RowChange::Delete(RowKey::Collector(slot)), |collector| {
+                RowChange::Put(Row::Collector(slot, collector))
+            }));
+        }
+        for (number, message) in mem::take(&mut self.delayed) {
+            each(message.map_or(RowChange::Delete(RowKey::Delayed(number)), |message| {
+                RowChange::Put(Row::Delayed(message))
+            }));
         }
     }
 

@@ -43,6 +43,8 @@ pub(crate) enum DigestKind {
     Room,
     QueueRules,
     Registry,
+    Collector,
+    Delayed,
 }
 
 impl DigestKind {
@@ -76,6 +78,8 @@ impl DigestKind {
             Self::Room => 26,
             Self::QueueRules => 27,
             Self::Registry => 28,
+            Self::Collector => 29,
+            Self::Delayed => 30,
         }
     }
 }

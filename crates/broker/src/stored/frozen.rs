@@ -15,7 +15,7 @@ use crate::shared::group::Group;
 use crate::stored::parts::{BrokerParts, GroupPart, RetainedPart, SessionPart, StateHeader};
 use crate::{
     AccessState, Broker, GroupId, LogIndex, PublishKey, QueueItem, QueueRules, RegistryRow, RetainedMessage,
-    SessionSlot, UsedKey,
+    Row, SessionSlot, UsedKey,
 };
 
 /// A copy of the state, which may be sent to another thread.
@@ -30,6 +30,7 @@ pub struct FrozenBroker {
     ends: Vec<(Utf8String, LogIndex)>,
     publish_keys: Vec<(PublishKey, UsedKey)>,
     registry: Vec<RegistryRow>,
+    others: Vec<Row>,
 }
 
 impl Broker {
@@ -38,6 +39,8 @@ impl Broker {
     #[must_use]
     pub fn freeze(&self) -> FrozenBroker {
         let ends = self.ends.iter();
+        let collectors =
+            self.collectors.iter().map(|(slot, collector)| Row::Collector(slot, Arc::clone(collector)));
         FrozenBroker {
             header: self.header(),
             access: self.access.clone(),
@@ -48,6 +51,7 @@ impl Broker {
             ends: ends.map(|(client, at)| (client.clone(), at)).collect(),
             publish_keys: self.publish_keys.iter().collect(),
             registry: self.registry.rows().collect(),
+            others: collectors.chain(self.delayed.iter().copied().map(Row::Delayed)).collect(),
         }
     }
 
@@ -124,6 +128,7 @@ impl FrozenBroker {
             ends: self.ends.clone(),
             publish_keys: self.publish_keys.clone(),
             registry: self.registry.clone(),
+            others: self.others.clone(),
         }
     }
 }

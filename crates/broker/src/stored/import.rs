@@ -185,6 +185,7 @@ impl Import {
                     link_time: outbound.link_time(*now),
                     passed_on: false,
                     outlives: 0,
+                    mark: crate::Mark::None,
                 };
                 references.refer(delivery.handle, delivery.size, 1);
                 match (imported.packet_id.filter(|id| outbound.can_inherit(*id)), delivery.qos) {

@@ -36,6 +36,8 @@ pub struct BrokerParts {
     pub publish_keys: Vec<(PublishKey, UsedKey)>,
     /// The rows of the registry.
     pub registry: Vec<RegistryRow>,
+    /// The rows of collectors and delayed messages.
+    pub others: Vec<crate::Row>,
 }
 
 /// A topic's retained message.

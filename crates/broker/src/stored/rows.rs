@@ -12,6 +12,8 @@
 //!   retained topic           a retained message without its payload
 //!   used     key             an idempotency key
 //!   registry …               users, bans, tokens and the audit trail (`registry/rows.rs`)
+//!   collector slot           a stream or a work queue
+//!   delayed  number          a delayed message without its payload
 //! ```
 //!
 //! [`Broker::begin_changes`](crate::Broker::begin_changes) returns the changes since the last checkpoint; [`BrokerBuilder`] builds the
@@ -22,14 +24,15 @@
 //! [`Changes`](crate::Changes), its reading to `BrokerBuilder`, and its bytes to `codec/rows` of the replica.
 
 use alloc::collections::BTreeMap;
+use alloc::sync::Arc;
 use core::ops::Range;
 
 use quartet_packet::{Topic, Utf8String};
 
 use crate::stored::parts::{GroupPart, RetainedPart, SessionPart, StateHeader};
 use crate::{
-    AccessState, BrokerBuilder, Error, GroupId, LogIndex, PublishKey, QueueItem, QueueRules, RegistryKey,
-    RegistryRow, SessionSlot, UsedKey,
+    AccessState, BrokerBuilder, Collector, DelayedMessage, Error, GroupId, LogIndex, PublishKey, QueueItem,
+    QueueRules, RegistryKey, RegistryRow, SessionSlot, UsedKey,
 };
 
 /// The key of a row. Rows are read in this order.
@@ -57,6 +60,10 @@ pub enum RowKey {
     UsedKey(PublishKey),
     /// A row of the registry.
     Registry(RegistryKey),
+    /// A stream or a work queue, by the session of its link.
+    Collector(SessionSlot),
+    /// A delayed message, by its number.
+    Delayed(u64),
 }
 
 /// A row with its key.
@@ -103,6 +110,10 @@ pub enum Row {
     UsedKey(PublishKey, UsedKey),
     /// A row of the registry.
     Registry(RegistryRow),
+    /// A stream or a work queue.
+    Collector(SessionSlot, Arc<Collector>),
+    /// A delayed message without its payload.
+    Delayed(DelayedMessage),
 }
 
 impl Row {
@@ -121,6 +132,8 @@ impl Row {
             Self::Retained(part) => RowKey::Retained(part.topic.clone()),
             Self::UsedKey(key, _) => RowKey::UsedKey(*key),
             Self::Registry(row) => RowKey::Registry(row.key()),
+            Self::Collector(slot, _) => RowKey::Collector(*slot),
+            Self::Delayed(message) => RowKey::Delayed(message.number),
         }
     }
 }

@@ -33,6 +33,13 @@ impl Stage {
             .into()),
             "settings" => self.settings(line),
             "refill" => Ok(self.refill(line)),
+            "stream" | "queue" => self.collect(line),
+            "history" => self.history(line),
+            "due" => Ok(self.due(line)),
+            "cancel" => Ok(ClusterCommand::CancelDelayed(quartet_broker::CancelDelayed {
+                numbers: vec![line.number(1)?],
+            })
+            .into()),
             "limit" => self.limit(line),
             "room" => self.room(line),
             "report" => report(line),

@@ -20,6 +20,8 @@
 //! web ONCE t "hi" key=1 [content=2] [retain] [valid_until=0]   a message with an idempotency key
 //! disk A short    disk A room                  node A's report about its disk
 //! room A 1000 [live=30]                        its room for backlogs, and what it has measured of them
+//! stream s a/# [keep=60] [maximum=99]   queue q a/# [key=topic.2] [window=1] [attempts=2] [pause=1] [timeout=5] [dead=x]
+//! history [again]  due [again]  the leader proposes what it finds for the next reader, or the messages that are due; cancel 1
 //! refill [again]  the leader proposes the refills that are due, or the last ones again
 //! limit session bob [messages=2] [bytes=9] [age=5] [keep|drop-oldest|drop-newest] [read_at=3]    also `limit user`
 //! sys [term=1] [leader=A] [interval=10000]     the leader updates $SYS; 0: deletes it

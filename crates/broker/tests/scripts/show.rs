@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use quartet_broker::{
-    CloseReason, Effect, GroupView, Inflight, LinkDelivery, Message, MessageHandle, Receiver, RouteChange,
-    ServerPacket, SessionView,
+    CloseReason, Effect, GroupView, Inflight, Label, LinkDelivery, Message, MessageHandle, Receiver,
+    RouteChange, ServerPacket, SessionView,
 };
-use quartet_packet::ReasonCode;
+use quartet_packet::{PublishProperty, ReasonCode};
 
 /// `None` for effects that only a trace shows.
 pub(crate) fn effect(
@@ -79,6 +79,7 @@ fn outgoing(packet: &ServerPacket, store: &BTreeMap<MessageHandle, Message>) -> 
             retain,
             message_expiry,
             subscription_identifiers,
+            label,
         } => {
             let message = store.get(handle).expect("a message is stored before it is sent");
             let mut said =
@@ -93,6 +94,16 @@ fn outgoing(packet: &ServerPacket, store: &BTreeMap<MessageHandle, Message>) -> 
             }
             if !subscription_identifiers.is_empty() {
                 write!(said, " identifiers={subscription_identifiers:?}").expect("a string");
+            }
+            match label {
+                Label::None => {}
+                Label::Position(position, _) => write!(said, " position={position}").expect("a string"),
+                Label::Attempt(attempt) => write!(said, " attempt={attempt}").expect("a string"),
+            }
+            for property in message.properties.iter() {
+                if let PublishProperty::UserProperty(name, value) = property {
+                    write!(said, " {name}={value}").expect("a string");
+                }
             }
             said
         }

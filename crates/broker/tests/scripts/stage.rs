@@ -1,13 +1,14 @@
 //! Runs the lines of a script on a core, as three nodes would: numbered, and one entry for each line.
 
+mod collectors;
 mod commands;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use quartet_broker::{
     Admission, BacklogId, Broker, Command, CommandNumber, ConnectionCommand, ConnectionId, Delivery, Effect,
-    Effects, LogIndex, Message, MessageHandle, Origin, Refill, Rows, ServerPacket, SessionSlot, Settings,
-    Timestamp, invariants,
+    Effects, History, LogIndex, Message, MessageHandle, Origin, PublishDue, Refill, Rows, ServerPacket,
+    SessionSlot, Settings, Timestamp, invariants,
 };
 use quartet_packet::TopicFilter;
 
@@ -34,8 +35,10 @@ pub(crate) struct Stage {
     kept: BTreeSet<MessageHandle>,
     /// The items of all backlogs that there ever were.
     spilled: BTreeMap<(BacklogId, u64), Delivery>,
-    /// The last refill.
+    /// The last commands of a leader.
     refill: Refill,
+    history: Option<History>,
+    due: PublishDue,
     /// The stored form of the state, updated by its changes.
     rows: Rows,
 }
@@ -58,6 +61,8 @@ impl Stage {
             kept: BTreeSet::new(),
             spilled: BTreeMap::new(),
             refill: Refill::default(),
+            history: None,
+            due: PublishDue::default(),
             rows: Rows::default(),
         };
         for node in ["A", "B", "C"] {

@@ -43,6 +43,30 @@ impl PublishProperties {
         Self::from_bytes(bytes.freeze())
     }
 
+    /// These properties, and User Properties of the server behind them. They may exceed the number that a client may send, so the
+    /// result is only for a packet that goes out. A pair that is no text of MQTT is left out.
+    #[must_use]
+    pub fn with_user_properties(&self, pairs: &[(&str, &str)]) -> Self {
+        let added: usize = pairs.iter().map(|(name, value)| 5 + name.len() + value.len()).sum();
+        let mut bytes = BytesMut::with_capacity(self.0.len() + added);
+        bytes.extend_from_slice(&self.0);
+        let fits = |text: &str| u16::try_from(text.len()).ok().filter(|_| !text.contains('\0'));
+        for (name, value) in pairs {
+            if let Some((name_length, value_length)) = fits(name).zip(fits(value)) {
+                for part in [
+                    &[id::USER_PROPERTY][..],
+                    &name_length.to_be_bytes(),
+                    name.as_bytes(),
+                    &value_length.to_be_bytes(),
+                    value.as_bytes(),
+                ] {
+                    bytes.extend_from_slice(part);
+                }
+            }
+        }
+        Self(bytes.freeze())
+    }
+
     /// Validates bytes of [`as_bytes`](Self::as_bytes).
     pub fn from_bytes(bytes: Bytes) -> Result<Self, PacketProblem> {
         let mut reader = PacketReader::new(bytes);

@@ -87,16 +87,17 @@ impl FanOut {
         };
         // New messages for other sessions, by user.
         let mut others = BTreeMap::new();
-        for copies in self.matched.sessions.chunk_by(|(one, _), (other, _)| one == other) {
-            let Some((slot, _)) =
-                copies.first().filter(|(slot, _)| is_asked(broker, QueueName::Session(*slot)))
+        for copies in self.matched.sessions.chunk_by(|(one, ..), (other, ..)| one == other) {
+            let Some((slot, ..)) =
+                copies.first().filter(|(slot, ..)| is_asked(broker, QueueName::Session(*slot)))
             else {
                 continue;
             };
             let is_link = broker.sessions.get(*slot).is_some_and(|session| session.link.is_some());
             let keeps = broker.limits_of(QueueName::Session(*slot)).when_full == WhenQueueFull::Keep;
             // A link acknowledges every message, whatever its filter asks for.
-            let kept = copies.iter().filter(|(_, merged)| merged.qos > QoS::AtMostOnce || (is_link && keeps));
+            let kept =
+                copies.iter().filter(|(_, merged, _)| merged.qos > QoS::AtMostOnce || (is_link && keeps));
             let count = length(kept.count());
             if let Some(limit) = self.full_session(*slot, count, &mut others, broker, effects)
                 && exempt != Some(*slot)

@@ -117,6 +117,21 @@ impl Outbound {
         due.last().map_or(0, |(count, _)| *count)
     }
 
+    /// Takes the QoS 1 jobs out of the window, since they go to other workers. Returns their references.
+    pub(crate) fn drop_jobs_at_qos1(&mut self) -> Vec<MessageHandle> {
+        let jobs = self
+            .inflight
+            .iter()
+            .filter(|(_, message)| message.is_job() && matches!(message.step, Inflight::AwaitingPubAck(_)));
+        let jobs = Vec::from_iter(jobs.map(|(packet_id, _)| *packet_id));
+        jobs.into_iter().filter_map(|packet_id| self.take(packet_id)?.step.handle()).collect()
+    }
+
+    /// Whether the message with this identifier is a job.
+    pub(crate) fn has_job(&self, packet_id: PacketId) -> bool {
+        self.held.jobs > 0 && self.inflight.get(&packet_id).is_some_and(InflightMessage::is_job)
+    }
+
     /// Releases one item of an ended session; `None` when nothing is left.
     pub(crate) fn release_next(&mut self) -> Option<Released> {
         if self.replays.take_due(u64::MAX, &mut self.faults).is_some() {

@@ -43,6 +43,7 @@ impl Qos0Batch {
             dup: false,
             retain: delivery.retain,
             message_expiry: delivery.remaining(context.now),
+            label: delivery.label(),
             subscription_identifiers: delivery.subscription_identifiers,
         };
         context.effects.push(send(to, packet));

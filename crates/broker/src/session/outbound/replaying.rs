@@ -59,6 +59,9 @@ impl Outbound {
         let Some(subscription) = self.faults.expect(subscription, FaultKind::Subscription) else {
             return ReplayPause::Over;
         };
+        if let Some(reading) = &mut replay.reading {
+            return self.walk_past(to, (filter, subscription), reading, context, step);
+        }
         let stock = context.retained;
         loop {
             if context.work.left == 0 {
@@ -103,6 +106,7 @@ impl Outbound {
             link_time: self.link_time(context.now),
             passed_on: false,
             outlives: 0,
+            mark: crate::Mark::None,
         };
         match delivery.qos {
             QoS::AtMostOnce => {

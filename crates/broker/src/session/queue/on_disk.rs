@@ -12,7 +12,15 @@ pub(crate) const IN_BACKLOG: u64 = u64::MAX;
 /// A wider gap between head and backlog is crossed only once the head is empty: a checkpoint deletes the head's rows place by place.
 const WIDEST_GAP: u64 = 4096;
 
+/// A queue that many read is refilled below this many items in memory: two of the widest usual windows.
+const AHEAD: u64 = 2048;
+
 impl Queue {
+    /// Whether the consumers of a group, or the workers of a work queue, will soon need items from disk.
+    pub(crate) fn is_pulled_dry(&self) -> bool {
+        self.backlog().is_some_and(|backlog| backlog.is_pulled) && self.is_hungry(AHEAD)
+    }
+
     pub(crate) fn backlog(&self) -> Option<&Backlog> {
         self.backlog.as_deref()
     }

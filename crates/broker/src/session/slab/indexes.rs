@@ -36,6 +36,7 @@ pub(super) struct Facets {
     pub(super) ending: bool,
     unpumped: bool,
     is_hungry: bool,
+    is_reading: bool,
     size_class: u32,
     will_due_at: Option<Timestamp>,
     consumer_away_since: Option<Timestamp>,
@@ -55,6 +56,7 @@ impl Facets {
             ending: session.ending,
             unpumped: session.unpumped,
             is_hungry: session.is_hungry(),
+            is_reading: session.hungry_reading().is_some(),
             size_class: if session.ending {
                 0
             } else {
@@ -111,6 +113,7 @@ pub(crate) struct Indexes {
     ending: BTreeSet<SessionSlot>,
     unpumped: BTreeSet<SessionSlot>,
     hungry: BTreeSet<SessionSlot>,
+    reading: BTreeSet<SessionSlot>,
     by_size: BTreeSet<(u32, SessionSlot)>,
     /// By user, whether it is connected, and size.
     by_user_and_size: BTreeSet<(u64, bool, u32, SessionSlot)>,
@@ -162,6 +165,11 @@ impl Indexes {
     /// The sessions whose readers need items from disk.
     pub(crate) fn hungry(&self) -> &BTreeSet<SessionSlot> {
         &self.hungry
+    }
+
+    /// The sessions that need messages of a stream's past.
+    pub(crate) fn reading(&self) -> &BTreeSet<SessionSlot> {
+        &self.reading
     }
 
     /// The sessions by the size class of their queues.
@@ -236,6 +244,7 @@ impl Indexes {
         consumer(&mut self.ending, slot, after.ending);
         consumer(&mut self.unpumped, slot, after.unpumped);
         consumer(&mut self.hungry, slot, after.is_hungry);
+        consumer(&mut self.reading, slot, after.is_reading);
         let sizes =
             [before, after].map(|facets| (facets.size_class > 0).then_some((facets.size_class, slot)));
         replace(&mut self.by_size, sizes);

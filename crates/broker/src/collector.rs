@@ -1,0 +1,327 @@
+//! Collectors: streams and work queues. They take messages whether or not anybody reads.
+//!
+//! ```text
+//!   PUBLISH ─► the collector's link ─┬─► stream: a backlog whose places are positions ─► readers (history/)
+//!              has its filters       └─► work queue: the link's queue ─► a line for each key ─► workers (work_queue/)
+//! ```
+//! Each has a link without a runner, `NAME/stream` or `NAME/queue`. So it is matched, added, removed, limited and stored like a link, and
+//! QoS 0 messages for it take the log. This table has what a link lacks.
+
+pub(crate) mod history;
+pub(crate) mod mark;
+pub(crate) mod subscribing;
+pub(crate) mod work_queue;
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::mem;
+
+use quartet_packet::{QoS, RetainHandling, SubscriptionOptions, TopicFilter};
+
+use crate::backlog::summary::Amount;
+use crate::stored::digest::{DigestHasher, DigestKind};
+use crate::{
+    Backlog, Broker, Delivery, Effects, Line, MessageStream, SessionSlot, StreamRules, Timestamp, WorkQueue,
+    WorkRules,
+};
+
+/// The first behaviour with collectors and delayed messages.
+pub const COLLECTORS_SINCE: u16 = 4;
+
+/// Most streams and work queues together. Each entry looks at all of them.
+pub const MAXIMUM_COLLECTORS: usize = 128;
+
+/// The options of a collector's filters. It takes no retained messages: they were published before it began.
+pub(crate) const OPTIONS: SubscriptionOptions = SubscriptionOptions {
+    qos: QoS::ExactlyOnce,
+    no_local: false,
+    retain_as_published: true,
+    retain_handling: RetainHandling::DoNotSend,
+};
+
+/// A stream or a work queue.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Collector {
+    /// It keeps messages for a time.
+    Stream(MessageStream),
+    /// It hands each message to one worker.
+    Queue(WorkQueue),
+}
+
+/// What an operator says about a collector.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum CollectorRules {
+    /// Those of a stream.
+    Stream(StreamRules),
+    /// Those of a work queue.
+    Queue(WorkRules),
+}
+
+/// The two kinds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CollectorKind {
+    /// See [`MessageStream`].
+    Stream,
+    /// See [`WorkQueue`].
+    Queue,
+}
+
+/// All collectors, by the session of their link. A checkpoint shares them, and writes each changed one whole.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Collectors {
+    by_slot: BTreeMap<SessionSlot, Arc<Collector>>,
+    changed: BTreeSet<SessionSlot>,
+}
+
+/// Collectors to write, or to delete.
+pub(crate) type CollectorChanges = Vec<(SessionSlot, Option<Arc<Collector>>)>;
+
+impl CollectorKind {
+    /// Its name for people.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Stream => "stream",
+            Self::Queue => "queue",
+        }
+    }
+
+    /// The name of the link of the collector `name`. No operator can give a link a name with a `/`.
+    #[must_use]
+    pub fn link(self, name: &str) -> String {
+        format!("{name}/{}", self.name())
+    }
+
+    /// The inverse of [`link`](Self::link).
+    #[must_use]
+    pub fn of_link(link: &str) -> Option<(Self, &str)> {
+        let (name, kind) = link.split_once('/')?;
+        [Self::Stream, Self::Queue].into_iter().find(|one| one.name() == kind).map(|kind| (kind, name))
+    }
+}
+
+impl Collector {
+    /// Its name.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        match self {
+            Self::Stream(stream) => &stream.name,
+            Self::Queue(queue) => &queue.name,
+        }
+    }
+
+    /// A copy of its rules.
+    #[must_use]
+    pub fn rules(&self) -> CollectorRules {
+        match self {
+            Self::Stream(stream) => CollectorRules::Stream(stream.rules.clone()),
+            Self::Queue(queue) => CollectorRules::Queue(queue.rules.clone()),
+        }
+    }
+
+    /// What it has on disk beside the queue of its link.
+    pub fn backlogs(&self) -> impl Iterator<Item = &Backlog> {
+        let items = if let Self::Stream(stream) = self { Some(&stream.items) } else { None };
+        items.into_iter().chain(self.lines().filter_map(|line| line.backlog.as_deref()))
+    }
+
+    /// The jobs that it has in memory.
+    pub fn jobs(&self) -> impl Iterator<Item = &Delivery> {
+        self.lines().flat_map(|line| &line.jobs)
+    }
+
+    fn lines(&self) -> impl Iterator<Item = &Line> {
+        let queue = if let Self::Queue(queue) = self { Some(queue) } else { None };
+        queue.into_iter().flat_map(WorkQueue::lines).map(|(_, line)| line)
+    }
+}
+
+impl CollectorRules {
+    /// Its kind.
+    #[must_use]
+    pub fn kind(&self) -> CollectorKind {
+        match self {
+            Self::Stream(_) => CollectorKind::Stream,
+            Self::Queue(_) => CollectorKind::Queue,
+        }
+    }
+
+    /// The filters of the messages that it takes.
+    #[must_use]
+    pub fn filters(&self) -> &[TopicFilter] {
+        match self {
+            Self::Stream(rules) => &rules.filters,
+            Self::Queue(rules) => core::slice::from_ref(&rules.filter),
+        }
+    }
+}
+
+impl Collectors {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.by_slot.is_empty()
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.by_slot.len()
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (SessionSlot, &Arc<Collector>)> {
+        self.by_slot.iter().map(|(slot, collector)| (*slot, collector))
+    }
+
+    pub(crate) fn get(&self, slot: SessionSlot) -> Option<&Collector> {
+        self.by_slot.get(&slot).map(|collector| &**collector)
+    }
+
+    pub(crate) fn streams(&self) -> impl Iterator<Item = (SessionSlot, &MessageStream)> {
+        self.iter().filter_map(|(slot, one)| {
+            if let Collector::Stream(stream) = &**one { Some((slot, stream)) } else { None }
+        })
+    }
+
+    pub(crate) fn queues(&self) -> impl Iterator<Item = (SessionSlot, &WorkQueue)> {
+        self.iter().filter_map(
+            |(slot, one)| if let Collector::Queue(queue) = &**one { Some((slot, queue)) } else { None },
+        )
+    }
+
+    pub(crate) fn stream(&self, slot: SessionSlot) -> Option<&MessageStream> {
+        if let Collector::Stream(stream) = self.get(slot)? { Some(stream) } else { None }
+    }
+
+    pub(crate) fn queue(&self, slot: SessionSlot) -> Option<&WorkQueue> {
+        if let Collector::Queue(queue) = self.get(slot)? { Some(queue) } else { None }
+    }
+
+    pub(crate) fn stream_mut(&mut self, slot: SessionSlot) -> Option<&mut MessageStream> {
+        if let Collector::Stream(stream) = self.get_mut(slot)? { Some(stream) } else { None }
+    }
+
+    pub(crate) fn queue_mut(&mut self, slot: SessionSlot) -> Option<&mut WorkQueue> {
+        if let Collector::Queue(queue) = self.get_mut(slot)? { Some(queue) } else { None }
+    }
+
+    fn get_mut(&mut self, slot: SessionSlot) -> Option<&mut Collector> {
+        let collector = self.by_slot.get_mut(&slot)?;
+        self.changed.insert(slot);
+        Some(Arc::make_mut(collector))
+    }
+
+    /// Adds one that counts as written.
+    pub(crate) fn restore(&mut self, slot: SessionSlot, collector: Arc<Collector>) {
+        self.by_slot.insert(slot, collector);
+    }
+
+    pub(crate) fn changed(&self) -> usize {
+        self.changed.len()
+    }
+
+    /// The changed ones, which count as written from now on.
+    pub(crate) fn take_changed(&mut self) -> CollectorChanges {
+        mem::take(&mut self.changed)
+            .into_iter()
+            .map(|slot| (slot, self.by_slot.get(&slot).cloned()))
+            .collect()
+    }
+
+    /// What they have on disk beside the queues of their links.
+    pub(crate) fn on_disk(&self) -> Amount {
+        let sizes = self
+            .streams()
+            .map(|(_, stream)| stream.size())
+            .chain(self.queues().map(|(_, queue)| queue.on_disk()));
+        sizes.fold(Amount::default(), Amount::plus)
+    }
+
+    /// The jobs that have left the queues of their links, and are not finished.
+    pub(crate) fn jobs(&self) -> u64 {
+        self.queues().map(|(_, queue)| queue.jobs()).sum()
+    }
+
+    pub(crate) fn next_deadline(&self) -> Option<Timestamp> {
+        let streams = self.streams().filter_map(|(_, stream)| stream.next_deadline());
+        streams.chain(self.queues().filter_map(|(_, queue)| queue.next_deadline())).min()
+    }
+
+    /// 0 without any, so that older releases get the same digest. It is computed anew each time: what it visits is bounded.
+    pub(crate) fn digest(&self) -> u64 {
+        self.iter().fold(0, |digest, (slot, collector)| {
+            let mixer = DigestHasher::new(DigestKind::Collector).word(slot.0.into());
+            digest
+                ^ match &**collector {
+                    Collector::Stream(stream) => stream.mix(mixer.word(1)),
+                    Collector::Queue(queue) => queue.mix(mixer.word(2)),
+                }
+                .finish()
+        })
+    }
+}
+
+impl Broker {
+    /// The names of all collectors of one kind, ascending.
+    pub fn collector_names(&self, kind: CollectorKind) -> impl Iterator<Item = &str> {
+        let all = self.links.keys().filter_map(|link| CollectorKind::of_link(link.as_str()));
+        all.filter(move |(other, _)| *other == kind).map(|(_, name)| name)
+    }
+
+    /// The collector with this name.
+    #[must_use]
+    pub fn collector(&self, kind: CollectorKind, name: &str) -> Option<&Collector> {
+        self.collectors.get(self.collector_slot(kind, name)?)
+    }
+
+    /// The bytes of all streams and delayed messages, and of the long lines of work queues. Each counts its own.
+    #[must_use]
+    pub fn collected_bytes(&self) -> u64 {
+        self.collectors.on_disk().plus(self.delayed.size()).weight()
+    }
+
+    /// The stream with this name.
+    #[must_use]
+    pub fn stream(&self, name: &str) -> Option<&MessageStream> {
+        self.collectors.stream(self.collector_slot(CollectorKind::Stream, name)?)
+    }
+
+    /// The work queue with this name.
+    #[must_use]
+    pub fn work_queue(&self, name: &str) -> Option<&WorkQueue> {
+        self.collectors.queue(self.collector_slot(CollectorKind::Queue, name)?)
+    }
+
+    pub(crate) fn collector_slot(&self, kind: CollectorKind, name: &str) -> Option<SessionSlot> {
+        self.links.get(kind.link(name).as_bytes()).copied()
+    }
+
+    /// Gives the link in this slot its collector, or changes the rules of that. What it has stays.
+    pub(crate) fn define_collector(&mut self, slot: SessionSlot, name: &str, rules: CollectorRules) {
+        match (self.collectors.get_mut(slot), rules) {
+            (Some(Collector::Stream(stream)), CollectorRules::Stream(rules)) => stream.rules = rules,
+            (Some(Collector::Queue(queue)), CollectorRules::Queue(rules)) => queue.rules = rules,
+            (_, rules) => {
+                let collector = match rules {
+                    CollectorRules::Stream(rules) => {
+                        Collector::Stream(MessageStream::new(name, rules, self.room.name_backlog()))
+                    }
+                    CollectorRules::Queue(rules) => {
+                        Collector::Queue(WorkQueue::restored(name.into(), rules, Default::default(), []))
+                    }
+                };
+                self.collectors.restore(slot, Arc::new(collector));
+                self.collectors.changed.insert(slot);
+            }
+        }
+    }
+
+    /// Removes the collector of a link that ends, if it has one.
+    pub(crate) fn remove_collector(&mut self, slot: SessionSlot, effects: &mut Effects) {
+        let Some(collector) = self.collectors.by_slot.remove(&slot) else { return };
+        self.collectors.changed.insert(slot);
+        match &*collector {
+            Collector::Stream(stream) => self.room.free(stream.size()),
+            Collector::Queue(queue) => self.drop_jobs(slot, queue, effects),
+        }
+    }
+}

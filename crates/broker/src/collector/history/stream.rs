@@ -1,0 +1,193 @@
+//! [`MessageStream`]: every matching message at a position, until it is too old or the stream is too large.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+use core::ops::Range;
+
+use quartet_packet::TopicFilter;
+
+use crate::backlog::ITEM_BYTES;
+use crate::backlog::summary::Amount;
+use crate::session::NEVER;
+use crate::stored::digest::DigestHasher;
+use crate::{Backlog, BacklogId, Broker, Delivery, Effect, Effects, SessionSlot, Timestamp};
+
+/// Old messages go by runs. A run spans at most this part of the time for which they are kept.
+const PARTS: u64 = 64;
+
+/// A run is not closed for its size below this. It costs 48 bytes of memory.
+const SHORTEST_RUN: Amount = Amount { messages: 256, bytes: 64 << 10 };
+
+/// All streams together keep this part of the budget, however much queues need.
+const OWN_PART: u64 = 16;
+
+/// Most times that streams are shortened for one message. Later messages continue that.
+const SHORTENINGS: usize = 8;
+
+/// What an operator says about a stream.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct StreamRules {
+    /// It takes the messages that match one of these.
+    pub filters: Vec<TopicFilter>,
+    /// Seconds for which a message is kept at least; `u32::MAX`: for ever.
+    pub keep: u32,
+    /// Most bytes; `u64::MAX`: only the budget counts.
+    pub maximum: u64,
+}
+
+/// A stream.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MessageStream {
+    /// Its name.
+    pub name: Box<str>,
+    /// Its rules.
+    pub rules: StreamRules,
+    /// Its items. A place is a position, from 1. Unlike that of a queue, this backlog stays when it is empty.
+    pub items: Backlog,
+    /// When its newest message came.
+    pub last_time: Timestamp,
+    /// Messages that went before their time, because the budget was used up.
+    pub given_way: u64,
+}
+
+impl MessageStream {
+    pub(crate) fn new(name: &str, rules: StreamRules, id: BacklogId) -> Self {
+        Self { name: name.into(), rules, items: Backlog::new(id, 1), last_time: Timestamp(0), given_way: 0 }
+    }
+
+    /// The positions that it has.
+    #[must_use]
+    pub fn positions(&self) -> Range<u64> {
+        self.items.first()..self.items.end
+    }
+
+    /// Bytes as its maximum and the budget count them.
+    #[must_use]
+    pub fn bytes(&self) -> u64 {
+        self.size().weight()
+    }
+
+    /// When its oldest message came, or a little earlier.
+    #[must_use]
+    pub fn first_time(&self) -> Option<Timestamp> {
+        self.items.runs().first().map(|run| run.since)
+    }
+
+    /// No message before this position has come at `time` or later.
+    pub(crate) fn position_before(&self, time: Timestamp) -> u64 {
+        let runs = self.items.runs();
+        let run = runs.get(runs.partition_point(|run| run.since < time).saturating_sub(1));
+        run.filter(|_| time <= self.last_time).map_or(self.items.end, |run| run.first)
+    }
+
+    /// Whether messages may be gone that came at `time` or later.
+    pub(crate) fn has_lost_since(&self, time: Timestamp) -> bool {
+        self.items.first() > 1 && time <= self.first_time().unwrap_or(self.last_time)
+    }
+
+    pub(crate) fn size(&self) -> Amount {
+        self.items.size()
+    }
+
+    /// When its first run goes. That is at once if it is too large.
+    pub(crate) fn next_deadline(&self) -> Option<Timestamp> {
+        if self.bytes() > self.rules.maximum {
+            return Some(Timestamp(0));
+        }
+        let first = self.items.runs().first().filter(|_| self.rules.keep != NEVER)?;
+        // Runs from before a change of the rules may span more, so the last message is the next run's first, or earlier.
+        let newest = self.items.runs().get(1).map_or(self.last_time, |next| next.since);
+        Some(first.expires_by.map_or(newest, |last| last.min(newest)).plus_seconds(self.rules.keep))
+    }
+
+    fn push(&mut self, item: &Delivery, now: Timestamp) -> u64 {
+        let span = u64::from(self.rules.keep) * 1000 / PARTS;
+        let is_old = self.items.runs().last().is_some_and(|run| now.0 - run.since.0 > span);
+        self.last_time = now;
+        // A run of a stream never expires, since positions have no gaps. Its `expires_by` is the time of its last message.
+        self.items.push_to(
+            &Delivery { expires_at: Some(now), ..item.clone() },
+            now,
+            (!is_old).then_some(SHORTEST_RUN),
+        )
+    }
+
+    /// Drops the first run if it is too old, or what is beyond the maximum.
+    fn shorten(&mut self) -> Amount {
+        match self.bytes().saturating_sub(self.rules.maximum) {
+            0 => self.items.drop_oldest(Amount { messages: u64::MAX, bytes: 0 }),
+            bytes => self.items.drop_oldest(Amount { messages: 0, bytes }),
+        }
+    }
+
+    pub(crate) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
+        let mixer = self
+            .rules
+            .filters
+            .iter()
+            .fold(mixer.bytes(self.name.as_bytes()), |mixer, filter| mixer.bytes(filter.as_bytes()));
+        let words = [
+            self.rules.keep.into(),
+            self.rules.maximum,
+            self.items.digest(),
+            self.last_time.0,
+            self.given_way,
+        ];
+        words.into_iter().fold(mixer, DigestHasher::word)
+    }
+}
+
+impl Broker {
+    /// Adds an item to a stream. Its message must be in the store of backlogs.
+    pub(crate) fn append(&mut self, slot: SessionSlot, item: Delivery, effects: &mut Effects) {
+        let Some(stream) = self.collectors.stream_mut(slot) else { return };
+        let (backlog, place) = (stream.items.id, stream.push(&item, self.time));
+        self.room.add(ITEM_BYTES);
+        effects.push(Effect::Spill { backlog, place, delivery: item });
+        self.make_room(0);
+    }
+
+    /// Lets streams give way until the budget has room for so many bytes. Returns whether it has.
+    pub(crate) fn make_room(&mut self, bytes: u64) -> bool {
+        let missing = |broker: &Self| {
+            let all = broker.backlog_use();
+            all.used.saturating_add(bytes).saturating_sub(all.budget.unwrap_or(u64::MAX))
+        };
+        for _ in 0..SHORTENINGS {
+            match missing(self) {
+                0 => return true,
+                bytes if self.stream_gives_way(bytes, 0) => {}
+                _ => return false,
+            }
+        }
+        missing(self) == 0
+    }
+
+    /// The largest stream drops its oldest messages, if it has more than `least` bytes.
+    pub(crate) fn stream_gives_way(&mut self, bytes: u64, least: u64) -> bool {
+        let sizes = || self.collectors.streams().map(|(slot, stream)| (stream.bytes(), slot));
+        let Some((_, slot)) = sizes().max().filter(|(largest, _)| *largest > least) else { return false };
+        if sizes().map(|(bytes, _)| bytes).sum::<u64>()
+            <= self.backlog_use().budget.unwrap_or(u64::MAX) / OWN_PART
+        {
+            return false;
+        }
+        let Some(stream) = self.collectors.stream_mut(slot) else { return false };
+        let dropped = stream.items.drop_oldest(Amount { messages: 0, bytes });
+        stream.given_way += dropped.messages;
+        self.room.free(dropped);
+        true
+    }
+
+    /// Left-over work: drops what is too old or too much, one unit of the budget for each run.
+    pub(crate) fn shorten_streams(&mut self, budget: &mut u32) {
+        let is_due = |stream: &MessageStream, now| stream.next_deadline().is_some_and(|at| at <= now);
+        while *budget > 0 {
+            let due =
+                self.collectors.streams().find(|(_, stream)| is_due(stream, self.time)).map(|(slot, _)| slot);
+            let Some(stream) = due.and_then(|slot| self.collectors.stream_mut(slot)) else { return };
+            self.room.free(stream.shorten());
+            *budget -= 1;
+        }
+    }
+}

@@ -1,0 +1,60 @@
+//! What collectors note on a copy of a message, and what its receiver is told of that.
+
+use crate::stored::digest::DigestHasher;
+use crate::{Delivery, Timestamp, TopicSignature};
+
+/// The note of a [`Delivery`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub enum Mark {
+    /// It has nothing to do with a collector.
+    #[default]
+    None,
+    /// In a stream: its topic in short.
+    Topic(TopicSignature),
+    /// For a reader: its position in the stream.
+    Position(u64),
+    /// In a work queue: the hash of its key.
+    Key(u64),
+    /// For a worker: the number of this attempt, from 1.
+    Attempt(u32),
+}
+
+/// What a receiver is told beside a message.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub enum Label {
+    /// Nothing.
+    #[default]
+    None,
+    /// Its position in a stream, and when it came there.
+    Position(u64, Timestamp),
+    /// The number of this attempt.
+    Attempt(u32),
+}
+
+impl Mark {
+    /// Adds nothing for `None`, so that older releases get the same digest.
+    pub(crate) fn mix(self, mixer: DigestHasher) -> DigestHasher {
+        match self {
+            Self::None => mixer,
+            Self::Topic(signature) => mixer.word(1).word(signature.levels()).word(signature.whole.into()),
+            Self::Position(position) => mixer.word(2).word(position),
+            Self::Key(key) => mixer.word(3).word(key),
+            Self::Attempt(attempt) => mixer.word(4).word(attempt.into()),
+        }
+    }
+}
+
+impl Delivery {
+    pub(crate) fn label(&self) -> Label {
+        match self.mark {
+            Mark::Position(position) => Label::Position(position, self.link_time),
+            Mark::Attempt(attempt) => Label::Attempt(attempt),
+            Mark::None | Mark::Topic(_) | Mark::Key(_) => Label::None,
+        }
+    }
+
+    /// Whether a worker has it. The work queue keeps the job, and accounts for it.
+    pub(crate) fn is_job(&self) -> bool {
+        matches!(self.mark, Mark::Attempt(_))
+    }
+}

@@ -1,0 +1,187 @@
+//! [`WorkQueue`]: hands each message to one worker, in order for each key.
+//!
+//! ```text
+//!   the link's queue ─► the line of its key ─► Ready ─► Open at a worker ─► done
+//!                                                ▲        │ refused, unanswered, its worker lost
+//!                                                └ Paused ◄┴─► Dead: the last attempt ─► a dead letter
+//! ```
+//! Only the first job of a line is worked on. A long line continues in a backlog of its own, so a slow key holds up no other. A key
+//! without jobs has no line, and costs nothing.
+
+pub(crate) mod answers;
+pub(crate) mod dispatch;
+pub(crate) mod line;
+pub(crate) mod rules;
+pub(crate) mod view;
+
+use alloc::boxed::Box;
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
+
+use quartet_packet::{PacketId, TopicFilter};
+
+use crate::backlog::summary::Amount;
+use crate::stored::digest::{DigestHasher, length};
+use crate::{BacklogId, Line, MessageHandle, SessionSlot, Stage, Timestamp, WorkRules};
+
+/// The beginning of the filters of workers.
+pub const QUEUE_PREFIX: &str = "$queue/";
+
+/// Most jobs that the lines of one queue keep in memory, and most lines. Each checkpoint writes all of them.
+pub(crate) const IN_MEMORY: u64 = 32_768;
+
+/// The bounds of what one line keeps in memory.
+const SHORTEST_LINE: u64 = 2;
+const LONGEST_LINE: u64 = 256;
+
+/// A work queue.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WorkQueue {
+    /// Its name.
+    pub name: Box<str>,
+    /// Its rules.
+    pub rules: WorkRules,
+    /// What it has done.
+    pub progress: WorkProgress,
+    lines: BTreeMap<u64, Line>,
+    indexes: Indexes,
+}
+
+/// The small parts of a work queue that change.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub struct WorkProgress {
+    /// Jobs that workers have finished.
+    pub done: u64,
+    /// Attempts that have failed.
+    pub failed: u64,
+    /// The work of an entry ran out before all was handed out that could be.
+    pub is_behind: bool,
+    /// The worker that got the last job. Among equals the next one is chosen.
+    pub last_worker: u32,
+}
+
+/// What follows from the lines.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+struct Indexes {
+    /// The oldest job first.
+    ready: BTreeSet<(MessageHandle, u64)>,
+    open: BTreeMap<(SessionSlot, PacketId), u64>,
+    deadlines: BTreeSet<(Timestamp, u64)>,
+    dead: BTreeSet<(MessageHandle, u64)>,
+    /// Lines that need items from their backlogs.
+    hungry: BTreeMap<BacklogId, u64>,
+    in_memory: u64,
+    on_disk: Amount,
+}
+
+/// The filter under which a session is a worker.
+pub(crate) fn worker_filter(name: &str, is_shared: bool) -> Option<TopicFilter> {
+    format!("{QUEUE_PREFIX}{name}{}", if is_shared { "/share" } else { "" }).as_str().try_into().ok()
+}
+
+impl WorkQueue {
+    /// A queue with these lines, by the hashes of their keys.
+    pub fn restored(
+        name: Box<str>,
+        rules: WorkRules,
+        progress: WorkProgress,
+        lines: impl IntoIterator<Item = (u64, Line)>,
+    ) -> Self {
+        let mut queue = Self { name, rules, progress, lines: BTreeMap::new(), indexes: Indexes::default() };
+        lines.into_iter().for_each(|(key, line)| queue.change(key, |empty| *empty = line));
+        queue
+    }
+
+    /// Its lines.
+    pub fn lines(&self) -> impl ExactSizeIterator<Item = (u64, &Line)> {
+        self.lines.iter().map(|(key, line)| (*key, line))
+    }
+
+    /// The jobs in its lines.
+    #[must_use]
+    pub fn jobs(&self) -> u64 {
+        self.indexes.in_memory + self.indexes.on_disk.messages
+    }
+
+    /// Those that are at a worker.
+    #[must_use]
+    pub fn open(&self) -> u64 {
+        length(self.indexes.open.len())
+    }
+
+    pub(crate) fn on_disk(&self) -> Amount {
+        self.indexes.on_disk
+    }
+
+    pub(crate) fn next_deadline(&self) -> Option<Timestamp> {
+        self.indexes.deadlines.first().map(|(at, _)| *at)
+    }
+
+    /// The jobs that one line keeps in memory: the more lines, the fewer.
+    fn line_length(&self) -> u64 {
+        (IN_MEMORY / 4 / length(self.lines.len()).max(1)).clamp(SHORTEST_LINE, LONGEST_LINE)
+    }
+
+    /// Changes a line, and what follows from it. It begins empty, and ends when it is empty.
+    fn change<R>(&mut self, key: u64, change: impl FnOnce(&mut Line) -> R) -> R {
+        let line = self.lines.entry(key).or_default();
+        self.indexes.follow(key, line, false);
+        let result = change(line);
+        self.indexes.follow(key, line, true);
+        if line.jobs.is_empty() && line.backlog.is_none() {
+            self.lines.remove(&key);
+        }
+        result
+    }
+
+    pub(crate) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
+        let WorkProgress { done, failed, is_behind, last_worker } = self.progress;
+        let mixer = self
+            .rules
+            .mix(mixer.bytes(self.name.as_bytes()))
+            .word(done)
+            .word(failed)
+            .flag(is_behind)
+            .word(last_worker.into());
+        self.lines().fold(mixer, |mixer, (key, line)| line.mix(mixer.word(key)))
+    }
+}
+
+impl Indexes {
+    /// Adds a line, or takes it out.
+    fn follow(&mut self, key: u64, line: &Line, is_there: bool) {
+        fn set<K: Ord>(index: &mut BTreeSet<K>, entry: Option<K>, is_there: bool) {
+            entry
+                .into_iter()
+                .for_each(|entry| _ = if is_there { index.insert(entry) } else { index.remove(&entry) });
+        }
+        fn map<K: Ord>(index: &mut BTreeMap<K, u64>, entry: Option<K>, key: Option<u64>) {
+            entry.into_iter().for_each(|entry| {
+                _ = if let Some(key) = key { index.insert(entry, key) } else { index.remove(&entry) }
+            });
+        }
+        let first = line.jobs.front().map(|job| (job.handle, key));
+        match line.stage {
+            Stage::Ready => set(&mut self.ready, first, is_there),
+            Stage::Dead(_) => set(&mut self.dead, first, is_there),
+            Stage::Paused(until) => set(&mut self.deadlines, Some((until, key)), is_there),
+            Stage::Open(open) => {
+                set(&mut self.deadlines, open.deadline.map(|at| (at, key)), is_there);
+                map(&mut self.open, Some((open.worker, open.packet_id)), is_there.then_some(key));
+            }
+        }
+        let hungry = line.backlog.as_ref().filter(|_| length(line.jobs.len()) <= SHORTEST_LINE);
+        map(&mut self.hungry, hungry.map(|backlog| backlog.id), is_there.then_some(key));
+        let (jobs, on_disk) = (
+            length(line.jobs.len()),
+            line.backlog.as_ref().map(|backlog| backlog.size()).unwrap_or_default(),
+        );
+        if is_there {
+            self.in_memory += jobs;
+            self.on_disk.follow(Amount::default(), on_disk);
+        } else {
+            self.in_memory -= jobs;
+            self.on_disk.follow(on_disk, Amount::default());
+        }
+    }
+}

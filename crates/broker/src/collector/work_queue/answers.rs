@@ -1,0 +1,234 @@
+//! How an attempt ends.
+//!
+//! | | QoS 1 | QoS 2 |
+//! | --- | --- | --- |
+//! | done | PUBACK | PUBCOMP |
+//! | refused | tried again; dead for `$share` [MQTT-4.8.2-6] | the same |
+//! | no answer in time | tried again | it waits |
+//! | the connection ends | tried again at once | it waits for that session [MQTT-4.8.2-4] |
+//! | the session ends | | dead: no other worker may get it [MQTT-4.8.2-5] |
+
+use alloc::string::ToString;
+use alloc::vec::Vec;
+
+use quartet_packet::{PacketId, PublishProperties, PublishProperty, QoS, Utf8String};
+
+use crate::routing::fan_out::FanOut;
+use crate::{
+    Ack, AckKind, Broker, Due, DueMessage, Effects, JobFailure, Line, Message, MessageHandle, OpenJob,
+    QueueName, SessionSlot, Stage, Undelivered, Weakness, WorkQueue,
+};
+
+/// A line: the slot of its queue, and its key.
+type LineName = (SessionSlot, u64);
+
+/// What follows a failure, unless it was the last attempt.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Retry {
+    AfterPause,
+    AtOnce,
+    Never,
+}
+
+impl Broker {
+    /// Ends the jobs that these acknowledgements have ended in a worker's session.
+    pub(crate) fn jobs_answered(&mut self, worker: SessionSlot, acks: &[Ack], effects: &mut Effects) {
+        for ack in acks.iter().filter(|ack| !matches!(ack.kind, AckKind::PubRel | AckKind::Replayed)) {
+            let Some((name, open)) = self.open_jobs(worker, ack.packet_id, ack.packet_id).next() else {
+                continue;
+            };
+            let is_over = self
+                .sessions
+                .get(worker)
+                .is_none_or(|session| !session.outbound.inflight().contains_key(&ack.packet_id));
+            match (ack.kind, ack.undelivered()) {
+                (AckKind::LeftOut, _) => self.fail(name, JobFailure::NotSent, Retry::Never),
+                _ if !is_over => {}
+                (AckKind::PubAck | AckKind::PubComp, None) => self.finish_job(name, effects),
+                (AckKind::PubAck | AckKind::PubRec, Some(_)) => {
+                    self.fail(
+                        name,
+                        JobFailure::Refused,
+                        if open.is_shared { Retry::Never } else { Retry::AfterPause },
+                    );
+                }
+                // An earlier connection may have got it.
+                (AckKind::Discard, _) if ack.reason == Undelivered::TOO_LARGE_AFTER_A_SEND => {
+                    self.fail(name, JobFailure::NotSent, Retry::Never)
+                }
+                (AckKind::Discard | AckKind::Withheld, _) => {
+                    self.fail(name, JobFailure::NotSent, Retry::AfterPause)
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// A worker's connection has ended, or with `for_good` its session. Returns the work that this cost.
+    pub(crate) fn worker_lost(&mut self, worker: SessionSlot, for_good: bool, effects: &mut Effects) -> u32 {
+        let has_jobs = self.sessions.get(worker).is_some_and(|session| session.outbound.held().jobs > 0);
+        let moves_all = for_good || self.weaknesses.has(Weakness::OpenJobMoved);
+        let mut lost = Vec::from_iter(
+            self.open_jobs(worker, PacketId::MIN, PacketId::MAX)
+                .filter(|(_, open)| moves_all || open.qos == QoS::AtLeastOnce),
+        );
+        let sent = |open: &OpenJob| {
+            self.sessions
+                .get(worker)
+                .and_then(|session| Some(session.outbound.inflight().get(&open.packet_id)?.sequence))
+        };
+        lost.sort_by_key(|(_, open)| sent(open));
+        for (place, ((slot, key), open)) in lost.iter().enumerate() {
+            match place {
+                _ if open.qos == QoS::ExactlyOnce && for_good => {
+                    self.fail((*slot, *key), JobFailure::WorkerLost, Retry::Never)
+                }
+                // It was at work on the first one, which may have killed it. The others only waited there.
+                0 => self.fail((*slot, *key), JobFailure::WorkerLost, Retry::AtOnce),
+                _ => self
+                    .collectors
+                    .queue_mut(*slot)
+                    .into_iter()
+                    .for_each(|queue| queue.change(*key, |line| line.stage = Stage::Ready)),
+            }
+        }
+        if has_jobs && !self.weaknesses.has(Weakness::LostJobSentAgain) {
+            let dropped = self.sessions.change(worker, |session| session.outbound.drop_jobs_at_qos1());
+            dropped.into_iter().flatten().for_each(|handle| self.messages.release(handle, effects));
+        }
+        u32::try_from(lost.len()).unwrap_or(u32::MAX)
+    }
+
+    /// The jobs of a worker with identifiers from `first` to `last`.
+    fn open_jobs(
+        &self,
+        worker: SessionSlot,
+        first: PacketId,
+        last: PacketId,
+    ) -> impl Iterator<Item = (LineName, OpenJob)> {
+        self.collectors.queues().flat_map(move |(slot, queue)| {
+            queue.indexes.open.range((worker, first)..=(worker, last)).filter_map(move |(_, key)| match queue
+                .lines
+                .get(key)?
+                .stage
+            {
+                Stage::Open(open) => Some(((slot, *key), open)),
+                Stage::Ready | Stage::Paused(_) | Stage::Dead(_) => None,
+            })
+        })
+    }
+
+    /// Ends pauses, and attempts without an answer. The worker keeps such a job in its window, and its answer counts no more.
+    pub(super) fn follow_job_deadlines(&mut self, slot: SessionSlot, steps: &mut u32) {
+        while *steps > 0
+            && let Some(queue) = self.collectors.queue(slot)
+            && let Some((_, key)) =
+                queue.indexes.deadlines.first().copied().filter(|(at, _)| *at <= self.time)
+        {
+            *steps -= 1;
+            if queue.lines.get(&key).is_some_and(|line| matches!(line.stage, Stage::Open(_))) {
+                self.fail((slot, key), JobFailure::Timeout, Retry::AfterPause);
+            } else if let Some(queue) = self.collectors.queue_mut(slot) {
+                queue.change(key, |line| line.stage = Stage::Ready);
+            }
+        }
+    }
+
+    fn finish_job(&mut self, (slot, key): LineName, effects: &mut Effects) {
+        let Some(queue) = self.collectors.queue_mut(slot) else { return };
+        queue.progress.done += 1;
+        queue
+            .change(key, Line::finish)
+            .into_iter()
+            .for_each(|job| self.messages.release(job.handle, effects));
+        self.count_delivered(1);
+    }
+
+    fn fail(&mut self, (slot, key): LineName, failure: JobFailure, retry: Retry) {
+        let (now, Some(queue)) = (self.time, self.collectors.queue_mut(slot)) else { return };
+        let attempts =
+            queue.lines.get(&key).map_or(0, |line| line.attempts).saturating_add(1).min(u32::MAX - 1);
+        let stage = match retry {
+            _ if attempts >= queue.rules.attempts => Stage::Dead(failure),
+            Retry::Never => Stage::Dead(failure),
+            Retry::AtOnce => Stage::Ready,
+            Retry::AfterPause => Stage::Paused(queue.rules.next_attempt(attempts, now)),
+        };
+        queue.progress.failed += 1;
+        queue.change(key, |line| (line.stage, line.attempts) = (stage, attempts));
+    }
+
+    /// The jobs whose messages the leader has to read.
+    pub(crate) fn dead_jobs(&self) -> impl Iterator<Item = DueMessage> {
+        self.collectors.queues().flat_map(|(slot, queue)| {
+            let dead = queue
+                .indexes
+                .dead
+                .iter()
+                .filter_map(|(_, key)| Some((*key, queue.lines.get(key)?.jobs.front()?)));
+            dead.map(move |(key, job)| DueMessage {
+                due: Due::DeadLetter { queue: slot, key },
+                handle: job.handle,
+                size: job.size,
+            })
+        })
+    }
+
+    /// Ends a dead job and publishes its dead letter, unless that has happened.
+    pub(crate) fn bury(
+        &mut self,
+        (slot, key): LineName,
+        handle: MessageHandle,
+        message: Message,
+        effects: &mut Effects,
+    ) {
+        let Some((queue, line)) =
+            self.collectors.queue(slot).and_then(|queue| Some((queue, queue.lines.get(&key)?)))
+        else {
+            return;
+        };
+        let Some(Stage::Dead(failure)) =
+            line.jobs.front().filter(|job| job.handle == handle).map(|_| line.stage)
+        else {
+            return;
+        };
+        let letter = dead_letter(queue, message, failure, line.attempts);
+        self.collectors.queue_mut(slot).into_iter().for_each(|queue| drop(queue.change(key, Line::finish)));
+        self.messages.release(handle, effects);
+        self.count_undelivered(QueueName::Session(slot), Undelivered::DeadLetter, 1, effects);
+        if let Some(letter) = letter {
+            FanOut::of_message(self, letter, None).admitted().run(self, effects);
+        }
+    }
+
+    /// Drops the jobs of a queue that is removed.
+    pub(crate) fn drop_jobs(&mut self, slot: SessionSlot, queue: &WorkQueue, effects: &mut Effects) {
+        queue
+            .lines()
+            .flat_map(|(_, line)| &line.jobs)
+            .for_each(|job| self.messages.release(job.handle, effects));
+        self.room.free(queue.on_disk());
+        self.count_undelivered(QueueName::Session(slot), Undelivered::Removed, queue.jobs(), effects);
+    }
+}
+
+/// The job on the topic of dead letters, with its story in user properties.
+fn dead_letter(queue: &WorkQueue, job: Message, failure: JobFailure, attempts: u32) -> Option<Message> {
+    let (topic, attempts) = (queue.rules.dead_letters.clone()?, attempts.to_string());
+    let story = [
+        ("dead-queue", &*queue.name),
+        ("dead-topic", job.topic.as_str()),
+        ("dead-reason", failure.name()),
+        ("dead-attempts", &attempts),
+    ];
+    let story = story.map(|(name, value)| {
+        Some(PublishProperty::UserProperty(
+            Utf8String::try_from(name).ok()?,
+            Utf8String::try_from(value).ok()?,
+        ))
+    });
+    // A job with all the properties that a packet may have keeps its own.
+    let properties = PublishProperties::new(job.properties.iter().chain(story.into_iter().flatten()))
+        .unwrap_or_else(|_| job.properties.clone());
+    Some(Message { topic, qos: QoS::ExactlyOnce, retain: false, message_expiry: None, properties, ..job })
+}

@@ -1,0 +1,231 @@
+//! Moves jobs from the link's queue into their lines, and from there to workers. That happens at the end of each entry.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+
+use quartet_packet::QoS;
+
+use super::{IN_MEMORY, worker_filter};
+use crate::backlog::ITEM_BYTES;
+use crate::backlog::summary::Amount;
+use crate::session::Session;
+use crate::stored::digest::length;
+use crate::{
+    Backlog, BacklogId, Broker, ConnectionId, Delivery, Effect, Effects, JobKey, Mark, OpenJob, QueueItem,
+    QueueName, RefillRequest, SessionSlot, Stage, Subscription, Weakness, WorkQueue,
+};
+
+/// Jobs that are moved for one unit of an entry's work. Each costs about as much as a PUBLISH, of which an entry has thousands.
+const JOBS_IN_A_UNIT: u32 = 16;
+
+/// A run of a line's backlog is not closed below this.
+const SHORTEST_RUN: Amount = Amount { messages: 256, bytes: 64 << 10 };
+
+/// A connected session that may take jobs.
+#[derive(Clone, Copy)]
+pub(crate) struct Worker {
+    pub(crate) slot: SessionSlot,
+    connection: ConnectionId,
+    subscription: Subscription,
+    is_shared: bool,
+}
+
+impl Broker {
+    /// Left-over work: jobs whose time has come, and those for which workers have room.
+    pub(crate) fn dispatch_jobs(&mut self, effects: &mut Effects) {
+        for slot in Vec::from_iter(self.collectors.queues().map(|(slot, _)| slot)) {
+            // Each queue has its own share, so that a busy one starves neither the others nor other work.
+            let mut steps = self.settings.work_per_entry.max(1).saturating_mul(JOBS_IN_A_UNIT);
+            self.follow_job_deadlines(slot, &mut steps);
+            self.dispatch(slot, &mut steps, effects);
+            if self.collectors.queue(slot).is_some_and(|queue| queue.progress.is_behind != (steps == 0))
+                && let Some(queue) = self.collectors.queue_mut(slot)
+            {
+                queue.progress.is_behind = steps == 0;
+            }
+        }
+    }
+
+    fn dispatch(&mut self, slot: SessionSlot, steps: &mut u32, effects: &mut Effects) {
+        let has_new = self.queue(QueueName::Session(slot)).is_some_and(|queue| !queue.is_empty());
+        let Some(queue) =
+            self.collectors.queue(slot).filter(|queue| has_new || !queue.indexes.ready.is_empty())
+        else {
+            return;
+        };
+        let workers = self.workers(queue);
+        while *steps > 0
+            && let Some(worker) = self.choose_worker(slot, &workers)
+        {
+            loop {
+                *steps -= 1;
+                match self.collectors.queue(slot).and_then(|queue| queue.indexes.ready.first().copied()) {
+                    Some((_, key)) => break self.hand_out((slot, key), worker, effects),
+                    None if self.line_up(slot, effects) && *steps > 0 => {}
+                    None => return,
+                }
+            }
+        }
+    }
+
+    /// The connected workers of a queue that may read all of its topics, ascending.
+    pub(crate) fn workers(&self, queue: &WorkQueue) -> Vec<Worker> {
+        let mut workers = Vec::new();
+        for (is_shared, filter) in [false, true]
+            .into_iter()
+            .filter_map(|is_shared| Some((is_shared, worker_filter(&queue.name, is_shared)?)))
+        {
+            let add = |slot, _: &Subscription| {
+                let worker = || {
+                    let session = self.sessions.get(slot).filter(|session| session.link.is_none())?;
+                    // An older release has let clients subscribe to anything under `$queue`.
+                    let subscription = *session
+                        .filters
+                        .get(&filter)
+                        .filter(|subscription| subscription.options.qos > QoS::AtMostOnce)?;
+                    let connection = self
+                        .live(session)
+                        .filter(|_| self.rights().shares(session.client(), &queue.rules.filter))?;
+                    Some(Worker { slot, connection, subscription, is_shared })
+                };
+                workers.extend(worker());
+            };
+            self.subscriptions.matching_levels(filter.as_bytes().split(|byte| *byte == b'/'), add, |_, _| {});
+        }
+        workers.sort_by_key(|worker| worker.slot);
+        workers
+    }
+
+    /// The worker for the next job: the least loaded one that has room.
+    fn choose_worker(&self, slot: SessionSlot, workers: &[Worker]) -> Option<Worker> {
+        let queue = self.collectors.queue(slot)?;
+        let with_sessions =
+            workers.iter().filter_map(|worker| Some((*worker, self.sessions.get(worker.slot)?)));
+        let load = |session: &Session| {
+            session
+                .outbound
+                .load()
+                .filter(|_| session.outbound.inflight().len() < usize::from(queue.rules.window))
+        };
+        if queue.rules.key == JobKey::All {
+            let (active, session) = with_sessions.min_by_key(|(_, session)| session.last_connect)?;
+            return load(session).map(|_| active);
+        }
+        let turn = |worker: &Worker| worker.slot.0.wrapping_sub(queue.progress.last_worker).wrapping_sub(1);
+        let loaded = with_sessions.filter_map(|(worker, session)| Some((worker, load(session)?)));
+        loaded.min_by_key(|(worker, load)| (*load, turn(worker))).map(|(worker, _)| worker)
+    }
+
+    /// Sends the first job of a line to a worker.
+    fn hand_out(&mut self, (slot, key): (SessionSlot, u64), worker: Worker, effects: &mut Effects) {
+        let (now, Some(queue)) = (self.time, self.collectors.queue_mut(slot)) else { return };
+        let Some((job, attempts)) =
+            queue.lines.get(&key).and_then(|line| Some((line.jobs.front()?.clone(), line.attempts)))
+        else {
+            return;
+        };
+        if attempts == 0 && job.expired(now) {
+            queue.change(key, crate::Line::finish);
+            self.messages.release(job.handle, effects);
+            return self.count_expired(QueueName::Session(slot), 1, effects);
+        }
+        let (Worker { connection, subscription, is_shared, .. }, mark) =
+            (worker, Mark::Attempt(attempts.saturating_add(1)));
+        // The standard lets no member of a shared subscription have a higher QoS than the publisher.
+        let qos = if is_shared { job.qos } else { QoS::ExactlyOnce };
+        let delivery =
+            Delivery { qos, mark, link_time: crate::Timestamp(0), ..job }.for_consumer(&subscription);
+        let (qos, deadline) =
+            (delivery.qos, queue.rules.deadline(now).filter(|_| delivery.qos == QoS::AtLeastOnce));
+        self.messages.refer(delivery.handle, delivery.size, 1);
+        let begun = self.sessions.change(worker.slot, |session| {
+            let packet_id = session.outbound.free_packet_id();
+            session.outbound.begin(delivery, None, connection, now, effects);
+            packet_id
+        });
+        if let Some(packet_id) = begun {
+            queue.progress.last_worker = worker.slot.0;
+            queue.change(key, |line| {
+                line.stage = Stage::Open(OpenJob { worker: worker.slot, packet_id, qos, is_shared, deadline })
+            });
+        }
+    }
+
+    /// Moves the next job of the link's queue to the end of its line. False if there is none in memory, or no room.
+    fn line_up(&mut self, slot: SessionSlot, effects: &mut Effects) -> bool {
+        let has_room = |queue: &WorkQueue| queue.indexes.in_memory.max(length(queue.lines.len())) < IN_MEMORY;
+        let is_there = self.queue(QueueName::Session(slot)).is_some_and(|queue| {
+            queue.front().is_some() || queue.backlog().is_some_and(|backlog| !backlog.is_pulled)
+        });
+        if !is_there || !self.collectors.queue(slot).is_some_and(has_room) {
+            return false;
+        }
+        let popped = self.change_queue(QueueName::Session(slot), |queue| {
+            queue.change_backlog(|backlog| backlog.is_pulled = true);
+            queue.pop()
+        });
+        let (Some(Some(QueueItem::Message(job))), Some(queue)) = (popped, self.collectors.queue_mut(slot))
+        else {
+            return false;
+        };
+        let key = match job.mark {
+            Mark::Key(key) if !self.weaknesses.has(Weakness::KeyIgnored) => key,
+            Mark::None | Mark::Topic(_) | Mark::Position(_) | Mark::Key(_) | Mark::Attempt(_) => {
+                JobKey::own(job.handle)
+            }
+        };
+        let most = queue.line_length().min(u64::from(self.settings.queued_in_memory).max(1));
+        if queue.lines.get(&key).is_some_and(|line| line.backlog.is_some() || length(line.jobs.len()) >= most)
+        {
+            self.spill_job((slot, key), job, effects);
+        } else {
+            queue.change(key, |line| line.jobs.push_back(job));
+        }
+        true
+    }
+
+    /// Adds a job to the backlog of its line, and gives up its reference.
+    fn spill_job(&mut self, (slot, key): (SessionSlot, u64), job: Delivery, effects: &mut Effects) {
+        let handle = if job.handle.is_in_backlog() {
+            job.handle
+        } else {
+            self.copy_for_backlogs(job.handle, job.size, effects)
+        };
+        self.messages.release(job.handle, effects);
+        let (delivery, now, room) = (Delivery { handle, ..job }, self.time, &mut self.room);
+        let Some(queue) = self.collectors.queue_mut(slot) else { return };
+        let (backlog, place) = queue.change(key, |line| {
+            let backlog = line.backlog.get_or_insert_with(|| Box::new(Backlog::new(room.name_backlog(), 0)));
+            (backlog.id, backlog.push(&delivery, now, SHORTEST_RUN))
+        });
+        room.add(ITEM_BYTES);
+        effects.push(Effect::Spill { backlog, place, delivery });
+    }
+
+    /// The lines of a queue that need items from disk.
+    pub(crate) fn line_refills(&self, slot: SessionSlot) -> impl Iterator<Item = RefillRequest> {
+        let hungry = self.collectors.queue(slot).into_iter().flat_map(|queue| queue.indexes.hungry.keys());
+        hungry.filter_map(move |backlog| self.line_refill(slot, *backlog))
+    }
+
+    /// What the line with this backlog needs, if anything.
+    pub(crate) fn line_refill(&self, slot: SessionSlot, id: BacklogId) -> Option<RefillRequest> {
+        let queue = self.collectors.queue(slot)?;
+        let backlog = queue.lines.get(queue.indexes.hungry.get(&id)?)?.backlog.as_ref()?;
+        let count = backlog.consecutive(queue.line_length());
+        Some(RefillRequest { queue: QueueName::Session(slot), backlog: id, from: backlog.first(), count })
+    }
+
+    /// Moves the first items of a line's backlog into memory.
+    pub(crate) fn refill_line(&mut self, slot: SessionSlot, id: BacklogId, items: Vec<Delivery>) {
+        let Some(queue) = self.collectors.queue_mut(slot) else { return };
+        let Some(key) = queue.indexes.hungry.get(&id).copied() else { return };
+        queue.change(key, |line| {
+            for item in items {
+                line.backlog.iter_mut().for_each(|backlog| backlog.take_first(&item));
+                line.jobs.push_back(item);
+            }
+            line.backlog.take_if(|backlog| backlog.messages() == 0);
+        });
+    }
+}

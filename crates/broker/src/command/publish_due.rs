@@ -1,0 +1,56 @@
+//! [`PublishDue`]: messages that wait on disk and have to be published now. `apply` has neither their topics nor their payloads, so the
+//! leader reads them. Each is published in the entry that ends its wait, so a late or repeated command changes nothing.
+
+use alloc::vec::Vec;
+
+use crate::{Broker, Effects, Message, MessageHandle, SessionSlot};
+
+/// Why a message is due.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Due {
+    /// Its delay is over.
+    Delayed,
+    /// It is the first job of a line, and has failed for good.
+    DeadLetter {
+        /// The link of its work queue.
+        queue: SessionSlot,
+        /// The key of its line.
+        key: u64,
+    },
+}
+
+/// A message that the leader has to read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct DueMessage {
+    /// Why.
+    pub due: Due,
+    /// The message.
+    pub handle: MessageHandle,
+    /// Topic, properties and payload, in bytes.
+    pub size: u32,
+}
+
+/// Messages that the leader has read, in their order.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct PublishDue {
+    /// The proposer keeps the list short.
+    pub messages: Vec<(Due, MessageHandle, Message)>,
+}
+
+impl PublishDue {
+    pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
+        for (due, handle, message) in self.messages {
+            match due {
+                Due::Delayed => broker.publish_delayed(handle, message, effects),
+                Due::DeadLetter { queue, key } => broker.bury((queue, key), handle, message, effects),
+            }
+        }
+    }
+}
+
+impl Broker {
+    /// The messages that wait for a [`PublishDue`]. Dead letters come first: each holds up a key.
+    pub fn due_messages(&self) -> impl Iterator<Item = DueMessage> {
+        self.dead_jobs().chain(self.due_delayed())
+    }
+}

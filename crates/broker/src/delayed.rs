@@ -1,0 +1,98 @@
+//! Delayed messages: a PUBLISH to `$delayed/SECONDS/TOPIC` is published once when it is due.
+//!
+//! The message waits in the store of backlogs, and the state has a row of some words for it. When it is due, the leader reads it and
+//! proposes it in a [`PublishDue`](crate::PublishDue).
+
+pub(crate) mod table;
+pub(crate) mod topic;
+
+use alloc::vec::Vec;
+
+use quartet_packet::Topic;
+
+use crate::backlog::ITEM_BYTES;
+use crate::routing::fan_out::FanOut;
+use crate::{
+    Broker, COLLECTORS_SINCE, Delay, DelayedMessage, Due, DueMessage, Effect, Effects, Limit, Message,
+    MessageHandle, Weakness,
+};
+
+/// Most delayed messages. Each takes about 150 bytes of memory on every node.
+pub const MAXIMUM_DELAYED: usize = 1_000_000;
+
+/// An operator cancels delayed messages.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct CancelDelayed {
+    /// Their numbers, which are never used again. The proposer keeps the list short.
+    pub numbers: Vec<u64>,
+}
+
+impl CancelDelayed {
+    pub(crate) fn apply(self, broker: &mut Broker) {
+        self.numbers.into_iter().for_each(|number| _ = broker.forget_delayed(number));
+    }
+}
+
+impl Broker {
+    /// The delayed messages.
+    #[must_use]
+    pub fn delayed(&self) -> &table::DelayedMessages {
+        &self.delayed
+    }
+
+    /// What a topic asks for, if it is that of a delayed message.
+    pub(crate) fn delay_of(&self, topic: &Topic) -> Option<Delay> {
+        Delay::of(topic).filter(|_| self.behaviour >= COLLECTORS_SINCE)
+    }
+
+    /// Makes room for a delayed message of this size, if there can be any.
+    pub(crate) fn admit_delayed(&mut self, delay: &Delay, size: u32) -> Result<(), Limit> {
+        let replaces = delay.key_hash(self.seed).is_some_and(|key| self.delayed.with_key(key).is_some());
+        let has_row = replaces || self.delayed.len() < MAXIMUM_DELAYED;
+        let is_admitted =
+            delay.due(self.time).is_none() || has_row && self.make_room(u64::from(size) + ITEM_BYTES);
+        is_admitted.then_some(()).ok_or(Limit::BacklogBudget)
+    }
+
+    /// Keeps a message until it is due, in place of the one with its key.
+    pub(crate) fn delay(
+        &mut self,
+        delay: &Delay,
+        message: Message,
+        effects: &mut Effects,
+    ) -> Result<(), Limit> {
+        let (key, size) = (delay.key_hash(self.seed), message.size());
+        self.admit_delayed(delay, size)?;
+        key.and_then(|key| self.delayed.with_key(key))
+            .into_iter()
+            .for_each(|number| _ = self.forget_delayed(number));
+        let Some(due) = delay.due(self.time) else { return Ok(()) };
+        let handle = self.messages.name().in_backlog();
+        self.room.add(u64::from(size) + ITEM_BYTES);
+        self.delayed.put(DelayedMessage { number: handle.number(), due, size, key });
+        effects.push(Effect::Store { handle, message });
+        Ok(())
+    }
+
+    /// The messages that the leader has to read, in their order.
+    pub(crate) fn due_delayed(&self) -> impl Iterator<Item = DueMessage> {
+        let is_early = self.weaknesses.has(Weakness::DelayIgnored);
+        let due = self.delayed.after(None).take_while(move |one| one.due <= self.time || is_early);
+        due.map(|one| DueMessage { due: Due::Delayed, handle: one.handle(), size: one.size })
+    }
+
+    /// Publishes a delayed message, unless that has happened. It has had its room, so queues that keep take it beyond their limits.
+    pub(crate) fn publish_delayed(&mut self, handle: MessageHandle, message: Message, effects: &mut Effects) {
+        if (self.forget_delayed(handle.number()) || self.weaknesses.has(Weakness::DelayedRepeated))
+            && let Some(delay) = Delay::of(&message.topic)
+        {
+            FanOut::of_message(self, Message { topic: delay.topic, ..message }, None)
+                .admitted()
+                .run(self, effects);
+        }
+    }
+
+    fn forget_delayed(&mut self, number: u64) -> bool {
+        self.delayed.delete(number).inspect(|one| self.room.free(one.amount())).is_some()
+    }
+}

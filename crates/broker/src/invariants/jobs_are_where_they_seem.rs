@@ -1,0 +1,34 @@
+//! An open job is in the window of its worker, the indexes of a work queue follow from its lines, and each collector has its link.
+
+use alloc::format;
+
+use super::{Invariant, Violation, require};
+use crate::{Broker, Stage, WorkQueue};
+
+pub(super) const INVARIANT: Invariant = Invariant { id: "jobs-are-where-they-seem", check };
+
+fn check(broker: &Broker) -> Result<(), Violation> {
+    for (slot, _) in broker.collectors.iter() {
+        require(broker.links.values().any(|link| *link == slot), INVARIANT.id, || {
+            format!("the collector of {slot:?} has no link")
+        })?;
+    }
+    for (_, queue) in broker.collectors.queues() {
+        let lines = queue.lines().map(|(key, line)| (key, line.clone()));
+        let fresh = WorkQueue::restored(queue.name.clone(), queue.rules.clone(), queue.progress, lines);
+        require(fresh == *queue, INVARIANT.id, || format!("the indexes differ from the lines: {queue:?}"))?;
+        for (_, line) in queue.lines() {
+            let Stage::Open(open) = line.stage else { continue };
+            let sent = broker
+                .sessions
+                .get(open.worker)
+                .filter(|session| !session.ending)
+                .and_then(|session| session.outbound.inflight().get(&open.packet_id));
+            let is_there = sent
+                .zip(line.jobs.front())
+                .is_some_and(|(sent, job)| sent.step.handle().is_none_or(|handle| handle == job.handle));
+            require(is_there, INVARIANT.id, || format!("{line:?} is {sent:?} at its worker"))?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,124 @@
+//! The part of a fan-out that concerns collectors: a stream takes the message and its readers get it, a work queue notes its key.
+
+use alloc::vec::Vec;
+
+use quartet_packet::{QoS, Topic};
+
+use super::{FanOutRun, Matched};
+use crate::routing::routes::{MatchedSubscriptions, MessageCopy, merge};
+use crate::{
+    Broker, Collector, Delivery, Effect, Label, Mark, PublishedBy, QueueName, RouteChange, SessionSlot,
+    TopicSignature, Undelivered,
+};
+
+/// Why a session gets a copy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum CopyKind {
+    Plain,
+    /// It is the link of a work queue. The job has this key, if any.
+    Job(Option<u64>),
+    /// It reads the stream in this slot.
+    Read(SessionSlot),
+}
+
+impl Matched {
+    /// Replaces the links of streams by their readers, and gives jobs their keys.
+    pub(super) fn collect(
+        &mut self,
+        broker: &Broker,
+        topic: &Topic,
+        (publisher, by): (Option<SessionSlot>, Option<&PublishedBy>),
+    ) {
+        let client_id =
+            publisher.and_then(|slot| broker.sessions.get(slot)).map(|session| &session.client_id);
+        let client_id = by.map(|by| &by.client_id).or(client_id).map_or(&[][..], |id| id.as_bytes());
+        let mut readers = Vec::new();
+        self.sessions.retain(|(slot, _, kind)| match broker.collectors.get(*slot) {
+            Some(Collector::Queue(queue)) => {
+                *kind = CopyKind::Job(queue.rules.key.of(broker.seed, topic, client_id));
+                true
+            }
+            Some(Collector::Stream(stream)) => {
+                let (mut found, name) = (MatchedSubscriptions::new(), [b"$stream", stream.name.as_bytes()]);
+                let levels = name.into_iter().chain(topic.as_bytes().split(|byte| *byte == b'/'));
+                broker.subscriptions.matching_levels(
+                    levels,
+                    |reader, subscription| found.push((reader, *subscription)),
+                    |_, _| {},
+                );
+                merge(&mut found, publisher, broker.settings.copy_for_each_identifier, |reader, copy| {
+                    readers.push((reader, copy, CopyKind::Read(*slot)))
+                });
+                self.streams.push((*slot, TopicSignature::of(broker.seed, topic)));
+                false
+            }
+            None => true,
+        });
+        if readers.is_empty() {
+            return;
+        }
+        for (slot, copy, kind) in readers {
+            let is_reader = |session: &&crate::session::Session| {
+                !session.ending && !session.expired(broker.time) && broker.collectors.get(slot).is_none()
+            };
+            match broker.sessions.get(slot).filter(is_reader) {
+                Some(session) if broker.rights().receives(session.client(), topic) => {
+                    self.sessions.push((slot, copy, kind))
+                }
+                Some(_) => self.denied.push(QueueName::Session(slot)),
+                None => {}
+            }
+        }
+        self.sessions.sort_by_key(|(slot, ..)| *slot);
+    }
+}
+
+impl FanOutRun<'_> {
+    /// Whether streams take it. A QoS 0 message cannot be refused, and would fill a disk that is short.
+    fn is_kept(&self) -> bool {
+        !self.system && (self.qos > QoS::AtMostOnce || !self.broker.streams.short_of_disk())
+    }
+
+    pub(super) fn append(&mut self, slot: SessionSlot, signature: TopicSignature) {
+        if self.is_kept() {
+            let (handle, link_time) = (self.store_for_backlogs(), self.broker.time);
+            self.broker.append(
+                slot,
+                Delivery { handle, link_time, mark: Mark::Topic(signature), ..self.as_published() },
+                self.effects,
+            );
+        } else if !self.system {
+            self.broker.count_matched(1);
+            self.drop_qos0(QueueName::Session(slot), Undelivered::ShortOfDisk);
+        }
+    }
+
+    /// A reader gets it at the QoS of its subscription, and in its order even at QoS 0.
+    pub(super) fn give_to_reader(&mut self, slot: SessionSlot, merged: MessageCopy, stream: SessionSlot) {
+        let position = self
+            .broker
+            .collectors
+            .stream(stream)
+            .filter(|_| self.is_kept())
+            .map(|stream| stream.positions().end - 1);
+        let Some((position, session)) = position.zip(self.broker.sessions.get(slot)) else { return };
+        let (to, outbound, maximum_packet_size) =
+            (self.broker.live(session), &session.outbound, session.maximum_packet_size);
+        let (qos, held_qos0) = (outbound.qos(QoS::ExactlyOnce, merged.qos), outbound.holds_qos0());
+        let is_first = outbound.queue().is_empty() && outbound.replays().is_empty();
+        self.broker.count_matched(1);
+        if let Some(to) = to.filter(|_| qos == QoS::AtMostOnce && is_first) {
+            return self.send_once(to, merged, Label::Position(position, self.broker.time));
+        }
+        self.deliver(slot, to, (qos, Mark::Position(position)), merged);
+        let holds_qos0 = self.broker.sessions.get(slot).is_some_and(|session| session.outbound.holds_qos0());
+        if let Some(connection) = to.filter(|_| holds_qos0 && !held_qos0) {
+            self.effects.push(Effect::Route(RouteChange::Attached {
+                session: slot,
+                connection,
+                holds_qos0,
+                maximum_packet_size,
+            }));
+        }
+    }
+}

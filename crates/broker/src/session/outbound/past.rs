@@ -1,0 +1,75 @@
+//! Sends what a reading has found in the past of its stream.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+
+use quartet_packet::{QoS, TopicFilter};
+
+use super::Outbound;
+use super::qos0_batch::Qos0Batch;
+use super::replaying::ReplayPause;
+use crate::session::pump_context::PumpContext;
+use crate::{ConnectionId, Delivery, Effect, Past, Reading, Replay, Subscription};
+
+impl Outbound {
+    /// Adds a reading for a filter after the queued items.
+    pub(crate) fn read(&mut self, filter: TopicFilter, reading: Box<Reading>) {
+        let replay = Replay { place: self.next_place(), below: 0, from: Vec::new(), reading: Some(reading) };
+        self.replays.put(filter, replay, &mut self.faults);
+    }
+
+    /// The reading whose turn it is, with its filter.
+    pub(crate) fn due_reading(&self) -> Option<(&TopicFilter, &Reading)> {
+        let (filter, replay) = self.replays.iter().next()?;
+        Some((filter, replay.reading.as_deref().filter(|_| self.replay_is_due())?))
+    }
+
+    /// Changes that reading.
+    pub(crate) fn change_reading<R>(&mut self, change: impl FnOnce(&mut Reading) -> R) -> Option<R> {
+        let (filter, mut replay) = self.replays.take_due(self.reached(), &mut self.faults)?;
+        let result = replay.reading.as_deref_mut().map(change);
+        self.replays.put(filter, replay, &mut self.faults);
+        result
+    }
+
+    pub(super) fn walk_past(
+        &mut self,
+        to: ConnectionId,
+        (filter, subscription): (&TopicFilter, &Subscription),
+        reading: &mut Reading,
+        context: &mut PumpContext<'_>,
+        step: &mut Qos0Batch,
+    ) -> ReplayPause {
+        let qos = self.qos(QoS::ExactlyOnce, subscription.options.qos);
+        while let Some(next) = reading.ahead.front() {
+            let size = if let Past::Message(delivery) = next { delivery.size } else { 0 };
+            if !(if qos == QoS::AtMostOnce { step.takes(size) } else { self.has_place() }) {
+                return ReplayPause::Waits;
+            }
+            let found = match reading.ahead.pop_front() {
+                Some(Past::Message(delivery)) => {
+                    Some(delivery).filter(|delivery| !delivery.expired(context.now))
+                }
+                // The target of a link would take a notice for a message. The accounts and the log tell its operator.
+                other => {
+                    other.filter(|_| !self.is_link).and_then(|past| past.notice(filter)).map(|message| {
+                        let (handle, size) = (context.messages.name(), message.size());
+                        context.effects.push(Effect::Store { handle, message });
+                        Delivery::new(handle, qos, size)
+                    })
+                }
+            };
+            let Some(found) = found else { continue };
+            let (handle, delivery) = (found.handle, Delivery { qos, ..found.for_consumer(subscription) });
+            context.work.replayed += 1;
+            context.messages.refer(handle, delivery.size, 1);
+            if qos == QoS::AtMostOnce {
+                step.send(to, delivery, context);
+                context.messages.release(handle, context.effects);
+            } else {
+                self.begin(delivery, None, to, context.now, context.effects);
+            }
+        }
+        if reading.is_over() { ReplayPause::Over } else { ReplayPause::Waits }
+    }
+}
