@@ -3,7 +3,7 @@
 //! ```text
 //!   key of a piece     96 backlog(8) last-place(8)       so a seek for a place finds the piece that has it
 //!   its value          count item*
-//!   item               flags(1) number size [expiry] [outlives] [time] [count identifier*]
+//!   item               flags(1) [qos(1) mark] number size [expiry] [outlives] [time] [count identifier*]
 //! ```
 //!
 //! Number, expiry and time are differences to the item before, so most items have four bytes. Nodes cut pieces where their checkpoints
@@ -12,14 +12,17 @@
 use alloc::vec::Vec;
 
 use bytes::{Bytes, BytesMut};
-use quartet_broker::{BacklogId, Delivery, MessageHandle, Timestamp};
+use quartet_broker::{BacklogId, Delivery, Mark, MessageHandle, Timestamp};
 use quartet_packet::QoS;
 
+use crate::mark::{mark, put_mark};
 use crate::{Malformed, Reader, Writer};
 
 /// The first byte of the key of a piece. Pieces come behind all rows of the state.
 pub const PIECE: u8 = 96;
 
+/// In place of the QoS: that follows, with a mark.
+const MARKED: u8 = 3;
 const RETAIN: u8 = 1 << 2;
 const EXPIRY: u8 = 1 << 3;
 const OUTLIVES: u8 = 1 << 4;
@@ -119,6 +122,7 @@ fn put_item(out: &mut Writer<'_>, before: &mut Previous, item: &Delivery) {
         link_time,
         passed_on,
         outlives,
+        mark,
     } = item;
     let flags = [
         (*retain, RETAIN),
@@ -129,8 +133,14 @@ fn put_item(out: &mut Writer<'_>, before: &mut Previous, item: &Delivery) {
         (*passed_on, PASSED_ON),
     ];
     let flags =
-        flags.iter().fold(qos.value(), |flags, (is_set, flag)| if *is_set { flags | flag } else { flags });
+        flags.iter().fold(if *mark == Mark::None { qos.value() } else { MARKED }, |flags, (is_set, flag)| {
+            if *is_set { flags | flag } else { flags }
+        });
     out.u8(flags);
+    if *mark != Mark::None {
+        out.u8(qos.value());
+        put_mark(out, *mark);
+    }
     put_step(out, &mut before.number, handle.number());
     out.u32(*size);
     expires_at.iter().for_each(|at| put_step(out, &mut before.expiry, at.0));
@@ -150,8 +160,13 @@ fn put_item(out: &mut Writer<'_>, before: &mut Previous, item: &Delivery) {
 fn item(reader: &mut Reader, before: &mut Previous) -> Result<Delivery, Malformed> {
     let flags = reader.u8()?;
     let has = |flag| flags & flag != 0;
+    let (qos, mark) = match flags & 3 {
+        MARKED => (reader.u8()?, mark(reader)?),
+        qos => (qos, Mark::None),
+    };
     Ok(Delivery {
-        qos: QoS::from_u8(flags & 3).ok_or_else(|| reader.malformed("qos above 2"))?,
+        mark,
+        qos: QoS::from_u8(qos).ok_or_else(|| reader.malformed("qos above 2"))?,
         retain: has(RETAIN),
         passed_on: has(PASSED_ON),
         handle: MessageHandle(step(reader, &mut before.number)?).in_backlog(),

@@ -8,7 +8,7 @@
 //!      └ 16 NodeUp   17 NodeDown   18 AdvanceTime   19 Configure (before behaviour 4)   20 Upgrade   21 VoteDigest
 //!        22 ReportNode   23 PublishSystem   24 LoadAccess   25 ReportDisk
 //!        26 EndSession   27 RemoveRetained   28 ChangeLink   29 TakeLink   30 PublishOnce   31 ReportRefusal   32 Configure
-//!        33 Refill   34 ReportRoom   35 SetQueueRule   36 ChangeRegistry
+//!        33 Refill   34 ReportRoom   35 SetQueueRule   36 ChangeRegistry   37 History   38 PublishDue   39 CancelDelayed
 //!            of the cluster
 //! ```
 //!
@@ -22,6 +22,7 @@
 
 mod backlog;
 mod cluster;
+mod collector;
 mod connection;
 #[cfg(test)]
 mod golden;
@@ -72,6 +73,9 @@ mod kind {
     pub(super) const REPORT_ROOM: u8 = 34;
     pub(super) const SET_QUEUE_RULE: u8 = 35;
     pub(super) const CHANGE_REGISTRY: u8 = 36;
+    pub(super) const HISTORY: u8 = 37;
+    pub(super) const PUBLISH_DUE: u8 = 38;
+    pub(super) const CANCEL_DELAYED: u8 = 39;
 }
 
 /// Whether an encoded command is a PUBLISH or a relay, the only kinds that may reach thousands of clients.
@@ -80,16 +84,13 @@ pub fn is_publish(command: &[u8]) -> bool {
     matches!(command.first(), Some(&(kind::PUBLISH | kind::RELAY)))
 }
 
-/// Whether an encoded command is a refill, which may have thousands of items.
+/// Whether an encoded command of the cluster may have thousands of items, users or messages.
 #[must_use]
-pub fn is_refill(command: &[u8]) -> bool {
-    command.first() == Some(&kind::REFILL)
-}
-
-/// Whether an encoded command changes the registry. It may have thousands of users.
-#[must_use]
-pub fn is_registry_change(command: &[u8]) -> bool {
-    command.first() == Some(&kind::CHANGE_REGISTRY)
+pub fn is_bulky(command: &[u8]) -> bool {
+    matches!(
+        command.first(),
+        Some(&(kind::REFILL | kind::CHANGE_REGISTRY | kind::HISTORY | kind::PUBLISH_DUE))
+    )
 }
 
 /// Whether an encoded command holds acknowledgements.
@@ -136,6 +137,9 @@ pub fn encode_cluster_command(command: &ClusterCommand, out: &mut BytesMut) {
         ClusterCommand::ReportRoom(c) => backlog::put_report_room(out, c),
         ClusterCommand::SetQueueRule(c) => backlog::put_set_queue_rule(out, c),
         ClusterCommand::ChangeRegistry(c) => registry::put_change_registry(out, c),
+        ClusterCommand::History(c) => collector::put_history(out, c),
+        ClusterCommand::PublishDue(c) => collector::put_publish_due(out, c),
+        ClusterCommand::CancelDelayed(c) => collector::put_cancel_delayed(out, c),
     }
 }
 

@@ -103,8 +103,19 @@ impl Reader {
 
     /// Eight bytes, big-endian: for digests and seeds.
     pub(crate) fn fixed_u64(&mut self) -> Result<u64, Malformed> {
-        let bytes = self.take(8)?;
-        <[u8; 8]>::try_from(&bytes[..]).map(u64::from_be_bytes).map_err(|_| self.malformed("ends early"))
+        self.array().map(u64::from_be_bytes)
+    }
+
+    pub(crate) fn array<const N: usize>(&mut self) -> Result<[u8; N], Malformed> {
+        let bytes = *self.rest.first_chunk().ok_or_else(|| self.malformed("ends early"))?;
+        self.rest.advance(N);
+        Ok(bytes)
+    }
+
+    /// Its start and its end.
+    pub(crate) fn range(&mut self) -> Result<core::ops::Range<u64>, Malformed> {
+        let (start, end) = (self.u64()?, self.u64()?);
+        (start <= end).then_some(start..end).ok_or_else(|| self.malformed("a range ends before its start"))
     }
 
     pub(crate) fn packet_id(&mut self) -> Result<PacketId, Malformed> {

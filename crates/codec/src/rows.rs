@@ -14,6 +14,8 @@
 //!   64 topic                     a retained message without its payload
 //!   80 key(16)                   an idempotency key: content(8) time
 //!   81 … 87                      users, bans, tokens and the audit trail: see `rows/registry.rs`
+//!   88 slot(4)                   a stream or a work queue
+//!   89 number(8)                 a delayed message without its payload
 //!   96 backlog(8) place(8)       items on disk, which are no part of the state: see [`backlog`](crate::backlog)
 //!
 //!   handle(8)                    a message, in a family of its own
@@ -26,6 +28,7 @@
 
 mod access;
 pub(crate) mod backlog;
+pub(crate) mod collector;
 pub(crate) mod full_queue;
 mod group;
 mod registry;
@@ -105,6 +108,8 @@ const QUEUED: u8 = 33;
 const ENDED: u8 = 48;
 const RETAINED: u8 = 64;
 const USED_KEY: u8 = 80;
+const COLLECTOR: u8 = 88;
+const DELAYED: u8 = 89;
 
 /// Whether the key belongs to a session.
 #[must_use]
@@ -145,6 +150,14 @@ pub fn put_key(key: &RowKey, out: &mut Vec<u8>) {
             out.extend_from_slice(topic.as_bytes());
         }
         RowKey::Registry(key) => registry::put_key(key, out),
+        RowKey::Collector(slot) => {
+            out.push(COLLECTOR);
+            out.extend_from_slice(&slot.0.to_be_bytes());
+        }
+        RowKey::Delayed(number) => {
+            out.push(DELAYED);
+            out.extend_from_slice(&number.to_be_bytes());
+        }
         RowKey::UsedKey(key) => {
             out.push(USED_KEY);
             out.extend_from_slice(&key.0);
@@ -164,6 +177,8 @@ pub fn put_row(row: &Row, out: &mut BytesMut) {
         Row::Ended { last_connect, .. } => Writer::new(out).u64(last_connect.0),
         Row::Retained(part) => put_retained(&part.retained, out),
         Row::Registry(row) => registry::put_row(row, out),
+        Row::Collector(_, collector) => collector::put_collector(collector, out),
+        Row::Delayed(message) => collector::put_delayed(*message, out),
         Row::UsedKey(_, used) => {
             let out = &mut Writer::new(out);
             out.raw(&used.content.to_be_bytes());
@@ -242,6 +257,8 @@ pub fn decode_row(key: &[u8], value: Bytes) -> Result<Row, Malformed> {
             reader.end()?;
             Row::UsedKey(PublishKey(rest.try_into().map_err(|_| malformed("it has the wrong length"))?), used)
         }
+        COLLECTOR => Row::Collector(slot(rest)?, collector::collector(value)?.into()),
+        DELAYED => Row::Delayed(collector::delayed(number(rest, 0)?, value)?),
         kind if registry::KINDS.contains(&kind) => Row::Registry(registry::row(kind, value)?),
         _ => return Err(malformed("unknown kind of row; run a newer release")),
     })

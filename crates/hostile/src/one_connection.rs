@@ -276,6 +276,7 @@ impl JudgedConnection {
             published_by: None,
         };
         let packet = ServerPacket::Publish {
+            label: quartet_broker::Label::None,
             handle: MessageHandle(1),
             packet_id,
             qos,

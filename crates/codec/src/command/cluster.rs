@@ -7,7 +7,7 @@ use quartet_broker::{
     NodeUp, Origin, POLICIES_SINCE, ReportDisk, Upgrade, VoteDigest,
 };
 
-use super::{backlog, kind, link, registry, removal, system};
+use super::{backlog, collector, kind, link, registry, removal, system};
 use crate::{Malformed, Reader, Writer, settings};
 
 pub(super) fn put_origin(out: &mut Writer<'_>, kind: u8, origin: Origin) {
@@ -102,6 +102,9 @@ pub(super) fn decode(reader: &mut Reader) -> Result<ClusterCommand, Malformed> {
         kind::REFILL => ClusterCommand::Refill(backlog::refill(reader)?),
         kind::REPORT_ROOM => ClusterCommand::ReportRoom(backlog::report_room(reader)?),
         kind::CHANGE_REGISTRY => ClusterCommand::ChangeRegistry(registry::change_registry(reader)?),
+        kind::HISTORY => ClusterCommand::History(collector::history(reader)?),
+        kind::PUBLISH_DUE => ClusterCommand::PublishDue(collector::publish_due(reader)?),
+        kind::CANCEL_DELAYED => ClusterCommand::CancelDelayed(collector::cancel_delayed(reader)?),
         kind::SET_QUEUE_RULE => ClusterCommand::SetQueueRule(backlog::set_queue_rule(reader)?),
         _ => return Err(reader.malformed("not a kind that goes without a number")),
     })

@@ -27,11 +27,11 @@ const CONNECTION: ConnectionId = ConnectionId { node: ORIGIN.node, boot: ORIGIN.
 const SESSION: SessionSlot = SessionSlot(5);
 
 fn text(text: &'static str) -> Utf8String {
-    Utf8String::from_bytes(Bytes::from_static(text.as_bytes())).unwrap()
+    Utf8String::from_bytes(Bytes::from_static(text.as_bytes())).expect("valid")
 }
 
 fn id(id: u16) -> PacketId {
-    PacketId::new(id).unwrap()
+    PacketId::new(id).expect("valid")
 }
 
 #[track_caller]
@@ -54,8 +54,8 @@ fn encoded(command: &Command) -> BytesMut {
 fn again(command: &Command) -> Command {
     let bytes = encoded(command).freeze();
     match command {
-        Command::Connection(_) => decode_connection_command(ORIGIN, bytes).unwrap().into(),
-        Command::Cluster(_) => decode_cluster_command(bytes).unwrap().into(),
+        Command::Connection(_) => decode_connection_command(ORIGIN, bytes).expect("valid").into(),
+        Command::Cluster(_) => decode_cluster_command(bytes).expect("valid").into(),
     }
 }
 
@@ -80,7 +80,7 @@ fn connect() {
         b"\x01\xac\x02\xe8\x07\x02cl\x01p\x05\x01\x3c\xff\xff\x03\x00",
     );
     let message = Message {
-        topic: Topic::try_from("w").unwrap(),
+        topic: Topic::try_from("w").expect("valid"),
         qos: QoS::AtLeastOnce,
         retain: true,
         message_expiry: None,
@@ -114,7 +114,7 @@ fn disconnect() {
 #[test]
 fn publish() {
     let message = Message {
-        topic: Topic::try_from("a/b").unwrap(),
+        topic: Topic::try_from("a/b").expect("valid"),
         qos: QoS::ExactlyOnce,
         retain: false,
         message_expiry: None,
@@ -142,7 +142,7 @@ fn publish() {
     let message = Message {
         retain: true,
         message_expiry: Some(9),
-        properties: PublishProperties::new([PublishProperty::PayloadFormatIndicator(true)]).unwrap(),
+        properties: PublishProperties::new([PublishProperty::PayloadFormatIndicator(true)]).expect("valid"),
         ..message
     };
     golden(
@@ -193,7 +193,7 @@ fn subscribe() {
         packet_id: id(9),
         subscription_identifier: NonZeroU32::new(200),
         filters: vec![
-            FilterRequest::Admit(TopicFilter::try_from("a/#").unwrap(), options),
+            FilterRequest::Admit(TopicFilter::try_from("a/#").expect("valid"), options),
             FilterRequest::Refuse(ReasonCode::TopicFilterInvalid),
         ],
     };
@@ -309,7 +309,10 @@ fn commands_of_the_cluster() {
     );
     golden(
         ClusterCommand::RemoveRetained(RemoveRetained {
-            messages: vec![(Topic::try_from("a/b").unwrap(), 7), (Topic::try_from("c").unwrap(), 300)],
+            messages: vec![
+                (Topic::try_from("a/b").expect("valid"), 7),
+                (Topic::try_from("c").expect("valid"), 300),
+            ],
         }),
         b"\x1b\x02\x03a/b\x07\x01c\xac\x02",
     );
@@ -319,7 +322,8 @@ fn commands_of_the_cluster() {
 fn commands_of_links() {
     let change =
         |change| ClusterCommand::ChangeLink(ChangeLink { name: text("db"), read_at: LogIndex(5), change });
-    let (filters, options) = (vec!["a/#".try_into().unwrap()], SubscriptionOptions::new(QoS::AtLeastOnce));
+    let (filters, options) =
+        (vec!["a/#".try_into().expect("valid")], SubscriptionOptions::new(QoS::AtLeastOnce));
     golden(
         change(LinkChange::Define { definition: "{}".into(), filters, options }),
         b"\x1c\x02db\x05\x01\x02{}\x01\x01\x03a/#",
@@ -334,7 +338,7 @@ fn commands_of_links() {
         b"\x1d\x02db\x01\x02\x03\x05\xac\x02",
     );
     let message = Message {
-        topic: "t".try_into().unwrap(),
+        topic: "t".try_into().expect("valid"),
         qos: QoS::ExactlyOnce,
         retain: false,
         message_expiry: None,
@@ -357,6 +361,54 @@ fn commands_of_links() {
         ClusterCommand::ReportRefusal(ReportRefusal { client_id, user, address, action, reason }),
         b"\x1f\x01c\x01u\x01a\x01b\x01r",
     );
+}
+
+#[test]
+fn commands_of_streams_queues_and_delays() {
+    use quartet_broker::{
+        CancelDelayed, CollectorRules, Due, History, HistoryRequest, Mark, PublishDue, StreamRules,
+        TopicSignature,
+    };
+    let filter = TopicFilter::try_from("#").expect("valid");
+    let rules = CollectorRules::Stream(StreamRules { filters: vec![filter.clone()], keep: 7, maximum: 8 });
+    golden(
+        ClusterCommand::ChangeLink(ChangeLink {
+            name: text("s"),
+            read_at: LogIndex(5),
+            change: LinkChange::Collect(rules),
+        }),
+        b"\x1c\x01s\x05\x06\x01\x01\x01#\x07\x08",
+    );
+    let request = HistoryRequest {
+        session: SessionSlot(1),
+        backlog: BacklogId(2),
+        unread: 3..4,
+        since: Timestamp(5),
+        last: 6,
+        filter,
+        count: 7,
+    };
+    let marks = [Mark::Position(3), Mark::Topic(TopicSignature::new(1, 2)), Mark::Key(3), Mark::Attempt(4)];
+    let items = marks
+        .map(|mark| Delivery { mark, ..Delivery::new(MessageHandle(0).in_backlog(), QoS::AtLeastOnce, 9) })
+        .into();
+    let bytes: [&[u8]; 5] = [
+        b"\x25\x01\x02\x03\x04\x05\x06\x01#\x07\x08\x04",
+        b"\x03\x01\x02\x03\0\x09",
+        b"\x03\x01\x01\0\0\0\0\0\0\0\x01\0\0\0\x02\0\x09",
+        b"\x03\x01\x03\0\0\0\0\0\0\0\x03\0\x09",
+        b"\x03\x01\x04\x04\0\x09",
+    ];
+    golden(ClusterCommand::History(History { request, until: 8, items }), &bytes.concat());
+    let message = crate::message::decode_message(Bytes::from_static(b"\x01\x01t\x01p")).expect("valid");
+    let messages = [Due::Delayed, Due::DeadLetter { queue: SessionSlot(2), key: 3 }]
+        .map(|due| (due, MessageHandle(4), message.clone()))
+        .into();
+    golden(
+        ClusterCommand::PublishDue(PublishDue { messages }),
+        b"\x26\x02\0\x04\x01\x01t\x01p\x01\x02\0\0\0\0\0\0\0\x03\x04\x01\x01t\x01p",
+    );
+    golden(ClusterCommand::CancelDelayed(CancelDelayed { numbers: vec![5, 6] }), b"\x27\x02\x05\x06");
 }
 
 #[test]
@@ -443,7 +495,7 @@ fn false_counts_reserve_no_memory() {
 fn relays() {
     use quartet_broker::{Partition, PublishedBy, Relay, RelaySink, RelaySource, RelayStep};
     let message = Message {
-        topic: "t".try_into().unwrap(),
+        topic: "t".try_into().expect("valid"),
         qos: QoS::AtLeastOnce,
         retain: false,
         message_expiry: None,

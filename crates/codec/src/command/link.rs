@@ -1,8 +1,8 @@
 //! Commands that link the cluster with other programs.
 //!
 //! ```text
-//!   ChangeLink      name read-at change(1: 1 define, 2 pause, 3 resume, 4 remove, 5 skip)
-//!                   [definition options(1) count filter* | position]
+//!   ChangeLink      name read-at change(1: 1 define, 2 pause, 3 resume, 4 remove, 5 skip, 6 collect)
+//!                   [definition options(1) count filter* | position | rules]
 //!   TakeLink        name node boot serial read-at window
 //!   PublishOnce     node boot serial key(16) content(8) valid-until message
 //!   ReportRefusal   client-id user address action reason
@@ -16,6 +16,7 @@ use quartet_broker::{
 use super::cluster::{origin, put_origin_fields};
 use super::{filter, kind, pack_options, text, unpack_options};
 use crate::message::{message, put_message};
+use crate::rows::collector::{put_rules, rules};
 use crate::{Malformed, Reader, Writer};
 
 const DEFINE: u8 = 1;
@@ -23,6 +24,7 @@ const PAUSE: u8 = 2;
 const RESUME: u8 = 3;
 const REMOVE: u8 = 4;
 const SKIP: u8 = 5;
+const COLLECT: u8 = 6;
 
 pub(super) fn put_change_link(out: &mut Writer<'_>, command: &ChangeLink) {
     let ChangeLink { name, read_at, change } = command;
@@ -36,6 +38,10 @@ pub(super) fn put_change_link(out: &mut Writer<'_>, command: &ChangeLink) {
             out.u8(pack_options(*options));
             out.length(filters.len());
             filters.iter().for_each(|filter| out.bytes(filter.as_bytes()));
+        }
+        LinkChange::Collect(rules) => {
+            out.u8(COLLECT);
+            put_rules(out, rules);
         }
         LinkChange::Pause => out.u8(PAUSE),
         LinkChange::Resume => out.u8(RESUME),
@@ -56,6 +62,7 @@ pub(super) fn change_link(reader: &mut Reader) -> Result<ChangeLink, Malformed> 
                 .ok_or_else(|| reader.malformed("unknown subscription options"))?,
             filters: reader.list(2, filter)?,
         },
+        COLLECT => LinkChange::Collect(rules(reader)?),
         PAUSE => LinkChange::Pause,
         RESUME => LinkChange::Resume,
         REMOVE => LinkChange::Remove,

@@ -7,13 +7,14 @@ use core::num::NonZeroU32;
 use bytes::{Bytes, BytesMut};
 use quartet_broker::{
     Boot, ConnectionId, Delivery, GroupId, GroupSource, Inflight, InflightMessage, KnownMessage, Link,
-    LogIndex, Login, MessageHandle, NodeId, PacketIdRun, Principal, QueueItem, RememberedMessage,
+    LogIndex, Login, Mark, MessageHandle, NodeId, PacketIdRun, Principal, QueueItem, RememberedMessage,
     Repetitions, Replay, SessionPart, SessionSlot, SessionWill, StoredMessage, Subscription, Timestamp,
 };
 use quartet_packet::{PacketId, QoS, Version};
 
 use super::session_additions::{additions, put_additions};
 use crate::command::{filter, pack_options, text, unpack_options};
+use crate::mark::{mark, put_mark};
 use crate::{Malformed, Reader, Writer};
 
 /// Steps of a message in flight, as stored.
@@ -27,6 +28,8 @@ const LINK_TIME: u8 = 0x80;
 const PASSED_ON: u8 = 0x40;
 /// Set there if a limit of age has set its expiry.
 const OUTLIVES: u8 = 0x20;
+/// Set there if a mark ends it.
+const MARKED: u8 = 0x10;
 
 pub(crate) fn put_session(session: &SessionPart, out: &mut BytesMut) {
     let SessionPart {
@@ -91,7 +94,7 @@ pub(crate) fn put_session(session: &SessionPart, out: &mut BytesMut) {
     }
     out.u64(*passed);
     out.length(replays.len());
-    for (filter, Replay { place, below, from }) in replays {
+    for (filter, Replay { place, below, from, reading: _ }) in replays {
         out.bytes(filter.as_bytes());
         out.u64(*place);
         out.u64(*below);
@@ -155,7 +158,7 @@ pub(crate) fn session(bytes: Bytes) -> Result<SessionPart, Malformed> {
         replays: reader.list(4, |reader| {
             let filter = filter(reader)?.detach();
             let (place, below) = (reader.u64()?, reader.u64()?);
-            Ok((filter, Replay { place, below, from: reader.bytes()?.to_vec() }))
+            Ok((filter, Replay { place, below, from: reader.bytes()?.to_vec(), reading: None }))
         })?,
         replay_writing: reader.bool()?,
         subscriptions: reader.list(3, |reader| {
@@ -343,13 +346,15 @@ pub(super) fn put_delivery(out: &mut Writer<'_>, delivery: &Delivery) {
         link_time,
         passed_on,
         outlives,
+        mark,
     } = delivery;
     let has_time = *link_time != Timestamp(0);
     out.u64(handle.0);
     out.u8(qos.value()
         | if has_time { LINK_TIME } else { 0 }
         | if *passed_on { PASSED_ON } else { 0 }
-        | if *outlives > 0 { OUTLIVES } else { 0 });
+        | if *outlives > 0 { OUTLIVES } else { 0 }
+        | if *mark == Mark::None { 0 } else { MARKED });
     out.bool(*retain);
     out.option(*expires_at, |out, at| out.u64(at.0));
     out.u32(*size);
@@ -363,13 +368,14 @@ pub(super) fn put_delivery(out: &mut Writer<'_>, delivery: &Delivery) {
     if *outlives > 0 {
         out.u32(*outlives);
     }
+    put_mark(out, *mark);
 }
 
 pub(super) fn delivery(reader: &mut Reader) -> Result<Delivery, Malformed> {
     let (handle, flags) = (MessageHandle(reader.u64()?), reader.u8()?);
     Ok(Delivery {
         handle,
-        qos: QoS::from_u8(flags & !(LINK_TIME | PASSED_ON | OUTLIVES))
+        qos: QoS::from_u8(flags & !(LINK_TIME | PASSED_ON | OUTLIVES | MARKED))
             .ok_or_else(|| reader.malformed("qos above 2"))?,
         retain: reader.bool()?,
         expires_at: reader.option(|reader| reader.u64().map(Timestamp))?,
@@ -378,10 +384,11 @@ pub(super) fn delivery(reader: &mut Reader) -> Result<Delivery, Malformed> {
         link_time: Timestamp(if flags & LINK_TIME == 0 { 0 } else { reader.u64()? }),
         passed_on: flags & PASSED_ON != 0,
         outlives: if flags & OUTLIVES == 0 { 0 } else { reader.u32()? },
+        mark: if flags & MARKED == 0 { Mark::None } else { mark(reader)? },
     })
 }
 
-fn qos(reader: &mut Reader) -> Result<QoS, Malformed> {
+pub(super) fn qos(reader: &mut Reader) -> Result<QoS, Malformed> {
     let qos = reader.u8()?;
     QoS::from_u8(qos).ok_or_else(|| reader.malformed("qos above 2"))
 }

@@ -9,6 +9,7 @@ use bytes::BytesMut;
 use quartet_broker::{DoubtTimes, Doubts, IdCount, KnownMessage, LinkMarks, Login, RecentIds, SessionPart};
 
 use super::backlog::{backlog, put_backlog};
+use super::collector::{put_reading, reading};
 use super::undelivered::{put_undelivered, undelivered};
 use crate::command::{partition, put_partition};
 use crate::registry::{login, put_login};
@@ -23,6 +24,8 @@ const BACKLOG: u8 = 5;
 const DEFERRED: u8 = 6;
 const LINK_MARKS: u8 = 7;
 const LOGIN: u8 = 8;
+/// For each replay, in their order: its way through a stream, if it has one.
+const READINGS: u8 = 9;
 
 pub(super) fn put_additions(session: &SessionPart) -> BytesMut {
     let mut bytes = BytesMut::new();
@@ -59,6 +62,10 @@ pub(super) fn put_additions(session: &SessionPart) -> BytesMut {
         out.u8(LOGIN);
         put_login(out, session.login);
     }
+    if session.replays.iter().any(|(_, replay)| replay.reading.is_some()) {
+        out.u8(READINGS);
+        session.replays.iter().for_each(|(_, replay)| out.option(replay.reading.as_deref(), put_reading));
+    }
     bytes
 }
 
@@ -77,6 +84,11 @@ pub(super) fn additions(reader: &mut Reader, session: &mut SessionPart) -> Resul
             BACKLOG => session.backlog = Some(backlog(reader)?),
             DEFERRED => session.deferred = Some(reader.packet_id()?),
             LOGIN => session.login = login(reader)?,
+            READINGS => {
+                for (_, replay) in &mut session.replays {
+                    replay.reading = reader.option(reading)?;
+                }
+            }
             LINK_MARKS if let Some(link) = &mut session.link => link.marks = Arc::new(marks(reader)?),
             _ => return Err(reader.malformed("unknown addition; run a newer release")),
         }

@@ -1,0 +1,75 @@
+//! Commands for streams, work queues and delayed messages.
+//!
+//! ```text
+//!   History         session backlog from to since last filter count until items
+//!   PublishDue      count (is-dead [queue key(8)] handle message)*
+//!   CancelDelayed   count number*
+//! ```
+
+use quartet_broker::{
+    BacklogId, CancelDelayed, Due, History, HistoryRequest, MessageHandle, PublishDue, SessionSlot, Timestamp,
+};
+
+use super::{filter, kind};
+use crate::backlog::{items, put_items};
+use crate::message::{message, put_message};
+use crate::{Malformed, Reader, Writer};
+
+pub(super) fn put_history(out: &mut Writer<'_>, History { request, until, items }: &History) {
+    let HistoryRequest { session, backlog, unread, since, last, filter, count } = request;
+    out.u8(kind::HISTORY);
+    out.u32(session.0);
+    [backlog.0, unread.start, unread.end, since.0].into_iter().for_each(|number| out.u64(number));
+    out.u32(*last);
+    out.bytes(filter.as_bytes());
+    out.u64(*count);
+    out.u64(*until);
+    put_items(out, items);
+}
+
+pub(super) fn history(reader: &mut Reader) -> Result<History, Malformed> {
+    let request = HistoryRequest {
+        session: SessionSlot(reader.u32()?),
+        backlog: BacklogId(reader.u64()?),
+        unread: reader.range()?,
+        since: Timestamp(reader.u64()?),
+        last: reader.u32()?,
+        filter: filter(reader)?,
+        count: reader.u64()?,
+    };
+    Ok(History { request, until: reader.u64()?, items: items(reader)? })
+}
+
+pub(super) fn put_publish_due(out: &mut Writer<'_>, PublishDue { messages }: &PublishDue) {
+    out.u8(kind::PUBLISH_DUE);
+    out.length(messages.len());
+    for (due, handle, message) in messages {
+        out.bool(*due != Due::Delayed);
+        if let Due::DeadLetter { queue, key } = due {
+            out.u32(queue.0);
+            out.raw(&key.to_be_bytes());
+        }
+        out.u64(handle.0);
+        put_message(out, message);
+    }
+}
+
+pub(super) fn publish_due(reader: &mut Reader) -> Result<PublishDue, Malformed> {
+    let dead = |reader: &mut Reader| {
+        Ok(Due::DeadLetter { queue: SessionSlot(reader.u32()?), key: reader.fixed_u64()? })
+    };
+    let one = |reader: &mut Reader| {
+        Ok((reader.option(dead)?.unwrap_or(Due::Delayed), MessageHandle(reader.u64()?), message(reader)?))
+    };
+    Ok(PublishDue { messages: reader.list(6, one)? })
+}
+
+pub(super) fn put_cancel_delayed(out: &mut Writer<'_>, CancelDelayed { numbers }: &CancelDelayed) {
+    out.u8(kind::CANCEL_DELAYED);
+    out.length(numbers.len());
+    numbers.iter().for_each(|number| out.u64(*number));
+}
+
+pub(super) fn cancel_delayed(reader: &mut Reader) -> Result<CancelDelayed, Malformed> {
+    Ok(CancelDelayed { numbers: reader.list(1, Reader::u64)? })
+}

@@ -1,0 +1,332 @@
+//! The rows of streams, work queues and delayed messages, and a reader's way through a stream.
+//!
+//! ```text
+//!   collector   name rules, then for a stream: backlog last-time given-way
+//!                           for a queue: done failed is-behind last-worker count line*
+//!   line        key(8) attempts stage count job* [backlog]
+//!   delayed     due size [key(16)]
+//! ```
+
+use alloc::boxed::Box;
+
+use bytes::{Bytes, BytesMut};
+use quartet_broker::{
+    BacklogId, Collector, CollectorRules, DelayedMessage, JobFailure, JobKey, Line, MessageStream, OpenJob,
+    Past, Reading, SessionSlot, Stage, StreamRules, Timestamp, WorkProgress, WorkQueue, WorkRules,
+};
+
+use super::backlog::{backlog, put_backlog};
+use super::session::{delivery, put_delivery, qos};
+use crate::command::{filter, text};
+use crate::{Malformed, Reader, Writer};
+
+const STREAM: u8 = 1;
+const QUEUE: u8 = 2;
+
+const READY: u8 = 1;
+const OPEN: u8 = 2;
+const PAUSED: u8 = 3;
+const DEAD: u8 = 4;
+
+const MESSAGE: u8 = 1;
+const MISSED: u8 = 2;
+const CAUGHT_UP: u8 = 3;
+
+pub(crate) fn put_rules(out: &mut Writer<'_>, rules: &CollectorRules) {
+    match rules {
+        CollectorRules::Stream(StreamRules { filters, keep, maximum }) => {
+            out.u8(STREAM);
+            out.length(filters.len());
+            filters.iter().for_each(|filter| out.bytes(filter.as_bytes()));
+            out.u32(*keep);
+            out.u64(*maximum);
+        }
+        CollectorRules::Queue(WorkRules { filter, key, window, attempts, pause, timeout, dead_letters }) => {
+            out.u8(QUEUE);
+            out.bytes(filter.as_bytes());
+            out.u16(key.number());
+            out.u16(*window);
+            [attempts, pause, timeout].into_iter().for_each(|number| out.u32(*number));
+            out.option(dead_letters.as_ref(), |out, topic| out.bytes(topic.as_bytes()));
+        }
+    }
+}
+
+pub(crate) fn rules(reader: &mut Reader) -> Result<CollectorRules, Malformed> {
+    Ok(match reader.u8()? {
+        STREAM => CollectorRules::Stream(StreamRules {
+            filters: reader.list(2, |reader| Ok(filter(reader)?.detach()))?,
+            keep: reader.u32()?,
+            maximum: reader.u64()?,
+        }),
+        QUEUE => CollectorRules::Queue(WorkRules {
+            filter: filter(reader)?.detach(),
+            key: JobKey::of_number(reader.u16()?).ok_or_else(|| reader.malformed("no such key of jobs"))?,
+            window: reader.u16()?,
+            attempts: reader.u32()?,
+            pause: reader.u32()?,
+            timeout: reader.u32()?,
+            dead_letters: reader.option(|reader| Ok(reader.topic()?.detach()))?,
+        }),
+        _ => return Err(reader.malformed("neither a stream nor a work queue; run a newer release")),
+    })
+}
+
+pub(super) fn put_collector(collector: &Collector, out: &mut BytesMut) {
+    let out = &mut Writer::new(out);
+    out.bytes(collector.name().as_bytes());
+    put_rules(out, &collector.rules());
+    match collector {
+        Collector::Stream(MessageStream { name: _, rules: _, items, last_time, given_way }) => {
+            put_backlog(out, items);
+            out.u64(last_time.0);
+            out.u64(*given_way);
+        }
+        Collector::Queue(queue) => {
+            let WorkProgress { done, failed, is_behind, last_worker } = queue.progress;
+            out.u64(done);
+            out.u64(failed);
+            out.bool(is_behind);
+            out.u32(last_worker);
+            out.length(queue.lines().len());
+            queue.lines().for_each(|(key, line)| put_line(out, key, line));
+        }
+    }
+}
+
+pub(super) fn collector(bytes: Bytes) -> Result<Collector, Malformed> {
+    let reader = &mut Reader::new("row of a stream or a work queue", bytes);
+    let name = Box::from(&*text(reader)?);
+    let collector = match rules(reader)? {
+        CollectorRules::Stream(rules) => {
+            let (items, last_time, given_way) = (*backlog(reader)?, Timestamp(reader.u64()?), reader.u64()?);
+            Collector::Stream(MessageStream { name, rules, items, last_time, given_way })
+        }
+        CollectorRules::Queue(rules) => {
+            let progress = WorkProgress {
+                done: reader.u64()?,
+                failed: reader.u64()?,
+                is_behind: reader.bool()?,
+                last_worker: reader.u32()?,
+            };
+            Collector::Queue(WorkQueue::restored(name, rules, progress, reader.list(12, line)?))
+        }
+    };
+    reader.end().map(|()| collector)
+}
+
+fn put_line(out: &mut Writer<'_>, key: u64, Line { jobs, backlog, stage, attempts }: &Line) {
+    out.raw(&key.to_be_bytes());
+    out.u32(*attempts);
+    match *stage {
+        Stage::Ready => out.u8(READY),
+        Stage::Open(OpenJob { worker, packet_id, qos, is_shared, deadline }) => {
+            out.u8(OPEN);
+            out.u32(worker.0);
+            out.packet_id(packet_id);
+            out.u8(qos.value());
+            out.bool(is_shared);
+            out.option(deadline, |out, at| out.u64(at.0));
+        }
+        Stage::Paused(until) => {
+            out.u8(PAUSED);
+            out.u64(until.0);
+        }
+        Stage::Dead(failure) => {
+            out.u8(DEAD);
+            out.length(JobFailure::ALL.iter().take_while(|other| **other != failure).count());
+        }
+    }
+    out.length(jobs.len());
+    jobs.iter().for_each(|job| put_delivery(out, job));
+    out.option(backlog.as_deref(), put_backlog);
+}
+
+fn line(reader: &mut Reader) -> Result<(u64, Line), Malformed> {
+    let (key, attempts) = (reader.fixed_u64()?, reader.u32()?);
+    let stage = match reader.u8()? {
+        READY => Stage::Ready,
+        OPEN => Stage::Open(OpenJob {
+            worker: SessionSlot(reader.u32()?),
+            packet_id: reader.packet_id()?,
+            qos: qos(reader)?,
+            is_shared: reader.bool()?,
+            deadline: reader.option(Reader::u64)?.map(Timestamp),
+        }),
+        PAUSED => Stage::Paused(Timestamp(reader.u64()?)),
+        DEAD if let Some(failure) = JobFailure::ALL.get(usize::from(reader.u8()?)) => Stage::Dead(*failure),
+        _ => return Err(reader.malformed("no such stage of a job")),
+    };
+    Ok((
+        key,
+        Line { stage, attempts, jobs: reader.list(6, delivery)?.into(), backlog: reader.option(backlog)? },
+    ))
+}
+
+pub(super) fn put_reading(out: &mut Writer<'_>, reading: &Reading) {
+    let Reading { backlog, unread, since, last, takes_oldest, notifies, ahead } = reading;
+    [backlog.0, unread.start, unread.end, since.0].into_iter().for_each(|number| out.u64(number));
+    out.u32(*last);
+    out.bool(*takes_oldest);
+    out.bool(*notifies);
+    out.length(ahead.len());
+    for past in ahead {
+        match past {
+            Past::Message(delivery) => {
+                out.u8(MESSAGE);
+                put_delivery(out, delivery);
+            }
+            Past::Missed(next) | Past::CaughtUp(next) => {
+                out.u8(if matches!(past, Past::Missed(_)) { MISSED } else { CAUGHT_UP });
+                out.u64(*next);
+            }
+        }
+    }
+}
+
+pub(super) fn reading(reader: &mut Reader) -> Result<Box<Reading>, Malformed> {
+    let past = |reader: &mut Reader| match reader.u8()? {
+        MESSAGE => delivery(reader).map(Past::Message),
+        MISSED => reader.u64().map(Past::Missed),
+        CAUGHT_UP => reader.u64().map(Past::CaughtUp),
+        _ => Err(reader.malformed("no such item of a reading")),
+    };
+    Ok(Box::new(Reading {
+        backlog: BacklogId(reader.u64()?),
+        unread: reader.range()?,
+        since: Timestamp(reader.u64()?),
+        last: reader.u32()?,
+        takes_oldest: reader.bool()?,
+        notifies: reader.bool()?,
+        ahead: reader.list(2, past)?.into(),
+    }))
+}
+
+pub(super) fn put_delayed(DelayedMessage { number: _, due, size, key }: DelayedMessage, out: &mut BytesMut) {
+    let out = &mut Writer::new(out);
+    out.u64(due.0);
+    out.u32(size);
+    out.option(key, |out, key| key.iter().for_each(|half| out.raw(&half.to_be_bytes())));
+}
+
+pub(super) fn delayed(number: u64, bytes: Bytes) -> Result<DelayedMessage, Malformed> {
+    let mut reader = Reader::new("row of a delayed message", bytes);
+    let (due, size) = (Timestamp(reader.u64()?), reader.u32()?);
+    let key = reader.option(|reader| Ok([reader.fixed_u64()?, reader.fixed_u64()?]))?;
+    reader.end().map(|()| DelayedMessage { number, due, size, key })
+}
+
+#[cfg(test)]
+mod tests {
+    use quartet_broker::{Backlog, Delivery, Mark, MessageHandle, Row};
+    use quartet_packet::{PacketId, QoS};
+
+    use super::*;
+    use crate::rows::{decode_row, put_key, put_row};
+
+    fn job() -> Delivery {
+        Delivery { mark: Mark::Attempt(2), ..Delivery::new(MessageHandle(1), QoS::AtLeastOnce, 3) }
+    }
+
+    const JOB: &[u8] = b"\x01\x11\0\0\x03\0\x04\x02";
+
+    #[test]
+    fn every_row_has_its_bytes() {
+        let rules = StreamRules { filters: vec!["#".try_into().expect("valid")], keep: 7, maximum: 8 };
+        let stream = MessageStream {
+            name: "s".into(),
+            rules,
+            items: Backlog::of_runs(BacklogId(9), vec![]),
+            last_time: Timestamp(5),
+            given_way: 6,
+        };
+        let (filter, dead_letters) = ("j".try_into().expect("valid"), "d".try_into().ok());
+        let rules = WorkRules {
+            filter,
+            key: JobKey::Level(2),
+            window: 9,
+            attempts: 3,
+            pause: 4,
+            timeout: 5,
+            dead_letters,
+        };
+        let open = OpenJob {
+            worker: SessionSlot(1),
+            packet_id: PacketId::MIN,
+            qos: QoS::ExactlyOnce,
+            is_shared: true,
+            deadline: Some(Timestamp(2)),
+        };
+        let stages = [
+            Stage::Ready,
+            Stage::Open(open),
+            Stage::Paused(Timestamp(7)),
+            Stage::Dead(JobFailure::WorkerLost),
+        ];
+        let lines =
+            (0..).zip(stages.map(|stage| Line { jobs: [job()].into(), backlog: None, stage, attempts: 1 }));
+        let queue = WorkQueue::restored(
+            "q".into(),
+            rules,
+            WorkProgress { done: 6, failed: 7, is_behind: true, last_worker: 8 },
+            lines,
+        );
+        let stages: [&[u8]; 4] = [b"\x01", b"\x02\x01\0\x01\x02\x01\x01\x02", b"\x03\x07", b"\x04\x02"];
+        let lines = (0_u64..)
+            .zip(stages)
+            .flat_map(|(key, stage)| [&key.to_be_bytes()[..], b"\x01", stage, b"\x01", JOB, b"\0"].concat());
+        let rows = [
+            (
+                Row::Collector(SessionSlot(1), Collector::Stream(stream).into()),
+                &b"\x58\0\0\0\x01"[..],
+                [&b"\x01s\x01\x01\x01#\x07\x08\x09"[..], &[0; 12], b"\x05\x06"].concat(),
+            ),
+            (
+                Row::Collector(SessionSlot(2), Collector::Queue(queue).into()),
+                b"\x58\0\0\0\x02",
+                b"\x01q\x02\x01j\x82\x02\x09\x03\x04\x05\x01\x01d\x06\x07\x01\x08\x04"
+                    .iter()
+                    .copied()
+                    .chain(lines)
+                    .collect(),
+            ),
+            (
+                Row::Delayed(DelayedMessage {
+                    number: 1,
+                    due: Timestamp(2),
+                    size: 3,
+                    key: Some([0, u64::MAX]),
+                }),
+                b"\x59\0\0\0\0\0\0\0\x01",
+                [&b"\x02\x03\x01"[..], &[0; 8], &[255; 8]].concat(),
+            ),
+        ];
+        for (row, expected_key, expected) in rows {
+            let (mut key, mut value) = (Vec::new(), BytesMut::new());
+            put_key(&row.key(), &mut key);
+            put_row(&row, &mut value);
+            assert_eq!((&key[..], &value[..]), (expected_key, &expected[..]), "{row:?}");
+            let value = value.freeze();
+            assert!((0..value.len()).all(|cut| decode_row(&key, value.slice(..cut)).is_err()));
+            assert_eq!(decode_row(&key, value), Ok(row));
+        }
+    }
+
+    #[test]
+    fn a_reading_has_its_bytes() {
+        let ahead = [Past::Missed(6), Past::Message(job()), Past::CaughtUp(7)].into();
+        let expected = Reading {
+            backlog: BacklogId(1),
+            unread: 2..3,
+            since: Timestamp(4),
+            last: 5,
+            takes_oldest: true,
+            notifies: false,
+            ahead,
+        };
+        let mut bytes = BytesMut::new();
+        put_reading(&mut Writer::new(&mut bytes), &expected);
+        assert_eq!(bytes, [b"\x01\x02\x03\x04\x05\x01\0\x03\x02\x06\x01", JOB, b"\x03\x07"].concat());
+        assert_eq!(reading(&mut Reader::new("reading", bytes.freeze())), Ok(Box::new(expected)));
+    }
+}
