@@ -12,7 +12,7 @@ use alloc::collections::VecDeque;
 
 use bytes::{Bytes, BytesMut};
 use quartet_broker::{ClusterCommand, NodeId, Origin};
-use quartet_codec::command::{decode_cluster_command, encode_cluster_command, is_refill, is_registry_change};
+use quartet_codec::command::{decode_cluster_command, encode_cluster_command, is_bulky};
 
 /// Maximum number of waiting commands.
 pub const CLUSTER_COMMANDS: usize = 1024;
@@ -49,7 +49,7 @@ impl QueuedCommand {
 
     /// Reads the subject of an encoded command. A command that this release does not know is passed on unchanged.
     pub(crate) fn new(command: Bytes) -> Self {
-        if is_refill(&command) || is_registry_change(&command) {
+        if is_bulky(&command) {
             return Self { subject: Subject::Other, command };
         }
         let subject = match decode_cluster_command(command.clone()) {
@@ -72,6 +72,9 @@ impl QueuedCommand {
                 | ClusterCommand::PublishOnce(_)
                 | ClusterCommand::ReportRefusal(_)
                 | ClusterCommand::Refill(_)
+                | ClusterCommand::History(_)
+                | ClusterCommand::PublishDue(_)
+                | ClusterCommand::CancelDelayed(_)
                 | ClusterCommand::SetQueueRule(_)
                 | ClusterCommand::ChangeRegistry(_),
             )

@@ -3,9 +3,10 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use quartet_broker::{Boot, Broker, ClusterCommand, ConnectionId, LogIndex, NodeId, Refill, Timestamp};
+use quartet_broker::{Boot, Broker, ClusterCommand, ConnectionId, LogIndex, NodeId, Timestamp};
 
 use crate::apply::EntryTimes;
+use crate::backlog::BacklogFind;
 use crate::{Moment, Parcel, PeerAnswer, Proposals, Serving, StreamId, Ticket, Waiting};
 
 /// An event for [`Member::handle`](crate::Member::handle).
@@ -47,8 +48,8 @@ pub enum Input<'a> {
     Applied(AppliedEntry<'a>),
     /// A snapshot has replaced the state.
     Installed(&'a Broker),
-    /// The items of [`ReadBacklog`](crate::Output::ReadBacklog).
-    BacklogRead(Refill),
+    /// The result of [`ReadBacklog`](crate::Output::ReadBacklog).
+    BacklogRead(BacklogFind),
     /// A checkpoint begins.
     CheckpointBegun,
     /// The boot of [`NextBoot`](crate::Output::NextBoot) is on disk.

@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use quartet_broker::{Boot, Broker, ClusterCommand, CommandNumber, NodeId, Origin, Timestamp, Weakness};
 
-use crate::backlog::refills::Refills;
+use crate::backlog::BacklogReads;
 use crate::boot::OwnBoot;
 use crate::checkpoints::CheckpointRule;
 use crate::cluster_queue::{ClusterQueue, QueuedCommand};
@@ -43,7 +43,7 @@ pub struct Member {
     digests: DigestVotes,
     checkpoints: CheckpointRule,
     last_words: LastWords,
-    refills: Refills,
+    reads: BacklogReads,
     /// An input has left something to send or to append.
     has_news: bool,
     check_due: Moment,
@@ -68,7 +68,7 @@ impl Member {
             digests: DigestVotes::new(config.log_at_start),
             checkpoints: CheckpointRule::default(),
             last_words: LastWords::default(),
-            refills: Refills::default(),
+            reads: BacklogReads::default(),
             has_news: false,
             check_due: Moment::START,
             config,
@@ -94,7 +94,10 @@ impl Member {
             Input::EntryDone { term, is_refused } => self.entry_done(now, term, is_refused, outputs),
             Input::Applied(entry) => self.applied(now, &entry, outputs),
             Input::Installed(broker) => self.installed(now, broker, outputs),
-            Input::BacklogRead(refill) => self.propose(&ClusterCommand::Refill(refill)),
+            Input::BacklogRead(find) => {
+                let command = self.reads.found(now, find);
+                self.propose(&command);
+            }
             Input::CheckpointBegun => self.checkpoints.begun(),
             Input::BootStored(boot) => self.boot.stored(boot),
             Input::UpgradeTried { is_done } => {
@@ -269,7 +272,7 @@ impl Member {
         if leads && self.leader.is_none() {
             let (clock, cut) = ReplicatedClock::begin(self.facts.time, self.heard, now, wall);
             outputs.extend(cut.map(|cut| Output::Notice(Notice::ClockJumped(cut))));
-            (self.leader, self.refills) = (Some(Leader::new(now, term, clock)), Refills::default());
+            (self.leader, self.reads) = (Some(Leader::new(now, term, clock)), BacklogReads::default());
         }
     }
 
@@ -300,8 +303,9 @@ impl Member {
         self.pace.set_subscriptions(broker.subscription_count());
         self.checkpoints.applied(broker.index(), entry.bytes, broker.changed() + entry.released_messages);
         self.checkpoints.backlog_bytes = entry.backlog_bytes;
-        let requests = self.leader.is_some().then(|| self.refills.follow(now, broker));
-        outputs.extend(requests.filter(|requests| !requests.is_empty()).map(Output::ReadBacklog));
+        if self.leader.is_some() {
+            outputs.extend(self.reads.follow(now, broker).map(Output::ReadBacklog));
+        }
         if let Some(vote) = self.digests.vote(self.config.node, broker) {
             self.propose(&ClusterCommand::VoteDigest(vote));
         }

@@ -1,11 +1,11 @@
 //! The actions that a member asks of its driver.
 
-use alloc::vec::Vec;
 use core::time::Duration;
 
 use bytes::Bytes;
-use quartet_broker::{Boot, ConnectionId, DigestVerdict, LogIndex, NodeId, Origin, RefillRequest};
+use quartet_broker::{Boot, ConnectionId, DigestVerdict, LogIndex, NodeId, Origin};
 
+use crate::backlog::BacklogRead;
 use crate::{Proposals, Serving, StreamEnd, Ticket, WindowCost};
 
 /// An action, to be carried out in order.
@@ -40,8 +40,8 @@ pub enum Output {
     CloseAll(CloseAllReason),
     /// Begin a checkpoint, unless one is being written.
     Checkpoint,
-    /// Read these items with [`read_part`](crate::backlog::read_part), and answer with [`BacklogRead`](crate::Input::BacklogRead).
-    ReadBacklog(Vec<RefillRequest>),
+    /// [`Run`](BacklogRead::run) this, and answer with [`BacklogRead`](crate::Input::BacklogRead).
+    ReadBacklog(BacklogRead),
     /// Purge the log up to this entry.
     Purge(LogIndex),
     /// Ask all members once more, put the next behaviour in force, and answer with [`UpgradeTried`](crate::Input::UpgradeTried).

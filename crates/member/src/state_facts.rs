@@ -21,8 +21,8 @@ impl StateFacts {
     pub(crate) fn follow(&mut self, broker: &Broker) {
         (self.applied, self.time, self.behaviour) = (broker.index(), broker.time(), broker.behaviour());
         (self.has_work, self.has_system) = (broker.has_work(), broker.has_system());
-        // A lost refill is noticed after an entry.
-        self.has_deadline = broker.next_deadline().is_some() || broker.refill_requests(None).next().is_some();
+        // A lost read is noticed after an entry.
+        self.has_deadline = broker.next_deadline().is_some() || crate::backlog::is_awaited(broker);
         self.boots.clear();
         self.boots.extend(broker.boots());
     }

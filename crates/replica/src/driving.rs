@@ -1,7 +1,7 @@
 //! The loop that drives the member: it gives it time, commands and Raft's news, and does the I/O that it asks for.
 
+pub(crate) mod backlog;
 mod calls;
-pub(crate) mod refill;
 mod report;
 
 use std::pin::pin;
@@ -150,9 +150,9 @@ impl Driver {
             Output::NextBoot => work.answers.push(self.next_boot().boxed()),
             Output::Checkpoint => formed.raft.trigger().snapshot().await.map_err(stopped)?,
             Output::Purge(index) => formed.raft.trigger().purge_log(index.0).await.map_err(stopped)?,
-            Output::ReadBacklog(requests) => {
+            Output::ReadBacklog(read) => {
                 work.answers
-                    .push(refill::read(formed, requests).map(|read| read.map(Input::BacklogRead)).boxed());
+                    .push(backlog::read(formed, read).map(|read| read.map(Input::BacklogRead)).boxed());
             }
             Output::Upgrade => {
                 work.answers.push(

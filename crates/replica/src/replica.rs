@@ -19,6 +19,7 @@ use quartet_broker::{
     NodeId, Origin, Routes,
 };
 use quartet_member::apply::MessageLocation;
+use quartet_member::backlog::{BacklogFind, BacklogRead};
 use quartet_member::{Input, Serving};
 use quartet_packet::Utf8String;
 use tokio::sync::watch;
@@ -270,12 +271,10 @@ impl Replica {
         request: quartet_broker::RefillRequest,
     ) -> Result<Vec<quartet_broker::Delivery>, Error> {
         let Some(formed) = self.formation.formed() else { return Ok(Vec::new()) };
-        Ok(crate::driving::refill::read(&formed, vec![request])
-            .await?
-            .parts
-            .into_iter()
-            .flat_map(|part| part.items)
-            .collect())
+        Ok(match crate::driving::backlog::read(&formed, BacklogRead::Items(vec![request])).await? {
+            BacklogFind::Items(refill) => refill.parts.into_iter().flat_map(|part| part.items).collect(),
+            BacklogFind::History(..) | BacklogFind::Due(_) => Vec::new(),
+        })
     }
 
     /// This node's files of backlogs.

@@ -16,6 +16,8 @@ mod sweep;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
+use quartet_broker::Statistics;
+
 use crate::Error;
 use crate::disk::blocking;
 use crate::disk::checkpoint::Database;
@@ -46,8 +48,8 @@ struct Upkeep {
     last: (Instant, Duration),
     /// Whether it has left work undone.
     is_unfinished: bool,
-    /// The most messages and bytes that have waited since then.
-    highest: (u64, u64),
+    /// The most messages and bytes that have waited since then, and the most bytes of streams.
+    highest: (u64, u64, u64),
     swept: Option<Swept>,
     scrub: Scrub,
 }
@@ -88,6 +90,11 @@ pub(crate) async fn run(formed: Arc<Formed>) {
     }
 }
 
+fn sizes(formed: &Formed) -> (Statistics, u64) {
+    let broker = &formed.applier.lock().broker;
+    (broker.statistics(), broker.collected_bytes())
+}
+
 impl Upkeep {
     fn of(database: Weak<Database>) -> Self {
         let last = (Instant::now(), Duration::ZERO);
@@ -96,7 +103,7 @@ impl Upkeep {
             seen: None,
             last,
             is_unfinished: false,
-            highest: (0, 0),
+            highest: (0, 0, 0),
             swept: None,
             scrub: Scrub::new(),
         }
@@ -111,10 +118,15 @@ impl Upkeep {
         if self.seen == Self::news(formed, database) && !self.is_unfinished {
             return false;
         }
-        let now = formed.applier.lock().broker.statistics();
+        let (now, collected) = sizes(formed);
         let (messages, bytes) = (now.waiting, now.queued_bytes + now.retained_bytes);
-        let has_shrunk = messages < self.highest.0 || bytes < self.highest.1 || messages == 0;
-        self.highest = (messages.max(self.highest.0), bytes.max(self.highest.1));
+        // A full stream shrinks a little all the time, and each sweep reads all of its items.
+        let has_shrunk = messages < self.highest.0
+            || bytes < self.highest.1
+            || messages + collected == 0
+            || collected < self.highest.2 / 8 * 7;
+        self.highest =
+            (messages.max(self.highest.0), bytes.max(self.highest.1), collected.max(self.highest.2));
         let (ended, took) = self.last;
         let rest =
             if has_shrunk || self.is_unfinished { LONGEST_REST.min(took * REST) } else { took * LONG_REST };
@@ -137,8 +149,8 @@ impl Upkeep {
 
     /// Sweeps and compacts. Returns whether nothing is left to do. Blocks.
     fn round(&mut self, formed: &Formed, database: &Database) -> Result<bool, Error> {
-        let (news, live) = (Self::news(formed, database), formed.applier.lock().broker.statistics());
-        self.highest = (live.waiting, live.queued_bytes + live.retained_bytes);
+        let (news, (live, collected)) = (Self::news(formed, database), sizes(formed));
+        self.highest = (live.waiting, live.queued_bytes + live.retained_bytes, collected);
         let is_new = self.seen != news || self.swept.as_ref().is_some_and(|swept| !swept.is_complete);
         if is_new {
             self.swept = None;

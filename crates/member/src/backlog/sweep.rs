@@ -9,7 +9,7 @@ use core::ops::Range;
 
 use bytes::Bytes;
 use quartet_broker::{
-    Backlog, BacklogId, BacklogMeasure, Delivery, ITEM_BYTES, QueueItem, Row, Weakness, Weaknesses,
+    Backlog, BacklogId, BacklogMeasure, Delivery, ITEM_BYTES, QueueItem, Reading, Row, Weakness, Weaknesses,
 };
 use quartet_codec::Malformed;
 use quartet_codec::backlog::decode_piece;
@@ -61,7 +61,20 @@ impl Sweep {
             Row::Session(session) => {
                 self.backlog(session.backlog.as_deref());
                 let sent = session.inflight.iter().filter_map(|(_, message)| message.step.delivery());
-                sent.for_each(|delivery| self.in_memory(delivery));
+                let found = session
+                    .replays
+                    .iter()
+                    .filter_map(|(_, replay)| replay.reading.as_deref())
+                    .flat_map(Reading::found);
+                sent.chain(found).for_each(|delivery| self.in_memory(delivery));
+            }
+            Row::Collector(_, collector) => {
+                collector.backlogs().for_each(|backlog| self.backlog(Some(backlog)));
+                collector.jobs().for_each(|job| self.in_memory(job));
+            }
+            Row::Delayed(message) => {
+                self.measure.live += ITEM_BYTES;
+                self.mark(message.number, message.size);
             }
             Row::Group(group) => {
                 self.backlog(group.backlog.as_deref());
@@ -101,7 +114,7 @@ impl Sweep {
             }
             let live = &items
                 [(places.start.max(first) - first) as usize..(places.end.min(last + 1) - first) as usize];
-            live.iter().for_each(|item| self.mark(item));
+            live.iter().for_each(|item| self.mark(item.handle.number(), item.size));
             self.measure.live += live.len() as u64 * ITEM_BYTES;
             self.missing_items = self.missing_items.saturating_sub(live.len() as u64);
             is_needed |= places.start <= first || !self.weaknesses.has(Weakness::SweepTakesBegunPieces);
@@ -156,21 +169,18 @@ impl Sweep {
 
     fn in_memory(&mut self, delivery: &Delivery) {
         if delivery.handle.is_in_backlog() && !self.weaknesses.has(Weakness::SweepIgnoresMemory) {
-            self.mark(delivery);
+            self.mark(delivery.handle.number(), delivery.size);
         }
     }
 
-    fn mark(&mut self, item: &Delivery) {
-        let number = item.handle.number();
+    fn mark(&mut self, number: u64, size: u32) {
         if !self.numbers.insert(number) {
             return;
         }
-        self.measure.live += u64::from(item.size);
+        self.measure.live += u64::from(size);
         let at = self.files.partition_point(|file| file.end <= number);
         match self.files.get(at).filter(|file| file.contains(&number)).and(self.live.get_mut(at)) {
-            Some(live) => {
-                *live = LiveMessages { count: live.count + 1, bytes: live.bytes + u64::from(item.size) }
-            }
+            Some(live) => *live = LiveMessages { count: live.count + 1, bytes: live.bytes + u64::from(size) },
             None => _ = self.homeless.insert(number),
         }
     }

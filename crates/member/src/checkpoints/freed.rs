@@ -17,7 +17,7 @@ const LATER: Duration = Duration::from_secs(20);
 pub struct Waiting {
     /// Copies that are queued or in flight.
     pub messages: u64,
-    /// Bytes that are queued or retained.
+    /// Bytes that are queued, retained, delayed or in streams.
     pub bytes: u64,
 }
 
@@ -26,7 +26,10 @@ impl Waiting {
     #[must_use]
     pub fn in_state(broker: &Broker) -> Self {
         let statistics = broker.statistics();
-        Self { messages: statistics.waiting, bytes: statistics.queued_bytes + statistics.retained_bytes }
+        Self {
+            messages: statistics.waiting,
+            bytes: statistics.queued_bytes + statistics.retained_bytes + broker.collected_bytes(),
+        }
     }
 
     fn or_more(self, other: Self) -> Self {

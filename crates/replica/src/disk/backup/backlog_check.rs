@@ -29,18 +29,19 @@ impl Default for BacklogCheck {
 }
 
 impl BacklogCheck {
-    /// Returns the number of messages in the row's backlog.
+    /// Returns the number of messages in the row's backlogs.
     pub(super) fn row(&mut self, row: &Row) -> Result<u64, String> {
         if self.last_piece.is_some() || self.below > 0 {
             return Err("a row of the state comes after the backlogs".to_owned());
         }
-        let backlog = match row {
-            Row::Session(session) => session.backlog.as_deref(),
-            Row::Group(group) => group.backlog.as_deref(),
-            _ => None,
+        let backlogs = match row {
+            Row::Session(session) => Vec::from_iter(session.backlog.as_deref()),
+            Row::Group(group) => Vec::from_iter(group.backlog.as_deref()),
+            Row::Collector(_, collector) => collector.backlogs().collect(),
+            _ => Vec::new(),
         };
         let before = self.items;
-        for run in backlog.iter().flat_map(|backlog| backlog.runs()) {
+        for run in backlogs.iter().flat_map(|backlog| backlog.runs()) {
             self.items = self.items.saturating_add(run.count);
             countable([run.first, self.items])?;
         }

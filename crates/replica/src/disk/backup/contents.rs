@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use quartet_broker::{LogIndex, NEWEST_BEHAVIOUR, NodeId, RegistryRow, Row};
+use quartet_broker::{Collector, LogIndex, NEWEST_BEHAVIOUR, NodeId, RegistryRow, Row};
 use quartet_codec::backlog::PIECE;
 use quartet_codec::message::decode_message;
 use quartet_codec::rows::{HEAD_KEY, behaviour, decode_row};
@@ -55,6 +55,10 @@ pub struct BackupContents {
     pub users: u64,
     /// The tokens of the API.
     pub tokens: u64,
+    /// Messages in streams.
+    pub stream_messages: u64,
+    /// Delayed messages.
+    pub delayed_messages: u64,
     /// Rules of the access list; `None` if there is no list.
     pub access_rules: Option<u64>,
 }
@@ -201,6 +205,18 @@ impl BackupExaminer {
                 contents.retained_messages += u64::from(shown);
             }
             Row::Group(_) => contents.queued_messages = contents.queued_messages.saturating_add(on_disk),
+            Row::Collector(_, collector) => match &*collector {
+                Collector::Stream(_) => {
+                    contents.stream_messages = contents.stream_messages.saturating_add(on_disk)
+                }
+                Collector::Queue(queue) => {
+                    contents.queued_messages = contents.queued_messages.saturating_add(queue.jobs())
+                }
+            },
+            Row::Delayed(message) => {
+                countable([message.number])?;
+                contents.delayed_messages += 1;
+            }
             Row::QueueRules(_) | Row::Ended { .. } | Row::UsedKey(..) => {}
         }
         Ok(())

@@ -1,0 +1,137 @@
+use std::sync::Arc;
+
+use proptest::prelude::*;
+use quartet_broker::{BacklogId, Message, MessageHandle, Timestamp};
+use quartet_codec::Malformed;
+use quartet_codec::backlog::PieceWriter;
+use quartet_packet::{QoS, Topic, matches};
+
+use super::*;
+use crate::backlog::Piece;
+
+/// A stream whose message `n` has the position `n + 1` and the time `n / 2 + 1`.
+struct Stream {
+    topics: Vec<Topic>,
+    piece: usize,
+    pieces_read: usize,
+    messages_read: usize,
+}
+
+impl BacklogSource for Stream {
+    type Error = Malformed;
+
+    fn piece_in_memory(&mut self, _: BacklogId, _: u64) -> Option<Piece> {
+        None
+    }
+
+    fn piece_on_disk(&mut self, _: BacklogId, place: u64) -> Result<Option<Piece>, Malformed> {
+        let (first, mut writer) = ((place as usize - 1) / self.piece * self.piece, PieceWriter::default());
+        for (number, topic) in (0..).zip(&self.topics).skip(first).take(self.piece) {
+            let item = Delivery::new(MessageHandle(number), QoS::AtLeastOnce, 1);
+            writer.push(&Delivery {
+                link_time: Timestamp(number / 2 + 1),
+                mark: Mark::Topic(TopicSignature::of(1, topic)),
+                ..item
+            });
+        }
+        self.pieces_read += 1;
+        Ok(Some(Piece { last: (first + writer.count() as usize) as u64, value: writer.value() }))
+    }
+
+    fn message(&mut self, handle: MessageHandle) -> Result<Option<Arc<Message>>, Malformed> {
+        self.messages_read += 1;
+        let (topic, (retain, message_expiry, properties, payload, published_by)) =
+            (self.topics[handle.number() as usize].clone(), Default::default());
+        Ok(Some(Arc::new(Message {
+            topic,
+            qos: QoS::AtLeastOnce,
+            retain,
+            message_expiry,
+            properties,
+            payload,
+            published_by,
+        })))
+    }
+}
+
+impl Stream {
+    fn new(topics: impl IntoIterator<Item = String>, piece: usize) -> Self {
+        Self {
+            topics: topics.into_iter().map(|text| text.as_str().try_into().expect("valid")).collect(),
+            piece,
+            pieces_read: 0,
+            messages_read: 0,
+        }
+    }
+
+    /// The positions of a whole reading. A new leader takes over after the step `failover`.
+    fn read(
+        &mut self,
+        filter: &str,
+        (since, last): (u64, u32),
+        (count, work): (u64, u64),
+        failover: usize,
+    ) -> Vec<u64> {
+        let (filter, unread) =
+            (TopicFilter::try_from(filter).expect("valid"), 1..self.topics.len() as u64 + 1);
+        let signatures = SignatureFilter::new(1, &filter);
+        let request = HistoryRequest {
+            session: SessionSlot(0),
+            backlog: BacklogId(1),
+            unread,
+            since: Timestamp(since),
+            last,
+            filter,
+            count,
+        };
+        let (mut search, mut found) =
+            (Search { request, signatures, findings: Findings::default(), work }, Vec::new());
+        for step in 0..10_000 {
+            let history = search.run(self).expect("valid");
+            assert!(history.items.len() as u64 <= count);
+            found.extend(
+                history
+                    .items
+                    .iter()
+                    .map(|item| if let Mark::Position(position) = item.mark { position } else { 0 }),
+            );
+            if history.request.unread.end == history.until {
+                return found;
+            }
+            (search.request.unread.start, search.work) = (history.request.unread.end, work);
+            if step == failover {
+                search.findings = Findings::default();
+            }
+        }
+        panic!("it stands at {:?}", search.request);
+    }
+}
+
+proptest! {
+    #[test]
+    fn steps_of_any_size_find_what_a_plain_look_finds(
+        topics in proptest::collection::vec("[ab](/[ab]){0,2}|(a/){9}[ab]", 1..60),
+        filter in "#|[ab+](/[ab+]){0,1}(/#)?|(a/){9}a",
+        start in prop_oneof![(0_u64..35, Just(0)), (Just(0), 1_u32..3)],
+        sizes in (1_u64..9, 1_u64..300),
+        (piece, failover) in (1_usize..9, 0_usize..9),
+    ) {
+        let mut stream = Stream::new(topics, piece);
+        let (all, pattern) = (stream.topics.clone(), TopicFilter::try_from(filter.as_str()).expect("valid"));
+        let is_last = |at: usize| start.1 == 0 || all[at..].iter().filter(|other| **other == all[at]).count() <= start.1 as usize;
+        let wanted = (0..all.len()).filter(|at| matches(&pattern, &all[*at]) && *at as u64 / 2 + 1 >= start.0 && is_last(*at));
+        prop_assert_eq!(stream.read(&filter, start, sizes, failover), Vec::from_iter(wanted.map(|at| at as u64 + 1)));
+    }
+}
+
+#[test]
+fn one_device_costs_one_message_and_a_time_a_few_pieces() {
+    let mut stream = Stream::new((0..20_000).map(|number| format!("plant/press-{}/heat", number % 100)), 100);
+    assert_eq!(stream.read("plant/press-7/#", (9_901, 0), (4096, STEP), 0), [19_808, 19_908]);
+    assert!(
+        stream.messages_read == 1 && stream.pieces_read <= 12,
+        "{} and {}",
+        stream.messages_read,
+        stream.pieces_read
+    );
+}

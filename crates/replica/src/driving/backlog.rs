@@ -1,0 +1,72 @@
+//! Reads from backlogs what this leader then proposes.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use quartet_broker::{BacklogId, Message, MessageHandle};
+use quartet_codec::Malformed;
+use quartet_member::apply::MessageLocation;
+use quartet_member::backlog::{BacklogFind, BacklogRead, BacklogSource, Piece};
+
+use crate::Error;
+use crate::disk::blocking;
+use crate::disk::checkpoint::{Database, StoredMessages};
+use crate::formed::Formed;
+use crate::state::Applier;
+
+enum ReadFailure {
+    Disk(Error),
+    Malformed(Malformed),
+}
+
+impl From<Malformed> for ReadFailure {
+    fn from(malformed: Malformed) -> Self {
+        Self::Malformed(malformed)
+    }
+}
+
+struct Source<'a> {
+    applier: &'a Mutex<Applier>,
+    /// `None` before the first checkpoint.
+    disk: Option<(&'a Database, StoredMessages<'a>)>,
+}
+
+impl BacklogSource for Source<'_> {
+    type Error = ReadFailure;
+
+    fn piece_in_memory(&mut self, backlog: BacklogId, place: u64) -> Option<Piece> {
+        self.applier.lock().messages.backlog.piece(backlog, place)
+    }
+
+    fn piece_on_disk(&mut self, backlog: BacklogId, place: u64) -> Result<Option<Piece>, ReadFailure> {
+        self.disk
+            .as_ref()
+            .map_or(Ok(None), |(database, _)| database.piece(backlog, place).map_err(ReadFailure::Disk))
+    }
+
+    fn message(&mut self, handle: MessageHandle) -> Result<Option<Arc<Message>>, ReadFailure> {
+        let location = self.applier.lock().messages.get(handle);
+        Ok(match (location, &mut self.disk) {
+            (MessageLocation::Memory(message), _) => Some(message),
+            (MessageLocation::Disk(handle), Some((_, stored))) => {
+                stored.get(handle).map_err(ReadFailure::Disk)?.ok().flatten().map(Arc::new)
+            }
+            (MessageLocation::Disk(_) | MessageLocation::Missing, _) => None,
+        })
+    }
+}
+
+/// # Errors
+/// [`Error::Checkpoint`]: this node stops, and another leader reads its own disk.
+pub(crate) async fn read(formed: &Formed, read: BacklogRead) -> Result<BacklogFind, Error> {
+    let (applier, checkpoints) = (Arc::clone(&formed.applier), Arc::clone(&formed.checkpoints));
+    blocking(move || {
+        let database = checkpoints.database();
+        let disk = database.as_deref().map(|database| (database, StoredMessages::of(database)));
+        read.run(&mut Source { applier: &applier, disk }).map_err(|failure| match failure {
+            ReadFailure::Disk(error) => error,
+            ReadFailure::Malformed(malformed) => checkpoints.damaged(malformed),
+        })
+    })
+    .await?
+}
