@@ -365,7 +365,9 @@ impl Subscriber<'_> {
         let filters = &self.subscribe.filters;
         let refused = filters.iter().zip(reasons).filter(|(_, reason)| reason.is_error());
         let refused: Vec<String> = refused
-            .map(|(filter, reason)| format!("{}: {}", filter.as_str(), reason_text(*reason, None)))
+            .map(|(filter, reason)| {
+                format!("{}: {}", filter.as_str(), reason_text(*reason, hint(filter, *reason)))
+            })
             .collect();
         if refused.len() == filters.len() {
             let text = format!("the broker refuses to subscribe to {}", refused.join(", "));
@@ -402,5 +404,21 @@ impl Subscriber<'_> {
         if let Some(connection) = self.connection.take() {
             connection.close(!self.subscribe.persistent).await;
         }
+    }
+}
+
+/// What Quartet means by the refusal of a stream or a work queue.
+fn hint(filter: &TopicFilter, reason: ReasonCode) -> Option<&'static str> {
+    match (filter.as_str().split('/').next()?, reason) {
+        ("$stream", ReasonCode::ImplementationSpecificError) => {
+            Some("there is no such stream or position; see quartet stream list")
+        }
+        ("$stream", ReasonCode::TopicFilterInvalid) => {
+            Some("write $stream/NAME@START/FILTER, with a start such as earliest or 1h")
+        }
+        ("$queue", ReasonCode::ImplementationSpecificError) => {
+            Some("a worker needs -q 1 or -q 2, and a queue of quartet queue list")
+        }
+        _ => None,
     }
 }

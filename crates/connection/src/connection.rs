@@ -78,6 +78,8 @@ pub struct Connection {
     pub(crate) faults: Faults,
     /// Whether the refusal of a filter under `$SYS` has been reported.
     pub(crate) system_denied: bool,
+    /// See [`set_collects`](Self::set_collects).
+    pub(crate) collects: bool,
     /// Whether the caller's buffer may hold complete packets.
     pub(crate) may_hold_packets: bool,
     /// Bytes left in the caller's buffer by the last call; all others are new.
@@ -123,6 +125,7 @@ impl Connection {
             traffic: ConnectionTraffic::default(),
             faults: Faults::default(),
             system_denied: false,
+            collects: true,
             may_hold_packets: false,
             left_in_buffer: 0,
             alarm: None,

@@ -28,6 +28,7 @@ extern crate alloc;
 mod acknowledgements;
 mod authentication;
 mod client;
+mod collectors;
 mod config;
 mod connect;
 mod connection;
@@ -57,6 +58,7 @@ mod send;
 mod traffic;
 
 pub use authentication::{AuthenticationResult, AuthenticationStep};
+pub use collectors::read_start;
 pub use config::{Config, MAX_OUTBOUND_ALIASES};
 pub use connection::Connection;
 pub use ending::{Ending, reason_name};

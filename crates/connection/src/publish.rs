@@ -94,12 +94,14 @@ impl Connection {
             outputs.push(Output::Dropped(DropReason::PropertiesTooLarge));
         }
         let bad_character = Error::of_characters(&topic, &properties, &self.config);
+        let delayed = self.delayed_topic(&topic);
+        let real = delayed.as_ref().unwrap_or(&topic);
         let rules = [
-            (is_reserved(&topic), Objection::ReservedTopic),
+            (is_reserved(real), Objection::ReservedTopic),
             (matches!(bad_character, Some(Error::TopicCharacter(_))), Objection::TopicCharacter),
             (bad_character.is_some(), Objection::PropertyCharacter),
             (is_badly_formed, Objection::PayloadFormat),
-            (!self.is_granted(Action::Publish, &topic), Objection::NotAuthorized),
+            (!self.is_granted(Action::Publish, real), Objection::NotAuthorized),
             (is_large, Objection::PropertiesTooLarge),
         ];
         let objection = rules.into_iter().find_map(|(is_broken, objection)| is_broken.then_some(objection));
@@ -127,8 +129,8 @@ impl Connection {
             return Ok(());
         }
         let verdict = self.refuse_while_disk_is_short(&mut message, false);
-        // A retained message changes the state. One behind an unanswered command would overtake it on the direct way.
-        if message.retain || self.in_flight.follows_qos0() {
+        // A retained or delayed message changes the state. One behind an unanswered command would overtake it on the direct way.
+        if message.retain || self.delayed_topic(&message.topic).is_some() || self.in_flight.follows_qos0() {
             self.in_flight.publish_qos0();
             let publish = Publish { connection: self.id, session, packet_id: None, message, verdict, dup };
             self.propose(session, ConnectionCommand::Publish(publish), outputs);

@@ -11,7 +11,7 @@ use quartet_packet::{ReasonCode, Utf8String};
 const OF_PUBLISH: [(ReasonCode, &str); 5] = [
     (
         ReasonCode::TopicNameInvalid,
-        "clients may not publish to topics that the broker reserves, such as $SYS, or that have control characters or non-characters",
+        "clients may not publish to topics that the broker reserves, such as $SYS, or that have control characters or non-characters; a delayed message goes to $delayed/SECONDS/TOPIC",
     ),
     (
         ReasonCode::ImplementationSpecificError,
@@ -32,9 +32,12 @@ const OF_PUBLISH: [(ReasonCode, &str); 5] = [
 const OF_FILTER: [(ReasonCode, &str); 4] = [
     (
         ReasonCode::TopicFilterInvalid,
-        "the topic filter is invalid, or has control characters or non-characters",
+        "the topic filter is invalid, or has control characters or non-characters; a stream starts at earliest, latest, position:N, last:N, a span such as 1h, or a time",
     ),
-    (ReasonCode::ImplementationSpecificError, "too many filters in one packet; send several"),
+    (
+        ReasonCode::ImplementationSpecificError,
+        "no such stream, position or work queue, or a worker at QoS 0; or too many filters in one packet",
+    ),
     (
         ReasonCode::QuotaExceeded,
         "the session has reached its limit of subscriptions, or the cluster is short of disk space",

@@ -12,7 +12,7 @@ use quartet_broker::{
 };
 use quartet_packet::{
     self as packet, Disconnect, Packet, PingResp, PubRel, ReasonCode, SubscriptionOptions,
-    SubscriptionRequest,
+    SubscriptionRequest, UserProperties,
 };
 
 use crate::reserved_topics::{is_event, is_system};
@@ -81,7 +81,9 @@ impl Connection {
             outputs.push(Output::FiltersUnread);
         }
         let requests = subscribe.filters.into_iter();
-        let filters = requests.map(|request| self.filter_request(request, outputs)).collect();
+        let filters = requests
+            .map(|request| self.filter_request(request, &subscribe.user_properties, outputs))
+            .collect();
         let command = Subscribe {
             connection: self.id,
             session,
@@ -94,37 +96,42 @@ impl Connection {
 
     /// Refuses a single filter: an invalid one with 0x8F ([MQTT-4.8.2-1], [MQTT-4.8.2-2] for shared ones), one that this client may not use
     /// with 0x87. Before 5.0 both are 0x80.
-    fn filter_request(&mut self, request: SubscriptionRequest, outputs: &mut Vec<Output>) -> FilterRequest {
-        match request.filter {
-            Err(_) => FilterRequest::Refuse(ReasonCode::TopicFilterInvalid),
-            // No message with such a character in its topic is ever delivered.
-            Ok(filter) if filter.disallowed().is_some() => {
-                FilterRequest::Refuse(ReasonCode::TopicFilterInvalid)
+    fn filter_request(
+        &mut self,
+        request: SubscriptionRequest,
+        properties: &UserProperties,
+        outputs: &mut Vec<Output>,
+    ) -> FilterRequest {
+        // No message with a disallowed character in its topic is ever delivered.
+        let filter = request
+            .filter
+            .ok()
+            .filter(|filter| filter.disallowed().is_none())
+            .ok_or(ReasonCode::TopicFilterInvalid);
+        let wish = match filter.and_then(|filter| self.wish(filter, properties)) {
+            Ok(wish) => wish,
+            Err(reason) => return FilterRequest::Refuse(reason),
+        };
+        let pattern = wish.topics().pattern().as_bytes();
+        if !self.config.system_topics && (is_system(pattern) || (self.config.events && is_event(pattern))) {
+            if !core::mem::replace(&mut self.system_denied, true) {
+                outputs.push(Output::SystemDenied);
             }
-            Ok(filter)
-                if !self.config.system_topics
-                    && (is_system(filter.pattern().as_bytes())
-                        || (self.config.events && is_event(filter.pattern().as_bytes()))) =>
-            {
-                if !core::mem::replace(&mut self.system_denied, true) {
-                    outputs.push(Output::SystemDenied);
-                }
-                FilterRequest::Refuse(ReasonCode::NotAuthorized)
-            }
-            Ok(filter) if !self.is_filter_granted(&filter) => {
-                FilterRequest::Refuse(ReasonCode::NotAuthorized)
-            }
-            // A bridge must not get its own messages back, and passes retained ones on as such. Before 5.0 it cannot ask for that.
-            Ok(filter) if self.client.as_ref().is_some_and(|client| client.bridge) => {
-                let options = SubscriptionOptions {
-                    no_local: !filter.is_shared(),
-                    retain_as_published: true,
-                    ..request.options
-                };
-                FilterRequest::Admit(filter, options)
-            }
-            Ok(filter) => FilterRequest::Admit(filter, request.options),
+            return FilterRequest::Refuse(ReasonCode::NotAuthorized);
         }
+        if !self.is_filter_granted(wish.topics()) {
+            return FilterRequest::Refuse(ReasonCode::NotAuthorized);
+        }
+        // A bridge must not get its own messages back, and passes retained ones on as such. Before 5.0 it cannot ask for that.
+        let options = match self.client.as_ref().is_some_and(|client| client.bridge) {
+            true => SubscriptionOptions {
+                no_local: !wish.filter.is_shared(),
+                retain_as_published: true,
+                ..request.options
+            },
+            false => request.options,
+        };
+        FilterRequest::Admit(wish.filter, options)
     }
 
     fn unsubscribe(
@@ -142,7 +149,7 @@ impl Connection {
         }
         self.in_flight.owe_beyond(unsubscribe.packet_id, beyond);
         let filters = unsubscribe.filters.into_iter().map(|filter| match filter {
-            Ok(filter) => filter.as_utf8().clone(),
+            Ok(filter) => self.unwished(filter.as_utf8()),
             Err(invalid) => invalid.as_utf8().clone(),
         });
         let command = Unsubscribe {

@@ -7,12 +7,13 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use quartet_access::Action;
-use quartet_broker::{AckKind, Message, ServerPacket, Undelivered, Weakness};
+use quartet_broker::{AckKind, Message, ServerPacket, Undelivered, Weakness, is_notice};
 use quartet_packet::{
     EncodeError, Packet, PacketId, PubAck, PubComp, PubRec, PubRel, PublishHeader, QoS, ReasonCode, SubAck,
     UnsubAck, UserProperties, Utf8String, Version,
 };
 
+use crate::collectors::labelled;
 use crate::outbound_alias::TopicForm;
 use crate::phase::Phase;
 use crate::reserved_topics::{is_event, is_system};
@@ -109,6 +110,7 @@ impl Connection {
                 retain,
                 message_expiry,
                 subscription_identifiers,
+                label,
                 ..
             },
             Some(message),
@@ -129,7 +131,7 @@ impl Connection {
             return Ok(());
         }
         // An earlier connection with other credentials made the subscription.
-        if !self.is_granted(Action::Receive, &message.topic) {
+        if !self.is_granted(Action::Receive, &message.topic) && !is_notice(&message.topic) {
             // Another member of a shared subscription might have the same credentials, so the message is not returned to the group.
             self.withhold(packet, AckKind::Discard, outputs);
             return Ok(());
@@ -142,6 +144,7 @@ impl Connection {
             self.leave_out(packet, DropReason::DisallowedCharacter, AckKind::Discard, outputs);
             return Ok(());
         }
+        let labelled = self.is_v5().then(|| labelled(&message.properties, *label)).flatten();
         let mut header = PublishHeader {
             dup: *dup,
             qos: *qos,
@@ -151,7 +154,7 @@ impl Connection {
             message_expiry: *message_expiry,
             topic_alias: None,
             subscription_identifiers,
-            properties: &message.properties,
+            properties: labelled.as_ref().unwrap_or(&message.properties),
         };
         let aliases = self.outbound_aliases.as_mut();
         let naming = aliases.map_or(TopicForm::Topic, |aliases| aliases.choose(&message.topic));

@@ -294,6 +294,7 @@ mod tests {
             published_by: None,
         };
         let packet = ServerPacket::Publish {
+            label: quartet_broker::Label::None,
             handle: MessageHandle(0),
             packet_id: None,
             qos: QoS::AtMostOnce,

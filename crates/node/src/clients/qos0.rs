@@ -144,6 +144,7 @@ impl Qos0Router {
         let message = Arc::new(message);
         let items = here.into_iter().map(|(serial, subscription_identifiers)| {
             let packet = ServerPacket::Publish {
+                label: quartet_broker::Label::None,
                 handle: MessageHandle(0),
                 packet_id: None,
                 qos: QoS::AtMostOnce,

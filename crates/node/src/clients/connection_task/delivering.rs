@@ -41,8 +41,8 @@ impl Task {
                     self.session = Some(*session);
                 }
                 self.send_window.sent(&packet);
-                if let (ServerPacket::Publish { handle, .. }, Some(message)) = (&packet, &message)
-                    && self.withholds(*handle, &message.topic)
+                if let (ServerPacket::Publish { handle, label, .. }, Some(message)) = (&packet, &message)
+                    && self.withholds(*handle, *label, &message.topic)
                 {
                     return self.input(Input::Withheld(packet));
                 }

@@ -91,6 +91,7 @@ mod tests {
     fn publish(packet_id: Option<u16>, handle: u64) -> MailboxItem {
         let handle = MessageHandle(handle);
         let packet = ServerPacket::Publish {
+            label: quartet_broker::Label::None,
             handle,
             packet_id: packet_id.and_then(PacketId::new),
             qos: if packet_id.is_some() { QoS::AtLeastOnce } else { QoS::AtMostOnce },

@@ -9,9 +9,9 @@ use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 
-use quartet_broker::{ConnectionCommand, FilterRequest, Principal, TokenRole};
+use quartet_broker::{ConnectionCommand, FilterRequest, Principal, QUEUE_PREFIX, TokenRole};
 use quartet_connection::{AuthenticationResult, ClientCredentials};
-use quartet_packet::{QoS, ReasonCode, Utf8String};
+use quartet_packet::{QoS, ReasonCode, TopicFilter, Utf8String};
 use tokio::net::TcpStream;
 
 use super::{Entrance, Task};
@@ -73,7 +73,9 @@ pub(super) fn restrict(command: &mut ConnectionCommand, reads_only: bool) {
         ConnectionCommand::Disconnect(disconnect) => disconnect.session_expiry = None,
         ConnectionCommand::Subscribe(subscribe) => {
             for request in &mut subscribe.filters {
-                if matches!(request, FilterRequest::Admit(filter, _) if filter.is_shared()) {
+                let takes_from_others =
+                    |filter: &TopicFilter| filter.is_shared() || filter.as_str().starts_with(QUEUE_PREFIX);
+                if matches!(request, FilterRequest::Admit(filter, _) if takes_from_others(filter)) {
                     *request = FilterRequest::Refuse(ReasonCode::SharedSubscriptionsNotSupported);
                 } else if reads_only && let FilterRequest::Admit(_, options) = request {
                     // Its full queue could refuse publishers.

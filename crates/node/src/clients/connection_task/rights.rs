@@ -6,14 +6,14 @@
 //!   PUBLISH at QoS 0 beside the log ──► dropped              if its publisher or its receiver may not
 //!   PUBLISH through the log ──────────► proposed empty       the state refuses it, and still answers an identifier that is
 //!                                                            in an open handshake
-//!   a message from the state ─────────► withheld             if it was published under an earlier list
+//!   a message from the state ─────────► withheld             if it was published under an earlier list, or is from a stream
 //! ```
 //! Without a list this costs one comparison for each message.
 
 use quartet_access::{Action, Subject};
 use quartet_broker::{
-    AccessState, Broker, CloseReason, Connect, Message, MessageHandle, Principal, Publish, PublishVerdict,
-    ServerPacket, UserGroups,
+    AccessState, Broker, CloseReason, Connect, Delay, Label, Message, MessageHandle, Principal, Publish,
+    PublishVerdict, ServerPacket, UserGroups, is_notice,
 };
 use quartet_packet::{PublishProperties, ReasonCode, Topic, Utf8String};
 use quartet_replica::Replica;
@@ -102,8 +102,10 @@ impl Task {
 
     /// Removes the content of a PUBLISH that the state will refuse, so that the log does not carry it.
     pub(super) fn judge(&mut self, publish: &mut Publish) {
+        let delay = Delay::of(&publish.message.topic);
+        let topic = delay.as_ref().map_or(&publish.message.topic, |delay| &delay.topic);
         if publish.verdict != PublishVerdict::Admit
-            || self.rights.allow(&self.context.replica, Action::Publish, &publish.message.topic)
+            || self.rights.allow(&self.context.replica, Action::Publish, topic)
         {
             return;
         }
@@ -122,9 +124,11 @@ impl Task {
         }
     }
 
-    /// Whether a delivered message must not be sent to the client, because the list has changed.
-    pub(super) fn withholds(&mut self, handle: MessageHandle, topic: &Topic) -> bool {
-        let withholds = self.rights.now().needs_check(handle)
+    /// Whether a delivered message must not be sent to the client, because the list has changed. One from the past of a stream
+    /// has not been checked for this client at all.
+    pub(super) fn withholds(&mut self, handle: MessageHandle, label: Label, topic: &Topic) -> bool {
+        let withholds = (self.rights.now().needs_check(handle) || matches!(label, Label::Position(..)))
+            && !is_notice(topic)
             && !self.rights.allow(&self.context.replica, Action::Receive, topic);
         if withholds {
             self.context.metrics.denied(DeniedAction::Receive, 1);

@@ -3,7 +3,7 @@
 //! A subscriber's PUBACK or PUBCOMP has no answer. It only frees a place in the window of messages towards that client. While more than
 //! half of the window is free, no message waits for that place. The count is an estimate: an error costs milliseconds, never a message.
 
-use quartet_broker::{AckKind, ConnectionCommand, ServerPacket};
+use quartet_broker::{AckKind, ConnectionCommand, Label, ServerPacket};
 
 #[derive(Debug, Default)]
 pub(super) struct SendWindow {
@@ -12,6 +12,8 @@ pub(super) struct SendWindow {
     open: usize,
     /// Finished messages whose acknowledgements may still be on this node.
     delayed: usize,
+    /// The client has got a job. The next one of that key waits for its acknowledgement.
+    is_worker: bool,
 }
 
 impl SendWindow {
@@ -22,7 +24,10 @@ impl SendWindow {
     /// A packet of the replicated state has come for the client.
     pub(super) fn sent(&mut self, packet: &ServerPacket) {
         match packet {
-            ServerPacket::Publish { packet_id: Some(_), .. } => self.open += 1,
+            ServerPacket::Publish { packet_id: Some(_), label, .. } => {
+                self.open += 1;
+                self.is_worker |= matches!(label, Label::Attempt(_));
+            }
             ServerPacket::ConnAck { releases, .. } => self.open = *releases as usize,
             _ => {}
         }
@@ -40,7 +45,8 @@ impl SendWindow {
         // A client may acknowledge what it has not got.
         self.open = self.open.saturating_sub(finished);
         self.delayed += finished;
-        let is_awaited = finished < acknowledge.acks.len() || self.open + self.delayed >= self.size / 2;
+        let is_awaited =
+            self.is_worker || finished < acknowledge.acks.len() || self.open + self.delayed >= self.size / 2;
         if is_awaited {
             self.delayed = 0;
         }
@@ -65,7 +71,9 @@ mod tests {
 
     #[test]
     fn only_final_acknowledgements_in_a_window_with_room_may_wait() {
-        let is_awaited = |size, open, kind| SendWindow { size, open, delayed: 0 }.is_awaited(&command(kind));
+        let is_awaited = |size, open, kind| {
+            SendWindow { is_worker: Default::default(), size, open, delayed: 0 }.is_awaited(&command(kind))
+        };
         for kind in [AckKind::PubAck, AckKind::PubComp] {
             assert!(!is_awaited(20, 9, kind));
             assert!(is_awaited(20, 10, kind) && is_awaited(1, 1, kind));

@@ -1,0 +1,97 @@
+//! A connection's part in streams, work queues and delayed messages: the ways to ask for them, and what a message tells its receiver.
+
+use alloc::format;
+use alloc::string::{String, ToString};
+
+use quartet_broker::{Delay, Label, QUEUE_PREFIX, STREAM_PREFIX, Start, StreamRequest, Timestamp};
+use quartet_packet::{PublishProperties, ReasonCode, Topic, TopicFilter, UserProperties, Utf8String};
+
+use crate::Connection;
+
+/// Another spelling of `$stream/`. Libraries that match topics against the filter themselves take off `$share/` and the next level.
+const SHARED_SPELLING: &str = "$share/$stream:";
+
+/// A filter in the form that the core reads, and the topics that it asks for if those differ from it.
+pub(crate) struct Wish {
+    pub(crate) filter: TopicFilter,
+    topics: Option<TopicFilter>,
+}
+
+impl Wish {
+    pub(crate) fn topics(&self) -> &TopicFilter {
+        self.topics.as_ref().unwrap_or(&self.filter)
+    }
+}
+
+impl Connection {
+    /// Says whether the cluster has streams, work queues and delayed messages. An upgrade brings them while clients are connected.
+    pub fn set_collects(&mut self, collects: bool) {
+        self.collects = collects;
+    }
+
+    /// What a filter asks for, together with the User Properties of its SUBSCRIBE.
+    pub(crate) fn wish(&self, filter: TopicFilter, properties: &UserProperties) -> Result<Wish, ReasonCode> {
+        if !self.collects {
+            return Ok(Wish { filter, topics: None });
+        }
+        let invalid = ReasonCode::TopicFilterInvalid;
+        let property =
+            |name: &str| properties.iter().find(|(other, _)| other.as_str() == name).map(|(_, value)| value);
+        let (respelled, named) = (respelled(filter.as_str()), property("stream-name"));
+        let text = respelled.as_deref().unwrap_or(filter.as_str());
+        if let Some(rest) = text.strip_prefix(QUEUE_PREFIX) {
+            // Only the core knows the filter of a queue. It refuses another one than this.
+            let topics =
+                rest.split_once('/').map_or("#", |(_, topics)| topics).try_into().map_err(|_| invalid)?;
+            return Ok(Wish { topics: Some(topics), filter });
+        }
+        let mut request = match &named {
+            _ if text.starts_with(STREAM_PREFIX) => {
+                StreamRequest::parse_with(text, read_start).ok_or(invalid)?
+            }
+            Some(name) if name.as_str().contains(['/', '@', ';']) => return Err(invalid),
+            Some(name) => StreamRequest { name: name.as_str(), start: None, notifies: false, filter: text },
+            None => return Ok(Wish { filter, topics: None }),
+        };
+        let offset =
+            property("stream-offset").map(|text| read_start(text.as_str()).ok_or(invalid)).transpose()?;
+        request.start = request.start.or(offset);
+        request.notifies |= property("stream-notify").is_some_and(|value| value.as_str() == "true");
+        let read = |text: &str| TopicFilter::try_from(text).map_err(|_| invalid);
+        Ok(Wish { filter: read(&request.text())?, topics: Some(read(request.filter)?) })
+    }
+
+    /// A filter of UNSUBSCRIBE as the core knows it.
+    pub(crate) fn unwished(&self, filter: &Utf8String) -> Utf8String {
+        let respelled = respelled(filter.as_str()).filter(|_| self.collects);
+        respelled.and_then(|text| text.try_into().ok()).unwrap_or_else(|| filter.clone())
+    }
+
+    /// The topic on which a delayed message comes in the end.
+    pub(crate) fn delayed_topic(&self, topic: &Topic) -> Option<Topic> {
+        (self.collects && topic.is_dollar()).then(|| Delay::of(topic)).flatten().map(|delay| delay.topic)
+    }
+}
+
+fn respelled(filter: &str) -> Option<String> {
+    filter.strip_prefix(SHARED_SPELLING).map(|rest| format!("{STREAM_PREFIX}{rest}"))
+}
+
+/// A start as the core reads it, or a time in RFC 3339.
+#[must_use]
+pub fn read_start(text: &str) -> Option<Start> {
+    let time = || u64::try_from(text.parse::<jiff::Timestamp>().ok()?.as_millisecond()).ok();
+    Start::parse(text).or_else(|| time().map(|time| Start::Time(Timestamp(time))))
+}
+
+/// The properties of a message with its label; `None` if it has none.
+pub(crate) fn labelled(properties: &PublishProperties, label: Label) -> Option<PublishProperties> {
+    Some(match label {
+        Label::None => return None,
+        Label::Position(position, time) => properties.with_user_properties(&[
+            ("stream-position", &position.to_string()),
+            ("ts", &time.0.saturating_mul(1000).to_string()),
+        ]),
+        Label::Attempt(attempt) => properties.with_user_properties(&[("attempt", &attempt.to_string())]),
+    })
+}
