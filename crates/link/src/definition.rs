@@ -24,6 +24,10 @@ pub struct LinkDefinition {
     pub from: Option<String>,
     /// Topic filters of the messages that go to the target.
     pub filters: Vec<String>,
+    /// The stream from which it takes them, beginning in the past.
+    pub from_stream: Option<String>,
+    /// Where it begins in that stream, written as for a client. By default `earliest`.
+    pub since: Option<String>,
     /// An expression of jq that chooses among them.
     #[serde(rename = "where")]
     pub condition: Option<String>,
@@ -124,6 +128,12 @@ impl LinkDefinition {
             fields.remove("to");
         }
         fields
+    }
+
+    /// What it reads of a stream, if anything.
+    #[must_use]
+    pub fn reading(&self) -> Option<(&str, Option<&str>, &[String])> {
+        Some((self.from_stream.as_deref()?, self.since.as_deref(), &self.filters))
     }
 
     /// An option that 0.3.0 cannot read, if it has one.

@@ -83,6 +83,7 @@ impl LinkPlan {
             _ => (TargetPlan::Http(HttpPlan::new(&definition, &url)?), HTTP_BATCH),
         };
         check_secrets(&definition, &url)?;
+        check_stream(&definition)?;
         if definition.filters.is_empty() && definition.remote_filters.is_empty() && kind != "from" {
             return Err("the link would carry nothing; name its topics with --filter".to_owned());
         }
@@ -161,12 +162,26 @@ fn check_options(definition: &LinkDefinition, kind: &str) -> Result<(), String> 
         "header_secrets" | "headers" | "format" | "method" | "content_type" | "url_secret" => kind == "http",
         "batch" | "each" => kind != "mqtt",
         "body" => kind != "postgresql",
-        "filters" => kind != "from",
+        "filters" | "from_stream" | "since" => kind != "from",
         _ => kind != "local" || !option.ends_with("_secret"),
     };
     let link = if kind == "from" { "from kafka".to_owned() } else { format!("to {kind}") };
     match definition.fields().keys().find(|option| !fits(option)) {
         Some(option) => Err(format!("a link {link}:// has no {}; leave that out", option.replace('_', " "))),
+        None => Ok(()),
+    }
+}
+
+fn check_stream(definition: &LinkDefinition) -> Result<(), String> {
+    match &definition.from_stream {
+        None if definition.since.is_some() => {
+            Err("--since is a place in a stream; name that with --stream".to_owned())
+        }
+        // Each filter would go through the past on its own, so a message could come twice.
+        Some(_) if definition.filters.len() != 1 => {
+            Err("a link that reads a stream has one --filter; '#' takes all of it".to_owned())
+        }
+        Some(name) => check_name("stream", name),
         None => Ok(()),
     }
 }

@@ -25,7 +25,8 @@ const POLL: Duration = Duration::from_millis(50);
 ///
 /// Examples:
 ///   quartet link add readings --filter 'plant/#' --to postgresql://app@db/plant --password-secret db
-///   quartet link add stream --filter 'plant/#' --to kafka://kafka-1,kafka-2 --kafka-topic plant
+///   quartet link add past --stream plant --since 2d --filter '#' --to postgresql://app@db/plant
+///   quartet link add events --filter 'plant/#' --to kafka://kafka-1,kafka-2 --kafka-topic plant
 ///   quartet link add cloud --filter 'plant/#' --remote-filter 'orders/#' --to mqtts://hub.example
 ///   quartet link add hot --filter 'plant/#' --where '.celsius > 90' --to local:// --topic 'alarms/{topic.2}'
 ///   quartet link add orders --from kafka://kafka-1 --topic 'orders/{key}'

@@ -18,6 +18,12 @@ pub(super) struct DefinitionFlags {
     #[arg(long)]
     filter: Vec<String>,
 
+    /// Take them from this stream, beginning in the past
+    #[arg(long, value_name = "NAME")]
+    stream: Option<String>,
+    /// Where in that stream: earliest (the default), position:N, last:N, 1h, or 2027-03-31T18:00:00Z
+    #[arg(long, value_name = "START")]
+    since: Option<String>,
     /// Carry only messages for which this is true, as in '.celsius > 90'
     #[arg(long = "where", value_name = "JQ")]
     condition: Option<String>,
@@ -161,6 +167,8 @@ impl DefinitionFlags {
             to: self.to.unwrap_or_default(),
             from: self.from,
             filters: self.filter,
+            from_stream: self.stream,
+            since: self.since,
             condition: self.condition,
             each: self.each,
             body: self.body,
