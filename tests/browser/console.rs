@@ -48,3 +48,8 @@ fn it_works_behind_nginx_and_a_single_sign_on() -> Result<()> {
 fn users_bans_tokens_and_the_audit_trail() -> Result<()> {
     run("users.cjs")
 }
+
+#[test]
+fn streams_queues_and_delayed_messages() -> Result<()> {
+    run("history.cjs")
+}

@@ -11,6 +11,8 @@ const VIEWS = {
   receivers: "Receivers",
   retained: "Retained",
   watch: "Watch",
+  streams: "Streams",
+  queues: "Queues",
   trace: "Trace",
   users: "Users",
   access: "Access list",

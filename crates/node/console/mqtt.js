@@ -18,12 +18,13 @@ const NOT_OPENED =
 const REASONS = {
   0x81: "the topic or a property is not valid",
   0x82: "the topic or a property is not valid",
+  0x83: "there is no such stream or position",
   0x87: "it is not allowed",
-  0x8f: "the filter is not valid",
+  0x8f: "the filter or the start is not valid",
   0x90: "clients may not publish to this topic",
   0x95: "the message is too large",
   0x97: "a limit is reached",
-  0x9e: "the console does not join shared subscriptions, since it would take messages from their members",
+  0x9e: "the console does not join shared subscriptions and work queues, since it would take messages from their members",
 };
 
 const refusal = (code) => Object.assign(new Error(`Refused: ${REASONS[code] ?? "see the node's log"} (0x${code.toString(16)}).`), { code });

@@ -120,6 +120,12 @@ export function ask({ title, about, fields, verb, act }) {
   });
 }
 
+/**
+ * The values of a form without those that were left empty.
+ * @param {Record<string, string>} values
+ */
+export const filledIn = (values) => Object.fromEntries(Object.entries(values).filter(([, value]) => value));
+
 /** A secret or token that the cluster has generated. One click selects it. */
 export const shownOnce = (what, secret, more) => h("span", `Copy this ${what} now. It is shown only once.`, h("code.secret", secret), more);
 

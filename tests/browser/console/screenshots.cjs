@@ -18,6 +18,8 @@ const OTHERS = [
   "users",
   "user",
   "bans",
+  "streams",
+  "queues",
   "tokens",
   "audit",
 ];

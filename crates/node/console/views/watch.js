@@ -1,4 +1,4 @@
-// Watches a topic and publishes to it, as an MQTT client.
+// Watches a topic, also in the past of a stream, and publishes to it, as an MQTT client.
 
 import { operator, read } from "../api.js";
 import { h, update } from "../dom.js";
@@ -6,10 +6,12 @@ import { feed, remember, sleep } from "../live.js";
 import { preview, showMessage } from "../message.js";
 import { MqttConnection } from "../mqtt.js";
 import { button, card, checkbox, choice, field, form, state, submit, table, textArea } from "../parts.js";
-import { count, name, timeOfDay } from "../words.js";
+import { count, date, name, timeOfDay } from "../words.js";
+import { plot } from "./plot.js";
 
 /** The newest messages that the page keeps, and their bytes. */
 const [KEPT, KEPT_BYTES] = [100, 32 * 2 ** 20];
+const DAY = 864e5;
 const QOS = { 0: "0", 1: "1", 2: "2" };
 const [NO_SUBSCRIBERS, NOT_AUTHORIZED] = [0x10, 0x87];
 
@@ -20,7 +22,7 @@ const COLUMNS = {
   Topic: ({ topic }) => name(topic),
   Payload: ({ payload }) => preview(payload),
   QoS: ({ qos, retain }) => [qos, retain && ", retained"],
-  Time: ({ at }) => timeOfDay(at),
+  Time: ({ at }) => (Date.now() - at < DAY ? timeOfDay(at) : date(new Date(at).toISOString())),
   Actions: (message) =>
     h(
       "div.row",
@@ -34,26 +36,32 @@ export default function watch(query, signal) {
     h("small", total > 0 && `${count(total, "message")}, the newest first`),
     table(messages, ({ number }) => number, COLUMNS, none),
   ];
-  const [status, messages] = [h("p", { role: "status" }), feed(render, KEPT, KEPT_BYTES)];
+  const [status, messages, numbers] = [h("p", { role: "status" }), feed(render, KEPT, KEPT_BYTES), plot()];
   let watching;
   const stop = () => {
     watching?.abort();
     update(status, state("faint", "Stopped"));
   };
-  function start({ filter, qos = 0 }, element) {
+  function start({ filter, qos = 0, stream, since, plotted }, element) {
+    if (since && !stream) throw new Error("Only a stream has a past. Name one, or leave Since empty.");
     stop();
     remember(query, element);
     messages.clear();
     watching = new AbortController();
-    follow(filter, Number(qos), AbortSignal.any([signal, watching.signal]), messages, status);
+    numbers.begin(plotted);
+    const add = (message) => [messages, numbers].forEach((shown) => shown.add(message));
+    follow({ filter, qos: Number(qos), stream, since }, AbortSignal.any([signal, watching.signal]), add, status);
   }
   const fields = [
     field("Topic filter", "filter", { value: query.filter ?? "#", required: true }),
     operator.mayChange && choice("Highest QoS", "qos", QOS, query.qos),
+    field("Stream", "stream", { value: query.stream }),
+    field("Since (1h, earliest, last:1)", "since", { value: query.since }),
+    field("Field to plot", "plotted", { value: query.plotted, placeholder: "the first number" }),
   ];
   return [
     operator.mayChange && publisher(signal),
-    card("Messages", form(start, fields, submit("Watch"), button("Stop", stop)), status, messages),
+    card("Messages", form(start, fields, submit("Watch"), button("Stop", stop)), status, numbers, messages),
   ];
 }
 
@@ -70,19 +78,30 @@ async function accessHint(filter, signal) {
   const topic = filter.replace(/[+#]/g, "any-level-at-all");
   const { allowed } = await read("access/decision", { user: user(), client_id: "console-", action: "receive", topic }, signal);
   if (allowed) return topic !== filter && h("small", `Topics that the access list denies to ${user()} are not shown.`);
-  return h("small.warning", `The access list hides topics of this filter from you. A line like this one would show them: ${rule("receive")}`);
+  return h(
+    "small.warning",
+    `The access list hides topics of this filter from you. A line like this one would show them: ${rule("receive")}`,
+  );
 }
 
-/** Subscribes until the signal, and again after each lost connection. */
-async function follow(filter, qos, signal, messages, status) {
+/** Subscribes until the signal, and again after each lost connection. In a stream it goes on where it was. */
+async function follow({ filter, qos, stream, since }, signal, add, status) {
   // A message comes at the lower of its own QoS and that of the subscription.
   const published = (got) => (got === qos && qos < 2 ? `${qos} or higher` : got);
-  const onMessage = (message) => messages.add({ ...message, qos: published(message.qos), at: Date.now() });
+  let start = since || "latest";
+  function onMessage(message) {
+    if (!stream) return add({ ...message, qos: published(message.qos), at: Date.now() });
+    const { "stream-position": position, ts } = Object.fromEntries(message.properties.user ?? []);
+    if (!position) return update(status, state("warning", "Watching"), " · the stream has deleted some of these messages");
+    start = `position:${Number(position) + 1}`;
+    add({ ...message, qos: "–", at: ts / 1000 });
+  }
   for (let isFirst = true; !signal.aborted; isFirst = false) {
     const error = await MqttConnection.use(signal, onMessage, async (connection) => {
-      await connection.subscribe(filter, qos);
       const hint = await accessHint(filter, signal).catch(() => null);
-      if (!signal.aborted) update(status, state("good", "Watching"), !isFirst && " again; messages in between are missing", hint);
+      const hasGap = !isFirst && (!stream || start === "latest");
+      await connection.subscribe(stream ? `$stream/${stream}@${start}/${filter}` : filter, qos);
+      if (!signal.aborted) update(status, state("good", "Watching"), hasGap && " again; messages in between are missing", hint);
       return connection.ended;
     }).catch((error) => error);
     if (signal.aborted) return;

@@ -1,0 +1,137 @@
+// Work queues with their workers, and delayed messages.
+
+import { change, operator, read } from "../api.js";
+import { h } from "../dom.js";
+import { live, paged } from "../live.js";
+import { ask, button, card, clientLink, empty, facts, field, filledIn, nothingOn, state, table } from "../parts.js";
+import { bytes, count, date, name, number, span } from "../words.js";
+
+/**
+ * @typedef {{ client_id: string, open: number }} Worker
+ * @typedef {{ name: string, filter: string, key: string, window: number,
+ *   attempts: number | null, pause_seconds: number, timeout_seconds: number | null,
+ *   dead_letters: string | null, waiting: number, open: number, paused: number, oldest_milliseconds: number | null, done: number,
+ *   failed_attempts: number, dead: number, worker_count: number, workers: Worker[] }} Queue
+ * @typedef {{ number: number, due: string, topic: string, key: string | null, payload_bytes: number }} Delayed
+ */
+
+/**
+ * @param {unknown} _
+ * @param {AbortSignal} signal
+ */
+export default function queues(_, signal) {
+  const all = live(signal, async (/** @type {AbortSignal} */ request) => {
+    const { queues } = await read("queues", {}, request);
+    return queues.length ? queues.map(describe) : card(null, empty("There are no work queues. A queue hands each message to one worker."));
+  });
+  return [
+    operator.mayChange &&
+      h(
+        "p",
+        button("Add a work queue", () => edit()),
+      ),
+    all,
+    card("Delayed messages", delayed(signal)),
+  ];
+}
+
+/** @param {Queue} queue */
+function describe(queue) {
+  const workers = {
+    Worker: (/** @type {Worker} */ one) => clientLink(one.client_id),
+    "#Open jobs": (/** @type {Worker} */ one) => number(one.open),
+  };
+  const level = queue.worker_count ? "good" : queue.waiting ? "warning" : "faint";
+  return h(
+    "section",
+    { "data-key": queue.name, "aria-label": queue.name },
+    h("h2", queue.name, " ", state(level, count(queue.worker_count, "worker"))),
+    facts({
+      Filter: name(queue.filter),
+      Key: queue.key,
+      Window: count(queue.window, "job"),
+      Waiting: `${number(queue.waiting)}; ${number(queue.open)} at workers, ${number(queue.paused)} paused`,
+      Oldest: span(queue.oldest_milliseconds),
+      Done: number(queue.done),
+      "Failed attempts": number(queue.failed_attempts),
+      Dead: [number(queue.dead), queue.dead_letters ? [", published to ", name(queue.dead_letters)] : ", dropped"],
+      Attempts: `${queue.attempts ?? "unlimited"}, the second after ${span(queue.pause_seconds * 1000)}`,
+      Timeout: queue.timeout_seconds == null ? "never" : span(queue.timeout_seconds * 1000),
+    }),
+    table(queue.workers, (/** @type {Worker} */ one) => one.client_id, workers, [
+      "Workers subscribe to ",
+      h("code", `$queue/${queue.name}`),
+    ]),
+    operator.mayChange &&
+      h(
+        "div.row.pager",
+        button("Change", () => edit(queue)),
+        button("Remove", () => remove(queue), { class: "danger" }),
+      ),
+  );
+}
+
+/** @param {Queue} [queue] Without one, a queue is added. */
+function edit(queue) {
+  const usual = (/** @type {string} */ text) => ({ placeholder: queue ? "as it is" : text });
+  const fields = [
+    !queue && field("Name", "name", { required: true }),
+    field("Topic filter", "filter", { required: true, value: queue?.filter }),
+    field("Key (publisher, topic, topic.2, all)", "key", usual("none")),
+    field("Most jobs at a worker", "window", usual("20")),
+    field("Attempts", "attempts", usual("5 with dead letters")),
+    field("Pause", "pause", usual("1s")),
+    field("Timeout", "timeout", usual("5min")),
+    field("Topic of dead letters", "dead_letters", { value: queue?.dead_letters }),
+  ];
+  const act = (/** @type {Record<string, string>} */ { name, dead_letters, ...rules }) =>
+    change(queue ? "PATCH" : "PUT", `queues/${encodeURIComponent(queue?.name ?? name)}`, { body: { ...filledIn(rules), dead_letters } });
+  const about = queue ? "Its jobs stay." : "It collects all matching messages from now on, with or without workers.";
+  ask({ title: queue ? `Change the queue ${queue.name}` : "Add a work queue", about, fields, verb: queue ? "Change" : "Add", act });
+}
+
+/** @param {Queue} queue */
+function remove({ name, waiting }) {
+  const act = () => change("DELETE", `queues/${name}`, { query: { force: true } });
+  ask({ title: `Remove the queue ${name}`, about: `This drops ${count(waiting, "waiting job")}.`, fields: null, verb: "Remove", act });
+}
+
+/** @param {AbortSignal} signal */
+function delayed(signal) {
+  /** @type {Record<string, false | ((one: Delayed) => unknown)>} */
+  const columns = {
+    Topic: (one) => name(one.topic),
+    Due: (one) => date(one.due),
+    Key: (one) => (one.key == null ? "–" : name(one.key)),
+    "#Size": (one) => bytes(one.payload_bytes),
+    Actions:
+      operator.mayChange &&
+      ((one) =>
+        h(
+          "div.row",
+          button("Cancel", () => cancel(one), { "aria-label": `Cancel message ${one.number}` }),
+        )),
+  };
+  const none = "No message waits. A PUBLISH to $delayed/60/TOPIC comes a minute later.";
+  return paged(
+    signal,
+    (/** @type {object} */ page, /** @type {AbortSignal} */ request) => read("delayed", page, request),
+    (/** @type {{ messages: Delayed[] }} */ page) =>
+      table(page.messages, (/** @type {Delayed} */ one) => one.number, columns, nothingOn(page, none)),
+  );
+}
+
+/** @param {Delayed} one */
+function cancel(one) {
+  async function act() {
+    const { cancelled, due_meanwhile } = await change("POST", "delayed/cancel", { body: { numbers: [one.number] } });
+    return cancelled > due_meanwhile ? null : "It became due meanwhile, and may have been published.";
+  }
+  ask({
+    title: ["Cancel the message to ", name(one.topic)],
+    about: "It will not be published.",
+    fields: null,
+    verb: "Cancel the message",
+    act,
+  });
+}

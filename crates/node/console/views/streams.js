@@ -1,0 +1,80 @@
+// Streams: the history of topics.
+
+import { change, operator, read } from "../api.js";
+import { h } from "../dom.js";
+import { live } from "../live.js";
+import { ask, button, card, empty, facts, field, filledIn, link, textArea } from "../parts.js";
+import { bytes, count, date, name, number, span } from "../words.js";
+
+/**
+ * @typedef {{ name: string, filters: string[], keep_seconds: number | null, maximum_bytes: number | null, messages: number, bytes: number,
+ *   first_position: number, next_position: number, first_time: string | null, last_time: string | null, given_way: number }} Stream
+ */
+
+/**
+ * @param {unknown} _
+ * @param {AbortSignal} signal
+ */
+export default function streams(_, signal) {
+  const all = live(signal, async (/** @type {AbortSignal} */ request) => {
+    const { streams } = await read("streams", {}, request);
+    return streams.length
+      ? streams.map(describe)
+      : card(null, empty("There are no streams. A stream keeps messages for readers of the past."));
+  });
+  return [
+    operator.mayChange &&
+      h(
+        "p",
+        button("Add a stream", () => edit()),
+      ),
+    all,
+  ];
+}
+
+/** @param {Stream} stream */
+function describe(stream) {
+  const keeps = stream.keep_seconds == null ? "for ever" : span(stream.keep_seconds * 1000);
+  return h(
+    "section",
+    { "data-key": stream.name, "aria-label": stream.name },
+    h("h2", stream.name),
+    h("p", name(stream.filters.join(", ")), " · ", link("watch", { stream: stream.name, since: "1h" }, "Watch its last hour")),
+    facts({
+      Messages: `${number(stream.messages)} (${bytes(stream.bytes)})`,
+      Positions: stream.messages ? `${number(stream.first_position)} to ${number(stream.next_position - 1)}` : "–",
+      Oldest: date(stream.first_time, "–"),
+      Newest: date(stream.last_time, "–"),
+      Keeps: stream.maximum_bytes == null ? keeps : `${keeps}, ${bytes(stream.maximum_bytes)} at most`,
+      "Deleted early, for the budget": stream.given_way > 0 && h("span.warning", count(stream.given_way, "message")),
+    }),
+    operator.mayChange &&
+      h(
+        "div.row.pager",
+        button("Change", () => edit(stream)),
+        button("Remove", () => remove(stream), { class: "danger" }),
+      ),
+  );
+}
+
+/** @param {Stream} [stream] Without one, a stream is added. */
+function edit(stream) {
+  const fields = [
+    !stream && field("Name", "name", { required: true }),
+    textArea("Topic filters, one in each line", "filters", 2, stream?.filters.join("\n")),
+    field("Keep (7d, 12h, forever)", "keep", { placeholder: stream ? "as it is" : "7d" }),
+    field("Maximum (50GiB, unlimited)", "maximum", { placeholder: stream ? "as it is" : "unlimited" }),
+  ];
+  const act = (/** @type {Record<string, string>} */ { name, filters, ...limits }) => {
+    const body = { filters: filters.split(/\r?\n/).filter(Boolean), ...filledIn(limits) };
+    return change(stream ? "PATCH" : "PUT", `streams/${encodeURIComponent(stream?.name ?? name)}`, { body });
+  };
+  const about = stream ? "What is beyond new limits is deleted at once." : "It keeps all matching messages from now on.";
+  ask({ title: stream ? `Change the stream ${stream.name}` : "Add a stream", about, fields, verb: stream ? "Change" : "Add", act });
+}
+
+/** @param {Stream} stream */
+function remove({ name, messages }) {
+  const act = () => change("DELETE", `streams/${name}`, { query: { force: true } });
+  ask({ title: `Remove the stream ${name}`, about: `This deletes ${count(messages, "message")}.`, fields: null, verb: "Remove", act });
+}

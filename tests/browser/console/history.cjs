@@ -1,0 +1,76 @@
+// Streams, the past in Watch, work queues and delayed messages in the console.
+
+const assert = require("node:assert/strict");
+
+const { connect, open, quartet, run } = require("./stage.cjs");
+
+let tab, device;
+
+run({
+  async "a stream is added and changed"() {
+    [tab, device] = [await open(), await connect("press-7")];
+    await tab.go("streams");
+    await tab.press("Add a stream");
+    await tab.fill({ Name: "plant", "Topic filters": "plant/#\nhall/+", Keep: "soon" });
+    await tab.button("Add", tab.page.getByRole("dialog")).click();
+    await tab.sees("or forever");
+    await tab.fill({ Keep: "2d" });
+    await tab.isUsable();
+    await tab.confirm("Add");
+    const readings = Array.from({ length: 3000 }, (_, at) => JSON.stringify({ unit: "C", heat: at === 1234 ? 900 : at % 50, motor: { rpm: -at } }));
+    await Promise.all(readings.map((reading, at) => device.publishAsync(`plant/press-${at % 2}`, reading)));
+    await tab.sees("1 to 3,000");
+    await tab.press("Change");
+    await tab.fill({ Maximum: "1GiB" });
+    await tab.confirm("Change");
+    await tab.sees("2 d, 1 GiB at most");
+    await tab.isUsable();
+  },
+
+  async "Watch goes back in time, plots with its peaks, and goes on live"() {
+    await tab.follow("Watch its last hour");
+    await tab.press("Watch");
+    await tab.sees("3,000 messages");
+    await tab.sees("highest: 900");
+    assert.equal(await tab.page.locator("svg.chart polyline").count(), 2);
+    await tab.isUsable();
+    await tab.fill({ "Topic filter": "plant/press-1", Since: "last:2", "Field to plot": "motor.rpm" });
+    await tab.press("Watch");
+    await tab.sees("lowest: -2999");
+    await device.publishAsync("plant/press-1", '{"motor":{"rpm":5}}');
+    await tab.sees("3 messages");
+    await tab.fill({ Since: "yesterday" });
+    await tab.press("Watch");
+    await tab.sees("the start is not valid");
+  },
+
+  async "a queue shows its workers, and the console takes no job"() {
+    await tab.go("queues");
+    await tab.press("Add a work queue");
+    await tab.fill({ Name: "jobs", "Topic filter": "jobs/#", Key: "topic.2", "Topic of dead letters": "failed" });
+    await tab.confirm("Add");
+    await tab.sees("5, the second after 1 s");
+    await device.publishAsync("jobs/a", "a job", { qos: 1 });
+    await tab.go("watch", { filter: "$queue/jobs", qos: 1 });
+    await tab.press("Watch");
+    await tab.sees("does not join");
+    await (await connect("<b>worker</b>")).subscribeAsync("$queue/jobs", { qos: 1 });
+    await tab.go("queues");
+    await tab.row("<b>worker</b>");
+  },
+
+  async "a delayed message is cancelled, and all is removed"() {
+    await device.publishAsync("$delayed/600:off/lamps/7", "off", { qos: 1 });
+    await tab.row("lamps/7", "off");
+    await tab.isUsable();
+    await tab.press("Cancel message " + JSON.parse(await quartet("delayed list --json")).messages[0].number);
+    await tab.confirm("Cancel the message");
+    await tab.sees("No message waits");
+    for (const view of ["queues", "streams"]) {
+      await tab.go(view);
+      await tab.press("Remove");
+      await tab.confirm("Remove");
+      await tab.sees("There are no");
+    }
+  },
+});
