@@ -126,7 +126,7 @@ groups:
 
       - alert: QuartetMessagesUndelivered
         # Full queues have the alert above. The other reasons are those that clients or operators ask for.
-        expr: increase(max by (job, reason) (quartet_messages_undelivered_total{reason=~"session_expired|clean_start|too_large|no_member|refused_by_receiver|publisher_denied|control_characters|short_of_disk"})[10m:30s]) > 0
+        expr: increase(max by (job, reason) (quartet_messages_undelivered_total{reason=~"session_expired|clean_start|too_large|no_member|refused_by_receiver|publisher_denied|control_characters|short_of_disk|deleted_from_stream|dead_letter"})[10m:30s]) > 0
         labels:
           severity: warning
         annotations:

@@ -18,6 +18,14 @@ pub(crate) fn is_zero(count: &u64) -> bool {
     *count == 0
 }
 
+/// A number needs no quotes.
+pub(crate) fn text<'de, D: Deserializer<'de>>(from: D) -> Result<Option<String>, D::Error> {
+    Ok(Option::<Value>::deserialize(from)?.map(|value| match value {
+        Value::String(text) => text,
+        other => other.to_string(),
+    }))
+}
+
 /// The number of an enumeration `E`, as its name. A number of a newer release is `E`'s first value.
 pub(crate) struct Named<E>(PhantomData<E>);
 

@@ -12,6 +12,7 @@ pub mod access;
 pub mod audit;
 pub mod backlog;
 pub mod bans;
+pub mod delayed;
 pub mod exchanges;
 pub mod links;
 pub mod membership;
@@ -19,11 +20,13 @@ pub mod nodes;
 pub mod retained;
 pub mod sessions;
 pub mod settings;
+pub mod streams;
 pub mod tokens;
 pub mod troubles;
 pub mod users;
+pub mod work_queues;
 
-crate::table::subjects!(nodes sessions retained links backlog access users bans tokens audit settings membership);
+crate::table::subjects!(nodes sessions retained links streams work_queues delayed backlog access users bans tokens audit settings membership);
 
 /// What the file of a subject needs.
 mod prelude {
@@ -32,7 +35,7 @@ mod prelude {
     pub(super) use serde::{Deserialize, Serialize};
     pub(super) use tonic::codegen::http::Method;
 
-    pub(super) use crate::fields::{Embedded, Named, is_zero};
+    pub(super) use crate::fields::{Embedded, Named, is_zero, text};
     pub(super) use crate::row::Who::{Reader, Writer};
     pub(super) use crate::row::{
         ALL_TIMEOUT, LEADER_TIMEOUT, Parts, WITHDRAWAL_TIMEOUT, between_nodes, call, route, stream,

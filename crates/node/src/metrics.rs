@@ -6,6 +6,7 @@
 pub(crate) mod authentication;
 pub(crate) mod backlog;
 pub(crate) mod cluster_port;
+pub(crate) mod collectors;
 mod edge;
 pub(crate) mod handshakes;
 pub(crate) mod label;
@@ -335,7 +336,7 @@ impl Metrics {
     pub(crate) fn text(
         &self,
         status: &Status,
-        links: &[links::LinkReport],
+        (links, collectors): (&[links::LinkReport], &collectors::CollectorReport),
         (backlog, files): (&quartet_admin::backlog::Backlog, &quartet_replica::BacklogFiles),
         uptime: Duration,
     ) -> String {
@@ -348,6 +349,7 @@ impl Metrics {
         replica::register(&mut registry, status);
         backlog::register(&mut registry, backlog, files);
         links::register(&mut registry, links);
+        collectors.register(&mut registry);
         let mut out = String::new();
         if text::encode(&mut out, &registry).is_err() {
             // Writing to a string does not fail. An empty answer is still valid.

@@ -1,7 +1,6 @@
 //! The backlog: the room for messages that wait on disk, who uses it, and the limits of single queues.
 
 use serde::Deserializer;
-use serde_json::Value;
 
 use super::prelude::*;
 
@@ -66,7 +65,7 @@ pub struct LongQueue {
     #[prost(enumeration = "ReceiverKind", tag = 1)]
     #[serde(with = "Named::<ReceiverKind>")]
     pub kind: i32,
-    /// A client id, the name of a link, or the filter of a shared subscription
+    /// A client id, the name of a link or a work queue, or the filter of a shared subscription
     #[prost(string, tag = 2)]
     pub name: String,
     #[prost(uint64, tag = 3)]
@@ -94,6 +93,7 @@ pub enum ReceiverKind {
     Session = 0,
     Link = 1,
     SharedSubscription = 2,
+    WorkQueue = 3,
 }
 
 /// The limits in force for one queue; null: unlimited
@@ -136,6 +136,7 @@ pub enum Holder {
     User,
     Session,
     Link,
+    Queue,
 }
 
 /// Values are written as those of settings. In a change, `default` removes one, and null leaves it as it is. In an answer, null is not set
@@ -157,14 +158,6 @@ pub struct RuleValues {
     pub when_full: Option<String>,
 }
 
-/// A number needs no quotes.
-fn text<'de, D: Deserializer<'de>>(from: D) -> Result<Option<String>, D::Error> {
-    Ok(Option::<Value>::deserialize(from)?.map(|value| match value {
-        Value::String(text) => text,
-        other => other.to_string(),
-    }))
-}
-
 /// A misspelt limit must not pass for a change that was made.
 fn only_known<'de, D: Deserializer<'de>>(from: D) -> Result<RuleValues, D::Error> {
     const FIELDS: &[&str] = &["messages", "bytes", "age", "when_full"];
@@ -179,7 +172,7 @@ fn only_known<'de, D: Deserializer<'de>>(from: D) -> Result<RuleValues, D::Error
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ChangeQueueRule {
     pub holder: Holder,
-    /// The name of the user or link, or the client id
+    /// The name of the user, link or work queue, or the client id
     pub name: String,
     #[serde(deserialize_with = "only_known")]
     pub body: RuleValues,
@@ -189,6 +182,6 @@ pub struct ChangeQueueRule {
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct RemoveQueueRule {
     pub holder: Holder,
-    /// The name of the user or link, or the client id
+    /// The name of the user, link or work queue, or the client id
     pub name: String,
 }

@@ -225,6 +225,10 @@ pub struct Subscription {
     /// The common queue of all members, if it is shared
     #[prost(message, optional, tag = 6)]
     pub share: Option<Share>,
+    /// Its next position in a stream, while it reads the past
+    #[prost(uint64, optional, tag = 7)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub position: Option<u64>,
 }
 
 #[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]

@@ -159,6 +159,9 @@ fn key(receiver: &Receiver) -> (ReceiverKind, String) {
     match receiver {
         Receiver::Group(filter) => (ReceiverKind::SharedSubscription, filter.as_str().to_owned()),
         Receiver::Session(id) => match link_name(id.as_str()) {
+            Some(name) if let Some((_, name)) = quartet_broker::CollectorKind::of_link(name) => {
+                (ReceiverKind::WorkQueue, name.to_owned())
+            }
             Some(name) => (ReceiverKind::Link, name.to_owned()),
             None => (ReceiverKind::Session, id.as_str().to_owned()),
         },
@@ -194,6 +197,7 @@ pub fn receiver(queue: &LongQueue) -> String {
     let kind = match queue.kind() {
         ReceiverKind::Session => "session",
         ReceiverKind::Link => "link",
+        ReceiverKind::WorkQueue => "work queue",
         ReceiverKind::SharedSubscription => "shared subscription",
     };
     let name: String = queue.name.chars().take(LONGEST_NAME).collect();

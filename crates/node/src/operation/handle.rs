@@ -10,6 +10,7 @@ use crate::edge::tls::Certificates;
 use crate::links::RunningLinks;
 use crate::metrics::Metrics;
 use crate::metrics::backlog::RANKED;
+use crate::metrics::collectors::CollectorReport;
 use crate::operation::backlog::BacklogHistory;
 use crate::operation::life::Life;
 use crate::operation::troubles::Troubles;
@@ -40,7 +41,7 @@ impl Handle {
             (self.backlog.report(&self.replica, &status.members, RANKED), self.replica.backlog_files());
         self.metrics.text(
             status,
-            &self.links.reports(&self.replica),
+            (&self.links.reports(&self.replica), &self.replica.read(CollectorReport::of)),
             (&backlog, &files),
             self.started.elapsed(),
         )

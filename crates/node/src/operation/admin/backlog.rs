@@ -6,13 +6,15 @@ use quartet_admin::backlog::{
     RuleValues,
 };
 use quartet_broker::{
-    BACKLOG_SINCE, Broker, ClusterCommand, MAXIMUM_QUEUE_RULES, QueueRule, RuleHolder, SetQueueRule,
-    WhenQueueFull, link_client_id, link_name,
+    BACKLOG_SINCE, Broker, ClusterCommand, CollectorKind, MAXIMUM_QUEUE_RULES, QueueRule, RuleHolder,
+    SetQueueRule, WhenQueueFull, link_client_id, link_name,
 };
 use quartet_packet::Utf8String;
 use quartet_units::{ByteSize, Span, parse_size, parse_span};
 use tonic::Status;
 
+use super::collectors::not_found;
+use super::links::no_such_link;
 use super::service::{Service, check_behaviour, refused};
 use crate::clients::internal_connection::ANSWER_TIMEOUT;
 use crate::operation::backlog::{LONGEST, rule_name};
@@ -68,9 +70,7 @@ impl Service {
         change: impl Fn(Option<QueueRule>) -> Result<QueueRule, Status>,
     ) -> Result<QueueRule, Status> {
         let replica = self.replica();
-        if !self.handle.context.serves() {
-            return Err(refused("this node has no leader or lags behind; see quartet cluster status"));
-        }
+        self.check_serving()?;
         check_behaviour(replica, BACKLOG_SINCE, "limits of single queues")?;
         // A change of any other rule in between voids the command. It is then made again.
         let until_done = async {
@@ -108,6 +108,7 @@ impl Service {
 fn holder(kind: Holder, name: &str) -> Result<RuleHolder, Status> {
     let text = match kind {
         Holder::Link => link_client_id(name),
+        Holder::Queue => link_client_id(&CollectorKind::Queue.link(name)),
         Holder::User | Holder::Session => Utf8String::try_from(name).ok(),
     };
     let text = text.filter(|_| (1..=LONGEST_NAME).contains(&name.len())).ok_or_else(|| {
@@ -124,7 +125,8 @@ fn check_link(broker: &Broker, holder: &RuleHolder) -> Result<(), Status> {
     match link_name(id.as_str())
         .filter(|name| broker.link(name).is_none() && broker.queue_rules().get(holder).is_none())
     {
-        Some(name) => Err(Status::not_found(format!("there is no link {name:?}; see quartet link list"))),
+        Some(name) => Err(CollectorKind::of_link(name)
+            .map_or_else(|| no_such_link(name), |(kind, name)| not_found(kind, name))),
         None => Ok(()),
     }
 }
@@ -199,9 +201,9 @@ fn value<T>(
 pub fn shown(holder: &RuleHolder, rule: QueueRule) -> backlog::QueueRule {
     let (holder, name) = match holder {
         RuleHolder::User(name) => (Holder::User, name.as_str()),
-        RuleHolder::Session(id) => {
-            link_name(id.as_str()).map_or((Holder::Session, id.as_str()), |name| (Holder::Link, name))
-        }
+        RuleHolder::Session(id) => link_name(id.as_str()).map_or((Holder::Session, id.as_str()), |name| {
+            CollectorKind::of_link(name).map_or((Holder::Link, name), |(_, name)| (Holder::Queue, name))
+        }),
     };
     let amount = |most: u64, text: String| if most == u64::MAX { UNLIMITED.to_owned() } else { text };
     let age = |seconds: u32| {

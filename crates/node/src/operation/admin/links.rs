@@ -6,16 +6,18 @@ use quartet_admin::links::{
 };
 use quartet_admin::{Perform, everywhere};
 use quartet_broker::{
-    Broker, ClusterCommand, LINKS_SINCE, LinkChange, LinkView, LogIndex, MAXIMUM_LINKS, QueueName,
-    RELAY_SINCE, link_client_id,
+    Broker, ClusterCommand, CollectorKind, LINKS_SINCE, LinkChange, LinkView, LogIndex, MAXIMUM_LINKS,
+    QueueName, RELAY_SINCE, STARTS, Start, StreamRequest, link_client_id,
 };
+use quartet_connection::read_start;
 use quartet_link::{LinkDefinition, LinkPlan};
 use quartet_link_runner::RunnerState;
-use quartet_packet::Utf8String;
+use quartet_packet::{TopicFilter, Utf8String};
 use quartet_replica::Replica;
 use tonic::Status;
 
-use super::service::{Service, check_behaviour, refused};
+use super::collectors::has_rules;
+use super::service::{Service, check_behaviour, refused, topic_filter};
 use super::status::{milliseconds, node_name};
 use crate::clients::internal_connection::ANSWER_TIMEOUT;
 use crate::links::stream_name;
@@ -175,7 +177,7 @@ pub(super) async fn commit(
     (read_at, before): (LogIndex, Option<&LinkView>),
     change: LinkChange,
 ) -> Result<(), Status> {
-    if !is_done(&change, before) {
+    if !replica.read(|broker| is_done(&change, broker, name)) {
         let text = Utf8String::try_from(name).map_err(refused)?;
         let command = ClusterCommand::ChangeLink(quartet_broker::ChangeLink {
             name: text,
@@ -190,18 +192,25 @@ pub(super) async fn commit(
                 refused("the change is not committed yet, and may still come; see quartet cluster status")
             })?
             .map_err(refused)?;
-        if !is_done(&change, replica.read(|broker| broker.link(name)).as_ref()) {
+        if !replica.read(|broker| is_done(&change, broker, name)) {
             return Err(refused(
-                "another operator has changed this link at the same time; look at it, and try again",
+                "another operator has changed it at the same time; look at it, and try again",
             ));
         }
-        tracing::info!(link = name, action = change.name(), "an operator has changed a link");
+        match CollectorKind::of_link(name) {
+            Some((kind, name)) => {
+                tracing::info!(name, action = change.name(), "an operator has changed a {}", kind.name())
+            }
+            None => tracing::info!(link = name, action = change.name(), "an operator has changed a link"),
+        }
     }
     Ok(())
 }
 
-fn is_done(change: &LinkChange, view: Option<&LinkView>) -> bool {
+fn is_done(change: &LinkChange, broker: &Broker, name: &str) -> bool {
+    let view = broker.link(name);
     match change {
+        LinkChange::Collect(rules) => has_rules(broker, name, rules),
         LinkChange::Define { definition, .. } => view.is_some_and(|view| view.link.definition == *definition),
         LinkChange::Pause => view.is_some_and(|view| view.link.paused),
         LinkChange::Resume => view.is_some_and(|view| !view.link.paused),
@@ -234,14 +243,41 @@ fn define(replica: &Replica, request: &ChangeLink, before: Option<&LinkView>) ->
                 old.kind()
             )));
         }
+        // Another filter or start would read the past again, or skip the rest of it.
+        Some(old) if old.definition.reading() != plan.definition.reading() => {
+            return Err(refused(format!(
+                "the link {name} keeps its stream, its start and their filter; for others, add another link"
+            )));
+        }
         Some(_) => {}
         None => replica.read(|broker| check_room(broker, name))?,
     }
     Ok(LinkChange::Define {
         definition: plan.definition.to_json().into(),
         options: plan.options(),
-        filters: plan.filters,
+        filters: match &plan.definition.from_stream {
+            Some(stream) => vec![replica.read(|broker| stream_filter(broker, stream, &plan))?],
+            None => plan.filters,
+        },
     })
+}
+
+/// The filter with which a link reads a stream.
+fn stream_filter(broker: &Broker, name: &str, plan: &LinkPlan) -> Result<TopicFilter, Status> {
+    let next =
+        super::streams::find(broker, name).map_err(|status| refused(status.message()))?.positions().end;
+    let text = plan.definition.since.as_deref().unwrap_or("earliest");
+    let start = match read_start(text) {
+        Some(Start::Position(position)) if position > next => {
+            Err(format!("since: the next position of {name} is only {next}"))
+        }
+        start => start.ok_or_else(|| format!("since: {text:?} is no start; write {STARTS}")),
+    };
+    let (start, filter) = (
+        Some(start.map_err(Status::invalid_argument)?),
+        plan.filters.first().map_or("#", TopicFilter::as_str),
+    );
+    topic_filter(&StreamRequest { name, start, notifies: false, filter }.text())
 }
 
 fn check_room(broker: &Broker, name: &str) -> Result<(), Status> {

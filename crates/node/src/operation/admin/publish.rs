@@ -2,7 +2,8 @@
 
 use bytes::BytesMut;
 use quartet_broker::{
-    Broker, ClusterCommand, Message, PublishKey, PublishOnce, PublishOutcome, PublishedBy, ServerPacket,
+    Broker, COLLECTORS_SINCE, ClusterCommand, Delay, Message, PublishKey, PublishOnce, PublishOutcome,
+    PublishedBy, ServerPacket,
 };
 use quartet_codec::message::encode_message;
 use quartet_packet::RESERVED_LEVELS;
@@ -58,7 +59,9 @@ impl Service {
 
     /// The rules that a client's message has to keep.
     fn check(&self, message: &Message) -> Result<(), String> {
-        if message.topic.is_reserved() {
+        let is_delayed =
+            Delay::of(&message.topic).is_some() && self.replica().behaviour() >= COLLECTORS_SINCE;
+        if message.topic.is_reserved() && !is_delayed {
             return Err(format!("topics that begin with {RESERVED_LEVELS} belong to the cluster"));
         }
         let largest = self.handle.context.reloadable().any_connection().maximum_packet_size;

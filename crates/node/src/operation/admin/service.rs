@@ -40,6 +40,15 @@ impl Service {
         &self.handle.replica
     }
 
+    /// Refuses a change that would start from an old state.
+    pub(super) fn check_serving(&self) -> Result<(), Status> {
+        self.handle
+            .context
+            .serves()
+            .then_some(())
+            .ok_or_else(|| refused("this node has no leader or lags behind; see quartet cluster status"))
+    }
+
     /// The cluster's id as people copy it; empty while the cluster forms.
     pub(super) fn cluster_id(&self) -> String {
         self.replica().status().cluster_id.map(|id| format!("{id:032x}")).unwrap_or_default()

@@ -40,7 +40,11 @@ pub fn session(
     });
     let handshakes = view.unreleased.len() + view.inflight.len();
     let subscriptions = view.subscriptions.iter().map(|(filter, one)| {
-        subscription(filter, one, view.groups.iter().find(|group| group.filter == *filter))
+        let position = view.readings.iter().find(|(other, _)| other == filter).map(|(_, position)| *position);
+        Subscription {
+            position,
+            ..subscription(filter, one, view.groups.iter().find(|group| group.filter == *filter))
+        }
     });
     SessionState {
         client_id: view.client_id.as_str().to_owned(),
@@ -83,6 +87,7 @@ pub(super) fn subscription(
         no_local: one.options.no_local,
         retain_as_published: one.options.retain_as_published,
         identifier: one.identifier.map_or(0, Into::into),
+        position: None,
         share: group.map(|group| Share {
             members: group.consumers,
             messages: group.waiting_messages,

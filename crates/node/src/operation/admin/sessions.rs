@@ -95,8 +95,10 @@ impl Perform<EndSession> for Service {
     async fn perform(&self, EndSession { client_id }: EndSession) -> Result<Ended, Status> {
         let is_link = |name: &&str| self.replica().read(|broker| broker.link(name).is_some());
         if let Some(name) = link_name(&client_id).filter(is_link) {
+            let (kind, name) = quartet_broker::CollectorKind::of_link(name)
+                .map_or(("link", name), |(kind, name)| (kind.name(), name));
             return Err(refused(format!(
-                "this is the session of a link; quartet link remove {name} ends it"
+                "this is the session of a {kind}; quartet {kind} remove {name} ends it"
             )));
         }
         let ended = self.replica().end_session(&client_id).await.map_err(refused)?;

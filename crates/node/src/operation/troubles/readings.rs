@@ -4,7 +4,7 @@ use quartet_admin::troubles::TroubleKind::{
     ClientsRefused, LinkStuck, LoginServerDown, LoginsBusy, MessagesDropped, MessagesRefused,
 };
 use quartet_admin::troubles::{Trouble, TroubleKind};
-use quartet_broker::{Broker, Limit, Statistics, Undelivered};
+use quartet_broker::{Broker, CollectorKind, Limit, MessageStream, Statistics, Undelivered};
 
 use super::recent::{Reading, STUCK_AFTER};
 use crate::clients::kept_out::Obstacle;
@@ -29,7 +29,21 @@ pub(super) fn of(handle: &Handle, node: &str) -> Vec<Reading> {
         of_cluster.map(|(words, total)| Reading::Count(trouble(words), total)).collect();
     readings.extend(of_node.map(|(words, total)| Reading::Count(trouble(words).on(node), total)));
     readings.extend(handle.links.reports(&handle.replica).iter().flat_map(|link| of_link(link, node)));
+    readings.extend(handle.replica.read(streams_giving_way));
     readings
+}
+
+fn streams_giving_way(broker: &Broker) -> Vec<Reading> {
+    let streams = broker.collector_names(CollectorKind::Stream).filter_map(|name| broker.stream(name));
+    let reading = |stream: &MessageStream| {
+        let cause = format!(
+            "messages that the stream {} deleted before their time, since the budget was used up",
+            stream.name
+        );
+        let remedy = "raise the budget, or give the stream a maximum that fits; see quartet backlog show";
+        Reading::Count(Trouble::new(TroubleKind::BacklogRoom, &stream.name, cause, remedy), stream.given_way)
+    };
+    streams.filter(|stream| stream.given_way > 0).map(reading).collect()
 }
 
 /// Messages that the replicated state did not deliver, though nobody had asked for that.
@@ -53,6 +67,8 @@ fn undelivered(statistics: &Statistics) -> impl Iterator<Item = (Words, u64)> {
             }
             Undelivered::Characters => ("messages dropped for their control characters", counted),
             Undelivered::ShortOfDisk => ("QoS 0 messages for links dropped while disk was short", counted),
+            Undelivered::Deleted => ("messages deleted from a stream before a reader got them", counted),
+            Undelivered::DeadLetter => ("jobs whose last attempt has failed", counted),
             Undelivered::Expired
             | Undelivered::ConnectionEnded
             | Undelivered::Removed

@@ -1,0 +1,74 @@
+//! Delayed messages.
+
+use super::prelude::*;
+
+operations! {
+    ListDelayed => DelayedMessages: route(GET, "/delayed", Reader).within(ALL_TIMEOUT);
+    CancelDelayed => Cancelled: route(POST, "/delayed/cancel", Writer).refuses(409)
+        .audited(|it| Some(("delayed cancel", format!("{} messages", it.body.numbers.len()))));
+}
+
+/// Most messages of one page, and of one request that cancels.
+pub const AT_ONCE: usize = 1000;
+
+/// The delayed messages, in the order in which they are due
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct ListDelayed {
+    /// Only those whose real topic matches this. A page may then be empty though more follow
+    pub filter: String,
+    /// `next` of the page before
+    pub from: String,
+    /// Most messages on the page; 1,000 at most
+    pub limit: u32,
+}
+
+/// One page
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct DelayedMessages {
+    /// All that wait, whatever the filter
+    pub total: u64,
+    pub messages: Vec<DelayedMessage>,
+    /// `from` of the next page; null: this is the last
+    pub next: Option<String>,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+pub struct DelayedMessage {
+    /// It is never used again
+    pub number: u64,
+    /// RFC 3339
+    pub due: String,
+    /// The topic on which it comes. A longer one is cut after 1,024 bytes, and so are the other texts
+    pub topic: String,
+    pub key: Option<String>,
+    pub qos: u8,
+    pub retain: bool,
+    /// Its publisher
+    pub client_id: Option<String>,
+    pub payload_bytes: u64,
+}
+
+/// Cancel delayed messages. One that is not there any more is left out
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct CancelDelayed {
+    pub body: Numbers,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[schemars(inline)]
+pub struct Numbers {
+    /// 1,000 at most
+    pub numbers: Vec<u64>,
+}
+
+/// They do not wait any more
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct Cancelled {
+    /// Those that waited when the request came
+    pub cancelled: u64,
+    /// Those of them that became due meanwhile. They may have been published
+    pub due_meanwhile: u64,
+}

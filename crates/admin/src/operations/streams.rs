@@ -1,0 +1,91 @@
+//! Streams: the history of topics.
+
+use super::prelude::*;
+
+operations! {
+    ListStreams => Streams: route(GET, "/streams", Reader);
+    GetStream => Stream: route(GET, "/streams/{name}", Reader).refuses(404);
+    AddStream => Stream: route(PUT, "/streams/{name}", Writer).refuses(409)
+        .audited(|it| Some(("stream add", format!("{} {}", it.name, serde_json::json!(it.body)))));
+    ChangeStream => Stream: route(PATCH, "/streams/{name}", Writer).refuses(404).refuses(409)
+        .audited(|it| Some(("stream change", format!("{} {}", it.name, serde_json::json!(it.body)))));
+    RemoveStream => Stream: route(DELETE, "/streams/{name}", Writer).refuses(404).refuses(409)
+        .audited(|it| Some(("stream remove", it.name.clone())));
+}
+
+/// All streams
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ListStreams {}
+
+/// The streams, by name
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct Streams {
+    pub streams: Vec<Stream>,
+}
+
+/// A stream. Times are RFC 3339
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct Stream {
+    pub name: String,
+    pub filters: Vec<String>,
+    /// null: for ever
+    pub keep_seconds: Option<u32>,
+    /// null: only the budget limits it
+    pub maximum_bytes: Option<u64>,
+    pub messages: u64,
+    pub bytes: u64,
+    /// The position of its oldest message
+    pub first_position: u64,
+    /// The position that the next message gets
+    pub next_position: u64,
+    /// When its oldest message came, or a little earlier
+    pub first_time: Option<String>,
+    pub last_time: Option<String>,
+    /// Messages that went before their time, because the budget was used up
+    pub given_way: u64,
+}
+
+/// One stream
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct GetStream {
+    pub name: String,
+}
+
+/// What is left out has its default in a new stream, and stays as it is in a change
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+#[schemars(inline)]
+pub struct StreamValues {
+    /// It keeps the messages that match one of these
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub filters: Vec<String>,
+    /// A span such as `7d`, which is the default, or `forever`
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub keep: Option<String>,
+    /// A size such as `50 GiB`, or `unlimited`, which is the default
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub maximum: Option<String>,
+}
+
+/// Add a stream, which keeps all matching messages from now on. Repeating the request changes nothing
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct AddStream {
+    pub name: String,
+    pub body: StreamValues,
+}
+
+/// Change a stream. Its positions go on. What is beyond new limits is deleted at once
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ChangeStream {
+    pub name: String,
+    pub body: StreamValues,
+}
+
+/// Remove a stream
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct RemoveStream {
+    pub name: String,
+    /// Also if it has messages
+    #[serde(default)]
+    pub force: bool,
+}

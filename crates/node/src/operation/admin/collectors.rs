@@ -1,0 +1,102 @@
+//! What the handlers of streams and work queues share: each is added, changed and removed as a link is.
+
+use quartet_broker::{
+    Broker, COLLECTORS_SINCE, Collector, CollectorKind, CollectorRules, LinkChange, MAXIMUM_COLLECTORS,
+    link_client_id,
+};
+use quartet_packet::TopicFilter;
+use quartet_units::parse_span;
+use tonic::Status;
+
+use super::links::commit;
+use super::service::{Service, check_behaviour, refused, topic_filter};
+
+/// Longest filter or topic of a rule, in bytes. Each checkpoint writes the rules.
+pub(super) const LONGEST_TOPIC: usize = 1024;
+
+impl Service {
+    /// Adds a stream or a work queue, unless it is there with these rules.
+    pub(super) async fn add_collector(&self, name: &str, rules: CollectorRules) -> Result<(), Status> {
+        let (kind, word) = (rules.kind(), rules.kind().name());
+        quartet_link::check_name(word, name).map_err(Status::invalid_argument)?;
+        self.change_collector(kind, name, |broker| match broker.collector(kind, name) {
+            Some(old) if old.rules() != rules => {
+                Err(refused(format!("the {word} {name} exists with other rules; see quartet {word} change")))
+            }
+            Some(_) => Ok(LinkChange::Collect(rules)),
+            None => check_room(broker, kind, name).map(|()| LinkChange::Collect(rules)),
+        })
+        .await
+    }
+
+    /// Makes the change that `plan` makes of the state, and waits until that is applied here.
+    pub(super) async fn change_collector(
+        &self,
+        kind: CollectorKind,
+        name: &str,
+        plan: impl FnOnce(&Broker) -> Result<LinkChange, Status>,
+    ) -> Result<(), Status> {
+        let (replica, link) = (self.replica(), kind.link(name));
+        self.check_serving()?;
+        check_behaviour(replica, COLLECTORS_SINCE, "streams and work queues")?;
+        let (read_at, before, change) =
+            replica.read(|broker| (broker.index(), broker.link(&link), plan(broker)));
+        commit(replica, &link, (read_at, before.as_ref()), change?).await
+    }
+}
+
+fn check_room(broker: &Broker, kind: CollectorKind, name: &str) -> Result<(), Status> {
+    let all = [CollectorKind::Stream, CollectorKind::Queue].map(|kind| broker.collector_names(kind).count());
+    if all.iter().sum::<usize>() >= MAXIMUM_COLLECTORS {
+        return Err(refused(format!(
+            "a cluster has at most {MAXIMUM_COLLECTORS} streams and work queues; use wildcards, or remove one"
+        )));
+    }
+    match link_client_id(&kind.link(name)).filter(|id| broker.last_connect(id.as_str()).is_some()) {
+        Some(id) => Err(refused(format!(
+            "a client has the session {id}; choose another name, or delete that session"
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// Whether the link with this name belongs to a collector with these rules.
+pub(super) fn has_rules(broker: &Broker, link: &str, rules: &CollectorRules) -> bool {
+    CollectorKind::of_link(link)
+        .and_then(|(kind, name)| broker.collector(kind, name))
+        .map(Collector::rules)
+        .as_ref()
+        == Some(rules)
+}
+
+pub(super) fn not_found(kind: CollectorKind, name: &str) -> Status {
+    Status::not_found(format!("there is no {0} {name:?}; see quartet {0} list", kind.name()))
+}
+
+/// A filter whose messages can be collected.
+pub(super) fn collected_filter(text: &str) -> Result<TopicFilter, Status> {
+    let filter = topic_filter(text)?;
+    match () {
+        () if text.len() > LONGEST_TOPIC => Err(format!("a filter has {LONGEST_TOPIC} bytes at most")),
+        () if filter.is_shared() => {
+            Err(format!("{text:?} is a shared subscription; write {:?}", filter.pattern()))
+        }
+        () if quartet_packet::is_reserved(text.bytes()) && !text.starts_with("$events/") => {
+            Err(format!("{text:?}: of the broker's own topics only $events can be collected"))
+        }
+        () => Ok(filter),
+    }
+    .map_err(Status::invalid_argument)
+}
+
+/// Whole seconds, at least `least`. The word `endless` is `u32::MAX`.
+pub(super) fn seconds(what: &str, text: &str, least: u32, endless: Option<&str>) -> Result<u32, Status> {
+    let span = parse_span(text)
+        .ok()
+        .filter(|span| span.0.subsec_nanos() == 0)
+        .and_then(|span| span.0.as_secs().try_into().ok());
+    span.filter(|seconds| *seconds >= least).or((Some(text) == endless).then_some(u32::MAX)).ok_or_else(|| {
+        let or = endless.map(|word| format!(", or {word}")).unwrap_or_default();
+        Status::invalid_argument(format!("{what}: {text:?} is not possible; write a whole number with s, min, h or d, from {least}s on{or}"))
+    })
+}
