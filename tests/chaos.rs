@@ -130,3 +130,27 @@ fn any_broker_can_be_judged() -> Result<()> {
         Ok(())
     })
 }
+
+async fn is_clean_through(passage: &str) -> Result<()> {
+    let root = tempfile::tempdir()?;
+    let arguments =
+        ["--through", passage, "--rate", "100", "--duration", "15s", "--seed", "1", "--dir", "run", "--json"];
+    let report = chaos(root.path(), &arguments).await?.expect_code(0)?.json()?;
+    ensure!(report["clean"] == true && report["verdict"]["delivered"].as_u64() > Some(300), "{report:#}");
+    Ok(())
+}
+
+#[test]
+fn readers_of_a_stream_are_clean() -> Result<()> {
+    story(LIMIT, is_clean_through("stream"))
+}
+
+#[test]
+fn workers_of_a_queue_are_clean() -> Result<()> {
+    story(LIMIT, is_clean_through("queue"))
+}
+
+#[test]
+fn delayed_messages_are_clean() -> Result<()> {
+    story(LIMIT, is_clean_through("delay"))
+}

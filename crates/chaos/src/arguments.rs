@@ -9,7 +9,7 @@ use quartet_packet::{QoS, Version};
 use quartet_units::parse_duration;
 
 use crate::cluster::TargetCommands;
-use crate::{Plan, Scenario};
+use crate::{Passage, Plan, Scenario};
 
 /// Inject faults into a cluster and check every delivery
 ///
@@ -26,6 +26,7 @@ use crate::{Plan, Scenario};
 /// Examples:
 ///   quartet chaos
 ///   quartet chaos --scenario kill --duration 10m --seed 7
+///   quartet chaos --through queue
 ///   quartet chaos --targets localhost:1883 --scenario client-hop
 ///   quartet chaos --targets a:1883,b:1883 --kill 'ssh {host} systemctl kill -s KILL mqtt' \
 ///                 --start 'ssh {host} systemctl start mqtt'
@@ -53,6 +54,10 @@ pub struct Arguments {
     #[arg(long, value_enum, default_value_t = Scenario::All)]
     pub scenario: Scenario,
 
+    /// Send the messages through a stream, a work queue or a delay. With --targets, add the stream or the queue first, with the
+    /// filter chaos/#
+    #[arg(long, value_enum, value_name = "WHAT")]
+    pub through: Option<Passage>,
     /// How long faults are injected: 500ms, 60s, 10m or 2h. Finishing takes additional time
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = parse_duration)]
     pub duration: Duration,
@@ -143,6 +148,7 @@ impl Arguments {
             hop: (!self.no_hop).then_some(self.hop),
             qos: self.qos,
             version: self.protocol_version,
+            passage: self.through,
             faults: self.faults,
             recovery: self.recovery,
             drain: self.drain,

@@ -5,6 +5,7 @@
 //!   duplicated     delivered twice to one subscriber, acknowledged or not; QoS 1 allows it
 //!   out_of_order   delivered after a later message of the same publisher and topic
 //!   phantom        delivered and never sent, altered, or delivered to a subscriber without a matching filter
+//!   passage        a position of a stream out of its place, two open jobs of one key, a delayed message before its time
 //!   sessions       Session Present 0 for a session that must exist, or 1 for a session that cannot exist
 //!   forbidden      a packet against the standard: an open identifier reused, a lower QoS, malformed bytes
 //!   left           unfinished when the drain is over: handshakes, queues
@@ -18,6 +19,7 @@ mod duplicated;
 mod gaps;
 mod lost;
 mod out_of_order;
+mod passage;
 mod phantom;
 mod verdict;
 
@@ -48,6 +50,9 @@ pub fn judge(history: &History) -> Verdict {
             noted(Property::Forbidden, &history.forbidden),
             noted(Property::LeftInFlight, &history.left),
             noted(Property::NotServing, &history.unserving),
+            Violations::of(Property::Misplaced, passage::misplaced(history)),
+            Violations::of(Property::Overlapping, passage::overlapping(history)),
+            Violations::of(Property::Early, passage::early(history)),
         ],
     }
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 
+use crate::Passage;
 use crate::client::MessageName;
 
 /// Microseconds since the run began.
@@ -59,6 +60,8 @@ pub struct SubscriberHistory {
     pub subscribed: Vec<Vec<bool>>,
     /// In the order of their arrival.
     pub arrivals: Vec<Arrival>,
+    /// The positions in a stream that they named, with their times.
+    pub positions: Vec<(Micros, u64)>,
     /// Deliveries that no publisher sent in this form.
     pub unknown: Vec<Observation>,
 }
@@ -69,6 +72,19 @@ impl SubscriberHistory {
         let topics = self.subscribed.get(usize::from(publisher));
         topics.and_then(|topics| topics.get(usize::from(topic))).is_some_and(|matches| *matches)
     }
+}
+
+/// A job at QoS 2, from its PUBLISH to its PUBREL.
+#[derive(Clone, Copy, Debug)]
+pub struct Job {
+    /// The message's name.
+    pub message: MessageName,
+    /// The number of the subscriber.
+    pub worker: u16,
+    /// When it came.
+    pub began: Micros,
+    /// When PUBREL came.
+    pub released: Option<Micros>,
 }
 
 /// An observation at one client or node.
@@ -128,6 +144,10 @@ pub struct ConnectionCounts {
 pub struct History {
     /// The clients used QoS 1, so a message may come more than once.
     pub at_least_once: bool,
+    /// What the messages passed. The workers of a queue count as one subscriber.
+    pub passage: Option<Passage>,
+    /// In the order of their arrival.
+    pub jobs: Vec<Job>,
     /// By number.
     pub publishers: Vec<PublisherHistory>,
     /// By number.

@@ -6,6 +6,8 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep};
 
+use crate::{Error, Passage};
+
 /// How long all nodes together may take to apply everything.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -32,6 +34,9 @@ pub trait SessionInspector: Send + Sync {
 
     /// The metrics of that node, as text.
     fn metrics(&self, node: SocketAddr) -> BoxFuture<'_, Result<String, String>>;
+
+    /// Adds the stream or the work queue that a run needs, through that node.
+    fn prepare(&self, node: SocketAddr, passage: Passage) -> BoxFuture<'_, Result<(), String>>;
 }
 
 /// The nodes of a local cluster and how to read their sessions.
@@ -42,6 +47,17 @@ pub(crate) struct Inspection<'a> {
 }
 
 impl Inspection<'_> {
+    /// Prepares a passage as soon as the cluster has formed.
+    pub(crate) async fn prepare(&self, passage: Passage, within: Duration) -> Result<(), Error> {
+        let until = Instant::now() + within;
+        loop {
+            match self.inspector.prepare(self.nodes[0], passage).await {
+                Err(_) if Instant::now() < until => sleep(RETRY_WAIT).await,
+                done => return done.map_err(|said| Error::Node { node: 1, said }),
+            }
+        }
+    }
+
     /// The nodes where sessions of these clients are not finished, with a description.
     pub(crate) async fn unfinished(&self, clients: &[String]) -> Vec<(String, String)> {
         let mut unfinished = Vec::new();

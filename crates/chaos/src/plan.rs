@@ -6,8 +6,8 @@ use std::time::Duration;
 use clap::ValueEnum;
 use quartet_packet::{QoS, Version};
 
-use crate::Error;
 use crate::run_state::Load;
+use crate::{Error, Passage};
 
 /// The faults of a run. In every scenario clients hop between nodes and cut their connections, unless the plan has no `hop`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -53,6 +53,8 @@ pub struct Plan {
     pub qos: QoS,
     /// Protocol version of all clients; none for both versions.
     pub version: Option<Version>,
+    /// What the messages pass on their way, if anything.
+    pub passage: Option<Passage>,
     /// The load ends early after this many faults.
     pub faults: Option<NonZeroUsize>,
     /// A node that does not serve within this time after its fault was undone is a violation.
@@ -75,6 +77,7 @@ impl Default for Plan {
             hop: Some(Duration::from_secs(3)),
             qos: QoS::ExactlyOnce,
             version: None,
+            passage: None,
             faults: None,
             recovery: Duration::from_secs(60),
             drain: Duration::from_secs(60),
@@ -135,6 +138,8 @@ impl Plan {
             hop: self.hop,
             qos: self.qos,
             version: self.version,
+            passage: self.passage,
+            duration: self.duration,
         }
     }
 }

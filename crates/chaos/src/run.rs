@@ -18,7 +18,7 @@ use crate::inspection::Inspection;
 use crate::nemesis::{self, FaultContext};
 use crate::progress::Progress;
 use crate::run_state::{ClientStatus, RunPhase, RunState};
-use crate::{Error, Plan, TOPICS, samples};
+use crate::{Error, Passage, Plan, TOPICS, samples};
 
 /// How long all clients may take to connect and subscribe. A new cluster may still be forming.
 const OPENING_TIMEOUT: Duration = Duration::from_secs(60);
@@ -67,14 +67,20 @@ pub(crate) async fn run_inspected(
     inspection: Option<&Inspection<'_>>,
 ) -> Result<Outcome, Error> {
     plan.check()?;
+    if let Some((inspection, passage)) = inspection.zip(plan.passage) {
+        inspection.prepare(passage, OPENING_TIMEOUT).await?;
+    }
     // The name does not follow from the seed: two runs with the same seed against one broker must not mix.
     let run = RunName::new(format!("{:08x}", rand::random::<u32>()));
     let filters: Vec<Vec<TopicFilter>> =
         (0..plan.subscribers).map(|index| filters(&run, index, plan.publishers)).collect();
+    // The first subscriber has all topics, and stands for all workers.
+    let judged = if plan.passage == Some(Passage::Queue) { &filters[..1] } else { &filters };
     let subscribed_topics =
-        filters.iter().map(|filters| subscribed_topics(&run, filters, plan.publishers)).collect();
+        judged.iter().map(|filters| subscribed_topics(&run, filters, plan.publishers)).collect();
     let history = History {
         at_least_once: plan.qos == QoS::AtLeastOnce,
+        passage: plan.passage,
         ..History::new(usize::from(plan.publishers), subscribed_topics)
     };
     let state = Arc::new(RunState::new(run, plan.load(), plan.seed, brokers.addresses(), history));
@@ -207,6 +213,15 @@ fn participants(state: &Arc<RunState>, filters: Vec<Vec<TopicFilter>>) -> JoinSe
         participants.spawn(publisher.run());
     }
     for (index, filters) in (0..).zip(filters) {
+        let passing = |filter: TopicFilter| {
+            state
+                .load
+                .passage
+                .and_then(|passage| passage.filter(filter.as_str()).as_str().try_into().ok())
+                .unwrap_or(filter)
+        };
+        let mut filters = Vec::from_iter(filters.into_iter().map(passing));
+        filters.dedup();
         let subscriber = Participant::new(Arc::clone(state), ClientRole::Subscriber, index, filters);
         participants.spawn(subscriber.run());
     }

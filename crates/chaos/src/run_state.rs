@@ -14,6 +14,7 @@ use quartet_packet::{QoS, Version};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::Passage;
 use crate::client::RunName;
 use crate::history::{History, Micros, micros};
 
@@ -51,6 +52,9 @@ pub(crate) struct Load {
     pub(crate) qos: QoS,
     /// Protocol version of all clients; none for both versions.
     pub(crate) version: Option<Version>,
+    pub(crate) passage: Option<Passage>,
+    /// The planned time of publishing.
+    pub(crate) duration: Duration,
 }
 
 /// The state of one client.

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use quartet_chaos::checker::{Property, Verdict};
 use quartet_chaos::cluster::{TargetBrokers, TargetCommands};
-use quartet_chaos::{Brokers, Outcome, Plan, Progress, Scenario, run_against};
+use quartet_chaos::{Brokers, Outcome, Passage, Plan, Progress, Scenario, run_against};
 use tokio::sync::watch;
 
 use double::{BrokerDouble, PlantedBug};
@@ -174,4 +174,43 @@ async fn unanswered_handshakes_are_found() {
 #[tokio::test]
 async fn forgotten_subscriptions_are_found() {
     finds(PlantedBug::ForgetsSubscriptions, &[Property::Lost]).await;
+}
+
+/// The verdict on a broker with this bug, for the first seed at which it is not clean.
+async fn through(passage: Passage, bug: PlantedBug) -> Verdict {
+    let mut seeds = SEEDS;
+    loop {
+        let (_sender, stop) = watch::channel(false);
+        let double: Arc<dyn Brokers> = Arc::new(BrokerDouble::start(3, bug).await);
+        let usual = plan(Scenario::ClientHop, seeds.next().expect("the bug shows"));
+        let plan = Plan { passage: Some(passage), rate: 300, drain: Duration::from_secs(20), ..usual };
+        let verdict = run_against(double, &plan, &Progress::silent(), stop).await.expect("possible").verdict;
+        if !verdict.is_clean() || bug == PlantedBug::None {
+            return verdict;
+        }
+    }
+}
+
+#[tokio::test]
+async fn streams_queues_and_delays_are_judged() {
+    let clean = [Passage::Stream, Passage::Queue, Passage::Delay].map(async |passage| {
+        let verdict = through(passage, PlantedBug::None).await;
+        assert!(
+            verdict.is_clean() && verdict.delivered > 100,
+            "{passage:?}: {verdict}: {:?}",
+            verdict.violations
+        );
+    });
+    let broken = [
+        (Passage::Stream, PlantedBug::SkipsTheSeam, Property::Lost),
+        (Passage::Stream, PlantedBug::RestartsReadings, Property::Duplicated),
+        (Passage::Stream, PlantedBug::RepeatsPositions, Property::Misplaced),
+        (Passage::Queue, PlantedBug::IgnoresKeys, Property::Overlapping),
+        (Passage::Delay, PlantedBug::PublishesEarly, Property::Early),
+    ];
+    let broken = broken.map(async |(passage, bug, property)| {
+        let verdict = through(passage, bug).await;
+        assert!(verdict.count(property) > 0, "{bug:?}: {verdict}");
+    });
+    tokio::join!(futures::future::join_all(clean), futures::future::join_all(broken));
 }

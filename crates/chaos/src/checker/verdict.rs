@@ -27,6 +27,12 @@ pub enum Property {
     LeftInFlight,
     /// Every node serves again after a fault.
     NotServing,
+    /// The positions of a stream follow each other.
+    Misplaced,
+    /// A key has one open job at a time.
+    Overlapping,
+    /// A delayed message waits for its time.
+    Early,
 }
 
 /// One violation.
@@ -134,6 +140,9 @@ impl fmt::Display for Property {
             Self::Forbidden => "against the standard",
             Self::LeftInFlight => "left in flight",
             Self::NotServing => "not serving again",
+            Self::Misplaced => "positions out of place",
+            Self::Overlapping => "jobs beside another of their key",
+            Self::Early => "too early",
         })
     }
 }

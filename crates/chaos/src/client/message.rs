@@ -13,6 +13,8 @@ use std::fmt;
 use bytes::Bytes;
 use quartet_packet::{Publish, Topic};
 
+use crate::passage::delayed_prefix;
+
 /// One message of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MessageName {
@@ -94,6 +96,8 @@ impl RunName {
             number: words.next()?.parse().ok()?,
         };
         let topic = publish.topic.as_ref().map(Topic::as_str)?;
+        // Its publisher reads it too.
+        let topic = if topic.starts_with('$') { topic.strip_prefix(&delayed_prefix())? } else { topic };
         let whole = run == self.0
             && topic == self.topic(message.publisher, message.topic)
             && publish.payload == self.payload(message, publish.payload.len());

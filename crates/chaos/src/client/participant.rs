@@ -13,6 +13,7 @@
 //!
 //! At QoS 1 a session without a subscription holds nothing, and some brokers do not store it. There it must exist from SUBACK on.
 
+use std::collections::HashMap;
 use std::num::NonZeroU16;
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,7 +21,8 @@ use std::time::Duration;
 use bytes::BytesMut;
 use quartet_client::{IdentifierOrder, SessionEvent, SessionState};
 use quartet_packet::{
-    ConnAck, Connect, Packet, PacketType, Publish, QoS, ReasonCode, Topic, TopicFilter, Utf8String, Version,
+    ConnAck, Connect, Packet, PacketId, PacketType, Publish, QoS, ReasonCode, Topic, TopicFilter, Utf8String,
+    Version,
 };
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -29,7 +31,8 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::cut::{ClientRole, Cut, CutManner};
 use super::cuttable_connection::{ConnectionEnd, CuttableConnection, connect};
-use crate::history::{Fate, Observation};
+use crate::history::{Fate, Job, Observation};
+use crate::passage::{self, Passage};
 use crate::run_state::{ClientStatus, Load, RunPhase, RunState};
 
 /// How long a node may take to answer CONNECT before the client tries another one.
@@ -72,6 +75,8 @@ pub(crate) struct Participant {
     /// A CONNACK was read, so the session exists.
     established: bool,
     subscribed: bool,
+    /// The places in the history of the jobs that wait for PUBREL.
+    jobs: HashMap<Option<PacketId>, usize>,
     window: usize,
     next_publish: Instant,
 }
@@ -99,6 +104,7 @@ impl Participant {
             tried: false,
             established: false,
             subscribed: false,
+            jobs: HashMap::new(),
             run,
             role,
             index,
@@ -110,10 +116,22 @@ impl Participant {
 
     /// Connects again and again until the run is over, then ends the session.
     pub(crate) async fn run(mut self) {
+        if self.role == ClientRole::Subscriber && self.run.load.passage == Some(Passage::Stream) {
+            self.stay_away().await;
+        }
         while *self.phase.borrow() != RunPhase::Over {
             self.connection().await;
         }
         self.end_session().await;
+    }
+
+    /// A reader of a stream begins under load, each at another time.
+    async fn stay_away(&mut self) {
+        self.update_status(|status| status.ready = true);
+        let Load { duration, subscribers, .. } = self.run.load;
+        drop(self.phase.wait_for(|phase| *phase != RunPhase::Opening).await);
+        let away = duration * u32::from(self.index + 1) / u32::from(subscribers + 1);
+        drop(timeout(away, self.phase.wait_for(|phase| *phase != RunPhase::Loaded)).await);
     }
 
     async fn connection(&mut self) {
@@ -287,7 +305,9 @@ impl Participant {
         self.next_publish = (self.next_publish + interval).max(now - interval);
         let name = self.run.history.lock().send(self.index, topic, self.run.now());
         let payload = self.run.name.payload(name, load.size);
-        let Ok(topic) = Topic::try_from(self.run.name.topic(self.index, topic).as_str()) else {
+        let prefix =
+            if load.passage == Some(Passage::Delay) { passage::delayed_prefix() } else { String::new() };
+        let Ok(topic) = Topic::try_from((prefix + &self.run.name.topic(self.index, topic)).as_str()) else {
             return Err(ConnectionEnd::Lost("the run's name cannot be part of a topic".to_owned()));
         };
         let publish = Publish { qos: load.qos, ..Publish::new(topic, payload) };
@@ -303,6 +323,11 @@ impl Participant {
         packet: Packet,
     ) -> Result<(), ConnectionEnd> {
         let packet_type = packet.packet_type();
+        if let Packet::PubRel(pubrel) = &packet
+            && let Some(job) = self.jobs.remove(&Some(pubrel.packet_id))
+        {
+            self.run.history.lock().jobs[job].released = Some(self.run.now());
+        }
         let received = self.session.receive(packet);
         match received.event {
             // A broker may fail for a moment. The next connection subscribes again.
@@ -368,15 +393,21 @@ impl Participant {
     }
 
     fn delivered(&mut self, publish: &Publish) {
-        let now = self.run.now();
-        match self.run.name.read(publish) {
-            Some(message) => self.run.history.lock().arrive(self.index, message, now),
-            None => {
-                let topic = publish.topic.as_ref().map(Topic::as_str).unwrap_or_default();
-                let length = publish.payload.len();
-                let unknown = self.observation(format!("{length} bytes on {topic:?} that no publisher sent"));
-                self.run.history.lock().subscribers[usize::from(self.index)].unknown.push(unknown);
-            }
+        let (now, is_job) = (self.run.now(), self.run.load.passage == Some(Passage::Queue));
+        let (subscriber, mut history) = (if is_job { 0 } else { self.index }, self.run.history.lock());
+        let Some(message) = self.run.name.read(publish) else {
+            let topic = publish.topic.as_ref().map(Topic::as_str).unwrap_or_default();
+            let unknown = self
+                .observation(format!("{} bytes on {topic:?} that no publisher sent", publish.payload.len()));
+            return history.subscribers[usize::from(subscriber)].unknown.push(unknown);
+        };
+        history.arrive(subscriber, message, now);
+        history.subscribers[usize::from(subscriber)]
+            .positions
+            .extend(passage::position(publish).map(|position| (now, position)));
+        if is_job && publish.qos == QoS::ExactlyOnce {
+            self.jobs.insert(publish.packet_id, history.jobs.len());
+            history.jobs.push(Job { message, worker: self.index, began: now, released: None });
         }
     }
 

@@ -53,6 +53,16 @@ pub(crate) enum PlantedBug {
     NeverAnswers,
     /// Removes a subscription when the client subscribes again.
     ForgetsSubscriptions,
+    /// Leaves out the message between the past of a stream and what is live.
+    SkipsTheSeam,
+    /// Begins a stream again when its reader subscribes again.
+    RestartsReadings,
+    /// Gives two messages of a stream one position.
+    RepeatsPositions,
+    /// Hands out a job while another of its key is open.
+    IgnoresKeys,
+    /// Sometimes publishes a delayed message at once.
+    PublishesEarly,
 }
 
 /// The broker double.
@@ -91,6 +101,14 @@ impl BrokerDouble {
                 }
             });
         }
+        let timed = Arc::downgrade(&state);
+        tokio::spawn(async move {
+            while let Some(state) = timed.upgrade() {
+                state.lock().pass_on();
+                drop(state);
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
+        });
         Self { state, nodes: all }
     }
 }

@@ -25,6 +25,7 @@ pub(super) struct Outgoing {
 pub(super) struct Session {
     pub(super) connection: Option<(Connection, mpsc::Sender<Packet>)>,
     pub(super) filters: Vec<TopicFilter>,
+    pub(super) is_worker: bool,
     /// Identifiers of messages from the client that are not released.
     pub(super) incoming: BTreeSet<PacketId>,
     pub(super) outgoing: VecDeque<Outgoing>,

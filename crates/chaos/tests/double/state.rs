@@ -1,11 +1,12 @@
 //! The state of the broker double: its sessions, and the handling of packets.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use quartet_packet::{
     ConnAck, Connect, Disconnect, Packet, PingResp, PubComp, PubRec, PubRel, Publish, QoS, ReasonCode,
-    SubAck, Subscribe, matches,
+    SubAck, Subscribe, Topic, TopicFilter, matches,
 };
 use tokio::sync::mpsc;
 
@@ -30,11 +31,15 @@ pub(super) struct State {
     serial: u64,
     /// Counts the opportunities for the bug.
     occasions: u64,
+    stream: Vec<Publish>,
+    jobs: VecDeque<Publish>,
+    delayed: VecDeque<(Instant, Publish)>,
 }
 
 impl State {
     pub(super) fn new(bug: PlantedBug) -> Self {
-        Self { bug, sessions: BTreeMap::new(), stored: BTreeMap::new(), serial: 0, occasions: 0 }
+        let (sessions, stored, stream, jobs, delayed) = Default::default();
+        Self { bug, sessions, stored, serial: 0, occasions: 0, stream, jobs, delayed }
     }
 
     /// Stores all sessions, then delivers their messages.
@@ -110,7 +115,7 @@ impl State {
                 let Some(packet_id) = publish.packet_id else { return false };
                 let new = session.incoming.insert(packet_id);
                 if new {
-                    self.route(&publish);
+                    self.take(&publish);
                 }
                 if let Some(session) = self.sessions.get(&connection.client_id) {
                     session.send(Packet::PubRec(PubRec::new(packet_id)));
@@ -131,6 +136,7 @@ impl State {
             Packet::PubComp(pubcomp) => {
                 session.outgoing.retain(|outgoing| outgoing.packet_id != pubcomp.packet_id);
                 session.pump(bug);
+                self.pass_on();
             }
             Packet::Subscribe(subscribe) => self.subscribe(connection, &subscribe),
             Packet::PingReq(_) => session.send(Packet::PingResp(PingResp)),
@@ -141,7 +147,25 @@ impl State {
 
     fn subscribe(&mut self, connection: &Connection, subscribe: &Subscribe) {
         let Some(session) = self.sessions.get_mut(&connection.client_id) else { return };
-        let filters = subscribe.filters.iter().filter_map(|request| request.filter.clone().ok());
+        let asked =
+            Vec::from_iter(subscribe.filters.iter().filter_map(|request| request.filter.clone().ok()));
+        let in_stream = |filter: &TopicFilter| {
+            TopicFilter::try_from(filter.as_str().strip_prefix("$stream/chaos@earliest/")?).ok()
+        };
+        if session.filters.is_empty() || self.bug == PlantedBug::RestartsReadings {
+            for filter in asked.iter().filter_map(in_stream) {
+                let past =
+                    self.stream.iter().rev().skip(usize::from(self.bug == PlantedBug::SkipsTheSeam)).rev();
+                session.queue.extend(
+                    past.filter(|publish| {
+                        publish.topic.as_ref().is_some_and(|topic| matches(&filter, topic))
+                    })
+                    .cloned(),
+                );
+            }
+        }
+        session.is_worker = asked.iter().any(|filter| filter.as_str() == "$queue/chaos");
+        let filters = asked.into_iter().map(|filter| in_stream(&filter).unwrap_or(filter));
         if self.bug == PlantedBug::ForgetsSubscriptions && !session.filters.is_empty() {
             session.filters.clear();
         } else {
@@ -149,6 +173,61 @@ impl State {
         }
         let reasons = vec![ReasonCode::GrantedQos2; subscribe.filters.len()];
         session.send(Packet::SubAck(SubAck::new(subscribe.packet_id, reasons)));
+        session.pump(self.bug);
+    }
+
+    /// Takes a new message: for later, as a job, or for its stream and its subscribers.
+    fn take(&mut self, publish: &Publish) {
+        let mut publish = Publish { dup: false, packet_id: None, ..publish.clone() };
+        if let Some(real) = publish
+            .topic
+            .as_ref()
+            .and_then(|topic| Topic::try_from(topic.as_str().strip_prefix("$delayed/2/")?).ok())
+        {
+            publish.topic = Some(real);
+            match self.has_bug_now(PlantedBug::PublishesEarly, 100) {
+                true => self.route(&publish),
+                false => self.delayed.push_back((Instant::now() + Duration::from_secs(2), publish)),
+            }
+        } else if self.sessions.values().any(|session| session.is_worker) {
+            self.jobs.push_back(publish);
+        } else {
+            let position =
+                self.stream.len() + usize::from(!self.has_bug_now(PlantedBug::RepeatsPositions, 100));
+            if self.bug == PlantedBug::None || self.bug == PlantedBug::RepeatsPositions {
+                publish.properties =
+                    publish.properties.with_user_properties(&[("stream-position", &position.to_string())]);
+            }
+            self.stream.push(publish.clone());
+            self.route(&publish);
+        }
+    }
+
+    /// Publishes the delayed messages that are due, and hands out the jobs whose keys are free.
+    pub(super) fn pass_on(&mut self) {
+        while let Some((_, publish)) = self.delayed.pop_front_if(|(due, _)| *due <= Instant::now()) {
+            self.route(&publish);
+        }
+        let held = self
+            .sessions
+            .values()
+            .flat_map(|session| session.outgoing.iter().map(|out| &out.publish).chain(&session.queue));
+        let mut busy = Vec::from_iter(held.filter(|_| !self.jobs.is_empty()).map(|job| job.topic.clone()));
+        for job in std::mem::take(&mut self.jobs) {
+            let workers = self
+                .sessions
+                .values_mut()
+                .filter(|session| session.is_worker && session.connection.is_some());
+            let is_free = self.bug == PlantedBug::IgnoresKeys || !busy.contains(&job.topic);
+            match is_free.then(|| workers.min_by_key(|worker| worker.outgoing.len())).flatten() {
+                Some(worker) => {
+                    busy.push(job.topic.clone());
+                    worker.queue.push_back(job);
+                    worker.pump(self.bug);
+                }
+                None => self.jobs.push_back(job),
+            }
+        }
     }
 
     fn route(&mut self, publish: &Publish) {

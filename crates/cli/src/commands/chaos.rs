@@ -7,9 +7,14 @@ use std::time::Duration;
 use anyhow::Context;
 use futures::future::BoxFuture;
 use quartet_admin::Address;
-use quartet_admin::nodes::GetMetrics;
+use quartet_admin::nodes::{GetMetrics, GetNode};
 use quartet_admin::sessions::FindSession;
-use quartet_chaos::{Arguments, QuartetBinary, SessionInspector, SessionRemains};
+use quartet_admin::streams::{AddStream, StreamValues};
+use quartet_admin::work_queues::{AddWorkQueue, WorkValues};
+use quartet_broker::COLLECTORS_SINCE;
+use quartet_chaos::{
+    Arguments, COLLECTED, COLLECTOR, Passage, QuartetBinary, SessionInspector, SessionRemains,
+};
 use quartet_node::edge::limits::open_files;
 
 /// How long a node may take to answer. It may still be catching up after a fault.
@@ -31,6 +36,38 @@ impl SessionInspector for AdminService {
                 queued: session.queue.messages,
                 handshakes: session.handshakes.len() as u64 + session.handshakes_left_out,
             }))
+        })
+    }
+
+    fn prepare(&self, node: SocketAddr, passage: Passage) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async move {
+            let (node, name, filter) =
+                (Address::plain(node.to_string()), COLLECTOR.to_owned(), COLLECTED.to_owned());
+            match passage {
+                Passage::Stream => node
+                    .ask(AddStream {
+                        name,
+                        body: StreamValues { filters: vec![filter], ..Default::default() },
+                    })
+                    .await
+                    .map(drop),
+                Passage::Queue => {
+                    let body = WorkValues {
+                        filter: Some(filter),
+                        key: Some("topic".to_owned()),
+                        ..Default::default()
+                    };
+                    node.ask(AddWorkQueue { name, body }).await.map(drop)
+                }
+                // A new cluster gets the newest behaviour a moment after it serves.
+                Passage::Delay => match node.ask(GetNode {}).await {
+                    Ok(status) if status.behaviour < COLLECTORS_SINCE.into() => {
+                        return Err("it has no delayed messages yet".to_owned());
+                    }
+                    asked => asked.map(drop),
+                },
+            }
+            .map_err(|error| error.to_string())
         })
     }
 

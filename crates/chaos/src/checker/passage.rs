@@ -1,0 +1,65 @@
+//! What streams, work queues and delays promise beyond other deliveries.
+
+use std::collections::HashMap;
+
+use super::{Violation, subscriber_name};
+use crate::history::{History, Job, micros};
+use crate::passage::{DELAY, Passage};
+
+/// A broker counts whole milliseconds, and a new leader takes over the time of the old one only so exactly.
+const ROUNDING: u64 = 5000;
+
+/// Positions that do not follow the one before, for readers of all topics.
+pub(super) fn misplaced(history: &History) -> impl Iterator<Item = Violation> {
+    let reads_all = |(_, subscriber): &(usize, &crate::history::SubscriberHistory)| {
+        subscriber.subscribed.iter().flatten().all(|is| *is)
+    };
+    history.subscribers.iter().enumerate().filter(reads_all).flat_map(move |(index, subscriber)| {
+        let mut newest = None;
+        subscriber.positions.iter().filter_map(move |&(at, position)| {
+            let before = newest.replace(newest.unwrap_or(0).max(position))?;
+            let is_right = position == before + 1 || position <= before && history.at_least_once;
+            (!is_right).then(|| Violation {
+                at,
+                place: subscriber_name(index),
+                said: format!("position {position} came after {before}"),
+            })
+        })
+    })
+}
+
+/// Jobs that a worker got while another job of their key was not released.
+pub(super) fn overlapping(history: &History) -> impl Iterator<Item = Violation> {
+    let mut last = HashMap::new();
+    history.jobs.iter().filter_map(move |job: &Job| {
+        let before = last.insert((job.message.publisher, job.message.topic), job)?;
+        let said = format!(
+            "{} came while {} had {}",
+            job.message,
+            subscriber_name(before.worker.into()),
+            before.message
+        );
+        before.released.is_none_or(|at| at > job.began).then(|| Violation {
+            at: job.began,
+            place: subscriber_name(job.worker.into()),
+            said,
+        })
+    })
+}
+
+/// Delayed messages that came before their time.
+pub(super) fn early(history: &History) -> impl Iterator<Item = Violation> {
+    let subscribers =
+        history.subscribers.iter().enumerate().filter(|_| history.passage == Some(Passage::Delay));
+    subscribers.flat_map(move |(index, subscriber)| {
+        subscriber.arrivals.iter().filter_map(move |arrival| {
+            let waited = arrival.at.saturating_sub(history.sent(arrival.message)?.at);
+            let said = || format!("{} came after {} ms", arrival.message, waited / 1000);
+            (waited + ROUNDING < micros(DELAY)).then(|| Violation {
+                at: arrival.at,
+                place: subscriber_name(index),
+                said: said(),
+            })
+        })
+    })
+}
