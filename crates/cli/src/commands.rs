@@ -18,6 +18,7 @@ mod completions;
 mod config;
 mod config_file;
 mod connect_flags;
+mod delayed;
 pub(crate) mod dialect;
 mod doctor;
 mod drain;
@@ -32,6 +33,7 @@ mod ownership;
 mod pages;
 mod passwd;
 mod publish;
+mod queue;
 mod reload;
 mod request;
 mod retained;
@@ -39,6 +41,7 @@ mod server;
 mod session;
 mod settings;
 pub(crate) mod shell;
+mod stream;
 pub(crate) mod style;
 mod subscribe;
 mod subscription;
@@ -105,6 +108,12 @@ enum Command {
     #[command(subcommand)]
     Link(link::Command),
     #[command(subcommand)]
+    Stream(stream::Command),
+    #[command(subcommand)]
+    Queue(queue::Command),
+    #[command(subcommand)]
+    Delayed(delayed::Command),
+    #[command(subcommand)]
     Backlog(backlog::Command),
     Settings(settings::Arguments),
     #[command(subcommand)]
@@ -164,6 +173,9 @@ impl Arguments {
             Command::Audit(arguments) => block_on(audit::run(arguments)),
             Command::Acl(command) => block_on(acl::run(command)),
             Command::Link(command) => block_on(link::run(command)),
+            Command::Stream(command) => block_on(stream::run(command)),
+            Command::Queue(command) => block_on(queue::run(command)),
+            Command::Delayed(command) => block_on(delayed::run(command)),
             Command::Backlog(command) => block_on(backlog::run(command)),
             Command::Settings(arguments) => block_on(settings::run(arguments)),
             Command::Backup(command) => block_on(backup::run(command)),

@@ -13,6 +13,7 @@ const ANSWERS: &[(&[&str], &str)] = &[
     (&["topic", "topics"], "see 'quartet retained list' and 'quartet subscription list'"),
     (&["bridge", "bridges"], "a bridge is a link: see 'quartet link add --help'"),
     (&["check", "validate"], "'quartet config check FILE' checks a configuration"),
+    (&["history", "replay"], "'quartet stream' keeps the past, 'quartet sub --stream' reads it"),
     (&["restore"], "'quartet backup restore' restores a backup"),
     (&["publish"], "'quartet pub' publishes"),
     (&["subscribe"], "'quartet sub' subscribes"),

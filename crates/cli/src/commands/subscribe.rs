@@ -1,6 +1,7 @@
 //! `quartet sub`.
 
 mod format;
+mod history;
 mod json;
 mod printer;
 
@@ -16,6 +17,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use super::connect_flags::{ConnectFlags, parse_qos, reporter};
 use super::dialect::{Dialect, TimedOut, wrong_usage};
+use history::{HistoryFlags, Step};
 pub(super) use printer::Printer;
 
 /// Subscribe to topics, and print the payload of each message on a line
@@ -34,12 +36,13 @@ pub(super) use printer::Printer;
 /// Examples:
 ///   quartet sub -t 'demo/#' -q 2 -v
 ///   quartet sub -i alice -c -t 'demo/#' -q 2 -C 10 -W 60
+///   quartet sub --stream plant --since 1h -t 'plant/press-7/#'
 ///   quartet sub -L 'mqtts://localhost/demo/#' --cafile ca.pem -F '%I %t %p'
 #[derive(Args, Debug)]
 #[command(verbatim_doc_comment, disable_help_flag = true, args_override_self = true)]
 pub(crate) struct Arguments {
     /// Topic filter to subscribe to; may be given several times
-    #[arg(short, long, value_name = "FILTER", required_unless_present_any = ["url", "unsubscribe"], value_parser = parse_filter)]
+    #[arg(short, long, value_name = "FILTER", required_unless_present_any = ["url", "unsubscribe", "stream"], value_parser = parse_filter)]
     topic: Vec<TopicFilter>,
 
     /// Highest quality of service: 0, 1 or 2
@@ -95,6 +98,8 @@ pub(crate) struct Arguments {
 
     #[command(flatten)]
     connect: ConnectFlags,
+    #[command(flatten)]
+    history: HistoryFlags,
 }
 
 /// Default of -x without -c, in seconds: longer than a failover.
@@ -113,8 +118,10 @@ async fn subscribe(arguments: Arguments, dialect: Dialect) -> anyhow::Result<()>
     let plan = arguments.connect.plan("sub", &["subscribe", "unsubscribe"], dialect)?;
     let of_url = plan.topic.as_deref().map(parse_filter).transpose();
     let of_url = of_url.map_err(|why| wrong_usage(format!("-L: {why}")))?;
+    let (filters, mut history) =
+        arguments.history.plan(of_url.into_iter().chain(arguments.topic).collect(), plan.options.version)?;
     let subscribe = SubscribeOptions {
-        filters: of_url.into_iter().chain(arguments.topic).collect(),
+        filters,
         qos: arguments.qos,
         persistent: plan.persistent,
         session_expiry: plan.session_expiry.unwrap_or(EXPIRY_OF_OTHERS),
@@ -133,6 +140,15 @@ async fn subscribe(arguments: Arguments, dialect: Dialect) -> anyhow::Result<()>
     }
     let mut left = arguments.count;
     let mut hear = |publish: &Publish| {
+        match history.as_mut().map_or(Step::Print, |history| history.step(publish)) {
+            Step::Print => {}
+            Step::Skip => return Ok(AfterMessage::Continue),
+            Step::Warn(text) => {
+                reporter(plan.quiet)(&text);
+                return Ok(AfterMessage::Continue);
+            }
+            Step::End => return Ok(AfterMessage::Stop),
+        }
         if arguments.retained_only && !publish.retain {
             return Ok(AfterMessage::Finish);
         }

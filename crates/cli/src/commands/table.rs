@@ -177,6 +177,12 @@ impl Display for Table {
     }
 }
 
+/// One line for each fact, behind its name.
+pub(crate) fn facts(facts: &[(&str, String)]) -> String {
+    let width = facts.iter().map(|(name, _)| name.len()).max().unwrap_or(0);
+    facts.iter().map(|(name, fact)| format!("{name:<width$}  {}\n", escaped(fact))).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use crate::commands::table::{Align, Cell, Table};
 use crate::commands::target::Target;
 
-/// Set limits for the queues of one user, or for the queue of one session or link
+/// Set limits for the queues of one user, or for the queue of one session, link or work queue
 ///
 /// Limits that are not named stay. The value `default` removes one. A session's limits come before
 /// those of its user, and these before the settings of the cluster. A user's messages and bytes count
@@ -84,6 +84,9 @@ struct Whose {
     /// The queue of this link
     #[arg(long, value_name = "NAME")]
     link: Option<String>,
+    /// This work queue
+    #[arg(long, value_name = "NAME")]
+    queue: Option<String>,
 }
 
 /// The node reads them, so that the API has the same spellings and errors.
@@ -139,6 +142,9 @@ pub(super) async fn remove(Remove { whose, flags }: Remove) -> anyhow::Result<()
 
 impl Whose {
     fn named(self) -> (Holder, String) {
+        if let Some(name) = self.queue {
+            return (Holder::Queue, name);
+        }
         match (self.user, self.link) {
             (Some(name), _) => (Holder::User, name),
             (None, Some(name)) => (Holder::Link, name),

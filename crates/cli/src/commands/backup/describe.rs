@@ -29,6 +29,8 @@ pub(super) fn text(contents: &BackupContents) -> String {
         retained_messages,
         users,
         tokens,
+        stream_messages,
+        delayed_messages,
         access_rules,
     } = contents;
     let members: Vec<_> = members.iter().map(|(_, name)| escaped(name)).collect();
@@ -47,12 +49,14 @@ pub(super) fn text(contents: &BackupContents) -> String {
          sessions      {sessions}, with {} and {} queued\n\
          handshakes    {inflight} towards clients, {unreleased} from clients\n\
          and           {}, {rules}, the settings\n\
+         history       {} in streams, {delayed_messages} delayed\n\
          users         {users}, and {}{}\n\
          size          {}\n",
         index.0,
         words::count(*subscriptions, "subscription"),
         words::count(*queued_messages, "message"),
         words::count(*retained_messages, "retained message"),
+        words::count(*stream_messages, "message"),
         words::count(*tokens, "API token"),
         if users + tokens > 0 { ", with their hashes: let nobody else read this file" } else { "" },
         words::bytes(*bytes),
@@ -71,6 +75,7 @@ pub(crate) fn to_json(contents: &BackupContents) -> Value {
         "inflight": contents.inflight, "unreleased": contents.unreleased,
         "retained_messages": contents.retained_messages, "access_rules": contents.access_rules,
         "users": contents.users, "tokens": contents.tokens,
+        "stream_messages": contents.stream_messages, "delayed_messages": contents.delayed_messages,
     })
 }
 

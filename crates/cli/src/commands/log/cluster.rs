@@ -71,6 +71,19 @@ pub(super) fn describe(command: &ClusterCommand) -> String {
             let memory = if report.short_of_memory { ", and is short of memory" } else { "" };
             format!("· node {node} has {disk} of disk for backlogs{}{memory}", measured.unwrap_or_default())
         }
+        ClusterCommand::History(history) => {
+            let (messages, request) = (words::count(history.items.len() as u64, "message"), &history.request);
+            format!(
+                "· {messages} of a stream for session {}, from position {}",
+                request.session.0, request.unread.start
+            )
+        }
+        ClusterCommand::PublishDue(due) => {
+            format!("· {} due", words::count(due.messages.len() as u64, "delayed or dead message"))
+        }
+        ClusterCommand::CancelDelayed(cancel) => {
+            format!("· an operator cancels {}", words::count(cancel.numbers.len() as u64, "delayed message"))
+        }
         ClusterCommand::ChangeRegistry(change) => format!("· {}", escaped(&super::registry::line(change))),
         ClusterCommand::SetQueueRule(set) => {
             let QueueRule { holder, name, values } = admin::queue_rule(&set.holder, set.rule);

@@ -127,6 +127,14 @@ fn of_cluster(command: &ClusterCommand) -> Value {
             );
             what
         }
+        ClusterCommand::History(history) => {
+            let (request, messages) = (&history.request, history.items.len());
+            json!({ "kind": "history", "slot": request.session.0, "from": request.unread.start, "messages": messages })
+        }
+        ClusterCommand::PublishDue(due) => json!({ "kind": "publish-due", "messages": due.messages.len() }),
+        ClusterCommand::CancelDelayed(cancel) => {
+            json!({ "kind": "cancel-delayed", "numbers": cancel.numbers })
+        }
         ClusterCommand::ChangeRegistry(change) => super::registry::json(change),
         ClusterCommand::SetQueueRule(set) => {
             let mut what = json!(quartet_node::operation::admin::queue_rule(&set.holder, set.rule));

@@ -191,6 +191,7 @@ fn subscriptions(text: &mut String, session: &SessionState) -> std::fmt::Result 
         if subscription.identifier != 0 {
             options.push(format!("identifier {}", subscription.identifier));
         }
+        options.extend(subscription.position.map(|position| format!("in the past, at position {position}")));
         options.extend(subscription.share.as_ref().map(share));
         table.row(vec![
             Cell::plain(&subscription.filter),
@@ -256,6 +257,7 @@ mod tests {
             session_expiry: 86_400,
             expires_in_milliseconds: None,
             subscriptions: vec![Subscription {
+                position: None,
                 filter: "demo/#".into(),
                 qos: 2,
                 no_local: true,

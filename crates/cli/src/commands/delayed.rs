@@ -1,0 +1,107 @@
+//! `quartet delayed …`.
+
+use std::io::Write;
+use std::process::ExitCode;
+
+use anyhow::ensure;
+use clap::{ArgGroup, Subcommand};
+use quartet_admin::delayed::{AT_ONCE, CancelDelayed, DelayedMessages, ListDelayed, Numbers};
+use quartet_node::words;
+
+use super::pages;
+use super::table::{Align, Cell, Table};
+use super::target::Target;
+
+/// List and cancel the messages that were published to $delayed/SECONDS/TOPIC.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// List the delayed messages, in the order in which they are due
+    List {
+        /// Only those whose real topic matches this
+        #[arg(long)]
+        filter: Option<String>,
+        #[command(flatten)]
+        target: Target,
+        /// Print JSON for programs, one object for each page
+        #[arg(long)]
+        json: bool,
+    },
+    /// Cancel delayed messages
+    ///
+    /// Exit codes: 0 cancelled; 1 none of them waits, or the change was not confirmed.
+    ///
+    /// Examples:
+    ///   quartet delayed cancel 17 18
+    ///   quartet delayed cancel --filter 'lamps/7/#'
+    #[command(verbatim_doc_comment, group = ArgGroup::new("which").args(["numbers", "filter"]).required(true))]
+    Cancel {
+        /// Their numbers in the list
+        #[arg(value_name = "NUMBER")]
+        numbers: Vec<u64>,
+        /// All whose real topic matches this
+        #[arg(long, value_parser = clap::builder::NonEmptyStringValueParser::new())]
+        filter: Option<String>,
+        #[command(flatten)]
+        target: Target,
+    },
+}
+
+pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
+    match command {
+        Command::List { filter, target, json } => {
+            let (member, filter) = (target.newest().await?, filter.unwrap_or_default());
+            pages::print(
+                async |from| member.ask(ListDelayed { filter: filter.clone(), from, limit: 0 }).await,
+                json,
+                table,
+            )
+            .await?;
+        }
+        Command::Cancel { mut numbers, filter, target } => {
+            let member = target.newest().await?;
+            if let Some(filter) = filter {
+                let page =
+                    async |from| member.ask(ListDelayed { filter: filter.clone(), from, limit: 0 }).await;
+                pages::each(page, |page, _| {
+                    numbers.extend(page.messages.iter().map(|message| message.number));
+                    Ok(())
+                })
+                .await?;
+            }
+            let (mut cancelled, mut due) = (0, 0);
+            for numbers in numbers.chunks(AT_ONCE) {
+                let answer =
+                    member.ask(CancelDelayed { body: Numbers { numbers: numbers.to_vec() } }).await?;
+                (cancelled, due) = (cancelled + answer.cancelled, due + answer.due_meanwhile);
+            }
+            ensure!(cancelled > 0, "no such message waits; see quartet delayed list");
+            let doubt = if due > 0 {
+                format!("; {due} became due meanwhile, and may have been published")
+            } else {
+                String::new()
+            };
+            writeln!(anstream::stdout(), "cancelled {}{doubt}", words::count(cancelled, "message"))?;
+        }
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+fn table(page: &DelayedMessages) -> Table {
+    let (left, right) = (Align::Left, Align::Right);
+    let columns = [
+        ("number", right),
+        ("due", left),
+        ("topic", left),
+        ("key", left),
+        ("qos", right),
+        ("size", right),
+        ("from", left),
+    ];
+    let mut table = Table::new(&columns).dropping(&["from", "size", "qos"]);
+    for one in &page.messages {
+        let [key, from] = [&one.key, &one.client_id].map(|text| Cell::plain(text.as_deref().unwrap_or("-")));
+        let [due, topic, size] = [&one.due, &one.topic, &words::bytes(one.payload_bytes)].map(Cell::plain);
+        table.row(vec![Cell::plain(one.number), due, topic, key, Cell::plain(one.qos), size, from]);
+    }
+    table
+}

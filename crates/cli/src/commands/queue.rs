@@ -1,0 +1,169 @@
+//! `quartet queue …`.
+
+use std::process::ExitCode;
+
+use clap::{Args, Subcommand};
+use quartet_admin::work_queues::{
+    AddWorkQueue, ChangeWorkQueue, GetWorkQueue, ListWorkQueues, RemoveWorkQueue, WorkQueue, WorkValues,
+};
+use quartet_node::words;
+
+use super::stream::{Named, Shown};
+use super::table::{Align, Cell, Table, facts};
+
+/// Hand each message to one worker, in order for each key, with retries and dead letters.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// Add a work queue, which collects all messages that match its filter, with or without workers
+    ///
+    /// Workers subscribe at QoS 1 or 2 to $queue/NAME, or to $share/NAME/FILTER. A job is done when
+    /// its worker acknowledges it (docs/queues.md).
+    ///
+    /// Examples:
+    ///   quartet queue add jobs --filter 'jobs/#' --key topic.2 --attempts 5 --dead-letters failed/jobs
+    #[command(verbatim_doc_comment, mut_arg("filter", |filter| filter.required(true)))]
+    Add(Values),
+    /// List the work queues
+    List(Shown),
+    /// Show a work queue: its rules, its jobs and its workers
+    Show(Named),
+    /// Change the rules of a work queue; its jobs stay
+    ///
+    /// Examples:
+    ///   quartet queue change jobs --timeout 30s
+    #[command(verbatim_doc_comment)]
+    Change(Values),
+    /// Remove a work queue
+    Remove {
+        /// Also if it has jobs
+        #[arg(long)]
+        force: bool,
+        #[command(flatten)]
+        queue: Named,
+    },
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct Values {
+    /// Topic filter of its jobs
+    #[arg(long)]
+    filter: Option<String>,
+    /// Jobs with one key are worked on in order, one at a time: publisher, topic, a level as in topic.2, or all; a new queue has none
+    #[arg(long)]
+    key: Option<String>,
+    /// Most jobs at one worker: 1 for slow jobs, hundreds for quick ones; a new queue has 20
+    #[arg(long, value_name = "COUNT")]
+    window: Option<String>,
+    /// How often a job is tried, or unlimited; a new queue has 5 with --dead-letters, and else unlimited
+    #[arg(long, value_name = "COUNT")]
+    attempts: Option<String>,
+    /// The wait before the second attempt, which doubles six times at most; a new queue has 1s
+    #[arg(long, value_name = "SPAN")]
+    pause: Option<String>,
+    /// The time in which a worker at QoS 1 has to answer, or never; a new queue has 5min
+    #[arg(long, value_name = "SPAN")]
+    timeout: Option<String>,
+    /// Where a job is published after its last attempt; without one it is dropped and counted
+    #[arg(long, value_name = "TOPIC")]
+    dead_letters: Option<String>,
+    #[command(flatten)]
+    queue: Named,
+}
+
+impl Values {
+    fn parts(self) -> (Named, WorkValues) {
+        let Self { filter, key, window, attempts, pause, timeout, dead_letters, queue } = self;
+        (queue, WorkValues { filter, key, window, attempts, pause, timeout, dead_letters })
+    }
+}
+
+pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
+    match command {
+        Command::Add(values) => {
+            let (Named { name, shown }, body) = values.parts();
+            shown.print(&shown.target.ask(AddWorkQueue { name, body }).await?, details)
+        }
+        Command::Change(values) => {
+            let (Named { name, shown }, body) = values.parts();
+            shown.print(&shown.target.ask(ChangeWorkQueue { name, body }).await?, details)
+        }
+        Command::List(shown) => {
+            shown.print(&shown.target.newest().await?.ask(ListWorkQueues {}).await?, |all| list(&all.queues))
+        }
+        Command::Show(Named { name, shown }) => {
+            shown.print(&shown.target.newest().await?.ask(GetWorkQueue { name }).await?, details)
+        }
+        Command::Remove { force, queue: Named { name, shown } } => {
+            shown.print(&shown.target.ask(RemoveWorkQueue { name, force }).await?, |queue| {
+                format!("the queue {} is removed, with {}", queue.name, words::count(queue.waiting, "job"))
+            })
+        }
+    }
+}
+
+fn list(queues: &[WorkQueue]) -> String {
+    if queues.is_empty() {
+        return "there are no work queues; quartet queue add --help shows how to add one".to_owned();
+    }
+    let numbers = ["workers", "waiting", "open", "oldest", "done", "dead"].map(|name| (name, Align::Right));
+    let mut table =
+        Table::new(&[&[("queue", Align::Left)], &numbers[..], &[("filter", Align::Left)]].concat())
+            .dropping(&["open", "done"]);
+    for queue in queues {
+        let [workers, waiting, open, done, dead] =
+            [queue.worker_count, queue.waiting, queue.open, queue.done, queue.dead].map(Cell::plain);
+        table.row(vec![
+            Cell::plain(&queue.name),
+            workers,
+            waiting,
+            open,
+            Cell::plain(oldest(queue)),
+            done,
+            dead,
+            Cell::plain(&queue.filter),
+        ]);
+    }
+    table.to_string()
+}
+
+fn oldest(queue: &WorkQueue) -> String {
+    queue.oldest_milliseconds.map_or("-".to_owned(), words::span)
+}
+
+fn details(queue: &WorkQueue) -> String {
+    let span = |seconds: u32| words::span(u64::from(seconds) * 1000);
+    let attempts = queue.attempts.map_or("unlimited".to_owned(), |count| count.to_string());
+    let text = facts(&[
+        ("queue", queue.name.clone()),
+        ("filter", queue.filter.clone()),
+        ("key", queue.key.clone()),
+        ("window", format!("{} at a worker", words::count(queue.window.into(), "job"))),
+        ("attempts", format!("{attempts}, the second after {}", span(queue.pause_seconds))),
+        ("timeout", queue.timeout_seconds.map_or("never".to_owned(), span)),
+        (
+            "dead letters",
+            queue.dead_letters.clone().unwrap_or("none: a dead job is dropped and counted".to_owned()),
+        ),
+        (
+            "waiting",
+            format!(
+                "{}; {} at workers, {} paused",
+                words::count(queue.waiting, "job"),
+                queue.open,
+                queue.paused
+            ),
+        ),
+        ("oldest", oldest(queue)),
+        ("done", queue.done.to_string()),
+        ("failed", words::count(queue.failed_attempts, "attempt")),
+        ("dead", queue.dead.to_string()),
+        ("dropped", format!("{} at a limit, {} expired", queue.dropped, queue.expired)),
+        ("workers", queue.worker_count.to_string()),
+    ]);
+    let mut workers = Table::new(&[("worker", Align::Left), ("open jobs", Align::Right)]);
+    queue
+        .workers
+        .iter()
+        .for_each(|worker| workers.row(vec![Cell::plain(&worker.client_id), Cell::plain(worker.open)]));
+    if workers.is_empty() { text } else { format!("{text}\n{workers}") }
+}

@@ -1,0 +1,175 @@
+//! `quartet stream …`.
+
+use std::io::Write;
+use std::process::ExitCode;
+
+use clap::{Args, Subcommand};
+use quartet_admin::streams::{
+    AddStream, ChangeStream, GetStream, ListStreams, RemoveStream, Stream, StreamValues,
+};
+use quartet_node::words;
+use serde_json::json;
+
+use super::table::{Align, Cell, Table, facts};
+use super::target::Target;
+
+/// Keep the history of topics, so that clients and links can read from the past.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// Add a stream, which keeps all messages that match its filters from now on
+    ///
+    /// Each message gets a position. A client reads from the past with a filter such as
+    /// $stream/plant@1h/plant/#, or with quartet sub --stream (docs/streams.md).
+    ///
+    /// Examples:
+    ///   quartet stream add plant --filter 'plant/#' --keep 7d --maximum 50GiB
+    #[command(verbatim_doc_comment, mut_arg("filter", |filter| filter.required(true)))]
+    Add(Values),
+    /// List the streams
+    List(Shown),
+    /// Show a stream: its rules, its positions and its size
+    Show(Named),
+    /// Change the filters or the limits of a stream; what is beyond new limits is deleted at once
+    ///
+    /// Examples:
+    ///   quartet stream change plant --keep 30d
+    #[command(verbatim_doc_comment)]
+    Change(Values),
+    /// Remove a stream
+    Remove {
+        /// Also if it has messages
+        #[arg(long)]
+        force: bool,
+        #[command(flatten)]
+        stream: Named,
+    },
+}
+
+/// Where a command asks, and how it answers.
+#[derive(Args, Debug)]
+pub(crate) struct Shown {
+    #[command(flatten)]
+    pub(super) target: Target,
+    /// Print JSON for programs
+    #[arg(long)]
+    json: bool,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct Named {
+    /// Its name
+    pub(super) name: String,
+    #[command(flatten)]
+    pub(super) shown: Shown,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct Values {
+    /// Topic filter of the messages that it keeps; may be repeated
+    #[arg(long)]
+    filter: Vec<String>,
+    /// How long it keeps a message: a span, or forever; a new stream has 7d
+    #[arg(long, value_name = "SPAN")]
+    keep: Option<String>,
+    /// Its largest size, or unlimited; beyond it the oldest messages go
+    #[arg(long, value_name = "SIZE")]
+    maximum: Option<String>,
+    #[command(flatten)]
+    stream: Named,
+}
+
+impl Shown {
+    pub(super) fn print<A: serde::Serialize>(
+        &self,
+        answer: &A,
+        text: impl FnOnce(&A) -> String,
+    ) -> anyhow::Result<ExitCode> {
+        let text = if self.json { format!("{:#}", json!(answer)) } else { text(answer) };
+        writeln!(anstream::stdout(), "{}", text.trim_end())?;
+        Ok(ExitCode::SUCCESS)
+    }
+}
+
+impl Values {
+    fn parts(self) -> (Named, StreamValues) {
+        (self.stream, StreamValues { filters: self.filter, keep: self.keep, maximum: self.maximum })
+    }
+}
+
+pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
+    match command {
+        Command::Add(values) => {
+            let (Named { name, shown }, body) = values.parts();
+            shown.print(&shown.target.ask(AddStream { name, body }).await?, details)
+        }
+        Command::Change(values) => {
+            let (Named { name, shown }, body) = values.parts();
+            shown.print(&shown.target.ask(ChangeStream { name, body }).await?, details)
+        }
+        Command::List(shown) => {
+            shown.print(&shown.target.newest().await?.ask(ListStreams {}).await?, |all| list(&all.streams))
+        }
+        Command::Show(Named { name, shown }) => {
+            shown.print(&shown.target.newest().await?.ask(GetStream { name }).await?, details)
+        }
+        Command::Remove { force, stream: Named { name, shown } } => {
+            shown.print(&shown.target.ask(RemoveStream { name, force }).await?, |stream| {
+                format!(
+                    "the stream {} is removed, with {}",
+                    stream.name,
+                    words::count(stream.messages, "message")
+                )
+            })
+        }
+    }
+}
+
+fn list(streams: &[Stream]) -> String {
+    if streams.is_empty() {
+        return "there are no streams; quartet stream add --help shows how to add one".to_owned();
+    }
+    let (left, right) = (Align::Left, Align::Right);
+    let columns = [
+        ("stream", left),
+        ("messages", right),
+        ("size", right),
+        ("since", left),
+        ("keeps", left),
+        ("filters", left),
+    ];
+    let mut table = Table::new(&columns).dropping(&["since", "keeps"]);
+    for stream in streams {
+        let since = stream.first_time.clone().unwrap_or("-".to_owned());
+        let cells = [
+            stream.name.clone(),
+            stream.messages.to_string(),
+            words::size(stream.bytes),
+            since,
+            limits(stream),
+            stream.filters.join(" "),
+        ];
+        table.row(cells.map(Cell::plain).into());
+    }
+    table.to_string()
+}
+
+fn limits(stream: &Stream) -> String {
+    let time =
+        stream.keep_seconds.map_or("for ever".to_owned(), |seconds| words::span(u64::from(seconds) * 1000));
+    stream.maximum_bytes.map_or(time.clone(), |most| format!("{time}, {} at most", words::size(most)))
+}
+
+fn details(stream: &Stream) -> String {
+    let at = |position: u64, time: &Option<String>| {
+        time.as_ref().map_or("-".to_owned(), |time| format!("position {position}, {time}"))
+    };
+    facts(&[
+        ("stream", stream.name.clone()),
+        ("filters", stream.filters.join(" ")),
+        ("keeps", limits(stream)),
+        ("has", format!("{}, {}", words::count(stream.messages, "message"), words::size(stream.bytes))),
+        ("oldest", at(stream.first_position, &stream.first_time)),
+        ("newest", at(stream.next_position - 1, &stream.last_time)),
+        ("given way", format!("{} (deleted early, for the budget)", stream.given_way)),
+    ])
+}
