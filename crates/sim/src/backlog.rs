@@ -1,12 +1,16 @@
 //! The backlogs on a simulated disk: pieces and messages in the product's bytes, cleaned by the product's sweep.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bytes::Bytes;
-use quartet_broker::{BacklogId, BacklogMeasure, Refill, RefillRequest, Rows, Weaknesses};
+use quartet_broker::{BacklogId, BacklogMeasure, Message, MessageHandle, Rows, Weaknesses};
 use quartet_codec::Malformed;
 use quartet_codec::backlog::decode_piece_key;
-use quartet_member::backlog::{BacklogBuffer, Piece, Sweep, read_part};
+use quartet_member::apply::{MessageLocation, MessageStore};
+use quartet_member::backlog::{BacklogSource, Piece, Sweep};
+
+use crate::snapshot::Snapshot;
 
 /// Pieces and messages: all of a disk, or those that one checkpoint adds.
 #[derive(Clone, Debug, Default)]
@@ -47,20 +51,32 @@ impl StoredBacklogs {
         }
     }
 
-    /// Reads items as a leader does.
-    pub(crate) fn read(&self, buffer: &BacklogBuffer, requests: Vec<RefillRequest>) -> Refill {
-        let read = |request: RefillRequest| {
-            let backlog = request.backlog;
-            let mut on_disk = |place| {
-                let found = self.pieces.range((backlog, place)..=(backlog, u64::MAX)).next();
-                Ok::<_, Malformed>(
-                    found.map(|((_, last), value)| Piece { last: *last, value: value.clone() }),
-                )
-            };
-            read_part(request, &mut |place| Ok(buffer.piece(backlog, place)), &mut on_disk)
-                .expect("a piece decodes")
-        };
-        Refill { parts: requests.into_iter().map(read).collect() }
+    fn piece(&self, backlog: BacklogId, place: u64) -> Option<Piece> {
+        let found = self.pieces.range((backlog, place)..=(backlog, u64::MAX)).next();
+        found.map(|((_, last), value)| Piece { last: *last, value: value.clone() })
+    }
+}
+
+/// The memory and the disk of a leader.
+pub(crate) struct Source<'a>(pub(crate) &'a MessageStore, pub(crate) &'a Snapshot);
+
+impl BacklogSource for Source<'_> {
+    type Error = Malformed;
+
+    fn piece_in_memory(&mut self, backlog: BacklogId, place: u64) -> Option<Piece> {
+        self.0.backlog.piece(backlog, place)
+    }
+
+    fn piece_on_disk(&mut self, backlog: BacklogId, place: u64) -> Result<Option<Piece>, Malformed> {
+        Ok(self.1.backlogs.piece(backlog, place))
+    }
+
+    fn message(&mut self, handle: MessageHandle) -> Result<Option<Arc<Message>>, Malformed> {
+        Ok(match self.0.get(handle) {
+            MessageLocation::Memory(message) => Some(message),
+            MessageLocation::Disk(handle) => self.1.message(handle).map(Arc::new),
+            MessageLocation::Missing => None,
+        })
     }
 }
 

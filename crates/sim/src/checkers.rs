@@ -4,6 +4,7 @@
 //! and the core's invariants. All other checks come at the end, on what the clients saw and on what is left.
 
 pub(crate) mod agreement;
+pub(crate) mod collected;
 pub(crate) mod delivery;
 pub(crate) mod leaks;
 pub(crate) mod linked;
@@ -23,6 +24,7 @@ pub(crate) fn judge(cluster: &mut Cluster) -> Result<(), Finding> {
     delivery::check(cluster, true)?;
     shared::check(cluster, true)?;
     linked::check(cluster, true)?;
+    collected::check(cluster, true)?;
     order::check(cluster)?;
     retained::check(cluster)?;
     leaks::check(cluster)
@@ -33,5 +35,6 @@ pub(crate) fn judge_unfinished(cluster: &Cluster) -> Result<(), Finding> {
     delivery::check(cluster, false)?;
     shared::check(cluster, false)?;
     linked::check(cluster, false)?;
+    collected::check(cluster, false)?;
     order::check(cluster)
 }

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use quartet_packet::QoS;
 
+use crate::collectors::Collected;
 use crate::finding::Finding;
 use crate::history::{ClientHistory, Delivery, SubscriptionEvent};
 use crate::options::ClientPlan;
@@ -16,7 +17,7 @@ use crate::socket::{
     BrokerPacket, ClientPacket, Filter, MessageId, Socket, SocketId, WILL_TOPIC, WorkloadMessage,
     WorkloadWill,
 };
-use crate::subscriber::ReceiverState;
+use crate::subscriber::{ReceivedPublish, ReceiverState};
 
 /// The first identifier of SUBSCRIBE and UNSUBSCRIBE, above those of PUBLISH.
 const FIRST_SUBSCRIBE_ID: u16 = 100;
@@ -27,6 +28,8 @@ pub(crate) struct SimulatedClient {
     pub(crate) index: usize,
     pub(crate) plan: ClientPlan,
     pub(crate) socket: Option<SocketId>,
+    /// The step at which it opened that.
+    opened: u64,
     /// It has read CONNACK on this connection.
     pub(crate) connected: bool,
     /// It has read a CONNACK for this session.
@@ -56,6 +59,7 @@ impl SimulatedClient {
             index,
             plan,
             socket: None,
+            opened: 0,
             connected: false,
             known: false,
             clean: false,
@@ -78,7 +82,7 @@ impl SimulatedClient {
         step: u64,
         history: &mut ClientHistory,
     ) {
-        self.socket = Some(socket.id);
+        (self.socket, self.opened) = (Some(socket.id), step);
         self.connected = false;
         // Clean Start is repeated until a CONNACK answers it. Otherwise the old session would keep identifiers that the client has
         // forgotten.
@@ -142,7 +146,7 @@ impl SimulatedClient {
             return false;
         }
         let Some((filter, qos)) = random.pick(&self.plan.filters).copied() else { return false };
-        if filter == Filter::Shared {
+        if matches!(filter, Filter::Shared | Filter::Collector(_)) {
             // Members stay subscribed: when the last one leaves, the group's messages are dropped.
             return false;
         }
@@ -186,7 +190,7 @@ impl SimulatedClient {
             return false;
         }
         let Some(packet) = self.to_write.pop_front() else { return false };
-        if let ClientPacket::PubAck(id) | ClientPacket::PubComp(id) = packet {
+        if let ClientPacket::PubAck(id) | ClientPacket::PubComp(id) | ClientPacket::Refuse(id, _) = packet {
             self.subscriber.acknowledged(id);
         }
         socket.up.push_back(packet);
@@ -229,6 +233,24 @@ impl SimulatedClient {
             BrokerPacket::ConnAck { session_present } => {
                 self.conn_ack(session_present, eager, step, history)?
             }
+            BrokerPacket::Publish { packet_id, qos, message, told, .. } if self.plan.role().is_some() => {
+                let received = match packet_id.filter(|_| told.is_refused(message)) {
+                    Some(id) => ReceivedPublish { new: true, answer: Some(ClientPacket::Refuse(id, qos)) },
+                    None => self.subscriber.publish(packet_id, qos, message, &self.plan)?,
+                };
+                let (client, opened) = (self.index, self.opened);
+                history.collected.extend(received.new.then_some(Collected {
+                    client,
+                    message,
+                    qos,
+                    told,
+                    opened,
+                    step,
+                    packet_id,
+                    released: None,
+                }));
+                self.to_write.extend(received.answer);
+            }
             BrokerPacket::Publish { packet_id, qos, message, identifiers, .. } => {
                 let received = self.subscriber.publish(packet_id, qos, message, &self.plan)?;
                 if received.new {
@@ -248,6 +270,11 @@ impl SimulatedClient {
                 }
             }
             BrokerPacket::PubRel(id) => {
+                let held = history
+                    .collected
+                    .iter_mut()
+                    .rfind(|one| (one.client, one.packet_id) == (self.index, Some(id)));
+                held.into_iter().for_each(|held| _ = held.released.get_or_insert(step));
                 let answer = self.subscriber.pub_rel(id);
                 self.to_write.push_back(answer);
             }
@@ -290,8 +317,8 @@ impl SimulatedClient {
         if !eager {
             self.resume(step, history);
         }
-        if !self.known {
-            // A session begins: the client subscribes to everything that it has not asked for yet.
+        if !self.known || self.plan.role().is_some() {
+            // A session begins: the client subscribes to everything that it has not asked for yet. Readers and workers always do.
             for (filter, qos) in self.wanted.clone() {
                 if self.asking.values().all(|(asked, ..)| *asked != filter) {
                     self.ask(filter, qos, true, step, history);

@@ -14,6 +14,7 @@ use quartet_packet::QoS;
 
 use crate::checkers;
 use crate::client::SimulatedClient;
+use crate::collectors::{self, DELAYED_TOPIC};
 use crate::finding::Finding;
 use crate::history::ClientHistory;
 use crate::link::{self, Database};
@@ -77,6 +78,8 @@ impl Cluster {
         if options.raft.is_none() && planted.is_some_and(PlantedBug::under_the_log) {
             options.raft = Some(RaftOptions::draw(&mut random, options.nodes));
         }
+        let has_collectors = planted.map_or(seed.is_multiple_of(7), PlantedBug::needs_collectors);
+        let collectors = has_collectors.then(|| options.add_collectors(&mut random));
         if planted.map_or(seed.is_multiple_of(5), PlantedBug::needs_withdrawals) {
             options.add_withdrawals(&mut random);
         }
@@ -95,6 +98,7 @@ impl Cluster {
         if has_link {
             broker.apply(link::add(&broker), &mut Effects::all());
         }
+        collectors.into_iter().flatten().for_each(|collector| collectors::add(&mut broker, collector));
         let formatted = Snapshot::formatted(&broker);
         let nodes =
             (0..options.nodes).map(|index| SimulatedNode::new(node_id(index), formatted.clone())).collect();
@@ -237,7 +241,7 @@ impl Cluster {
     /// A client connects, writes or publishes.
     pub(crate) fn client_acts(&mut self, index: usize) {
         let Some(socket) = self.clients[index].socket else {
-            if self.sockets.len() < SOCKETS {
+            if self.sockets.len() < SOCKETS && self.step >= self.clients[index].plan.begins {
                 let node = self.random.below(self.nodes.len());
                 self.client_connects(index, node);
             }
@@ -280,6 +284,8 @@ impl Cluster {
         let qos = random.pick(&client.plan.publishes).copied().unwrap_or(QoS::ExactlyOnce);
         let topic = if self.options.weights.access_changes > 0 && random.chance(40) {
             DENIED_TOPIC
+        } else if self.options.has_collectors && random.chance(20) {
+            DELAYED_TOPIC
         } else if self.options.keeps && random.chance(30) {
             FIRST_RETAINED + random.below(usize::from(RETAINED_TOPICS)) as u8
         } else {
@@ -290,6 +296,7 @@ impl Cluster {
         let publisher = index as u8;
         let make =
             |sequence| WorkloadMessage { id: MessageId { publisher, sequence }, topic, qos, expiry, large };
+        self.history.time = self.log.tip().time().0;
         let made = client.publish(&mut self.random, self.step, &mut self.history, make);
         if made {
             self.trace.note(self.step, &("client", index, "publishes"));

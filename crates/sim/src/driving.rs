@@ -5,6 +5,7 @@ use std::time::Duration;
 use quartet_broker::{Boot, LogIndex, NEWEST_BEHAVIOUR, NodeId, Timestamp};
 use quartet_member::{Failure, Input, MemberReport, Output, Report};
 
+use crate::backlog::Source;
 use crate::cluster::Cluster;
 use crate::finding::Finding;
 use crate::log::node_id;
@@ -102,10 +103,10 @@ impl Cluster {
                     self.forget_disconnects(node_id(at));
                 }
                 Output::Checkpoint => self.begin_checkpoint(at)?,
-                Output::ReadBacklog(requests) => {
-                    process.inbox.push(Input::BacklogRead(
-                        node.checkpoint.backlogs.read(&process.messages.backlog, requests),
-                    ));
+                Output::ReadBacklog(read) => {
+                    let found =
+                        read.run(&mut Source(&process.messages, &node.checkpoint)).expect("a piece decodes");
+                    process.inbox.push(Input::BacklogRead(found));
                 }
                 Output::Purge(upto) => self.purge(at, upto)?,
                 Output::AskPeer(ticket, connection) => self.ask_peer(at, ticket, connection),

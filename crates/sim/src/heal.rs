@@ -120,8 +120,9 @@ impl Cluster {
         };
         self.flights.is_empty()
             && !self.log.tip().has_work()
-            && self.log.tip().refill_requests(None).next().is_none()
+            && !quartet_member::backlog::is_awaited(self.log.tip())
             && self.nodes.iter().all(|node| node.process.as_ref().is_none_or(quiet))
+            && crate::collectors::are_at_rest(self.log.tip())
             && self.members_run()
             && self.withdrawals.are_over()
             && self.clients.iter().all(crate::client::SimulatedClient::is_idle)

@@ -1,12 +1,13 @@
 //! What the clients saw: the only evidence for the checks of deliveries.
 //!
-//! Nothing here comes from a broker's state.
+//! Nothing here comes from a broker's state, except for its clock.
 
 use std::collections::BTreeMap;
 
 use quartet_broker::NodeId;
 use quartet_packet::QoS;
 
+use crate::collectors::Collected;
 use crate::socket::{Filter, MessageId, WorkloadMessage};
 
 /// A message as its publisher knows it.
@@ -15,6 +16,8 @@ pub(crate) struct MessageRecord {
     pub(crate) message: WorkloadMessage,
     /// The step at which it was made. No packet with it was sent earlier.
     pub(crate) made: u64,
+    /// The replicated time then.
+    pub(crate) time: u64,
     /// The step of the first PUBACK or PUBREC that accepts it.
     pub(crate) acknowledged: Option<u64>,
     /// The publisher was told that the broker refuses it.
@@ -51,6 +54,10 @@ pub(crate) struct ClientHistory {
     pub(crate) messages: BTreeMap<MessageId, MessageRecord>,
     /// By client.
     pub(crate) deliveries: BTreeMap<usize, Vec<Delivery>>,
+    /// What readers and workers got, in order.
+    pub(crate) collected: Vec<Collected>,
+    /// The time of the last committed entry, when a client last published.
+    pub(crate) time: u64,
     /// By client and filter, in order.
     pub(crate) subscriptions: BTreeMap<(usize, Filter), Vec<(u64, SubscriptionEvent)>>,
     /// Wills that their clients discarded by DISCONNECT, with the node that has to read it.
@@ -60,8 +67,10 @@ pub(crate) struct ClientHistory {
 impl ClientHistory {
     /// A message was made.
     pub(crate) fn made(&mut self, step: u64, message: WorkloadMessage) {
-        self.messages
-            .insert(message.id, MessageRecord { message, made: step, acknowledged: None, refused: false });
+        self.messages.insert(
+            message.id,
+            MessageRecord { message, made: step, time: self.time, acknowledged: None, refused: false },
+        );
     }
 
     /// The publisher gets an answer for its message.

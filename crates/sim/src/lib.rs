@@ -19,6 +19,7 @@ mod checkers;
 mod checkpoint;
 mod client;
 mod cluster;
+mod collectors;
 mod connections;
 mod driving;
 mod entry;

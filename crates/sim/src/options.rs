@@ -9,6 +9,7 @@ use quartet_broker::{LogIndex, NodeId, Settings, Weaknesses, WhenQueueFull};
 use quartet_packet::{QoS, Version};
 
 use crate::checkers::wills::is_will;
+use crate::collectors::Role;
 use crate::raft::RaftOptions;
 use crate::seed::Random;
 use crate::socket::{FIRST_RETAINED, Filter, MessageId};
@@ -63,6 +64,8 @@ pub(crate) struct ClientPlan {
     pub(crate) will_delays: &'static [u32],
     /// It has a user and an address, which an operator withdraws at times.
     pub(crate) has_user: bool,
+    /// The step before which it does not connect.
+    pub(crate) begins: u64,
 }
 
 impl ClientPlan {
@@ -80,6 +83,13 @@ impl ClientPlan {
     /// Whether its session lasts for the whole run.
     pub(crate) fn lasting(&self) -> bool {
         self.clean_start == 0 && self.session_expiry == u32::MAX
+    }
+
+    /// Its subscription, if it is a reader or a worker. It then has no other.
+    pub(crate) fn role(&self) -> Option<(Role, QoS)> {
+        self.filters.first().and_then(|(filter, qos)| {
+            if let Filter::Collector(role) = filter { Some((*role, *qos)) } else { None }
+        })
     }
 
     /// Whether it is a consumer of the shared subscription. It then subscribes to nothing else.
@@ -229,6 +239,8 @@ pub(crate) struct RunOptions {
     pub(crate) alike: bool,
     /// Some messages are retained.
     pub(crate) keeps: bool,
+    /// The run has streams, a work queue and delayed messages.
+    pub(crate) has_collectors: bool,
     /// The options of Raft; `None` with an ideal log.
     pub(crate) raft: Option<RaftOptions>,
 }
@@ -360,6 +372,7 @@ impl RunOptions {
             time_step: *random.pick(&[10, 200, 3000]).unwrap_or(&200),
             alike,
             keeps,
+            has_collectors: false,
             raft,
         }
     }
@@ -442,6 +455,7 @@ fn draw_plan(random: &mut Random, index: usize, topics: u8, sessions_end: bool) 
         session_expiry: if sessions_end { [0, 1, 3, 60, u32::MAX][random.below(5)] } else { u32::MAX },
         will_delays: wills[random.below(wills.len())],
         has_user: false,
+        begins: 0,
     };
     if plan.lasting() && random.chance(25) {
         plan.speak_3_1_1();
@@ -467,6 +481,7 @@ fn draw_consumer(random: &mut Random, sessions_end: bool) -> ClientPlan {
         session_expiry: if ends { [0, 1, 3, 60, u32::MAX][random.below(5)] } else { u32::MAX },
         will_delays: &[],
         has_user: false,
+        begins: 0,
     }
 }
 

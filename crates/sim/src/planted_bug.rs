@@ -72,6 +72,10 @@ impl PlantedBug {
         self.place().1 == 23
     }
 
+    pub(crate) fn needs_collectors(self) -> bool {
+        (24..=26).contains(&self.place().1)
+    }
+
     pub(crate) fn is_in_broker(self) -> bool {
         self.place().0 == "broker"
     }

@@ -16,6 +16,8 @@ use std::collections::VecDeque;
 use quartet_broker::{LogIndex, NodeId};
 use quartet_packet::QoS;
 
+use crate::collectors::{DELAYED_TOPIC, Role, Told};
+
 /// The number of a TCP connection in a run. It is never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct SocketId(pub(crate) u64);
@@ -64,22 +66,49 @@ pub(crate) struct WorkloadWill {
 /// A packet from a client.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum ClientPacket {
-    Connect { clean_start: bool, session_expiry: u32, receive_maximum: u16, will: Option<WorkloadWill> },
-    Publish { packet_id: u16, dup: bool, message: WorkloadMessage },
+    Connect {
+        clean_start: bool,
+        session_expiry: u32,
+        receive_maximum: u16,
+        will: Option<WorkloadWill>,
+    },
+    Publish {
+        packet_id: u16,
+        dup: bool,
+        message: WorkloadMessage,
+    },
     PubAck(u16),
     PubRec(u16),
     PubRel(u16),
     PubComp(u16),
-    Subscribe { packet_id: u16, filter: Filter, qos: QoS },
-    Unsubscribe { packet_id: u16, filter: Filter },
+    /// PUBACK or PUBREC with an error.
+    Refuse(u16, QoS),
+    Subscribe {
+        packet_id: u16,
+        filter: Filter,
+        qos: QoS,
+    },
+    Unsubscribe {
+        packet_id: u16,
+        filter: Filter,
+    },
     Disconnect,
 }
 
 /// A packet to a client.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum BrokerPacket {
-    ConnAck { session_present: bool },
-    Publish { packet_id: Option<u16>, dup: bool, qos: QoS, message: MessageId, identifiers: Vec<u32> },
+    ConnAck {
+        session_present: bool,
+    },
+    Publish {
+        packet_id: Option<u16>,
+        dup: bool,
+        qos: QoS,
+        message: MessageId,
+        identifiers: Vec<u32>,
+        told: Told,
+    },
     PubAck(u16, IsRefused),
     PubRec(u16, IsRefused),
     PubRel(u16),
@@ -108,6 +137,8 @@ pub(crate) enum Filter {
     Shared,
     /// `r/#`: the topics with retained messages.
     Retained,
+    /// A stream or the work queue. Its messages have checks of their own.
+    Collector(Role),
 }
 
 impl Filter {
@@ -115,7 +146,8 @@ impl Filter {
     pub(crate) fn matches(self, topic: u8) -> bool {
         match self {
             Self::One(own) => own == topic,
-            Self::All | Self::Shared => topic < FIRST_RETAINED,
+            Self::All | Self::Shared => topic < FIRST_RETAINED && topic != DELAYED_TOPIC,
+            Self::Collector(_) => false,
             Self::Retained => topic >= FIRST_RETAINED,
         }
     }
@@ -127,6 +159,7 @@ impl Filter {
             Self::All => 1_000,
             Self::Shared => 1_001,
             Self::Retained => 1_002,
+            Self::Collector(_) => 1_003,
         }
     }
 
@@ -137,6 +170,7 @@ impl Filter {
             Self::All => "t/#".to_owned(),
             Self::Shared => "$share/g/t/#".to_owned(),
             Self::Retained => "r/#".to_owned(),
+            Self::Collector(role) => role.text().to_owned(),
         }
     }
 }

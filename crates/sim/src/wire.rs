@@ -5,10 +5,11 @@ use core::num::{NonZeroU16, NonZeroU32};
 use bytes::{Bytes, BytesMut};
 use quartet_packet::{
     Connect, Decoder, DecoderRole, Disconnect, Packet, PacketId, PubAck, PubComp, PubRec, PubRel, Publish,
-    ReasonCode, Subscribe, SubscriptionOptions, SubscriptionRequest, Topic, TopicFilter, Unsubscribe,
+    QoS, ReasonCode, Subscribe, SubscriptionOptions, SubscriptionRequest, Topic, TopicFilter, Unsubscribe,
     UserProperties, Utf8String, Version, encode,
 };
 
+use crate::collectors::{DELAY, DELAYED_TOPIC, Told};
 use crate::socket::{BrokerPacket, ClientPacket, FIRST_RETAINED, Filter, MessageId, WorkloadMessage};
 
 /// Payload bytes of a large message: more than [`SMALL_PACKETS`].
@@ -52,6 +53,12 @@ pub(crate) fn bytes_of(
         }),
         ClientPacket::PubAck(id) => Packet::PubAck(PubAck::new(identifier(id))),
         ClientPacket::PubRec(id) => Packet::PubRec(PubRec::new(identifier(id))),
+        ClientPacket::Refuse(id, QoS::ExactlyOnce) => {
+            Packet::PubRec(PubRec::with_reason(identifier(id), ReasonCode::UnspecifiedError))
+        }
+        ClientPacket::Refuse(id, _) => {
+            Packet::PubAck(PubAck::with_reason(identifier(id), ReasonCode::UnspecifiedError))
+        }
         ClientPacket::PubRel(id) => Packet::PubRel(PubRel::new(identifier(id))),
         ClientPacket::PubComp(id) => Packet::PubComp(PubComp::new(identifier(id))),
         ClientPacket::Subscribe { packet_id, filter, qos } => Packet::Subscribe(Subscribe {
@@ -99,6 +106,7 @@ fn down(packet: Packet) -> Option<BrokerPacket> {
             qos: publish.qos,
             message: from_payload(&publish.payload).0,
             identifiers: publish.subscription_identifiers.clone(),
+            told: Told::of(&publish),
         }),
         Packet::PubAck(ack) => Some(BrokerPacket::PubAck(ack.packet_id.get(), ack.reason.is_error())),
         Packet::PubRec(ack) => Some(BrokerPacket::PubRec(ack.packet_id.get(), ack.reason.is_error())),
@@ -112,8 +120,11 @@ fn down(packet: Packet) -> Option<BrokerPacket> {
 
 /// A topic of the workload.
 pub(crate) fn topic(topic: u8) -> Topic {
-    let name =
-        if topic < FIRST_RETAINED { format!("t/{topic}") } else { format!("r/{}", topic - FIRST_RETAINED) };
+    let name = match topic {
+        DELAYED_TOPIC => format!("$delayed/{DELAY}/x/late"),
+        ..FIRST_RETAINED => format!("t/{topic}"),
+        _ => format!("r/{}", topic - FIRST_RETAINED),
+    };
     Topic::try_from(name.as_str()).expect("the workload's topics are topics")
 }
 

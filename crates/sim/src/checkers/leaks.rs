@@ -22,7 +22,11 @@ pub(crate) fn check(cluster: &mut Cluster) -> Result<(), Finding> {
         ("wills", statistics.wills, wills),
         ("stored messages", statistics.messages, stored),
         ("ending sessions", statistics.ending, 0),
-        ("sessions", statistics.sessions, clients),
+        (
+            "sessions",
+            statistics.sessions,
+            clients + u64::from(cluster.options.has_collectors) * crate::collectors::SESSIONS,
+        ),
         ("connected sessions", statistics.connected, clients),
     ];
     if let Some((what, is, should)) = left.into_iter().find(|(_, is, should)| is != should) {

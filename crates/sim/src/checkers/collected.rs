@@ -1,0 +1,159 @@
+//! Invariants 24 to 26: a reader gets each position once, the jobs of a key keep their order and have one worker at a time, and a delayed
+//! message comes once and not early.
+
+use std::collections::BTreeMap;
+
+use quartet_packet::QoS;
+
+use crate::checkers::wills::is_will;
+use crate::cluster::Cluster;
+use crate::collectors::{Collected, DELAY, DELAYED_TOPIC, Role, Told};
+use crate::finding::Finding;
+use crate::history::MessageRecord;
+use crate::socket::{Filter, MessageId};
+
+/// Checks what readers and workers got, and in a `finished` run also what they did not get.
+pub(crate) fn check(cluster: &Cluster, finished: bool) -> Result<(), Finding> {
+    let options = &cluster.options;
+    let may_lose =
+        options.overflows || options.expiring > 0 || options.settings.maximum_queued_age != u32::MAX;
+    let run = Run { cluster, is_whole: finished && !may_lose };
+    let mut at_position = BTreeMap::new();
+    for client in &cluster.clients {
+        let Some((role, qos)) = client.plan.role().filter(|(role, _)| *role != Role::Worker) else {
+            continue;
+        };
+        let got = Vec::from_iter(cluster.history.collected.iter().filter(|one| one.client == client.index));
+        for one in &got {
+            if let Told::Position(position, time) = one.told
+                && *at_position.entry((role == Role::Rest, position)).or_insert((one.message, time))
+                    != (one.message, time)
+            {
+                return Err(Finding::new("a position has one message", format!("{one:?}")));
+            }
+        }
+        run.reader(role, qos, &got)?;
+    }
+    if options.has_collectors { run.workers() } else { Ok(()) }
+}
+
+struct Run<'a> {
+    cluster: &'a Cluster,
+    /// It has finished, and had no limit that drops messages.
+    is_whole: bool,
+}
+
+impl Run<'_> {
+    fn reader(&self, role: Role, qos: QoS, got: &[&Collected]) -> Result<(), Finding> {
+        let has_all = self.is_whole && qos > QoS::AtMostOnce;
+        let has_no_gap = has_all && matches!(role, Role::Everything | Role::Rest);
+        let mut next = 1;
+        for one in got {
+            next = match one.told {
+                Told::Missed(position) => position.max(next),
+                Told::Position(position, _) if position < next && qos == QoS::AtLeastOnce => next,
+                Told::Position(position, _) if position == next || position > next && !has_no_gap => {
+                    position + 1
+                }
+                _ => {
+                    return Err(Finding::new(
+                        "a reader gets each position once, in order",
+                        format!("{one:?} in place of {next}"),
+                    ));
+                }
+            };
+        }
+        let stream = self
+            .cluster
+            .log
+            .tip()
+            .stream(if role == Role::Rest { "rest" } else { "all" })
+            .expect("the run has it");
+        if has_no_gap && next != stream.positions().end {
+            return Err(Finding::new(
+                "a reader gets to the end",
+                format!("{role:?} stands at {next} of {:?}", stream.positions()),
+            ));
+        }
+        for (id, fate) in &self.cluster.history.messages {
+            let copies = Vec::from_iter(got.iter().filter(|one| one.message == *id));
+            let is_wanted = match role {
+                Role::Everything => Filter::All.matches(fate.message.topic),
+                Role::OneTopic => fate.message.topic == 0,
+                Role::Rest => fate.message.topic == DELAYED_TOPIC,
+                Role::LastOnes | Role::Worker => false,
+            };
+            let is_early = |one: &&&Collected| matches!(one.told, Told::Position(_, time) if time < fate.time + DELAY * 1000);
+            let wrong = match copies.len() {
+                0 if is_wanted && has_all && fate.acknowledged.is_some() && stream.positions().start == 1 => {
+                    "a stream loses no message"
+                }
+                1.. if role == Role::OneTopic && !is_wanted => "a reader gets only its topics",
+                2.. if qos == QoS::ExactlyOnce && self.comes_once(*id, fate) => "a stream has a message once",
+                _ if fate.message.topic == DELAYED_TOPIC && copies.iter().any(is_early) => {
+                    "no delayed message comes early"
+                }
+                _ => continue,
+            };
+            return Err(Finding::new(wrong, format!("{role:?}: {fate:?} came as {copies:?}")));
+        }
+        Ok(())
+    }
+
+    fn workers(&self) -> Result<(), Finding> {
+        let history = &self.cluster.history;
+        let jobs = history.collected.iter().filter(|one| matches!(one.told, Told::Attempt(_)));
+        let jobs = Vec::from_iter(jobs.filter_map(|one| Some((one, history.messages.get(&one.message)?))));
+        for (at, (job, fate)) in jobs.iter().enumerate() {
+            // At QoS 1 a worker may still read from a connection that the cluster has given up.
+            let sent = if job.qos == QoS::ExactlyOnce { job.step } else { job.opened };
+            for (earlier, other) in jobs[..at]
+                .iter()
+                .filter(|(earlier, other)| earlier.step < sent && other.message.topic == fate.message.topic)
+            {
+                let is_taken = earlier.qos == QoS::ExactlyOnce && !earlier.told.is_refused(earlier.message);
+                let is_ordered = self.cluster.options.weights.refusal_changes == 0 && !is_will(job.message);
+                let both_once = self.comes_once(job.message, fate) && self.comes_once(earlier.message, other);
+                let wrong = match () {
+                    () if is_taken && earlier.released.is_none_or(|released| released > job.step) => {
+                        "a key has one worker at a time"
+                    }
+                    () if is_taken && both_once && earlier.message == job.message => {
+                        "a job at qos 2 is done once"
+                    }
+                    () if both_once
+                        && is_ordered
+                        && earlier.message.publisher == job.message.publisher
+                        && earlier.message > job.message =>
+                    {
+                        "the jobs of a key keep their order"
+                    }
+                    () => continue,
+                };
+                return Err(Finding::new(wrong, format!("{job:?} after {earlier:?}")));
+            }
+        }
+        let is_rest = |one: &Collected| {
+            self.cluster.clients[one.client].plan.role().is_some_and(|(role, _)| role == Role::Rest)
+        };
+        let is_over = |one: &&Collected| {
+            is_rest(one) || matches!(one.told, Told::Attempt(_)) && !one.told.is_refused(one.message)
+        };
+        let is_owed = |fate: &&MessageRecord| {
+            self.is_whole && fate.acknowledged.is_some() && Filter::All.matches(fate.message.topic)
+        };
+        let is_lost = |fate: &&MessageRecord| {
+            !history.collected.iter().filter(is_over).any(|one| one.message == fate.message.id)
+        };
+        match history.messages.values().filter(is_owed).find(is_lost) {
+            Some(lost) => Err(Finding::new("a job is done, or a dead letter", format!("{lost:?}"))),
+            None => Ok(()),
+        }
+    }
+
+    fn comes_once(&self, id: MessageId, fate: &MessageRecord) -> bool {
+        let publisher = self.cluster.clients.get(usize::from(id.publisher));
+        fate.message.qos == QoS::ExactlyOnce
+            && (is_will(id) || publisher.is_some_and(|client| client.plan.publishes_once()))
+    }
+}
