@@ -16,6 +16,7 @@ mod browser;
 mod certificates;
 mod chaos;
 mod clients;
+mod collectors;
 mod configured;
 mod credentials;
 mod damage;

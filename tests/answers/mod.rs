@@ -122,10 +122,12 @@ fn steady_json(key: &str, value: &mut Value) {
             fields.remove("test_switches");
             // 0.3.0 lacks them. `tests/backlog_operator.rs` checks them.
             fields.retain(|key, value| !(["backlog", "limits"].contains(&key.as_str()) && value.is_object()));
-            // 0.3.0 lacks these too. `tests/users` checks them.
+            // 0.3.0 lacks these too. `tests/users` and `tests/collectors` check them.
             if fields.contains_key("made_milliseconds") || fields.contains_key("removed") {
-                fields
-                    .retain(|key, _| !["users", "tokens", "empty_groups", "loaded"].contains(&key.as_str()));
+                fields.retain(|key, _| {
+                    !["users", "tokens", "stream_messages", "delayed_messages", "empty_groups", "loaded"]
+                        .contains(&key.as_str())
+                });
             }
             if fields.contains_key("definition") {
                 fields.retain(|key, _| {

@@ -1,6 +1,7 @@
 //! Node-RED with two MQTT 5 inputs on one connection whose filters overlap. Its inputs look for the one subscription
 //! identifier that a message carries: each must get every message once, whatever the other has subscribed to.
 
+use std::net::SocketAddr;
 use std::path::Path;
 
 use anyhow::{Context, Result};
@@ -30,19 +31,19 @@ fn file(home: &Path, input: usize) -> String {
 }
 
 /// A broker as the editor makes it, with a session that is kept; and an input for each filter that writes to a file.
-fn flows(port: u16, client_id: &str, topic: &str, home: &Path) -> Value {
+fn flows(broker: SocketAddr, client_id: &str, filters: &[String], home: &Path) -> Value {
     let mut nodes = vec![
         json!({ "id": "tab", "type": "tab", "label": "test" }),
         json!({
-            "id": "broker", "type": "mqtt-broker", "broker": "127.0.0.1", "port": port.to_string(), "clientid": client_id,
+            "id": "broker", "type": "mqtt-broker", "broker": broker.ip(), "port": broker.port().to_string(), "clientid": client_id,
             "autoConnect": true, "usetls": false, "protocolVersion": "5", "keepalive": "60", "cleansession": false,
             "autoUnsubscribe": true, "sessionExpiry": "600"
         }),
     ];
-    for (input, filter) in FILTERS.iter().enumerate() {
+    for (input, filter) in filters.iter().enumerate() {
         let (to, name) = (format!("file{input}"), file(home, input));
         nodes.push(json!({
-            "id": format!("input{input}"), "type": "mqtt in", "z": "tab", "topic": format!("{topic}/{filter}"), "qos": "2",
+            "id": format!("input{input}"), "type": "mqtt in", "z": "tab", "topic": filter, "qos": "2",
             "datatype": "utf8", "broker": "broker", "nl": false, "rap": true, "rh": 0, "inputs": 0, "wires": [[to]]
         }));
         nodes.push(json!({
@@ -53,25 +54,53 @@ fn flows(port: u16, client_id: &str, topic: &str, home: &Path) -> Value {
     Value::Array(nodes)
 }
 
+async fn start(broker: SocketAddr, client_id: &str, filters: &[String], home: &Path) -> Result<Beside> {
+    let (settings, flow) = (home.join("settings.js"), home.join("flows.json"));
+    std::fs::write(&settings, SETTINGS)?;
+    std::fs::write(&flow, flows(broker, client_id, filters, home).to_string())?;
+    let mut command = Command::new("node");
+    command
+        .arg(Path::new(&installed("node-red").await?).join("node-red/red.js"))
+        .arg("--userDir")
+        .arg(home.join("user"));
+    let node_red = Beside::start("Node-RED", command.arg("--settings").arg(&settings).arg(&flow))?;
+    node_red.says("Connected to broker", 1).await?;
+    Ok(node_red)
+}
+
+/// It matches topics against its filters itself, and takes off only `$share/` and the next level.
+#[test]
+fn node_red_reads_streams_and_queues_as_shared_subscriptions() -> Result<()> {
+    story(LIMIT, async {
+        let (plant, home) = (crate::users::Plant::start().await?, tempfile::tempdir()?);
+        let mut publisher = plant.connect(0, &Connect::kept(Version::V5, "publisher")).await?;
+        for (kind, name) in [("stream", "a"), ("queue", "b"), ("stream", "c"), ("queue", "d")] {
+            plant.run(&format!("{kind} add {name} --filter {name}/#")).await?;
+            publisher.publish(&format!("{name}/1"), "from the past", 2, 1).await?;
+        }
+        let filters = ["$stream/a@earliest/a/#", "$queue/b", "$share/$stream:c@earliest/c/#", "$share/d/d/#"]
+            .map(str::to_owned);
+        let _node_red = start(plant.cluster.address(0), "flows", &filters, home.path()).await?;
+        let has_come = |input| {
+            std::fs::read_to_string(file(home.path(), input)).is_ok_and(|text| text == "from the past\n")
+        };
+        eventually("both have come", LIMIT, || async { Ok((has_come(2) && has_come(3)).then_some(())) })
+            .await?;
+        anyhow::ensure!(!has_come(0) && !has_come(1), "docs/clients.md says that it drops these");
+        Ok(())
+    })
+}
+
 #[test]
 fn node_red_overlapping_inputs() -> Result<()> {
     story(LIMIT, async {
-        let modules = installed("node-red").await?;
         let home = tempfile::tempdir()?;
         let mut dev = Dev::prepare(&home.path().join("dev"), &["--respawn-after", "2"])?;
         dev.start().await?;
 
         let (client_id, topic) = (unique("flows"), unique("plant"));
-        let (settings, flow) = (home.path().join("settings.js"), home.path().join("flows.json"));
-        std::fs::write(&settings, SETTINGS)?;
-        std::fs::write(&flow, flows(dev.address().port(), &client_id, &topic, home.path()).to_string())?;
-        let mut command = Command::new("node");
-        command
-            .arg(Path::new(&modules).join("node-red/red.js"))
-            .arg("--userDir")
-            .arg(home.path().join("user"));
-        let mut node_red = Beside::start("Node-RED", command.arg("--settings").arg(&settings).arg(&flow))?;
-        node_red.says("Connected to broker", 1).await?;
+        let filters = FILTERS.map(|filter| format!("{topic}/{filter}"));
+        let mut node_red = start(dev.address(), &client_id, &filters, home.path()).await?;
         for filter in FILTERS {
             dev.has_subscribed(&client_id, &format!("{topic}/{filter}")).await?;
         }

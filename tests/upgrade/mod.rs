@@ -8,6 +8,7 @@
 //!
 //! The last release is the one that `last-release` names; `setup.sh` builds it. `stored` has the data of all releases.
 
+mod collectors;
 mod handshakes;
 mod packets;
 mod queues;

@@ -19,17 +19,17 @@ const WRONG_PASSWORD: u8 = 0x86;
 const NOT_AUTHORIZED: u8 = 0x87;
 
 /// A cluster, and a token that may write.
-struct Plant {
-    cluster: Cluster,
+pub(crate) struct Plant {
+    pub(crate) cluster: Cluster,
     token: String,
 }
 
 impl Plant {
-    async fn start() -> Result<Self> {
+    pub(crate) async fn start() -> Result<Self> {
         Self::start_with(ClusterOptions::default()).await
     }
 
-    async fn start_with(options: ClusterOptions) -> Result<Self> {
+    pub(crate) async fn start_with(options: ClusterOptions) -> Result<Self> {
         let cluster = Cluster::start_with(options).await?;
         has_registry(&cluster).await?;
         let mut plant = Self { cluster, token: String::new() };
@@ -38,16 +38,16 @@ impl Plant {
     }
 
     /// What a command prints that succeeds.
-    async fn run(&self, words: &str) -> Result<String> {
+    pub(crate) async fn run(&self, words: &str) -> Result<String> {
         Ok(self.tries(words).await?.expect_code(0)?.stdout.trim().to_owned())
     }
 
-    async fn tries(&self, words: &str) -> Result<Finished> {
+    pub(crate) async fn tries(&self, words: &str) -> Result<Finished> {
         self.cluster.run(0, &Vec::from_iter(words.split(' '))).await
     }
 
     /// A request to the API, as `METHOD PATH`. Its answer is as the description says.
-    async fn ask(&self, node: usize, request: &str, body: Value, status: u16) -> Result<Value> {
+    pub(crate) async fn ask(&self, node: usize, request: &str, body: Value, status: u16) -> Result<Value> {
         let told = self.ask_as(&format!("Authorization: Bearer {}", self.token), node, request, body).await?;
         ensure!(told.status == status, "{request}: {told:?}");
         let (method, path) = request.split_once(' ').unwrap_or_default();
@@ -70,7 +70,7 @@ impl Plant {
         .await
     }
 
-    async fn connect(&self, node: usize, connect: &Connect) -> Result<Client> {
+    pub(crate) async fn connect(&self, node: usize, connect: &Connect) -> Result<Client> {
         Client::connect(self.cluster.address(node), connect).await
     }
 

@@ -9,6 +9,7 @@
 //! session that is kept. As a publisher it sends `NAME#1#` to `NAME#COUNT#` at QoS 2, each after the one before is complete, and
 //! says `done`. As a subscriber it says `ready`, and each payload that the library gives it.
 
+mod collectors;
 mod proxy;
 mod rumqttc;
 

@@ -1,0 +1,117 @@
+//! Which spellings of a stream and of a work queue reach the program of each library. `docs/clients.md` has the table.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use quartet_tests::{Connect, LIMIT, Version, story, tell, unique};
+use tokio::io::copy_bidirectional;
+use tokio::net::{TcpListener, TcpStream};
+
+use super::{ASKED_FOR, LIBRARIES, Library, MORE, Run};
+use crate::clients::beside::Beside;
+use crate::clients::features::table;
+use crate::clients::installed::{installed, program};
+use crate::users::Plant;
+
+const HEADING: &str = "Streams and work queues";
+
+/// The columns. `NAME` stands for the stream, the queue and their topic.
+const WAYS: [(&str, &str); 4] = [
+    ("`$stream/…`", "$stream/NAME@earliest/NAME"),
+    ("`$share/$stream:…`", "$share/$stream:NAME@earliest/NAME"),
+    ("`$queue/…`", "$queue/NAME"),
+    ("`$share/…`", "$share/NAME/NAME"),
+];
+
+/// Adds a stream and a queue with one message. Returns their name.
+async fn prepared(plant: &Plant) -> Result<String> {
+    let name = unique("n");
+    for kind in ["stream", "queue"] {
+        plant.run(&format!("{kind} add {name} --filter {name}")).await?;
+    }
+    plant
+        .connect(0, &Connect::clean(Version::V5, &name))
+        .await?
+        .publish(&name, "from the past", 2, 1)
+        .await?;
+    Ok(name)
+}
+
+/// A port of 127.0.0.1 that leads to the node: the programs take no host.
+async fn on_localhost(plant: &Plant) -> Result<u16> {
+    let (listener, node) = (TcpListener::bind("127.0.0.1:0").await?, plant.cluster.address(0));
+    let port = listener.local_addr()?.port();
+    tokio::spawn(async move {
+        while let Ok((mut client, _)) = listener.accept().await {
+            tokio::spawn(async move {
+                copy_bidirectional(&mut client, &mut TcpStream::connect(node).await?).await
+            });
+        }
+    });
+    Ok(port)
+}
+
+fn judge(libraries: &'static [Library]) -> Result<()> {
+    story(2 * LIMIT, async {
+        let plant =
+            Plant::start_with(quartet_tests::ClusterOptions { nodes: 1, ..Default::default() }).await?;
+        let (rows, port, mut wrong) = (table(HEADING)?, on_localhost(&plant).await?, Vec::new());
+        for library in libraries {
+            let row = rows
+                .iter()
+                .find(|row| row[0] == library.name)
+                .with_context(|| format!("no row for {}", library.name))?;
+            let run = Run { library: *library, version: library.versions[library.versions.len() - 1] };
+            for (column, filter) in WAYS {
+                let name = prepared(&plant).await?;
+                let program = run.start("subscribe", port, &name, &filter.replace("NAME", &name)).await?;
+                let expected = rows[0].iter().position(|cell| cell == column).map(|at| row[at].as_str());
+                let patience = if expected == Some("yes") { LIMIT / 4 } else { Duration::from_secs(5) };
+                let has_come = matches!(
+                    tokio::time::timeout(patience, program.says("from the past", 1)).await,
+                    Ok(Ok(()))
+                );
+                wrong.extend(
+                    (has_come != (expected == Some("yes")))
+                        .then(|| format!("{}, {column}: {has_come} {:?}", library.name, program.said())),
+                );
+            }
+        }
+        ensure!(wrong.is_empty(), "the table in docs/clients.md says otherwise: {wrong:#?}");
+        Ok(())
+    })
+}
+
+#[test]
+fn spellings() -> Result<()> {
+    judge(LIBRARIES)
+}
+
+#[test]
+fn spellings_in_more_libraries() -> Result<()> {
+    if std::env::var_os(ASKED_FOR).is_none() {
+        tell(format_args!("    only where {ASKED_FOR} is set: docs/clients.md"));
+        return Ok(());
+    }
+    judge(MORE)
+}
+
+#[test]
+fn user_properties() -> Result<()> {
+    story(LIMIT, async {
+        let plant =
+            Plant::start_with(quartet_tests::ClusterOptions { nodes: 1, ..Default::default() }).await?;
+        let (name, port) = (prepared(&plant).await?, on_localhost(&plant).await?.to_string());
+        for (library, sort) in
+            [("paho", "python"), ("aiomqtt", "python"), ("gmqtt", "python"), ("MQTT.js", "node")]
+        {
+            let file = if sort == "python" { "answers/history.py" } else { "answers/history.cjs" };
+            let program = Beside::start(
+                library,
+                program(sort, &installed(sort).await?, file).args([&port, &name, library]),
+            )?;
+            program.says("from the past at 1", 1).await?;
+        }
+        Ok(())
+    })
+}

@@ -1,0 +1,45 @@
+//! Streams, work queues and delayed messages. Their rules are in `crates/broker/scripts`, and `chaos.rs` has them under faults.
+
+mod delayed;
+mod queues;
+mod streams;
+
+use anyhow::Result;
+use quartet_tests::{Client, ClusterOptions, Connect, PropertyValue, Publish, Publisher, Version, unique};
+
+use crate::users::Plant;
+
+async fn one_node() -> Result<Plant> {
+    Plant::start_with(ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await
+}
+
+/// A client of MQTT 5.0 whose subscription is granted.
+async fn subscribed(plant: &Plant, node: usize, client_id: &str, filter: &str, qos: u8) -> Result<Client> {
+    let mut client = plant.connect(node, &Connect::kept(Version::V5, client_id)).await?;
+    let codes = client.subscribe(1, &[(filter, qos)]).await?;
+    anyhow::ensure!(codes == [qos], "{filter}: {codes:02x?}");
+    Ok(client)
+}
+
+/// Publishes topics with their payloads at QoS 2.
+async fn publish(plant: &Plant, messages: impl IntoIterator<Item = (String, String)>) -> Result<()> {
+    let mut publisher = Publisher::new(Connect::kept(Version::V5, unique("publisher")));
+    publisher.join(plant.cluster.address(0)).await?;
+    for (topic, payload) in messages {
+        publisher.publish(&topic, payload, 2).await?;
+        publisher.finish_down_to(500).await?;
+    }
+    publisher.finish_down_to(0).await
+}
+
+fn messages<const N: usize>(all: [(&str, &str); N]) -> [(String, String); N] {
+    all.map(|(topic, payload)| (topic.to_owned(), payload.to_owned()))
+}
+
+fn property<'a>(publish: &'a Publish, wanted: &str) -> &'a str {
+    let mut pairs = publish.properties.iter().filter_map(|property| match &property.value {
+        PropertyValue::Pair(name, value) if name == wanted => Some(value.as_str()),
+        _ => None,
+    });
+    pairs.next_back().unwrap_or_default()
+}
