@@ -1,3 +1,5 @@
+//! Delayed messages: their time, their keys, and the operator.
+
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};

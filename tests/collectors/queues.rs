@@ -1,3 +1,5 @@
+//! Work queues: attempts, long lines and limits.
+
 use anyhow::{Context, Result, ensure};
 use quartet_tests::{Connect, LIMIT, Version, frame, story, until};
 use serde_json::{Value, json};

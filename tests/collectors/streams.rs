@@ -1,3 +1,5 @@
+//! Streams: readers, links, limits and errors.
+
 use std::fs;
 
 use anyhow::{Result, ensure};

@@ -10,6 +10,8 @@ pub(crate) struct LinkDefinition {
     #[schemars(default)]
     to: String,
     from: Option<String>,
+    from_stream: Option<String>,
+    since: Option<String>,
     r#where: Option<String>,
     each: Option<String>,
     body: Option<String>,

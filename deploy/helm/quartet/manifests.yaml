@@ -445,7 +445,7 @@ spec:
       annotations:
         description: The log of each node names the receivers, and says what to do.
         summary: The cluster {{ $labels.job }} has dropped messages that it had accepted, for the reason {{ $labels.reason }}.
-      expr: increase(max by (job, reason) (quartet_messages_undelivered_total{reason=~"session_expired|clean_start|too_large|no_member|refused_by_receiver|publisher_denied|control_characters|short_of_disk"})[10m:30s])
+      expr: increase(max by (job, reason) (quartet_messages_undelivered_total{reason=~"session_expired|clean_start|too_large|no_member|refused_by_receiver|publisher_denied|control_characters|short_of_disk|deleted_from_stream|dead_letter"})[10m:30s])
         > 0
       labels:
         severity: warning

@@ -111,7 +111,7 @@ spec:
         summary: Queues in the cluster {{ $labels.job }} are full, and drop messages.
         description: Find the clients that stay away or do not keep up, or give them more room (`quartet backlog show`).
     - alert: QuartetMessagesUndelivered
-      expr: increase(max by (job, reason) (quartet_messages_undelivered_total{reason=~"session_expired|clean_start|too_large|no_member|refused_by_receiver|publisher_denied|control_characters|short_of_disk"})[10m:30s])
+      expr: increase(max by (job, reason) (quartet_messages_undelivered_total{reason=~"session_expired|clean_start|too_large|no_member|refused_by_receiver|publisher_denied|control_characters|short_of_disk|deleted_from_stream|dead_letter"})[10m:30s])
         > 0
       labels:
         severity: warning

@@ -1,3 +1,5 @@
+//! The search against a plain look at the stream.
+
 use std::sync::Arc;
 
 use proptest::prelude::*;
