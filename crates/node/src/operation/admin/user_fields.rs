@@ -86,7 +86,7 @@ fn is_unseen(character: char) -> bool {
         || matches!(character, '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
-/// Whether [`hash`] takes milliseconds.
+/// Whether hashing it takes milliseconds.
 #[must_use]
 pub fn is_slow(fields: &UserFields) -> bool {
     fields.password.is_some() || fields.scram && fields.secret.is_some()
