@@ -12,7 +12,7 @@
 use alloc::vec::Vec;
 
 use bytes::{Bytes, BytesMut};
-use quartet_broker::{BacklogId, Delivery, Mark, MessageHandle, Timestamp};
+use quartet_broker::{BacklogId, Delivery, Mark, MessageHandle, SignatureFilter, Timestamp};
 use quartet_packet::QoS;
 
 use crate::mark::{mark, put_mark};
@@ -46,16 +46,48 @@ pub fn decode_piece_key(key: &[u8]) -> Option<(BacklogId, u64)> {
     Some((BacklogId(u64::from_be_bytes(*backlog)), u64::from_be_bytes(last.try_into().ok()?)))
 }
 
+/// The place of the first item of a piece that ends with the place `last`.
+///
+/// # Errors
+/// [`Malformed`].
+pub fn first_place(last: u64, value: Bytes) -> Result<u64, Malformed> {
+    open_piece(last, value).map(|(first, _)| first)
+}
+
 /// The place of the first item of a piece that ends with the place `last`, and its items.
 ///
 /// # Errors
 /// [`Malformed`].
 pub fn decode_piece(last: u64, value: Bytes) -> Result<(u64, Vec<Delivery>), Malformed> {
+    let ((first, mut reader), mut before) = (open_piece(last, value)?, Previous::default());
+    let items = (first..=last).map(|_| item(&mut reader, &mut before)).collect::<Result<_, _>>()?;
+    reader.end().map(|()| (first, items))
+}
+
+/// The items of a stream's piece whose topics may match, with their places.
+///
+/// # Errors
+/// [`Malformed`].
+pub fn sift_piece(
+    last: u64,
+    value: Bytes,
+    signatures: &SignatureFilter,
+) -> Result<Vec<(u64, Delivery)>, Malformed> {
+    let ((first, mut reader), mut before) = (open_piece(last, value)?, Previous::default());
+    let mut found = Vec::new();
+    for place in first..=last {
+        let item = item(&mut reader, &mut before)?;
+        if matches!(item.mark, Mark::Topic(signature) if signatures.may_match(signature)) {
+            found.push((place, item));
+        }
+    }
+    reader.end().map(|()| found)
+}
+
+fn open_piece(last: u64, value: Bytes) -> Result<(u64, Reader), Malformed> {
     let mut reader = Reader::new("piece of a backlog", value);
-    let items = items(&mut reader)?;
-    reader.end()?;
-    let first = (items.len() as u64).checked_sub(1).and_then(|behind| last.checked_sub(behind));
-    Ok((first.ok_or_else(|| reader.malformed("its items do not fit its place"))?, items))
+    let first = (reader.count(3)? as u64).checked_sub(1).and_then(|behind| last.checked_sub(behind));
+    Ok((first.ok_or_else(|| reader.malformed("its items do not fit its place"))?, reader))
 }
 
 /// A piece to which items are added.
@@ -157,6 +189,7 @@ fn put_item(out: &mut Writer<'_>, before: &mut Previous, item: &Delivery) {
     }
 }
 
+#[inline]
 fn item(reader: &mut Reader, before: &mut Previous) -> Result<Delivery, Malformed> {
     let flags = reader.u8()?;
     let has = |flag| flags & flag != 0;

@@ -11,11 +11,12 @@ use core::mem;
 use quartet_broker::{
     Broker, Delivery, History, HistoryRequest, Mark, SessionSlot, SignatureFilter, TopicSignature,
 };
+use quartet_codec::backlog::sift_piece;
 use quartet_packet::TopicFilter;
 use roaring::RoaringTreemap;
 
 use super::AGAIN;
-use super::source::{BacklogSource, items_around};
+use super::source::{BacklogSource, items_around, piece_around};
 use crate::Moment;
 
 /// The work of one step, in items: about 10 ms. A message that is read counts as [`MESSAGE_COST`] items.
@@ -70,11 +71,16 @@ impl Search {
         found: &mut Vec<Delivery>,
     ) -> Result<u64, S::Error> {
         let (mut place, end) = (self.skip_earlier(source)?, self.request.unread.end);
+        let count = self.request.count;
         while place < end
-            && let Some((first, items)) = items_around(source, self.request.backlog, place)?
+            && self.work > 0
+            && (found.len() as u64) < count
+            && let Some(piece) = piece_around(source, self.request.backlog, place)?
         {
-            for item in items.into_iter().take((end - first) as usize).skip((place - first) as usize) {
-                if found.len() as u64 == self.request.count {
+            let places = place..end.min(piece.last + 1);
+            let items = sift_piece(piece.last, piece.value, &self.signatures)?;
+            for (place, item) in items.into_iter().filter(|(place, _)| places.contains(place)) {
+                if found.len() as u64 == count {
                     return Ok(place);
                 }
                 match self.wants(&item, source)? {
@@ -82,8 +88,9 @@ impl Search {
                     Some(false) => {}
                     None => return Ok(place),
                 }
-                place += 1;
             }
+            self.work = self.work.saturating_sub(places.end - places.start);
+            place = places.end;
         }
         Ok(place)
     }

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use quartet_broker::{BacklogId, Delivery, Message, MessageHandle};
 use quartet_codec::Malformed;
-use quartet_codec::backlog::decode_piece;
+use quartet_codec::backlog::{decode_piece, first_place};
 
 /// One row of items.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,19 +38,29 @@ pub trait BacklogSource {
     fn message(&mut self, handle: MessageHandle) -> Result<Option<Arc<Message>>, Self::Error>;
 }
 
-/// The items of the piece that has this place, with the place of the first; `None` if it is gone.
-pub(super) fn items_around<S: BacklogSource>(
+/// The piece that has this place; `None` if it is gone.
+pub(super) fn piece_around<S: BacklogSource>(
     source: &mut S,
     backlog: BacklogId,
     place: u64,
-) -> Result<Option<(u64, Vec<Delivery>)>, S::Error> {
-    let with_place = |piece: Option<Piece>| {
-        let items = piece.map(|piece| decode_piece(piece.last, piece.value)).transpose();
-        items.map(|items| items.filter(|(first, _)| *first <= place))
+) -> Result<Option<Piece>, S::Error> {
+    let with_place = |piece: Option<Piece>| match piece {
+        Some(piece) if first_place(piece.last, piece.value.clone())? <= place => Ok(Some(piece)),
+        _ => Ok::<_, Malformed>(None),
     };
     // In this order: a checkpoint moves pieces from memory to disk.
     Ok(match with_place(source.piece_in_memory(backlog, place))? {
         None => with_place(source.piece_on_disk(backlog, place)?)?,
         found => found,
     })
+}
+
+/// Its items, with the place of the first.
+pub(super) fn items_around<S: BacklogSource>(
+    source: &mut S,
+    backlog: BacklogId,
+    place: u64,
+) -> Result<Option<(u64, Vec<Delivery>)>, S::Error> {
+    let piece = piece_around(source, backlog, place)?;
+    Ok(piece.map(|piece| decode_piece(piece.last, piece.value)).transpose()?)
 }

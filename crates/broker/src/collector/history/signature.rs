@@ -69,6 +69,7 @@ impl SignatureFilter {
 
     /// False if the filter does not match a topic with this signature.
     #[must_use]
+    #[inline]
     pub fn may_match(&self, signature: TopicSignature) -> bool {
         let bits = self.by_count[usize::from(signature.levels[1].to_le_bytes()[0] & 7)];
         bits.is_some_and(|(mask, value)| signature.levels() & mask == value)
