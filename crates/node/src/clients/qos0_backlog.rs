@@ -1,7 +1,7 @@
 //! Limits the QoS 0 messages that wait for all clients of this node together, in bytes.
 //!
 //! ```text
-//!   one mailbox:    ├─ SHARE, always available ─┼─ a part of the free backlog, 32 MiB at most ─┤
+//!   one mailbox:    ├─ SHARE, always available ─┼─ a part of the free backlog, 36 MiB at most ─┤
 //!   the node:       connections × SHARE         +  an eighth of the memory mark
 //! ```
 //! So one slow client may be far behind, or a thousand slow clients a little each, and clients that keep up always have room. A message
@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 pub(crate) const SHARE: usize = 16 << 10;
 
 /// The most that waits for one connection: a burst of 100,000 small messages. A client that is further behind does not catch up.
-pub(crate) const MOST: usize = 32 << 20;
+pub(crate) const MOST: usize = 36 << 20;
 
 /// The bytes that wait beyond the shares.
 #[derive(Debug)]
