@@ -326,7 +326,13 @@ impl Broker {
         self.seed
     }
 
-    /// The number of subscriptions: the most that one message can reach.
+    /// No message has more receivers than this.
+    #[must_use]
+    pub fn reach(&self) -> u64 {
+        self.subscriptions.reach() as u64
+    }
+
+    /// The number of subscriptions.
     #[must_use]
     pub fn subscription_count(&self) -> u64 {
         self.sessions.indexes().totals().subscriptions

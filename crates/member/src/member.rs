@@ -300,7 +300,7 @@ impl Member {
             self.heard = Some(HeardStamp { stamp: broker.time(), at: now });
         }
         self.pace.applied(entry.times);
-        self.pace.set_subscriptions(broker.subscription_count());
+        self.pace.set_reach(broker.reach());
         self.checkpoints.applied(broker.index(), entry.bytes, broker.changed() + entry.released_messages);
         self.checkpoints.backlog_bytes = entry.backlog_bytes;
         if self.leader.is_some() {

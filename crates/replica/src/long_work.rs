@@ -15,9 +15,17 @@ const BYTES: u64 = 256 << 10;
 /// A task that has had the thread for this long lets the others run.
 const TURN: Duration = Duration::from_millis(5);
 
-/// Whether so many commands or messages may take long. Each of them may reach every subscription.
-pub(crate) fn may_be_long(messages: u64, bytes: u64, subscriptions: u64) -> bool {
-    bytes > BYTES || messages.saturating_mul(subscriptions) > DELIVERIES
+/// The subscriptions of the state.
+#[derive(Clone, Copy)]
+pub(crate) struct SubscriptionCounts {
+    pub(crate) all: u64,
+    /// No message has more receivers than this.
+    pub(crate) reach: u64,
+}
+
+/// Whether so many commands or messages may take long. In a very large state any command may: a table may have to grow.
+pub(crate) fn may_be_long(messages: u64, bytes: u64, subscriptions: SubscriptionCounts) -> bool {
+    bytes > BYTES || messages.saturating_mul(subscriptions.reach).max(subscriptions.all) > DELIVERIES
 }
 
 /// Does `work` on this thread. If it `is_long`, the other tasks continue on another one.
@@ -53,14 +61,15 @@ mod tests {
         let applying = tokio::spawn(async {
             let (heartbeat, heard) = std::sync::mpsc::channel();
             tokio::spawn(async move { heartbeat.send(()) });
-            run(may_be_long(1, 100, 1_000_000), || heard.recv_timeout(Duration::from_secs(20)))
+            run(may_be_long(20, 100, SubscriptionCounts { all: 50_000, reach: 50_000 }), || heard.recv_timeout(Duration::from_secs(20)))
         });
         assert_eq!(applying.await.unwrap(), Ok(()));
     }
 
     #[test]
     fn ordinary_entries_are_short() {
-        assert!(!may_be_long(4, 400, 10_000));
-        assert!(may_be_long(1, 1 << 20, 0));
+        let fleet = SubscriptionCounts { all: 50_000, reach: 3 };
+        assert!(!may_be_long(4000, 100_000, fleet));
+        assert!(may_be_long(1, 1 << 20, fleet));
     }
 }

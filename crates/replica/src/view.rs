@@ -10,6 +10,7 @@ use quartet_member::{CLUSTER_COMMANDS, Serving};
 use quartet_packet::Utf8String;
 use tokio::sync::{Notify, broadcast, watch};
 
+use crate::long_work::SubscriptionCounts;
 use crate::state::Applier;
 use crate::state::roster::Roster;
 
@@ -41,7 +42,8 @@ pub(crate) struct View {
 #[derive(Default)]
 pub(crate) struct StateNumbers {
     pub(crate) behaviour: AtomicU16,
-    pub(crate) subscriptions: AtomicU64,
+    subscriptions: AtomicU64,
+    reach: AtomicU64,
     pub(crate) maximum_inflight: AtomicU16,
     pub(crate) drops_denied_wills: AtomicBool,
     pub(crate) events: AtomicBool,
@@ -84,6 +86,7 @@ impl View {
         let (broker, numbers) = (&applier.broker, &self.numbers);
         numbers.behaviour.store(broker.behaviour(), Ordering::Relaxed);
         numbers.subscriptions.store(broker.subscription_count(), Ordering::Relaxed);
+        numbers.reach.store(broker.reach(), Ordering::Relaxed);
         numbers.maximum_inflight.store(broker.settings().maximum_inflight, Ordering::Relaxed);
         numbers
             .drops_denied_wills
@@ -103,8 +106,9 @@ impl View {
             .send_if_modified(|now| *now != Serving::Stopping && std::mem::replace(now, serving) != serving);
     }
 
-    pub(crate) fn subscriptions(&self) -> u64 {
-        self.numbers.subscriptions.load(Ordering::Relaxed)
+    pub(crate) fn subscriptions(&self) -> SubscriptionCounts {
+        let StateNumbers { subscriptions, reach, .. } = &self.numbers;
+        SubscriptionCounts { all: subscriptions.load(Ordering::Relaxed), reach: reach.load(Ordering::Relaxed) }
     }
 
     pub(crate) fn applied(&self) -> LogIndex {

@@ -14,6 +14,7 @@
 //! The code does not recurse and does not iterate over the hash table. The order in the arena is not visible: callers sort the matches by
 //! session. The trie is derived from the sessions' filters and built when a state is loaded.
 
+mod reach;
 mod share;
 
 use alloc::boxed::Box;
@@ -27,6 +28,7 @@ use quartet_packet::{SubscriptionOptions, Topic, TopicFilter};
 use siphasher::sip::SipHasher13;
 
 use crate::SessionSlot;
+use reach::Reach;
 pub(crate) use share::Share;
 use share::Shares;
 
@@ -79,6 +81,7 @@ pub(crate) struct Subscriptions {
     named: HashTable<NodeIndex>,
     count: usize,
     shares: usize,
+    reach: Reach,
 }
 
 impl Subscriptions {
@@ -90,6 +93,7 @@ impl Subscriptions {
             named: HashTable::new(),
             count: 0,
             shares: 0,
+ reach: Reach::default(),
         }
     }
 
@@ -101,6 +105,11 @@ impl Subscriptions {
     /// The number of shared subscriptions.
     pub(crate) fn shares(&self) -> usize {
         self.shares
+    }
+
+    /// No message has more receivers than this.
+    pub(crate) fn reach(&self) -> usize {
+        self.reach.get() + self.shares
     }
 
     /// Adds or replaces a subscription.
@@ -126,7 +135,11 @@ impl Subscriptions {
             self.subscribers_mut(place, multi)
         };
         if subscribers.insert(session, subscription).is_none() {
+            let now = subscribers.len();
             self.count += 1;
+            if !filter.is_shared() {
+                self.reach.changed(filter, now - 1, now);
+            }
         }
     }
 
@@ -149,6 +162,10 @@ impl Subscriptions {
             return false;
         }
         self.count -= 1;
+        if !filter.is_shared() {
+            let now = self.subscribers_mut(place, multi).len();
+            self.reach.changed(filter, now + 1, now);
+        }
         self.prune(place)
     }
 
@@ -447,6 +464,17 @@ mod tests {
         }
     }
 
+    #[test]
+    fn devices_with_filters_of_their_own_reach_few() {
+        let mut trie = Subscriptions::new(7);
+        for device in 0..1000 {
+            for filter in [alloc::format!("devices/{device}/#"), alloc::format!("halls/{}/+", device / 10)] {
+                trie.insert(&filter.as_str().try_into().expect("valid"), SessionSlot(device), OPTIONS);
+            }
+        }
+        assert_eq!(trie.reach(), 1 + 10);
+    }
+
     proptest! {
         /// After adding and removing in any order, the trie finds the same as the plain matcher of section 4.7.
         #[test]
@@ -475,6 +503,7 @@ mod tests {
                 trie.matching(&topic, |session, _| found.push(session), |filter, share| {
                     shared.extend(share.consumers.keys().map(|session| (filter.clone(), *session)));
                 });
+                prop_assert!(found.len() + trie.shares() <= trie.reach(), "{}", topic);
                 for (filter, session) in &shared {
                     prop_assert!(filter.is_shared() && plain.contains(&(filter.clone(), *session)));
                     found.push(*session);
@@ -488,7 +517,7 @@ mod tests {
             for (filter, session) in &plain {
                 trie.remove(filter, *session);
             }
-            prop_assert_eq!((trie.nodes(), trie.shares()), (0, 0), "removing frees every branch");
+            prop_assert_eq!((trie.nodes(), trie.reach()), (0, 0), "removing frees every branch");
             prop_assert!(trie.named.is_empty());
         }
     }

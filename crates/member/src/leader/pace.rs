@@ -3,7 +3,7 @@
 //! A PUBLISH to ten thousand subscribers takes ten thousand times as long as one to a single subscriber, and an acknowledgement takes
 //! almost no time. So both kinds are measured separately. The expected time of a command is a mean in which recent entries count more,
 //! together with a few imaginary slow commands. So the first entry after a quiet time is small, and each next one can be half as large
-//! again while they are fast. Where there are few subscriptions, no PUBLISH can be slow, and entries may be large at once.
+//! again while they are fast. Where no topic has many subscribers, no PUBLISH can be slow, and entries may be large at once.
 
 use core::time::Duration;
 
@@ -65,10 +65,10 @@ impl Pace {
         self.others.add(others);
     }
 
-    /// Sets the imaginary slow commands to messages that reach all of these subscriptions.
-    pub(crate) fn set_subscriptions(&mut self, subscriptions: u64) {
+    /// Sets the imaginary slow commands to messages that have so many receivers.
+    pub(crate) fn set_reach(&mut self, receivers: u64) {
         let fitting =
-            TARGET_APPLY_TIME.as_nanos() / DELIVERY_TIME.as_nanos() / u128::from(subscriptions.max(1));
+            TARGET_APPLY_TIME.as_nanos() / DELIVERY_TIME.as_nanos() / u128::from(receivers.max(1));
         self.publishes.imagined.commands = u32::try_from(fitting).unwrap_or(OTHERS).clamp(PUBLISHES, OTHERS);
     }
 
@@ -99,7 +99,7 @@ mod tests {
     fn the_first_entry_is_large_where_subscriptions_are_few() {
         for (subscriptions, first) in [(0, OTHERS), (100, 150), (10_000, PUBLISHES)] {
             let mut pace = Pace::default();
-            pace.set_subscriptions(subscriptions);
+            pace.set_reach(subscriptions);
             assert_eq!(entries(&mut pace, Duration::from_micros(2), 1), [first]);
         }
     }
