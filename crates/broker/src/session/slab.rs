@@ -32,8 +32,8 @@ use crate::{ConnectionId, Effects, MessageHandle, SessionSlot, Subscription, Tim
 use indexes::{Facets, Indexes};
 use marks::{FreedSlots, SessionChange, SessionMark, SessionMarks};
 
-/// Most sessions whose hash may be outdated. Hashing all of them takes about ten microseconds, and rarely more are busy at once.
-const UNSEALED: usize = 1024;
+/// Most sessions whose hash may be outdated. Hashing all of them takes a few milliseconds, and a fleet of this size never has to.
+const UNSEALED: usize = 16_384;
 
 /// One slot of the slab.
 #[derive(Clone, Debug)]
