@@ -26,9 +26,13 @@ async fn bench(cluster: &Cluster, line: &str) -> Result<Finished> {
 fn every_scenario_is_clean() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::shared().await?;
-        for (scenario, publishers, subscribers) in
-            [("pairs --clients 3", 3, 3), ("fan-in --clients 4", 4, 1), ("fan-out --clients 3", 1, 3)]
-        {
+        for (scenario, publishers, subscribers) in [
+            ("pairs --clients 3", 3, 3),
+            ("fan-in --clients 4", 4, 1),
+            ("fan-out --clients 3", 1, 3),
+            ("shared --clients 5 --hubs 2", 5, 2),
+            ("pairs --clients 5 --processes 3", 5, 5),
+        ] {
             for more in
                 ["--qos 0 --window 5 --quiet", "--qos 1 --rate 300 -V 311 --quiet", "--qos 2 --persistent"]
             {
@@ -44,6 +48,19 @@ fn every_scenario_is_clean() -> Result<()> {
                 ensure!(told["faults"] == Value::Array(Vec::new()), "{line}: {told}");
             }
         }
+        Ok(())
+    })
+}
+
+#[test]
+fn a_case_of_the_suite_runs_by_its_name() -> Result<()> {
+    story(LIMIT, async {
+        let cluster = Cluster::shared().await?;
+        let case = "--case fanout-5-1000-5-250K --factor 0.004 --quiet --json -";
+        let told = bench(&cluster, case).await?.expect_code(0)?.json()?;
+        ensure!(told["connections"]["opened"] == 9 && told["settings"]["rate"] == 250.0, "{told}");
+        let divided = bench(&cluster, &format!("{case} --threads 2")).await?.expect_code(2)?;
+        ensure!(divided.stderr.contains("a broadcast cannot be divided"), "{divided:?}");
         Ok(())
     })
 }

@@ -30,9 +30,9 @@ pub(crate) fn used(pids: &[u32]) -> Result<ResourceUse, Error> {
     Ok(sum)
 }
 
-/// The process of the load.
+/// The thread that calls it.
 pub(crate) fn used_here() -> Result<ResourceUse, Error> {
-    used_by("self")
+    used_by("thread-self")
 }
 
 fn used_by(process: &str) -> Result<ResourceUse, Error> {

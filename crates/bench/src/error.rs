@@ -46,7 +46,7 @@ pub enum Error {
     /// A process of --pid cannot be measured.
     #[error("process {process}: its processor time cannot be read from {path}: {why}")]
     Process {
-        /// Process id, or `self`.
+        /// Process id, or `thread-self`.
         process: String,
         /// The file in `/proc`.
         path: String,
@@ -56,6 +56,20 @@ pub enum Error {
     /// A target or a TLS flag cannot be used.
     #[error("{0}")]
     Target(String),
+    /// The options do not fit together.
+    #[error("{0}")]
+    Usage(String),
+    /// A thread or process of the load has no result.
+    #[error("{0}")]
+    Part(String),
+    /// The floor cannot be measured.
+    #[error("the floor cannot be measured in {}: {source}; name another directory with --dir", dir.display())]
+    Floor {
+        /// The directory for its files.
+        dir: PathBuf,
+        /// The cause.
+        source: io::Error,
+    },
     /// No client could connect.
     #[error("no {who} could connect and begin: {first}")]
     NoConnection {

@@ -1,10 +1,12 @@
 //! A histogram of times. Each bucket is about 3 % wide, which is the precision of the percentiles.
 
+use serde::{Deserialize, Serialize};
+
 /// Buckets for each doubling.
 const STEPS: u64 = 32;
 
 /// A histogram of nanoseconds.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Histogram {
     counts: Vec<u64>,
     total: u64,
@@ -18,10 +20,11 @@ impl Default for Histogram {
 }
 
 impl Histogram {
-    /// Removes all times.
-    pub(crate) fn clear(&mut self) {
-        self.counts.fill(0);
-        (self.total, self.longest) = (0, 0);
+    /// Adds the times of another one.
+    pub(crate) fn add(&mut self, other: &Self) {
+        self.counts.iter_mut().zip(&other.counts).for_each(|(count, more)| *count += more);
+        self.total += other.total;
+        self.longest = self.longest.max(other.longest);
     }
 
     /// Adds a time.

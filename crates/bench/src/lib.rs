@@ -1,6 +1,6 @@
 //! `quartet bench`: loads any MQTT broker and measures it, or compares two results.
 //!
-//! All clients run in one thread, which does little work for a message. So on a small machine the broker is measured, not the
+//! Each *part* of a load is one thread, which does little work for a message. So on a small machine the broker is measured, not the
 //! load: all packets that have arrived on a socket are handled at once and answered in one write. `frames` reads and writes
 //! PUBLISH and its acknowledgements; `quartet-client` handles all other packets.
 //!
@@ -17,34 +17,42 @@ mod compare;
 mod cpu;
 mod error;
 mod fault;
+mod floor;
 mod formatting;
 mod frames;
 mod histogram;
 mod load_connection;
 mod load_state;
 mod options;
+mod outcome;
 mod pace;
+mod part;
+mod parts;
 mod progress;
 mod publisher;
 mod report;
 mod run;
 mod sequence;
 mod subscriber;
+mod suite;
 mod target;
 mod topology;
 
 use std::io::Write as _;
+use std::os::fd::AsFd as _;
 use std::path::Path;
-
-use tokio::task::LocalSet;
 
 pub use compare::{Comparison, read};
 pub use error::Error;
 pub use fault::FaultCount;
 pub use options::{Arguments, Options, Protocol, Scenario};
 pub use report::{Connections, FORMAT, Messages, Percentiles, Processor, Report, Settings};
+pub use suite::Case;
 
 use options::Command;
+
+/// About three seconds.
+const FLOOR_ROUNDS: u32 = 3000;
 
 /// Runs the command and prints the result. Returns whether a load was clean; a comparison always is.
 ///
@@ -57,6 +65,17 @@ pub fn run(arguments: &Arguments) -> Result<bool, Error> {
             let named = |path: &Path| Ok::<_, Error>((path.display().to_string(), read(path)?));
             print(&Comparison::new(named(a)?, named(b)?))?;
             Ok(true)
+        }
+        Some(Command::Floor { dir, json }) => {
+            let floor = floor::measure(dir, FLOOR_ROUNDS)?;
+            print(&if *json { line(&floor) } else { floor.to_string() })?;
+            Ok(true)
+        }
+        None if let Some(number) = arguments.options.part => {
+            let options = arguments.options.with_case().of_part(number);
+            let socket = std::io::stdin().as_fd().try_clone_to_owned();
+            // The first process reports what has gone wrong.
+            Ok(socket.and_then(|socket| part::run(&options, socket.into())).is_ok())
         }
         None => {
             let options = &arguments.options;
@@ -81,24 +100,18 @@ pub fn run(arguments: &Arguments) -> Result<bool, Error> {
 ///
 /// No client could connect, a process cannot be measured, or the system refuses a resource.
 pub fn load(options: &Options) -> Result<Report, Error> {
+    let options = options.with_case();
+    if let Some(problem) = options.problem() {
+        return Err(Error::Usage(problem));
+    }
+    cpu::used(&options.pids)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|source| Error::System { what: "a runtime", source })?;
-    LocalSet::new().block_on(&runtime, async {
-        let run = run::LoadRun::new(options)?;
-        let progress = progress::Progress::new(run.state(), options);
-        if options.quiet {
-            return run.run().await;
-        }
-        tokio::select! {
-            report = run.run() => report,
-            () = progress.show() => Err(Error::Print(std::io::ErrorKind::Other.into())),
-        }
-    })
+    runtime.map_err(|source| Error::System { what: "a runtime", source })?.block_on(parts::run(&options))
 }
 
-fn line(report: &Report) -> String {
+fn line(result: &impl serde::Serialize) -> String {
     // Numbers and strings can always be serialized.
-    serde_json::to_string(report).unwrap_or_default() + "\n"
+    serde_json::to_string(result).unwrap_or_default() + "\n"
 }
 
 fn print(what: &impl std::fmt::Display) -> Result<(), Error> {

@@ -1,6 +1,5 @@
 //! A connection of a load: it handles all arrived packets at once and answers them in one write.
 
-use std::io::ErrorKind;
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
@@ -9,6 +8,7 @@ use bytes::{Buf as _, BytesMut};
 use quartet_client::{Connection, Layer, Stream, reason_text, subscribe};
 use quartet_packet::{Connect, Packet, PacketId, QoS, ReasonCode, TopicFilter, Utf8String};
 use tokio::io::AsyncReadExt as _;
+use tokio::task::unconstrained;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at, timeout};
 
 use crate::fault::ClientFault;
@@ -165,11 +165,13 @@ impl LoadConnection {
         let Connection { stream, input, output, .. } = &mut self.connection;
         input.reserve(READ_SIZE);
         match stream {
-            Stream::Tcp(socket) => match socket.try_read_buf(input) {
-                Ok(0) => return Err(closed()),
-                Ok(_) => {}
-                Err(error) if error.kind() == ErrorKind::WouldBlock => {}
-                Err(error) => return Err(lost(error)),
+            // After a short read this knows that the socket is empty. `try_read` would ask the system again.
+            Stream::Tcp(socket) => match pin!(unconstrained(socket.read_buf(input)))
+                .poll(&mut Context::from_waker(Waker::noop()))
+            {
+                Poll::Ready(Ok(0)) => return Err(closed()),
+                Poll::Ready(Ok(_)) | Poll::Pending => {}
+                Poll::Ready(Err(error)) => return Err(lost(error)),
             },
             Stream::Layered(layer) => read_arrived(layer.as_mut(), input),
         }

@@ -1,18 +1,20 @@
-//! The state that all clients of a load share. They run in one thread, so cells are enough.
+//! The state that all clients of one part of a load share. They run in one thread, so cells are enough.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Instant;
 
+use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 
 use crate::fault::{ClientFault, FaultCounts};
 use crate::histogram::Histogram;
 
 /// The phase of a load.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum LoadPhase {
     /// Clients connect and subscribe.
+    #[default]
     Connecting,
     /// Messages are published and not measured.
     WarmUp,

@@ -8,10 +8,15 @@ use quartet_client::TlsFlags;
 use quartet_packet::Version;
 use serde::{Deserialize, Serialize};
 
+use crate::suite::Case;
+
+/// Most subscriptions of a broadcast. Each takes 60 bytes of the load's memory.
+const BROADCAST: u64 = 10_000_000;
+
 /// Load an MQTT broker and measure it, or compare two measurements
 ///
-/// Works with any broker. All clients run in one thread, which does little work for a message, so that the broker is
-/// measured even on the same machine. The report says how much of a core the load used.
+/// Works with any broker. The clients do little work for a message, so that the broker is measured even on the same
+/// machine. The report says how much of a core the load used.
 ///
 /// Exit codes: 0 clean; 1 refused, failed or lost connections, messages lost or doubled at QoS 1 or 2, or an error;
 /// 2 wrong usage.
@@ -21,6 +26,7 @@ use serde::{Deserialize, Serialize};
 ///   quartet bench --rate 5000 --duration 30s --json a.json     open loop: 5000 messages a second, at any latency
 ///   quartet bench --scenario fan-out --clients 500 --qos 0     one publisher, 500 subscribers
 ///   quartet bench --scenario connections --clients 10000       many connections at once, held for --duration
+///   quartet bench --case p2p-50K-50K-50K-50K --factor 0.1      a tenth of a case of the Open MQTT Benchmark Suite
 ///   quartet bench compare a.json b.json                        two results side by side
 #[derive(Args, Debug)]
 #[command(verbatim_doc_comment, args_conflicts_with_subcommands = true)]
@@ -44,6 +50,15 @@ pub(crate) enum Command {
         #[arg(value_name = "B.json")]
         b: PathBuf,
     },
+    /// Measure the least that one synced log entry costs three nodes on this machine
+    Floor {
+        /// A directory on the disk of the nodes
+        #[arg(long, value_name = "DIRECTORY", default_value = ".")]
+        dir: PathBuf,
+        /// Print the result as JSON
+        #[arg(long)]
+        json: bool,
+    },
 }
 
 /// The publishers and subscribers of a load.
@@ -58,6 +73,10 @@ pub enum Scenario {
     FanIn,
     /// Few publishers with one topic each, many subscribers with one topic each
     FanOut,
+    /// Few publishers with one topic each, many subscribers for all topics
+    Broadcast,
+    /// Many publishers with one topic each, few members of one shared subscription
+    Shared,
 }
 
 /// The protocol version.
@@ -99,11 +118,20 @@ pub struct Options {
     #[arg(long, value_enum, default_value = "pairs")]
     pub scenario: Scenario,
 
-    /// Number of pairs, of publishers of a fan-in, of subscribers of a fan-out, or of connections
-    #[arg(long, value_name = "N", default_value_t = 64, value_parser = clap::value_parser!(u32).range(1..=60_000))]
+    /// A case of the Open MQTT Benchmark Suite. The suite runs each for 30 minutes: --duration 30min
+    #[arg(long, value_enum, ignore_case = true)]
+    #[arg(conflicts_with_all = ["scenario", "clients", "hubs", "qos", "rate", "size", "protocol", "keep_alive"])]
+    pub case: Option<Case>,
+
+    /// For smaller machines: this share of the clients of --case, from 0.001 to 1
+    #[arg(long, value_name = "SHARE", requires = "case", value_parser = parse_factor)]
+    pub factor: Option<f64>,
+
+    /// Number of pairs, of connections, or of the many publishers or subscribers of another scenario
+    #[arg(long, value_name = "N", default_value_t = 64, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     pub clients: u32,
 
-    /// Number of subscribers of a fan-in, or of publishers of a fan-out
+    /// Number of the few publishers or subscribers of a scenario
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=60_000))]
     pub hubs: u32,
 
@@ -168,6 +196,19 @@ pub struct Options {
     #[arg(long, value_name = "FILE")]
     pub json: Option<PathBuf>,
 
+    /// Divide the clients, the hubs and the rate among so many threads
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=256))]
+    pub threads: u32,
+
+    /// The same with processes. Each has its own limit of open files
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=256))]
+    #[arg(conflicts_with = "threads")]
+    pub processes: u32,
+
+    /// This process is one of --processes, and standard input leads to the first.
+    #[arg(long, hide = true)]
+    pub part: Option<u32>,
+
     /// Show no progress
     #[arg(long)]
     pub quiet: bool,
@@ -178,6 +219,58 @@ pub struct Options {
 }
 
 impl Options {
+    /// The same with the options of `--case`.
+    pub(crate) fn with_case(&self) -> Self {
+        let mut options = self.clone();
+        if let Some(case) = self.case {
+            case.set(&mut options, self.factor.unwrap_or(1.0));
+        }
+        options
+    }
+
+    /// The number of parts of the load.
+    pub(crate) fn parts(&self) -> u32 {
+        self.threads.max(self.processes)
+    }
+
+    /// Why the load cannot be run.
+    pub(crate) fn problem(&self) -> Option<String> {
+        let parts = self.parts();
+        let fewest = match self.scenario {
+            Scenario::Broadcast if u64::from(self.clients) * u64::from(self.hubs) > BROADCAST => {
+                return Some(format!(
+                    "a broadcast has {BROADCAST} subscriptions at most: lower --clients or --hubs"
+                ));
+            }
+            Scenario::Broadcast if parts > 1 => {
+                return Some("a broadcast cannot be divided: leave out --threads and --processes".to_owned());
+            }
+            Scenario::Connections | Scenario::Pairs | Scenario::Broadcast => self.clients,
+            Scenario::FanIn | Scenario::FanOut | Scenario::Shared => self.clients.min(self.hubs),
+        };
+        (fewest < parts).then(|| {
+            format!(
+                "each of {parts} threads or processes needs its own clients and hubs: use {fewest} at most"
+            )
+        })
+    }
+
+    /// The options of one part. Only the first measures the broker's processes.
+    pub(crate) fn of_part(&self, part: u32) -> Self {
+        let share = |all: u32| all / self.parts() + u32::from(part < all % self.parts());
+        let mut options = Self { clients: share(self.clients), hubs: share(self.hubs), ..self.clone() };
+        let senders =
+            |options: &Self| if self.scenario == Scenario::FanOut { options.hubs } else { options.clients };
+        options.rate = self.rate.map(|rate| rate * f64::from(senders(&options)) / f64::from(senders(self)));
+        options.window = Some(match self.scenario {
+            Scenario::Connections => share(self.window().into()).max(1) as u16,
+            _ => self.window(),
+        });
+        options.targets.rotate_left(part as usize % self.targets.len());
+        options.pids.retain(|_| part == 0);
+        options
+    }
+
     /// Most messages in flight of a publisher, or CONNECTs in flight.
     pub(crate) fn window(&self) -> u16 {
         /// Default of a closed loop.
@@ -197,6 +290,11 @@ fn parse_rate(text: &str) -> Result<f64, String> {
         Ok(rate) if (0.001..=10_000_000.0).contains(&rate) => Ok(rate),
         _ => Err("expected a number from 0.001 to 10000000".to_owned()),
     }
+}
+
+fn parse_factor(text: &str) -> Result<f64, String> {
+    let factor = text.parse().ok().filter(|factor| (0.001..=1.0).contains(factor));
+    factor.ok_or_else(|| "expected a number from 0.001 to 1".to_owned())
 }
 
 fn parse_protocol(text: &str) -> Result<Protocol, String> {
@@ -241,6 +339,43 @@ mod tests {
     }
 
     #[test]
+    fn a_factor_changes_the_clients_and_not_what_each_does() {
+        let shape = |line| {
+            let options = parse(line).expect(line).options.with_case();
+            (options.scenario, options.clients, options.hubs, options.rate, options.qos)
+        };
+        assert_eq!(
+            shape("--case sharedsub-50K-500-50K-50K --factor 0.1"),
+            (Scenario::Shared, 5000, 50, Some(5000.0), 1)
+        );
+        assert_eq!(
+            shape("--case fanout-5-1000-5-250k --factor 0.5"),
+            (Scenario::Broadcast, 500, 5, Some(250.0), 1)
+        );
+        assert_eq!(
+            shape("--case singlenode-conn-tcp-10K-100"),
+            (Scenario::Connections, 10_000, 1, Some(100.0), 1)
+        );
+    }
+
+    #[test]
+    fn the_parts_add_up_to_the_load() {
+        let whole = parse("--scenario fan-in --clients 10 --hubs 4 --rate 100 --pid 1 --threads 3")
+            .expect("well")
+            .options;
+        let parts = [0, 1, 2]
+            .map(|part| whole.of_part(part))
+            .map(|part| (part.clients, part.hubs, part.rate, part.pids.len()));
+        assert_eq!(parts, [(4, 2, Some(40.0), 1), (3, 1, Some(30.0), 0), (3, 1, Some(30.0), 0)]);
+        assert_eq!(whole.problem(), None);
+        for line in
+            ["--scenario fan-in --threads 2", "--clients 2 --processes 3", "--scenario broadcast --threads 2"]
+        {
+            assert!(parse(line).expect(line).options.problem().is_some(), "{line}");
+        }
+    }
+
+    #[test]
     fn wrong_options_are_wrong_usage() {
         for line in [
             "--targets nowhere",
@@ -259,6 +394,11 @@ mod tests {
             "--clients 0",
             "--password x",
             "compare a",
+            "--case p2p",
+            "--case p2p-1K-1K-1K-1K --qos 2",
+            "--case p2p-1K-1K-1K-1K --factor 0",
+            "--factor 0.5",
+            "--threads 2 --processes 2",
         ] {
             assert_eq!(parse(line).expect_err(line).exit_code(), 2, "{line}");
         }

@@ -1,76 +1,105 @@
 //! Progress on standard error, one line a second. On a terminal each line replaces the last one.
 
 use std::io::{IsTerminal as _, Write as _};
-use std::rc::Rc;
-use std::time::Duration;
 
 use quartet_units::grouped;
-use tokio::time::{Instant, interval_at};
+use serde::{Deserialize, Serialize};
 
 use crate::formatting::number;
+use crate::histogram::Histogram;
 use crate::load_state::{LoadPhase, LoadState};
 use crate::options::{Options, Scenario};
 
-/// The progress output. It clears its line when it is dropped.
-pub(crate) struct Progress {
-    state: Rc<LoadState>,
-    options: Options,
-    terminal: bool,
+/// The counts of a load at one moment.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Sample {
+    phase: LoadPhase,
+    opened: u64,
+    arrived: u64,
+    sent: u64,
+    finished: u64,
+    faults: u64,
+    /// The times since the sample before.
+    recent: Histogram,
 }
 
-impl Progress {
-    /// Shows the progress of this load.
-    pub(crate) fn new(state: Rc<LoadState>, options: &Options) -> Self {
-        Self { state, options: options.clone(), terminal: std::io::stderr().is_terminal() }
-    }
-
-    /// Writes lines without an end.
-    pub(crate) async fn show(self) {
-        let second = Duration::from_secs(1);
-        let mut ticks = interval_at(Instant::now() + second, second);
-        let mut last = (0, 0);
-        for passed in 1_u64.. {
-            ticks.tick().await;
-            let state = &self.state;
-            let now = (state.opened.get(), state.arrived.get());
-            let line = self.line(passed, now.0 - last.0, now.1 - last.1);
-            last = now;
-            self.state.recent.borrow_mut().clear();
-            // A closed standard error needs no progress.
-            let mut out = std::io::stderr().lock();
-            let _written = if self.terminal {
-                write!(out, "\r\x1b[K{line}").and_then(|()| out.flush())
-            } else {
-                writeln!(out, "{line}")
-            };
+impl Sample {
+    pub(crate) fn take(state: &LoadState) -> Self {
+        Self {
+            phase: state.phase.get(),
+            opened: state.opened.get(),
+            arrived: state.arrived.get(),
+            sent: state.sent.get(),
+            finished: state.finished.get(),
+            faults: state.faults.borrow().total(),
+            recent: state.recent.take(),
         }
     }
 
-    fn line(&self, passed: u64, opened: u64, arrived: u64) -> String {
-        let state = &self.state;
-        let phase = match state.phase.get() {
+    /// Adds the sample of another part.
+    pub(crate) fn add(mut self, other: &Self) -> Self {
+        self.phase = other.phase;
+        self.opened += other.opened;
+        self.arrived += other.arrived;
+        self.sent += other.sent;
+        self.finished += other.finished;
+        self.faults += other.faults;
+        self.recent.add(&other.recent);
+        self
+    }
+}
+
+/// The progress output. It clears its line when it is dropped.
+pub(crate) struct Progress<'a> {
+    options: &'a Options,
+    terminal: bool,
+    seconds: u64,
+    last: Sample,
+}
+
+impl<'a> Progress<'a> {
+    pub(crate) fn new(options: &'a Options) -> Self {
+        Self { options, terminal: std::io::stderr().is_terminal(), seconds: 0, last: Sample::default() }
+    }
+
+    /// Writes the line of the next second.
+    pub(crate) fn show(&mut self, sample: Sample) {
+        self.seconds += 1;
+        let line = self.line(&sample);
+        self.last = sample;
+        // A closed standard error needs no progress.
+        let mut out = std::io::stderr().lock();
+        let _written = if self.terminal {
+            write!(out, "\r\x1b[K{line}").and_then(|()| out.flush())
+        } else {
+            writeln!(out, "{line}")
+        };
+    }
+
+    fn line(&self, sample: &Sample) -> String {
+        let Sample { phase, opened, arrived, sent, finished, faults, ref recent } = *sample;
+        let only_connects = self.options.scenario == Scenario::Connections;
+        let name = match phase {
             LoadPhase::Connecting => "connecting",
             LoadPhase::WarmUp => "warm-up",
-            LoadPhase::Measuring if self.options.scenario == Scenario::Connections => "holding",
+            LoadPhase::Measuring if only_connects => "holding",
             LoadPhase::Measuring => "measuring",
             LoadPhase::Ending => "ending",
         };
-        let mut line = format!("{passed:>4} s  {phase:<10}");
-        if state.phase.get() == LoadPhase::Connecting || self.options.scenario == Scenario::Connections {
-            line += &format!("  {} open  {:>7} connects/s", grouped(state.opened.get()), grouped(opened));
+        let mut line = format!("{:>4} s  {name:<10}", self.seconds);
+        if phase == LoadPhase::Connecting || only_connects {
+            line +=
+                &format!("  {} open  {:>7} connects/s", grouped(opened), grouped(opened - self.last.opened));
         } else {
-            line += &format!("  {:>9} messages/s", grouped(arrived));
+            line += &format!("  {:>9} messages/s", grouped(arrived - self.last.arrived));
         }
-        let recent = state.recent.borrow();
         if recent.total() > 0 {
             let [p50, p99] = [0.5, 0.99].map(|share| number(recent.percentile(share)));
             line += &format!("  p50 {p50}  p99 {p99}  max {} ms", number(recent.longest()));
         }
-        let in_flight = state.sent.get() - state.finished.get();
-        if self.options.qos > 0 && state.sent.get() > 0 {
-            line += &format!("  in flight {}", grouped(in_flight));
+        if self.options.qos > 0 && sent > 0 {
+            line += &format!("  in flight {}", grouped(sent - finished));
         }
-        let faults = state.faults.borrow().total();
         if faults > 0 {
             line += &format!("  faults {}", grouped(faults));
         }
@@ -78,9 +107,9 @@ impl Progress {
     }
 }
 
-impl Drop for Progress {
+impl Drop for Progress<'_> {
     fn drop(&mut self) {
-        if self.terminal {
+        if self.terminal && self.seconds > 0 {
             // As above.
             let _cleared = write!(std::io::stderr(), "\r\x1b[K");
         }

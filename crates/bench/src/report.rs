@@ -119,7 +119,7 @@ pub struct Processor {
     pub broker_memory_bytes: Option<u64>,
     /// CPU time of the load.
     pub load_seconds: f64,
-    /// Share of one core that the load used. Near 1 the load limited the result.
+    /// Share of one core that the busiest thread of the load used. Near 1 the load limited the result.
     pub load_share_of_core: f64,
 }
 
@@ -186,11 +186,11 @@ impl Processor {
 impl Report {
     pub(crate) fn new(
         options: &Options,
-        topology: Topology,
         connections: Connections,
         messages: Option<Messages>,
         processor: Processor,
     ) -> Self {
+        let topology = Topology::new(options);
         let urls = || options.targets.iter().flat_map(|target| crate::target::parse(target));
         let settings = Settings {
             scenario: options.scenario,
@@ -262,7 +262,11 @@ impl Display for Settings {
         match self.scenario {
             Scenario::Connections => f.write_str(&counted(*clients, "connection"))?,
             Scenario::Pairs => f.write_str(&counted(*clients, "pair"))?,
-            Scenario::FanIn | Scenario::FanOut => {
+            Scenario::Shared => {
+                let (from, to) = (counted(*publishers, "publisher"), counted(*subscribers, "member"));
+                write!(f, "{from} to a shared subscription with {to}")?;
+            }
+            Scenario::FanIn | Scenario::FanOut | Scenario::Broadcast => {
                 let (from, to) = (counted(*publishers, "publisher"), counted(*subscribers, "subscriber"));
                 write!(f, "{from} to {to}")?;
             }

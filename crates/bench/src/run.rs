@@ -1,4 +1,4 @@
-//! Runs one load.
+//! Runs the clients of one part of a load.
 //!
 //! ```text
 //!   Connecting ──► WarmUp ──► Measuring ──► Ending: the last acknowledgements and deliveries ──► evaluation
@@ -22,7 +22,9 @@ use crate::frames::PublishTemplate;
 use crate::load_connection::LoadConnection;
 use crate::load_state::{LoadPhase, LoadState};
 use crate::options::{Options, Scenario};
+use crate::outcome::Outcome;
 use crate::pace::{FineTimer, Pace};
+use crate::part::Start;
 use crate::publisher::Publisher;
 use crate::report::{Connections, Messages, Processor, Report};
 use crate::subscriber::{Deliveries, Subscriber};
@@ -80,9 +82,8 @@ impl ResourceMeter {
 }
 
 impl LoadRun {
-    /// Prepares a load. Processes that cannot be measured are an error before it starts.
+    /// Prepares a load.
     pub(crate) fn new(options: &Options) -> Result<Self, Error> {
-        cpu::used(&options.pids)?;
         let interrupt = signal(SignalKind::interrupt()).map_err(|source| system("signals", source))?;
         let topology = Topology::new(options);
         let targets = options.targets.iter().map(|name| Target::new(name, &options.tls).map(Rc::new));
@@ -104,10 +105,10 @@ impl LoadRun {
     }
 
     /// Loads the broker.
-    pub(crate) async fn run(mut self) -> Result<Report, Error> {
+    pub(crate) async fn run(mut self, start: &Start) -> Result<Outcome, Error> {
         let mut report = match self.options.scenario {
-            Scenario::Connections => self.connections().await?,
-            Scenario::Pairs | Scenario::FanIn | Scenario::FanOut => self.messages().await?,
+            Scenario::Connections => self.connections(start).await?,
+            _ => self.messages(start).await?,
         };
         if self.options.persistent {
             let connected = std::mem::take(&mut self.connected);
@@ -118,7 +119,7 @@ impl LoadRun {
         }
         report.faults = self.state.faults.borrow().counts();
         report.interrupted = self.interrupted;
-        Ok(report)
+        Ok(Outcome::new(report, &self.state))
     }
 
     fn client(&self, role: char, number: u32, turn: u32, topics: Vec<String>) -> PlannedClient {
@@ -128,7 +129,7 @@ impl LoadRun {
     }
 
     /// Runs the scenario `connections`.
-    async fn connections(&mut self) -> Result<Report, Error> {
+    async fn connections(&mut self, start: &Start) -> Result<Report, Error> {
         let wanted: Vec<PlannedClient> =
             (0..self.options.clients).map(|number| self.client('c', number, number, Vec::new())).collect();
         let meter = ResourceMeter::start(&self.options)?;
@@ -146,29 +147,29 @@ impl LoadRun {
             opening = clients::open_some(&self.options, &self.state, wanted, window);
         }
         let open = self.opened(opening, "client").await?;
-        let (elapsed, mut processor) = meter.stop(&self.options)?;
-        let connections = Connections::new(&self.state, elapsed);
-        processor.each(connections.opened);
-
-        self.state.begin_measuring();
+        let connections = Connections::new(&self.state, meter.began.elapsed());
         let (stop, mut holding) = (StopSignal::default(), JoinSet::new());
         for (_, connection) in open {
             holding.spawn_local(hold(connection, Rc::clone(&self.state), stop.receiver()));
         }
+        start.wait().await;
+        let (_, processor) = meter.stop(&self.options)?;
+        self.state.begin_measuring();
         self.wait(self.options.duration, ended(&mut holding)).await;
         self.state.begin_ending();
         drop(stop);
         ended(&mut holding).await;
-        Ok(Report::new(&self.options, self.topology, connections, None, processor))
+        Ok(Report::new(&self.options, connections, None, processor))
     }
 
     /// Runs a scenario with publishers and subscribers.
-    async fn messages(&mut self) -> Result<Report, Error> {
+    async fn messages(&mut self, start: &Start) -> Result<Report, Error> {
         let connecting = Instant::now();
         let stop = StopSignal::default();
         let (deliveries, mut subscribers) = self.begin_subscribers(&stop).await?;
         let publishers = self.publishers().await?;
         let connections = Connections::new(&self.state, connecting.elapsed());
+        start.wait().await;
 
         let mut running = JoinSet::new();
         let pace = self.options.rate.map(|rate| Pace::new(self.state.now(), rate));
@@ -192,7 +193,7 @@ impl LoadRun {
         self.state.begin_measuring();
         self.wait(self.options.duration, ended(&mut running)).await;
         self.state.begin_ending();
-        let (elapsed, mut processor) = meter.stop(&self.options)?;
+        let (elapsed, processor) = meter.stop(&self.options)?;
         let due = pace.map(|pace| pace.due_by(self.state.now()));
         let behind = due.map(|due| due.saturating_sub(self.state.sent.get()));
         drop(pacer);
@@ -202,8 +203,7 @@ impl LoadRun {
         ended(&mut subscribers).await;
         let mut messages = Messages::new(&self.state, elapsed, due, behind);
         self.evaluate(&deliveries, &mut messages);
-        processor.each(messages.delivered);
-        Ok(Report::new(&self.options, self.topology, connections, Some(messages), processor))
+        Ok(Report::new(&self.options, connections, Some(messages), processor))
     }
 
     async fn begin_subscribers(
@@ -211,12 +211,17 @@ impl LoadRun {
         stop: &StopSignal,
     ) -> Result<(Vec<Rc<Deliveries>>, JoinSet<()>), Error> {
         let topology = self.topology;
+        // The members of a shared subscription are judged as one subscriber.
+        let judged = if topology.is_shared() { 1 } else { topology.subscribers };
         let deliveries: Vec<_> =
-            (0..topology.subscribers).map(|number| Deliveries::new(topology.topics_of(number))).collect();
+            (0..judged).map(|number| Deliveries::new(topology.topics_of(number))).collect();
         deliveries.iter().for_each(|deliveries| deliveries.broken.set(true));
         let wanted = (0..topology.subscribers)
             .map(|number| {
-                let topics = topology.topics_of(number).into_iter().map(|topic| self.topic(topic)).collect();
+                let topics = match topology.is_shared() {
+                    true => vec![format!("$share/{0}/{0}/#", self.name)],
+                    false => topology.topics_of(number).into_iter().map(|topic| self.topic(topic)).collect(),
+                };
                 // The next target after the publisher's one, so that messages of a cluster cross nodes.
                 self.client('s', number, number + 1, topics)
             })
@@ -224,7 +229,7 @@ impl LoadRun {
         let opening = clients::open_all(&self.options, &self.state, wanted);
         let mut running = JoinSet::new();
         for (number, connection) in self.opened(opening, "subscriber").await? {
-            let own = Rc::clone(&deliveries[number as usize]);
+            let own = Rc::clone(&deliveries[(number % judged) as usize]);
             own.broken.set(false);
             let subscriber = Subscriber {
                 connection,
@@ -351,7 +356,8 @@ impl LoadRun {
             for (topic, sequence) in deliveries.topics.iter().zip(&*deliveries.sequences.borrow()) {
                 let topic = &self.state.topics[*topic as usize];
                 messages.doubled += sequence.doubled;
-                messages.disordered += sequence.disordered;
+                // Two members have no order.
+                messages.disordered += if self.topology.is_shared() { 0 } else { sequence.disordered };
                 if deliveries.broken.get() || topic.broken.get() {
                     messages.streams_not_judged += 1;
                 } else {

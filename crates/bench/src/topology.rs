@@ -4,6 +4,8 @@
 //!   pairs     publisher i ── topic i ──► subscriber i
 //!   fan-in    publisher i ── topic i ──► subscriber i mod S            (S hubs)
 //!   fan-out   publisher i ── topic i ──► subscribers j with j mod P = i (P hubs)
+//!   broadcast publisher i ── topic i ──► all subscribers               (P hubs)
+//!   shared    publisher i ── topic i ──► one of the subscribers        (S hubs)
 //! ```
 //!
 //! A publisher and its topic have the same number.
@@ -17,37 +19,48 @@ pub(crate) struct Topology {
     pub(crate) publishers: u32,
     /// Number of subscribers.
     pub(crate) subscribers: u32,
+    scenario: Scenario,
 }
 
 impl Topology {
     /// The topology of a scenario. `connections` has no publishers and no subscribers.
     pub(crate) fn new(options: &Options) -> Self {
-        let (clients, hubs) = (options.clients, options.hubs);
-        match options.scenario {
-            Scenario::Connections => Self { publishers: 0, subscribers: 0 },
-            Scenario::Pairs => Self { publishers: clients, subscribers: clients },
-            Scenario::FanIn => Self { publishers: clients, subscribers: hubs },
-            Scenario::FanOut => Self { publishers: hubs, subscribers: clients },
+        let (clients, hubs, scenario) = (options.clients, options.hubs, options.scenario);
+        let (publishers, subscribers) = match scenario {
+            Scenario::Connections => (0, 0),
+            Scenario::Pairs => (clients, clients),
+            Scenario::FanIn | Scenario::Shared => (clients, hubs),
+            Scenario::FanOut | Scenario::Broadcast => (hubs, clients),
+        };
+        Self { publishers, subscribers, scenario }
+    }
+
+    /// Whether the subscribers are members of one shared subscription.
+    pub(crate) fn is_shared(self) -> bool {
+        self.scenario == Scenario::Shared
+    }
+
+    /// The distance between two topics of one subscriber.
+    fn step(self) -> u32 {
+        match self.scenario {
+            Scenario::Broadcast | Scenario::Shared => 1,
+            _ => self.subscribers.min(self.publishers),
         }
     }
 
     /// The topics of a subscriber, in the order of their [index](Self::index).
     pub(crate) fn topics_of(self, subscriber: u32) -> Vec<u32> {
-        if self.subscribers >= self.publishers {
-            vec![subscriber % self.publishers]
-        } else {
-            (subscriber..self.publishers).step_by(self.subscribers as usize).collect()
-        }
+        (subscriber % self.step()..self.publishers).step_by(self.step() as usize).collect()
     }
 
     /// Index of a topic among those of its subscriber.
     pub(crate) fn index(self, topic: u32) -> usize {
-        if self.subscribers >= self.publishers { 0 } else { (topic / self.subscribers) as usize }
+        (topic / self.step()) as usize
     }
 
-    /// Whether a subscriber is the first one of its topic. At QoS 0 publishers follow its deliveries.
+    /// Whether a subscriber is the first one of its topics. At QoS 0 publishers follow its deliveries.
     pub(crate) fn is_first(self, subscriber: u32) -> bool {
-        subscriber < self.publishers
+        subscriber < self.step() || self.is_shared()
     }
 }
 
@@ -60,7 +73,7 @@ mod tests {
         for (publishers, subscribers, expected) in
             [(3, 3, &[1, 1, 1][..]), (5, 2, &[1, 1, 1, 1, 1]), (4, 1, &[1; 4]), (2, 6, &[3, 3])]
         {
-            let topology = Topology { publishers, subscribers };
+            let topology = Topology { publishers, subscribers, scenario: Scenario::FanIn };
             let mut found = vec![0; publishers as usize];
             for subscriber in 0..subscribers {
                 for (index, topic) in topology.topics_of(subscriber).into_iter().enumerate() {

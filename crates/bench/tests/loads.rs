@@ -38,7 +38,13 @@ fn faults(report: &Report) -> Vec<(&str, u64)> {
 
 #[test]
 fn a_broker_without_bugs_gives_clean_results() {
-    for scenario in ["pairs --clients 3", "fan-in --clients 5 --hubs 2", "fan-out --clients 4"] {
+    for scenario in [
+        "pairs --clients 3",
+        "fan-in --clients 5 --hubs 2",
+        "fan-out --clients 4",
+        "broadcast --clients 3 --hubs 2",
+        "fan-in --clients 5 --hubs 2 --threads 2",
+    ] {
         for qos in 0..=2 {
             for more in ["-V 311 --window 3", "-V 5 --window 100 --size 1000", "-V 5 --rate 400"] {
                 let line = format!("--scenario {scenario} --qos {qos} {more}");
@@ -109,7 +115,7 @@ fn refused_and_lost_connections_are_counted() {
 
     let double = BrokerDouble::start(PlantedBug::RefuseAll);
     let error = load(&options(&double, "--clients 2")).expect_err("no client is accepted");
-    assert!(matches!(error, Error::NoConnection { who: "subscriber", .. }), "{error}");
+    assert!(error.to_string().starts_with("no subscriber could connect"), "{error}");
     assert!(error.to_string().contains("connections refused: "), "{error}");
 }
 

@@ -1,0 +1,80 @@
+//! The result of a part of a load, in a form that can be added up.
+
+use serde::{Deserialize, Serialize};
+
+use crate::histogram::Histogram;
+use crate::load_state::LoadState;
+use crate::options::Options;
+use crate::report::{Connections, Messages, Percentiles, Processor, Report};
+
+/// A report, with the times behind its percentiles.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Outcome {
+    report: Report,
+    /// Of connecting, delivery and acknowledgement.
+    times: [Histogram; 3],
+}
+
+impl Outcome {
+    pub(crate) fn new(report: Report, state: &LoadState) -> Self {
+        Self { report, times: [state.connect.take(), state.delivery.take(), state.acknowledgement.take()] }
+    }
+
+    /// Adds a part that has run at the same time.
+    pub(crate) fn add(mut self, other: Self) -> Self {
+        self.times.iter_mut().zip(&other.times).for_each(|(times, more)| times.add(more));
+        let (report, other) = (&mut self.report, other.report);
+        add_connections(&mut report.connections, &other.connections);
+        if let (Some(messages), Some(more)) = (&mut report.messages, &other.messages) {
+            add_messages(messages, more);
+        }
+        add_processor(&mut report.processor, &other.processor);
+        for fault in other.faults {
+            match report.faults.iter_mut().find(|known| known.what == fault.what) {
+                Some(known) => known.count += fault.count,
+                None => report.faults.push(fault),
+            }
+        }
+        report.interrupted |= other.interrupted;
+        self
+    }
+
+    /// The report of the whole load with these options.
+    pub(crate) fn report(self, options: &Options) -> Report {
+        let Report { mut connections, mut messages, mut processor, faults, interrupted, .. } = self.report;
+        let [connect, delivery, acknowledgement] = self.times.each_ref().map(Percentiles::of);
+        connections.connect_milliseconds = connect;
+        if let Some(messages) = &mut messages {
+            (messages.delivery_milliseconds, messages.acknowledgement_milliseconds) =
+                (delivery, acknowledgement);
+        }
+        processor.each(messages.as_ref().map_or(connections.opened, |messages| messages.delivered));
+        Report { faults, interrupted, ..Report::new(options, connections, messages, processor) }
+    }
+}
+
+fn add_connections(sum: &mut Connections, more: &Connections) {
+    sum.opened += more.opened;
+    sum.opening_seconds = sum.opening_seconds.max(more.opening_seconds);
+    sum.opened_per_second = sum.opened as f64 / sum.opening_seconds.max(1e-9);
+}
+
+fn add_messages(sum: &mut Messages, more: &Messages) {
+    sum.measured_seconds = sum.measured_seconds.max(more.measured_seconds);
+    sum.delivered += more.delivered;
+    sum.delivered_per_second += more.delivered_per_second;
+    sum.acknowledged_per_second += more.acknowledged_per_second;
+    sum.lost += more.lost;
+    sum.doubled += more.doubled;
+    sum.disordered += more.disordered;
+    sum.streams_not_judged += more.streams_not_judged;
+    sum.due = sum.due.zip(more.due).map(|(due, more)| due + more);
+    sum.behind = sum.behind.zip(more.behind).map(|(behind, more)| behind + more);
+}
+
+fn add_processor(sum: &mut Processor, more: &Processor) {
+    sum.broker_seconds = sum.broker_seconds.or(more.broker_seconds);
+    sum.broker_memory_bytes = sum.broker_memory_bytes.or(more.broker_memory_bytes);
+    sum.load_seconds += more.load_seconds;
+    sum.load_share_of_core = sum.load_share_of_core.max(more.load_share_of_core);
+}
