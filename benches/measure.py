@@ -30,6 +30,12 @@ def sync_milliseconds(directory):
     return statistics.median(times) * 1000
 
 
+def floor(program: Path, directory: Path) -> dict[str, float]:
+    """The least that one synced entry costs on this machine: medians of three runs."""
+    runs = [json.loads(subprocess.check_output([program, "bench", "floor", "--json", "--dir", directory])) for _ in range(3)]
+    return {figure: statistics.median(run[figure] for run in runs) for figure in runs[0]}
+
+
 def processor_seconds(pid):
     # /proc counts hundredths of a second, which is too coarse for an idle broker.
     clock = ctypes.c_int()
@@ -103,6 +109,7 @@ def load(program, broker, flags, seconds, meanwhile=lambda: None):
         "handshake_ms": messages["acknowledgement_milliseconds"]["p50"],
         "cores": processor["broker_seconds"] / messages["measured_seconds"],
         "processor_us": processor["broker_microseconds_each"],
+        "loaded_megabytes": processor["broker_memory_bytes"] / len(broker.pids) / 1e6,
         "wrong": messages["lost"] + messages["doubled"] + messages["disordered"],
         "faults": len(report["faults"]),
     }
@@ -113,8 +120,9 @@ def counts_a_message(program, broker, flags, seconds):
     counts = {}
 
     def count():
-        # Behind the load's second of warm-up.
-        time.sleep(1.5)
+        # Behind connecting, which takes some seconds for a fleet, and behind the load's second of warm-up.
+        clients = re.search(r"--clients (\d+)", flags)
+        time.sleep(1.5 + int(clients[1]) / 4000)
         counts.update(counts_a_second(broker, seconds))
 
     delivered = load(program, broker, flags, seconds + 1, count)["delivered"]

@@ -21,9 +21,9 @@ def table(head, rows):
 
 
 def ratio(ours, theirs, figure):
-    """The median of the ratios of each turn: the speed of a shared machine changes between turns."""
-    ratios = [a / b for a, b in zip(values(ours, figure), values(theirs, figure)) if b]
-    return f"{number(median(ratios))} ×" if ratios and ours is not theirs else ""
+    """The ratio of the two medians that stand beside it."""
+    a, b = median(values(ours, figure)), median(values(theirs, figure))
+    return f"{number(a / b)} ×" if b and ours is not theirs else ""
 
 
 def markdown(run):
@@ -33,7 +33,7 @@ def markdown(run):
             middle = {figure: median(values(result, figure)) for figure in result["turns"][0]}
             label = [title if name == "Quartet" else "", name]
             counts = [number(result["counts"].get(count)) for count in COUNTS]
-            costs.append([*label, number(middle["cores"]), number(middle.get("processor_us")), *counts])
+            costs.append([*label, number(middle["cores"]), number(middle.get("processor_us")), *counts, number(middle.get("loaded_megabytes"))])
             if "delivered" not in middle:
                 continue
             ratios = [ratio(results["Quartet"], result, figure) for figure in ("taken", "delivered")]
@@ -47,11 +47,12 @@ def markdown(run):
                 notes.append(f"{title}: clients of {name} had faults; `quartet bench` names them.")
     parts = [
         f"Medians of {run['turns']} turns of {run['seconds']} s on {run['cores']} cores. One sync of the disk takes {number(run['sync_ms'])} ms. "
+        f"The floor of an entry is {number(run['floor']['round_microseconds'])} µs, with {number(run['floor']['processor_microseconds'])} µs of processor. "
         f"Load average at the start: {run['load_average']:.1f}.",
         "\n".join(f"- {name} {text}" for name, text in run["brokers"].items()),
         table(["case", "broker", "taken/s", "delivered/s", "Quartet takes", "Quartet delivers", "delivery, ms (syncs)", "handshake, ms"], rates),
         "Costs of all nodes together. Processor time and counts are for one delivered message; for an idle broker, for one second.",
-        table(["case", "broker", "cores", "processor, µs", *COUNTS.values()], costs),
+        table(["case", "broker", "cores", "processor, µs", *COUNTS.values(), "MB a node"], costs),
         "\n".join(f"- {note}" for note in notes + [f"Not measured: {failure}" for failure in run["failures"]]),
     ]
     return "\n\n".join(filter(None, parts))

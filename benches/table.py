@@ -4,6 +4,7 @@
 import argparse
 import json
 import os
+import resource
 import signal
 import sys
 import time
@@ -41,6 +42,11 @@ CASES = {
     "qos1-16": pairs(1, 16, peers=(RabbitMq,)),
     "qos1-64": pairs(1, 64),
     "fan-out": Case("QoS 1 to 100 subscribers", "--scenario fan-out --qos 1 --clients 100 --window 100"),
+    "waiting": Case("QoS 1, 4,000 pairs, window 1, 16 B", "--qos 1 --clients 4000 --window 1 --size 16"),
+    "quiet-1000": Case("QoS 1, 1,000 pairs, one a second each", "--qos 1 --clients 1000 --rate 1000 --size 16"),
+    "quiet-8000": Case("QoS 1, 8,000 pairs, one a second each", "--qos 1 --clients 8000 --rate 8000 --size 16"),
+    "large": Case("QoS 1, 4 pairs, window 20, 64 KiB", "--qos 1 --clients 4 --window 20 --size 65536"),
+    "broadcast": Case("QoS 1, 5 publishers to 1,000 subscribers, 250,000 a second", "--scenario broadcast --qos 1 --clients 1000 --hubs 5 --rate 250 --size 16"),
     "qos0-64": pairs(0, 64, peers=(Mosquitto, Nats)),
 }
 
@@ -77,14 +83,14 @@ def parse():
     parser.add_argument("--seconds", type=int, default=3, help="length of one measurement (default: 3)")
     program = os.environ.get("QUARTET_BIN", TARGET / "release/quartet")
     parser.add_argument("--program", type=Path, default=program, help="the quartet to measure (default: %(default)s)")
-    parser.add_argument("--baseline", type=Path, metavar="PROGRAM", help="another build of quartet, measured in the same turns")
+    parser.add_argument("--baseline", type=Path, metavar="PROGRAM", action="append", default=[], help="another build of quartet, measured in the same turns; may be repeated")
     parser.add_argument("--out", type=Path, default=TARGET / "bench", help="for the results and the brokers' data (default: %(default)s)")
     options = parser.parse_args()
     if unknown := set(options.cases) - set(CASES):
         parser.error(f"no such case: {', '.join(sorted(unknown))}; there are: {', '.join(CASES)}")
     if min(options.turns, options.seconds) < 1:
         parser.error("--turns and --seconds must be 1 or more")
-    for program in filter(None, [options.program, options.baseline]):
+    for program in [options.program, *options.baseline]:
         if not os.access(program, os.X_OK):
             parser.error(f"{program} is no program; `make build` builds one")
     options.out, options.program = options.out.resolve(), options.program.resolve()
@@ -94,8 +100,12 @@ def parse():
 def main():
     options = parse()
     options.out.mkdir(parents=True, exist_ok=True)
-    ours = [Quartet(name, program) for name, program in [("Quartet", options.program), ("baseline", options.baseline)] if program]
+    ours = [Quartet("Quartet", options.program)]
+    ours += [Quartet(f"baseline {number}" if options.baseline[1:] else "baseline", program) for number, program in enumerate(options.baseline, 1)]
+    # Mosquitto does not raise its own limit.
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     run = {"cores": len(os.sched_getaffinity(0)), "load_average": os.getloadavg()[0], "sync_ms": measure.sync_milliseconds(options.out)}
+    run["floor"] = measure.floor(options.program, options.out)
     run |= {"turns": options.turns, "seconds": options.seconds, "rest": REST, "brokers": {}, "cases": {}, "failures": []}
     for name in options.cases or CASES:
         case = CASES[name]
