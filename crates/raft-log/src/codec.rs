@@ -23,6 +23,7 @@ mod number;
 mod reader;
 mod vote;
 
+pub(crate) use entry::{PayloadPlace, decode_entry_in_file, encode_entry_in_file};
 pub use entry::{decode_entry, encode_entry, encoded_entry_len};
 pub use identity::{decode_identity, encode_identity};
 pub use log_id::{decode_log_id, encode_log_id};

@@ -6,6 +6,7 @@
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use parking_lot::RwLock;
 use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, DB,
     DBCompressionType, DBRecoveryMode, ErrorKind, FlushOptions, IteratorMode, Options, ReadOptions,
@@ -15,8 +16,9 @@ use rocksdb::{
 
 use crate::error::Error;
 use crate::keys::{Key, LOG, META};
-use crate::type_config::Entry;
-use crate::{codec, max_open_files};
+use crate::payloads::PayloadFiles;
+use crate::type_config::{Entry, EntryPayload};
+use crate::{Batch, codec, max_open_files};
 
 /// Memtables of each family before writes have to wait: one that is flushed, and one that is filled. Every flush includes both families,
 /// so `meta` needs as many as `log`.
@@ -40,6 +42,8 @@ const INFO_LOG_BYTES: usize = 4 << 20;
 pub(crate) struct Database {
     db: DB,
     dir: PathBuf,
+    /// The files that large entries refer to.
+    pub(crate) payloads: RwLock<PayloadFiles>,
     /// See [`Config`](crate::Config::memtable_bytes).
     memtable_bytes: usize,
     /// Owns RocksDB's statistics.
@@ -133,6 +137,7 @@ impl Database {
         Self {
             db,
             dir: dir.to_owned(),
+            payloads: RwLock::default(),
             memtable_bytes,
             #[cfg(test)]
             options,
@@ -245,7 +250,7 @@ impl Database {
         read.fill_cache(false);
         let mut cursor = self.db.raw_iterator_cf_opt(self.family(LOG), read);
         cursor.seek(Key::Entry(start).bytes());
-        Entries { database: self, cursor, next: start, end }
+        Entries { database: self, payloads: self.payloads.read().clone(), cursor, next: start, end }
     }
 
     /// The last entry, if it has an index of at least `from`.
@@ -286,9 +291,19 @@ impl Database {
 
     /// Decodes the entry in a row of the log.
     pub(crate) fn entry(&self, key: &[u8], value: &[u8]) -> Result<Entry, Error> {
+        self.entry_with(&self.payloads.read(), key, value)
+    }
+
+    fn entry_with(&self, payloads: &PayloadFiles, key: &[u8], value: &[u8]) -> Result<Entry, Error> {
         let index = Key::entry_index(key).ok_or_else(|| self.damaged("a log key of wrong length"))?;
-        let entry = codec::decode_entry(&Bytes::copy_from_slice(value))
-            .map_err(|error| self.damaged_entry(index, error.to_string()))?;
+        let malformed = |error: Error| self.damaged_entry(index, error.to_string());
+        let entry = match codec::decode_entry_in_file(value).map_err(malformed)? {
+            Some((log_id, place)) => {
+                let batch = payloads.read(place).map_err(|why| self.damaged_entry(index, why))?;
+                Entry { log_id, payload: EntryPayload::Normal(Batch(batch)) }
+            }
+            None => codec::decode_entry(&Bytes::copy_from_slice(value)).map_err(malformed)?,
+        };
         if entry.log_id.index == index {
             Ok(entry)
         } else {
@@ -309,6 +324,7 @@ impl Database {
 /// Reads entries in order. A missing entry is an error.
 pub(crate) struct Entries<'a> {
     database: &'a Database,
+    payloads: PayloadFiles,
     cursor: rocksdb::DBRawIterator<'a>,
     next: u64,
     end: u64,
@@ -322,7 +338,7 @@ impl Iterator for Entries<'_> {
             return None;
         }
         let item = self.cursor.item();
-        let entry = item.map(|(key, value)| self.database.entry(key, value));
+        let entry = item.map(|(key, value)| self.database.entry_with(&self.payloads, key, value));
         let entry = match (entry, self.cursor.status()) {
             (_, Err(error)) => {
                 let why = error.into_string();

@@ -4,6 +4,7 @@
 //!   <dir>/lock            held (flock) while the log is open
 //!   <dir>/durable.mark    how far the log was synced, see `mark`
 //!   <dir>/rocksdb/        entries, vote, identity
+//!   <dir>/payloads/       the payloads of large entries
 //! ```
 //!
 //! `format` creates the database under another name and renames it as the last step, so a directory is formatted completely or not at
@@ -21,8 +22,9 @@ use crate::consistent_open::open_consistently;
 use crate::database::Database;
 use crate::error::Error;
 use crate::identity::Identity;
-use crate::keys::{FORMAT, Key};
+use crate::keys::{FORMAT, FORMAT_WITH_PAYLOADS, Key};
 use crate::mark::DurableMark;
+use crate::payloads::{PAYLOADS, PayloadFiles};
 
 const LOCK: &str = "lock";
 const MARK: &str = "durable.mark";
@@ -124,7 +126,13 @@ pub(crate) fn open_read_only(dir: &Path) -> Result<ReadOnlyDirectory, Error> {
     let opened = open_consistently(&path, || {
         // Read the mark first: writes that follow only add to the database.
         let durable = DurableMark::read(&dir.join(MARK)).ok().flatten();
-        Ok::<_, Error>((Database::open_read_only(&path, dir)?, durable))
+        // Before and after: meanwhile the node may delete a file that this view needs, and add one.
+        let mut payloads = PayloadFiles::default();
+        payloads.hold_open(dir);
+        let database = Database::open_read_only(&path, dir)?;
+        payloads.hold_open(dir);
+        *database.payloads.write() = payloads;
+        Ok::<_, Error>((database, durable))
     });
     let (database, durable) = opened.ok_or_else(|| Error::Restless { dir: dir.to_owned() })??;
     let identity = identify(&database, dir)?;
@@ -148,8 +156,8 @@ fn identify(database: &Database, dir: &Path) -> Result<Identity, Error> {
     // Check the version first: in another format, other values cannot be trusted.
     let found = database.read(Key::Format, |value| decode_number("number", value))?;
     let found = u32::try_from(found.ok_or_else(no_identity)?).unwrap_or(u32::MAX);
-    if found != FORMAT {
-        return Err(Error::FormatVersion { dir: dir.to_owned(), found, supported: FORMAT });
+    if found != FORMAT && found != FORMAT_WITH_PAYLOADS {
+        return Err(Error::FormatVersion { dir: dir.to_owned(), found, supported: FORMAT_WITH_PAYLOADS });
     }
     database.read(Key::Identity, decode_identity)?.ok_or_else(no_identity)
 }
@@ -168,7 +176,7 @@ fn refuse_foreign(dir: &Path) -> Result<(), Error> {
         names.push(entry.map_err(io)?.file_name());
     }
     names.sort();
-    let ours = [LOCK, MARK, DATABASE, UNFINISHED, LOST_AND_FOUND];
+    let ours = [LOCK, MARK, DATABASE, PAYLOADS, UNFINISHED, LOST_AND_FOUND];
     match names.iter().find(|name| !ours.iter().any(|our| name == our)) {
         None => Ok(()),
         Some(found) => {
@@ -192,7 +200,7 @@ fn lock(dir: &Path) -> Result<File, Error> {
     }
 }
 
-fn sync_directory(dir: &Path) -> io::Result<()> {
+pub(crate) fn sync_directory(dir: &Path) -> io::Result<()> {
     File::open(dir)?.sync_all()
 }
 

@@ -11,6 +11,7 @@
 //! | `meta`        | `P`                          | log id of the last purged entry        | `Purged`    |
 //! | `meta`        | `W`                          | number of the last write               | `Write`     |
 //! | `meta`        | `N` number of a write (8)    | empty; see `chain`                     | `Chained`   |
+//! | `meta`        | `L` number of a file (8)     | the index behind its highest entry     | `PayloadFile` |
 //! | `meta`        | `X` index (8) position (4)   | empty                                  | `Poisoned`  |
 //! | `meta`        | `S` slot (1)                 | bytes of the replica crate             | `Slot`      |
 //!
@@ -23,8 +24,10 @@ pub(crate) const LOG: &str = "log";
 /// Column family of all other values: few, small and often overwritten.
 pub(crate) const META: &str = "meta";
 
-/// The version of the directory and its keys that this release writes.
+/// The version of a new directory and its keys.
 pub(crate) const FORMAT: u32 = 1;
+/// Its version from the first file of payloads on, so that 0.3.0 refuses it.
+pub(crate) const FORMAT_WITH_PAYLOADS: u32 = 2;
 
 /// The name of a stored value; see the table above.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,6 +41,7 @@ pub(crate) enum Key {
     Purged,
     Write,
     Chained(u64),
+    PayloadFile(u64),
     Poisoned(Poisoned),
     Slot(u8),
 }
@@ -54,6 +58,7 @@ impl Key {
             | Self::Purged
             | Self::Write
             | Self::Chained(_)
+            | Self::PayloadFile(_)
             | Self::Poisoned(_)
             | Self::Slot(_) => META,
         }
@@ -70,6 +75,7 @@ impl Key {
             Self::Purged => b"P".to_vec(),
             Self::Write => b"W".to_vec(),
             Self::Chained(number) => [b"N", &number.to_be_bytes()[..]].concat(),
+            Self::PayloadFile(number) => [b"L", &number.to_be_bytes()[..]].concat(),
             Self::Poisoned(Poisoned { index, position }) => {
                 [b"X", &index.to_be_bytes()[..], &position.to_be_bytes()[..]].concat()
             }
@@ -85,6 +91,11 @@ impl Key {
     /// The number of the write in a key of the `meta` family, or `None` for other keys.
     pub(crate) fn chained(key: &[u8]) -> Option<u64> {
         key.strip_prefix(b"N")?.try_into().ok().map(u64::from_be_bytes)
+    }
+
+    /// The number of the file in a key of the `meta` family, or `None` for other keys.
+    pub(crate) fn payload_file(key: &[u8]) -> Option<u64> {
+        key.strip_prefix(b"L")?.try_into().ok().map(u64::from_be_bytes)
     }
 
     /// The poisoned command in a key of the `meta` family, or `None` for other keys.

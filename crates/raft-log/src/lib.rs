@@ -8,7 +8,7 @@
 //!   │ lock   durable.mark   rocksdb/        │◄──────────────┐
 //!   │        (last synced   (entries, vote, │   one synced  │
 //!   │         write)         committed,     │   write for   │
-//!   │                        identity, boot)│   all waiting │
+//!   │ payloads/              identity, boot)│   all waiting │
 //!   └───────────────────────────────────────┘   requests    │
 //!                                                     writer thread ──► callbacks
 //!                                                           ▲
@@ -42,6 +42,7 @@ mod log;
 mod mark;
 mod max_open_files;
 mod member;
+mod payloads;
 mod poisoned;
 mod queue;
 mod quiet;

@@ -3,6 +3,7 @@
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 
 use openraft::OptionalSend;
@@ -17,6 +18,7 @@ use crate::directory::{self, explain};
 use crate::error::Error;
 use crate::identity::Identity;
 use crate::keys::{Key, META};
+use crate::payloads::PayloadWriter;
 use crate::poisoned::{MAX_POISONED, Poisoned};
 use crate::queue::{Completion, LogWrite, Queue, QueuePermit, queue};
 use crate::reader::LogReader;
@@ -63,6 +65,7 @@ pub(crate) fn assemble(
     let write = number(Key::Write)?.ok_or_else(|| missing("write number"))?;
     let vote = database.read(Key::Vote, decode_vote)?;
     let committed = database.read(Key::Committed, decode_log_id)?;
+    let payloads = PayloadWriter::open(&database)?;
     let tail = find_tail(&database, config.tail_bytes)?;
 
     let shared = Arc::new(Shared {
@@ -71,11 +74,13 @@ pub(crate) fn assemble(
         vote: RwLock::new(vote),
         committed: Mutex::new(committed),
         failed: watch::Sender::new(None),
+        uses_payload_files: AtomicBool::new(false),
         counters: Counters::default(),
         _lock: checked.lock,
     });
     let (queue, requests) = queue(config.queue_bytes);
-    let writer = Writer::new(Arc::clone(&shared), requests, checked.mark, checked.chain, write, config);
+    let writer =
+        Writer::new(Arc::clone(&shared), requests, checked.mark, checked.chain, payloads, write, config);
     let log = RaftLog {
         handle: Arc::new(Handle {
             queue: Some(queue),
@@ -173,6 +178,11 @@ impl RaftLog {
     #[must_use]
     pub fn failed(&self) -> watch::Receiver<Option<Error>> {
         self.shared.failed.subscribe()
+    }
+
+    /// From now on, until the log is closed, large payloads go into files. After the first of them, 0.3.0 cannot open this log.
+    pub fn use_payload_files(&self) {
+        self.shared.uses_payload_files.store(true, Ordering::Relaxed);
     }
 
     /// The current statistics.

@@ -1,6 +1,7 @@
 //! The data that the handles of a log share with its writer thread.
 
 use std::fs::File;
+use std::sync::atomic::AtomicBool;
 
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
@@ -20,6 +21,8 @@ pub(crate) struct Shared {
     /// The last commit position that Raft has reported. The one on disk may be older.
     pub(crate) committed: Mutex<Option<LogId>>,
     pub(crate) failed: watch::Sender<Option<Error>>,
+    /// Whether large payloads go into files.
+    pub(crate) uses_payload_files: AtomicBool,
     pub(crate) counters: Counters,
     pub(crate) _lock: File,
 }

@@ -17,31 +17,40 @@
 //! A failed write or sync is final. The kernel may have dropped the pages that it could not write, so a second successful fsync proves
 //! nothing. All waiting and later calls get the same error, and the process has to stop.
 
+use std::io;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use rocksdb::WriteBatch;
 
 use crate::chain::WriteChain;
-use crate::codec::{encode_entry, encode_log_id, encode_number, encode_vote};
+use crate::codec::{
+    encode_entry, encode_entry_in_file, encode_log_id, encode_number, encode_vote, encoded_entry_len,
+};
 use crate::config::Config;
 use crate::directory::explain;
 use crate::error::Error;
 use crate::keys::{Key, LOG, META};
 use crate::mark::DurableMark;
+use crate::payloads::PayloadWriter;
 use crate::poisoned::Poisoned;
 use crate::queue::{Completion, LogWrite, Request, Requests};
 use crate::quiet::{QUIET_BYTES, QuietPeriods};
 use crate::shared::Shared;
 use crate::slow_syncs::{SlowSyncReport, SlowSyncs};
-use crate::type_config::LogId;
+use crate::type_config::{Entry, EntryPayload, LogId};
+
+/// From this many bytes on, a payload goes into a file. That costs a second sync, and saves more than it in copies and writes.
+const LARGE: usize = 256 << 10;
 
 pub(crate) struct Writer {
     shared: Arc<Shared>,
     requests: Requests,
     mark: DurableMark,
     chain: WriteChain,
+    payloads: PayloadWriter,
     number: u64,
     last: Option<u64>,
     committed: Option<LogId>,
@@ -68,6 +77,7 @@ impl Writer {
         requests: Requests,
         mark: DurableMark,
         chain: WriteChain,
+        payloads: PayloadWriter,
         number: u64,
         config: &Config,
     ) -> Self {
@@ -82,6 +92,7 @@ impl Writer {
             requests,
             mark,
             chain,
+            payloads,
             number,
             last,
             committed,
@@ -151,33 +162,55 @@ impl Writer {
     }
 
     fn write(&mut self, group: &[Request]) -> Result<(), Error> {
-        let mut batch = WriteBatch::with_capacity_bytes(group.iter().map(Request::size).sum());
-        let mut tally = Tally::default();
-        for request in group {
-            self.add(&mut batch, &request.work, &mut tally);
-        }
-        self.add_committed(&mut batch);
-        let requests = u64::try_from(group.len()).unwrap_or(u64::MAX);
-        let outcome = self.sync(batch, requests, &tally);
-        if let Err(error) = &outcome {
-            self.shared.fail(error);
-        }
-        outcome
+        self.try_write(group).inspect_err(|error| self.shared.fail(error))
     }
 
-    fn add(&mut self, batch: &mut WriteBatch, work: &LogWrite, tally: &mut Tally) {
-        let database = &self.shared.database;
+    fn try_write(&mut self, group: &[Request]) -> Result<(), Error> {
+        let mut batch =
+            WriteBatch::with_capacity_bytes(group.iter().map(Request::size).sum::<usize>().min(LARGE));
+        let (mut tally, purged) = (Tally::default(), self.purged);
+        for request in group {
+            self.add(&mut batch, &request.work, &mut tally).map_err(|error| self.payload_failed(&error))?;
+        }
+        self.add_committed(&mut batch);
+        let unneeded = (self.purged > purged)
+            .then(|| self.payloads.forget_below(&self.shared.database, &mut batch, self.purged));
+        self.sync(batch, u64::try_from(group.len()).unwrap_or(u64::MAX), &tally)?;
+        unneeded.iter().for_each(|numbers| PayloadWriter::delete(&self.shared.database, numbers));
+        Ok(())
+    }
+
+    fn payload_failed(&self, error: &io::Error) -> Error {
+        explain(self.shared.database.dir(), "writing the log", error)
+    }
+
+    fn add_entry(&mut self, batch: &mut WriteBatch, entry: &Entry) -> io::Result<()> {
+        let (database, index) = (&self.shared.database, entry.log_id.index);
+        self.scratch.clear();
+        match &entry.payload {
+            EntryPayload::Normal(large)
+                if large.len() >= LARGE && self.shared.uses_payload_files.load(Ordering::Relaxed) =>
+            {
+                let place = self.payloads.append(database, batch, index, &large.0)?;
+                encode_entry_in_file(&entry.log_id, place, &mut self.scratch);
+            }
+            _ => encode_entry(entry, &mut self.scratch),
+        }
+        batch.put_cf(database.family(LOG), Key::Entry(index).bytes(), &self.scratch);
+        self.last = Some(index);
+        Ok(())
+    }
+
+    fn add(&mut self, batch: &mut WriteBatch, work: &LogWrite, tally: &mut Tally) -> io::Result<()> {
+        let shared = Arc::clone(&self.shared);
+        let database = &shared.database;
         let (log, meta) = (database.family(LOG), database.family(META));
         match work {
             LogWrite::Append { entries, request } => {
                 for entry in entries {
-                    self.scratch.clear();
-                    encode_entry(entry, &mut self.scratch);
-                    let key = Key::Entry(entry.log_id.index);
-                    batch.put_cf(log, key.bytes(), &self.scratch);
-                    tally.bytes += u64::try_from(self.scratch.len()).unwrap_or(0);
+                    self.add_entry(batch, entry)?;
+                    tally.bytes += u64::try_from(encoded_entry_len(entry)).unwrap_or(0);
                     tally.entries += 1;
-                    self.last = Some(entry.log_id.index);
                 }
                 tally.request = Some(*request);
             }
@@ -208,6 +241,7 @@ impl Writer {
                 batch.put_cf(database.family(key.family()), key.bytes(), value);
             }
         }
+        Ok(())
     }
 
     /// The commit position must not be after the last entry on disk: a restart would look for the missing entries.
@@ -241,6 +275,7 @@ impl Writer {
             // Sleep before the write: data that a slow disk has not written yet may be lost in a power cut.
             thread::sleep(self.sync_delay);
         }
+        self.payloads.sync().map_err(|error| self.payload_failed(&error))?;
         database.write(batch)?;
         let took = begun.elapsed();
         self.shared.counters.syncing_since(None);

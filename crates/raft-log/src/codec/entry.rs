@@ -4,7 +4,8 @@
 //!   version(1)  term(8)  index(8)  kind(1)  payload  crc32(4)
 //!                                  │ 0 blank       empty
 //!                                  │ 1 batch       the commands, to the end
-//!                                  └ 2 membership  as in `membership`
+//!                                  │ 2 membership  as in `membership`
+//!                                  └ 3 in a file   file(8) offset(8) length(4) crc32(4) of a batch; on disk only
 //! ```
 
 use bytes::Bytes;
@@ -15,11 +16,12 @@ use super::reader::RecordReader;
 use super::{ENVELOPE_LEN, seal, unseal};
 use crate::batch::Batch;
 use crate::error::Error;
-use crate::type_config::{Entry, EntryPayload};
+use crate::type_config::{Entry, EntryPayload, LogId};
 
 const BLANK: u8 = 0;
 const BATCH: u8 = 1;
 const MEMBERSHIP: u8 = 2;
+const IN_FILE: u8 = 3;
 
 /// Length of the fields before the payload: version, term, index, kind.
 const PAYLOAD_AT: usize = 1 + 8 + 8 + 1;
@@ -69,6 +71,41 @@ pub fn decode_entry(value: &Bytes) -> Result<Entry, Error> {
     Ok(Entry { log_id, payload })
 }
 
+/// Where the batch of a large entry is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct PayloadPlace {
+    pub(crate) file: u64,
+    pub(crate) offset: u64,
+    pub(crate) length: u32,
+    pub(crate) checksum: u32,
+}
+
+/// Appends an entry whose batch is in a file.
+pub(crate) fn encode_entry_in_file(id: &LogId, place: PayloadPlace, out: &mut Vec<u8>) {
+    seal(out, |out| {
+        put_log_id(id, out);
+        out.push(IN_FILE);
+        out.extend([place.file, place.offset].iter().flat_map(|number| number.to_be_bytes()));
+        out.extend([place.length, place.checksum].iter().flat_map(|number| number.to_be_bytes()));
+    });
+}
+
+/// The inverse of [`encode_entry_in_file`]; `None` for any other kind of entry.
+pub(crate) fn decode_entry_in_file(value: &[u8]) -> Result<Option<(LogId, PayloadPlace)>, Error> {
+    if value.get(PAYLOAD_AT - 1) != Some(&IN_FILE) {
+        return Ok(None);
+    }
+    let mut reader = RecordReader::new("log entry", unseal("log entry", value)?);
+    let (id, _kind) = (log_id(&mut reader)?, reader.u8()?);
+    let place = PayloadPlace {
+        file: reader.u64()?,
+        offset: reader.u64()?,
+        length: reader.u32()?,
+        checksum: reader.u32()?,
+    };
+    reader.end().map(|()| Some((id, place)))
+}
+
 /// The number of bytes that [`encode_entry`] writes.
 #[must_use]
 pub fn encoded_entry_len(entry: &Entry) -> usize {
@@ -84,7 +121,7 @@ pub fn encoded_entry_len(entry: &Entry) -> usize {
 mod tests {
     use super::*;
     use crate::member::MemberRecord;
-    use crate::type_config::{LogId, Membership};
+    use crate::type_config::Membership;
     use std::collections::BTreeMap;
 
     fn samples() -> Vec<Entry> {
@@ -134,5 +171,16 @@ mod tests {
         let expected = b"\x01\0\0\0\0\0\0\0\x03\0\0\x01\0\0\0\0\0\x01commands";
         assert_eq!(sealed, expected);
         assert_eq!(checksum, crc32fast::hash(sealed).to_be_bytes());
+    }
+
+    #[test]
+    fn so_is_that_of_an_entry_in_a_file() {
+        let (id, place) =
+            (LogId::new_term_index(3, 4), PayloadPlace { file: 5, offset: 6, length: 7, checksum: 8 });
+        let mut out = Vec::new();
+        encode_entry_in_file(&id, place, &mut out);
+        let expected = b"\x01\0\0\0\0\0\0\0\x03\0\0\0\0\0\0\0\x04\x03\0\0\0\0\0\0\0\x05\0\0\0\0\0\0\0\x06\0\0\0\x07\0\0\0\x08";
+        assert_eq!(&out[..out.len() - 4], expected);
+        assert_eq!(decode_entry_in_file(&out), Ok(Some((id, place))));
     }
 }

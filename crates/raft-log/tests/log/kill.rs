@@ -63,6 +63,21 @@ async fn what_was_flushed_to_recycled_files_survives_a_kill() {
     }
 }
 
+#[tokio::test]
+async fn what_was_flushed_to_files_of_payloads_survives_a_kill() {
+    let plan = Plan {
+        test: "kill::what_was_flushed_to_files_of_payloads_survives_a_kill",
+        rounds: 3,
+        flushes: 50,
+        bytes: 256 << 10,
+        purge_every: 30,
+        memtable: 4 << 20,
+    };
+    if let Some(dir) = kill_and_read(&plan).await {
+        assert!(!dir.path().join("payloads/1").exists() && dir.path().join("payloads").exists());
+    }
+}
+
 async fn kill_and_read(plan: &Plan) -> Option<TempDir> {
     if let Some(dir) = std::env::var_os(DIR) {
         write_until_killed(Path::new(&dir), plan).await;
@@ -125,6 +140,7 @@ async fn write_until_killed(dir: &Path, plan: &Plan) {
         writeln!(out, "{word} {number}").and_then(|()| out.flush()).ok();
     };
     let mut log = reopen_with_memtable(dir, plan.memtable);
+    log.use_payload_files();
     say("boot", log.next_boot().await.unwrap());
     let state = log.get_log_state().await.unwrap();
     let mut next = state.last_log_id.map_or(0, |last| last.index + 1);

@@ -6,6 +6,7 @@ mod damage;
 mod disk_full;
 mod group_commit;
 mod kill;
+mod payloads;
 mod read;
 mod read_only;
 mod recycled;

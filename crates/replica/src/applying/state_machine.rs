@@ -33,6 +33,9 @@ use crate::proposing::handle::MemberHandle;
 use crate::state::Applier;
 use crate::{Error, tick};
 
+/// From this behaviour on no node goes back to a release that cannot read large entries from files.
+const PAYLOAD_FILES_SINCE: u16 = 4;
+
 /// Raft's state machine.
 pub(crate) struct StateMachine {
     pub(super) log: RaftLog,
@@ -104,6 +107,9 @@ impl StateMachine {
             Err(panicked) => return Ok(Err(panicked)),
         };
         self.performer.view.follow(&applier);
+        if applier.broker.behaviour() >= PAYLOAD_FILES_SINCE {
+            self.log.use_payload_files();
+        }
         drop(applier);
         let (took, counters) = (begun.elapsed(), &self.performer.counters);
         counters.apply_times.add(took);

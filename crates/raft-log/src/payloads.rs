@@ -1,0 +1,117 @@
+//! The payloads of large entries, in files beside RocksDB.
+//!
+//! RocksDB copies a value three times and writes it two or three times. So a large payload is appended to a file, and its entry in RocksDB
+//! has only its [place](PayloadPlace).
+//!
+//! ```text
+//!   append to the file ─► sync it ─► RocksDB: the entry, and the file's key ─► callbacks
+//!   RocksDB: purge, and delete the file's key ─► the last reader ends ─► the file is deleted
+//! ```
+//!
+//! A file is never overwritten, and each start begins a new one. A file without a key is left from a crash, and is deleted at the start.
+
+mod writer;
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use bytes::Bytes;
+
+use crate::codec::PayloadPlace;
+pub(crate) use writer::PayloadWriter;
+
+/// Their directory in that of the log. The name of a file is its number.
+pub(crate) const PAYLOADS: &str = "payloads";
+
+/// The files at one moment. They can be read for as long as this exists.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct PayloadFiles(Arc<BTreeMap<u64, Arc<PayloadFile>>>);
+
+#[derive(Debug)]
+struct PayloadFile {
+    path: PathBuf,
+    /// Held by a reader in another process, since the node may delete the file.
+    open: Option<File>,
+    is_purged: AtomicBool,
+}
+
+impl Drop for PayloadFile {
+    fn drop(&mut self) {
+        if *self.is_purged.get_mut()
+            && let Err(error) = fs::remove_file(&self.path)
+        {
+            tracing::warn!(
+                "{} is not needed any more, and stays until the next start: {error}",
+                self.path.display()
+            );
+        }
+    }
+}
+
+impl PayloadFiles {
+    /// Opens the files of a log that another process may write, and adds them. One that is gone meanwhile is left out.
+    pub(crate) fn hold_open(&mut self, dir: &Path) {
+        for (number, path) in list(dir).unwrap_or_default() {
+            if !self.0.contains_key(&number)
+                && let Ok(file) = File::open(&path)
+            {
+                self.add(number, path, Some(file));
+            }
+        }
+    }
+
+    fn add(&mut self, number: u64, path: PathBuf, open: Option<File>) {
+        Arc::make_mut(&mut self.0)
+            .insert(number, Arc::new(PayloadFile { path, open, is_purged: AtomicBool::new(false) }));
+    }
+
+    /// The file is deleted when the last list that has it is dropped.
+    fn purge(&mut self, number: u64) {
+        if let Some(file) = Arc::make_mut(&mut self.0).remove(&number) {
+            file.is_purged.store(true, Ordering::Relaxed);
+        }
+    }
+
+    /// Reads a payload, or says why it is damaged.
+    pub(crate) fn read(&self, place: PayloadPlace) -> Result<Bytes, String> {
+        let failed = |why: &dyn std::fmt::Display| {
+            format!("{PAYLOADS}/{} at byte {}: {why}", place.file, place.offset)
+        };
+        let file = self.0.get(&place.file).ok_or_else(|| failed(&"the file is missing"))?;
+        let mut payload = vec![0; place.length as usize];
+        let read = match &file.open {
+            Some(open) => open.read_exact_at(&mut payload, place.offset),
+            None => File::open(&file.path).and_then(|open| open.read_exact_at(&mut payload, place.offset)),
+        };
+        read.map_err(|error| failed(&error))?;
+        if crc32fast::hash(&payload) != place.checksum {
+            return Err(failed(&"checksum mismatch"));
+        }
+        Ok(payload.into())
+    }
+}
+
+/// The files in the log's directory `dir`, by their numbers.
+fn list(dir: &Path) -> io::Result<BTreeMap<u64, PathBuf>> {
+    let mut found = BTreeMap::new();
+    let entries = match fs::read_dir(dir.join(PAYLOADS)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(found),
+        entries => entries?,
+    };
+    for entry in entries {
+        let entry = entry?;
+        found.extend(
+            entry
+                .file_name()
+                .to_str()
+                .and_then(|name| name.parse().ok())
+                .map(|number| (number, entry.path())),
+        );
+    }
+    Ok(found)
+}

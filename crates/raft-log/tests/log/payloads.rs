@@ -1,0 +1,97 @@
+//! Tests of large entries, whose payloads are in files.
+
+use std::fs;
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+
+use openraft::storage::{RaftLogReader, RaftLogStorage};
+use quartet_raft_log::{Config, Error, RaftLog, ScannedEntry, Vote, open, open_read_only};
+
+use crate::setup::{append_and_wait, directory, entries, entry, id, read_all, reopen_without_tail};
+
+const LARGE: usize = 1 << 20;
+
+fn with_files(dir: &Path) -> RaftLog {
+    let log = reopen_without_tail(dir);
+    log.use_payload_files();
+    log
+}
+
+fn files(dir: &Path) -> Vec<String> {
+    let names = fs::read_dir(dir.join("payloads")).into_iter().flatten();
+    let mut names = Vec::from_iter(names.map(|file| file.unwrap().file_name().into_string().unwrap()));
+    names.sort();
+    names
+}
+
+async fn purge(log: &mut RaftLog, term: u64, index: u64) {
+    log.purge(id(term, index)).await.unwrap();
+    log.save_vote(&Vote::new(term, 1)).await.unwrap();
+}
+
+#[tokio::test]
+async fn entries_of_both_kinds_are_read_after_a_truncation_and_a_restart() {
+    let dir = directory();
+    let mut log = reopen_without_tail(dir.path());
+    append_and_wait(&mut log, entries(1, 0..1, LARGE)).await;
+    assert!(files(dir.path()).is_empty(), "0.3.0 may still have to read it");
+    log.use_payload_files();
+    append_and_wait(
+        &mut log,
+        vec![entry(1, 1, LARGE), entry(1, 2, 40), entry(1, 3, LARGE), entry(1, 4, LARGE)],
+    )
+    .await;
+    log.truncate_after(Some(id(1, 2))).await.unwrap();
+    append_and_wait(&mut log, entries(2, 3..4, LARGE + 1)).await;
+    let expected = [entries(1, 0..2, LARGE), entries(1, 2..3, 40), entries(2, 3..4, LARGE + 1)].concat();
+    assert_eq!(read_all(&mut log).await, expected);
+    drop(log);
+
+    fs::write(dir.path().join("payloads/2"), "of a write that a crash has cut").unwrap();
+    let mut log = with_files(dir.path());
+    assert_eq!(files(dir.path()), ["1"]);
+    append_and_wait(&mut log, entries(2, 4..5, LARGE)).await;
+    assert_eq!(read_all(&mut log).await, [expected, entries(2, 4..5, LARGE)].concat());
+}
+
+#[tokio::test]
+async fn a_file_goes_with_its_last_entry_and_another_process_still_reads_it() {
+    let dir = directory();
+    let mut log = with_files(dir.path());
+    append_and_wait(&mut log, entries(1, 0..16, LARGE)).await;
+    append_and_wait(&mut log, entries(1, 16..18, LARGE)).await;
+    let outside = open_read_only(dir.path()).unwrap();
+    purge(&mut log, 1, 14).await;
+    assert_eq!(files(dir.path()), ["1", "2"]);
+    purge(&mut log, 1, 15).await;
+    assert_eq!(files(dir.path()), ["2"]);
+    purge(&mut log, 1, 17).await;
+    assert!(files(dir.path()).is_empty());
+    assert!(outside.entries(0..18).eq(entries(1, 0..18, LARGE).into_iter().map(ScannedEntry::Entry)));
+
+    append_and_wait(&mut log, entries(1, 18..19, LARGE)).await;
+    drop(log);
+    assert_eq!(read_all(&mut with_files(dir.path())).await, entries(1, 18..19, LARGE));
+}
+
+#[tokio::test]
+async fn a_damaged_or_missing_file_is_named() {
+    let dir = directory();
+    let mut log = with_files(dir.path());
+    append_and_wait(&mut log, entries(1, 0..3, LARGE)).await;
+    let path = dir.path().join("payloads/1");
+    fs::OpenOptions::new().write(true).open(&path).unwrap().write_all_at(b"!", LARGE as u64 + 5).unwrap();
+    let error = log.get_log_reader().await.try_get_log_entries(..).await.unwrap_err().to_string();
+    assert!(
+        error.contains("log entry 1 ") && error.contains("payloads/1 at byte 1048576: checksum"),
+        "{error}"
+    );
+    assert!(log.failed().borrow().is_some());
+    drop(log);
+
+    fs::remove_file(path).unwrap();
+    let opened = std::iter::repeat_with(|| open(&Config::new(dir.path())).err());
+    let error =
+        opened.take(100_000).find(|error| !matches!(error, Some(Error::Locked { .. }))).flatten().unwrap();
+    assert!(matches!(&error, Error::Damaged { why, .. } if why == "payloads/1 is missing"), "{error}");
+}
