@@ -26,7 +26,7 @@ use quartet_codec::message::decode_message;
 use crate::backlog::{BacklogBuffer, UnwrittenMessage};
 
 /// Slices are copied after once or twice this many bytes of further entries. The log keeps as many in memory anyway.
-const SLICES_FOR: usize = 1 << 20;
+const SLICES_FOR: usize = 4 << 20;
 
 /// All stored messages. `apply` changes them, a checkpoint fetches from them.
 #[derive(Debug, Default)]

@@ -37,6 +37,9 @@ const CLOSE: Duration = Duration::from_secs(1);
 /// Calls at once on one connection. A peer makes a few, and each may hold a message in memory.
 const CALLS: u32 = 64;
 
+/// Most bytes in one HTTP/2 frame that a peer sends. With the usual 16 KiB, a large entry takes a hundred system calls.
+const FRAME: u32 = 256 << 10;
+
 /// A silent connection is probed after this time: the machine of a command may be asleep, and its slot is needed. Peers probe much sooner
 /// from their side.
 const PROBE: Duration = Duration::from_secs(30);
@@ -103,6 +106,7 @@ impl GrpcPort {
             };
             let server = Server::builder()
                 .max_concurrent_streams(CALLS)
+                .max_frame_size(FRAME)
                 .initial_stream_window_size(STREAM_WINDOW)
                 .initial_connection_window_size(CONNECTION_WINDOW)
                 .http2_keepalive_interval(Some(PROBE))

@@ -99,7 +99,10 @@ impl Stream for TcpStream {
     }
 
     fn write(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
-        match self.try_write_vectored(slices) {
+        // For one slice, `send` takes a shorter way through the kernel than `writev`.
+        let written =
+            if let [slice] = slices { self.try_write(slice) } else { self.try_write_vectored(slices) };
+        match written {
             Ok(0) => Err(ErrorKind::WriteZero.into()),
             result => result,
         }
