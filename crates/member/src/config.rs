@@ -17,6 +17,8 @@ pub struct Config {
     pub batch_commands: u32,
     /// Entries that a leader proposes before the first of them is applied.
     pub entries_in_flight: usize,
+    /// The least time between two small entries. With zero the leader decides.
+    pub commit_interval: Duration,
     /// Clients are closed after this time without a leader.
     pub leaderless: Duration,
     /// A leader ends the boot of a node that is silent for this long.

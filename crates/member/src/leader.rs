@@ -86,7 +86,11 @@ impl Leader {
         if self.in_flight >= config.entries_in_flight {
             return None;
         }
-        self.held_until = self.schedule.wait_until(now, self.queues.waiting()?);
+        let waiting = self.queues.waiting()?;
+        self.held_until = self
+            .schedule
+            .spaced_until(now, waiting, config.commit_interval)
+            .or_else(|| self.schedule.wait_until(now, waiting));
         if self.held_until.is_some() {
             return None;
         }

@@ -31,6 +31,7 @@ impl Bench {
             batch_bytes: 1 << 20,
             batch_commands: 4096,
             entries_in_flight: 100,
+            commit_interval: Duration::ZERO,
             leaderless: seconds(5),
             silence: seconds(10),
             system: Duration::ZERO,

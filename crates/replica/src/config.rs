@@ -98,6 +98,8 @@ pub struct Limits {
 pub struct Timing {
     /// Interval between heartbeats.
     pub heartbeat: Duration,
+    /// The least time between two small entries of this leader.
+    pub commit_interval: Duration,
     /// Shortest time from the end of the leader's lease until a follower starts an election.
     pub election_min: Duration,
     /// Longest such time, and the leader's lease: after a heartbeat no node votes for another leader for this long. So a dead leader is
@@ -223,6 +225,7 @@ impl Default for Timing {
     fn default() -> Self {
         Self {
             heartbeat: Duration::from_millis(250),
+            commit_interval: Duration::ZERO,
             election_min: Duration::from_millis(500),
             election_max: Duration::from_millis(750),
             leaderless: Duration::from_secs(5),

@@ -61,7 +61,9 @@ mod tests {
         let applying = tokio::spawn(async {
             let (heartbeat, heard) = std::sync::mpsc::channel();
             tokio::spawn(async move { heartbeat.send(()) });
-            run(may_be_long(20, 100, SubscriptionCounts { all: 50_000, reach: 50_000 }), || heard.recv_timeout(Duration::from_secs(20)))
+            run(may_be_long(20, 100, SubscriptionCounts { all: 50_000, reach: 50_000 }), || {
+                heard.recv_timeout(Duration::from_secs(20))
+            })
         });
         assert_eq!(applying.await.unwrap(), Ok(()));
     }

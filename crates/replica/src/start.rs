@@ -229,6 +229,7 @@ fn member_config(config: &Config, node: NodeId, log_at_start: LogIndex) -> quart
         batch_bytes: config.limits.batch_bytes,
         batch_commands: config.limits.batch_commands,
         entries_in_flight: config.limits.entries_in_flight,
+        commit_interval: config.timing.commit_interval,
         leaderless,
         silence,
         system,

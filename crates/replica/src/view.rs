@@ -108,7 +108,10 @@ impl View {
 
     pub(crate) fn subscriptions(&self) -> SubscriptionCounts {
         let StateNumbers { subscriptions, reach, .. } = &self.numbers;
-        SubscriptionCounts { all: subscriptions.load(Ordering::Relaxed), reach: reach.load(Ordering::Relaxed) }
+        SubscriptionCounts {
+            all: subscriptions.load(Ordering::Relaxed),
+            reach: reach.load(Ordering::Relaxed),
+        }
     }
 
     pub(crate) fn applied(&self) -> LogIndex {

@@ -404,6 +404,7 @@ fn draw_member(random: &mut Random) -> quartet_member::Config {
         batch_bytes: *random.pick(&[200, 1 << 20]).unwrap_or(&200),
         batch_commands: random.between(2, 16) as u32,
         entries_in_flight: random.between(1, 4),
+        commit_interval: Duration::ZERO,
         leaderless: Duration::from_secs(random.between(2, 20) as u64),
         silence: Duration::from_secs(random.between(2, 20) as u64),
         system: Duration::ZERO,

@@ -93,7 +93,7 @@ impl Subscriptions {
             named: HashTable::new(),
             count: 0,
             shares: 0,
- reach: Reach::default(),
+            reach: Reach::default(),
         }
     }
 

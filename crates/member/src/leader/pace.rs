@@ -67,8 +67,7 @@ impl Pace {
 
     /// Sets the imaginary slow commands to messages that have so many receivers.
     pub(crate) fn set_reach(&mut self, receivers: u64) {
-        let fitting =
-            TARGET_APPLY_TIME.as_nanos() / DELIVERY_TIME.as_nanos() / u128::from(receivers.max(1));
+        let fitting = TARGET_APPLY_TIME.as_nanos() / DELIVERY_TIME.as_nanos() / u128::from(receivers.max(1));
         self.publishes.imagined.commands = u32::try_from(fitting).unwrap_or(OTHERS).clamp(PUBLISHES, OTHERS);
     }
 

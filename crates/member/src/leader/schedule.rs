@@ -66,6 +66,16 @@ impl Schedule {
         self.pause_ends = self.last_entry.map(|last| now + (now - last).min(LONGEST_PAUSE));
     }
 
+    /// Until when the commands wait because the operator has set an `interval` between small entries.
+    pub(super) fn spaced_until(
+        &self,
+        now: Moment,
+        waiting: WaitingCommands,
+        interval: Duration,
+    ) -> Option<Moment> {
+        self.last_entry.map(|last| last + interval).filter(|until| now < *until && waiting.bytes < LARGE)
+    }
+
     /// Until when the commands wait, unless more come or an entry is applied. With `None` the caller proposes them now.
     pub(super) fn wait_until(&mut self, now: Moment, waiting: WaitingCommands) -> Option<Moment> {
         // The next request is expected after the same time as this one.
@@ -148,6 +158,20 @@ mod tests {
             assert_eq!(schedule.wait_until(now, PUBLISH), Some(applied + LONGEST_PAUSE + HOLD));
         }
         assert_eq!(schedule.wait_until(applied + ENTRY, WaitingCommands { bytes: FEW, ..PUBREL }), None);
+    }
+
+    #[test]
+    fn an_interval_holds_neither_the_first_command_nor_many() {
+        let (mut schedule, now, interval) = (Schedule::default(), Moment::START, Duration::from_millis(8));
+        assert_eq!(schedule.spaced_until(now, PUBLISH, interval), None);
+        schedule.wait_until(now, PUBLISH);
+        assert_eq!(schedule.spaced_until(now + ENTRY, PUBLISH, interval), Some(now + interval));
+        assert_eq!(
+            schedule.spaced_until(now + ENTRY, WaitingCommands { bytes: LARGE, ..PUBLISH }, interval),
+            None
+        );
+        assert_eq!(schedule.spaced_until(now + interval, PUBLISH, interval), None);
+        assert_eq!(schedule.spaced_until(now, PUBLISH, Duration::ZERO), None);
     }
 
     #[test]

@@ -32,6 +32,7 @@ pub struct Config {
     pub(crate) join: bool,
     pub seeds: Vec<Seed>,
     pub(crate) heartbeat_interval: Span,
+    pub(crate) commit_interval: Span,
     pub(crate) election_timeout_minimum: Span,
     pub(crate) election_timeout_maximum: Span,
     pub(crate) no_leader_after: Span,
@@ -100,6 +101,13 @@ impl Config {
                 "How long after the upgrade of the last member the leader puts the new release's behaviour in force. Until then any node \
                  can go back to the release before. `quartet cluster upgrade` does it at once. The leader's value counts.")
                 .or(Span::seconds(600)),
+            commit_interval: section.key("commit_interval", Restart,
+                "The least time between two small entries of the log while this node leads, up to 50ms. Under a quiet load it saves \
+                 processor time and syncs, and each answer takes up to so much longer.")
+                .or_if(Span::milliseconds(0), |span| match *span <= Span::milliseconds(50) {
+                    true => Ok(()),
+                    false => Err("more than 50 ms: every client would wait for it, and little more is saved; 5ms is usual".to_owned()),
+                }),
             maximum_batch_size: section.key("maximum_batch_size", Restart,
                 "Most bytes of commands in one entry of the log. A larger command has an entry of its own.").or(ByteSize::mib(2)),
             maximum_message_size: section.key("maximum_message_size", Restart,
