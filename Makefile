@@ -10,7 +10,7 @@ export PYTHONDONTWRITEBYTECODE := 1
 CARGO := cargo
 QUARTET := $(CARGO_TARGET_DIR)/release/quartet
 
-TARGETS := help run build release setup setup-tests quick core test test-long test-kubernetes test-install lint fix bench bench-backlog bench-users bench-streams bench-links \
+TARGETS := help run build release setup setup-tests quick core test test-long test-kubernetes test-install lint fix bench bench-backlog bench-users bench-fleet bench-streams bench-links \
   chaos-table screenshots clean
 .PHONY: $(TARGETS)
 .DEFAULT_GOAL := help
@@ -95,6 +95,9 @@ bench-backlog: build ## Memory and speed with long queues (docs/measurements.md)
 
 bench-users: build ## A fleet that comes back, and a million users (docs/measurements.md)
 	@benches/users.py $(QUARTET) $(ARGS)
+
+bench-fleet: build ## 50,000 connections, and their return after a kill (docs/measurements.md)
+	@benches/fleet.py $(QUARTET) $(ARGS)
 
 bench-streams: build ## Streams, work queues and delayed messages (docs/measurements.md)
 	@benches/streams.py $(QUARTET) $(ARGS)

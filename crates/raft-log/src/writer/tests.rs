@@ -17,7 +17,7 @@ use crate::queue::REQUEST_COST;
 use crate::tail::cost;
 use crate::type_config::{Entry, EntryPayload, IOFlushed, TypeConfig, Vote};
 
-type Flushed = oneshot::Receiver<Result<(), std::io::Error>>;
+type Flushed = oneshot::Receiver<io::Result<()>>;
 
 /// A formatted directory, and a log whose writer is not running yet.
 fn idle(change: impl FnOnce(&mut Config)) -> (TempDir, RaftLog, Writer) {
