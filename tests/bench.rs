@@ -80,6 +80,34 @@ fn a_storm_of_connections_is_counted_and_the_nodes_are_watched() -> Result<()> {
 }
 
 #[test]
+fn the_connections_of_a_killed_node_return() -> Result<()> {
+    story(LIMIT, async {
+        let mut cluster = Cluster::start().await?;
+        let targets = format!("{},{}", cluster.address(0), cluster.address(1));
+        let line = format!(
+            "bench --targets {targets} --scenario connections --clients 10 --reconnect --duration 10min --json -"
+        );
+        let mut command = Command::new(quartet_binary()?);
+        let mut bench = command
+            .args(line.split(' '))
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .kill_on_drop(true)
+            .spawn()?;
+        let mut progress = BufReader::new(bench.stderr.take().context("no stderr")?).lines();
+        while !progress.next_line().await?.context("it has ended")?.contains("holding") {}
+        cluster.kill(0)?;
+        cluster.restart(0)?;
+        while !progress.next_line().await?.context("it has ended")?.contains("returned 5") {}
+        kill(Pid::from_raw(i32::try_from(bench.id().context("it ended")?)?), Signal::SIGINT)?;
+        let output = bench.wait_with_output().await?;
+        let told: Value = serde_json::from_slice(&output.stdout)?;
+        ensure!(output.status.success() && told["connections"]["away_milliseconds"]["count"] == 5, "{told}");
+        Ok(())
+    })
+}
+
+#[test]
 fn people_read_a_report_and_two_files_are_compared() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::shared().await?;

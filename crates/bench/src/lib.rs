@@ -10,7 +10,7 @@
 //! counted (`fault`); after an [`Error`] there is no result. A *stream* is one topic at one subscriber. The numbers in its
 //! messages show which ones were *lost*, *doubled* or *out of order* (`sequence`).
 //!
-//! A client that loses its connection does not connect again; `quartet chaos` tests that.
+//! A publisher or subscriber that loses its connection does not connect again; `quartet chaos` tests that.
 
 mod clients;
 mod compare;
@@ -21,6 +21,7 @@ mod floor;
 mod formatting;
 mod frames;
 mod histogram;
+mod holder;
 mod load_connection;
 mod load_state;
 mod options;

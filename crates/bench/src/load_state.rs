@@ -49,6 +49,8 @@ pub(crate) struct LoadState {
     pub(crate) acknowledgement: RefCell<Histogram>,
     /// Times from opening a connection (open loop: from the due time) to CONNACK.
     pub(crate) connect: RefCell<Histogram>,
+    /// Times from the loss of a connection to the next CONNACK.
+    pub(crate) away: RefCell<Histogram>,
     /// Times of deliveries (or of opening connections) since the last line of progress.
     pub(crate) recent: RefCell<Histogram>,
     /// Faults of clients.
@@ -88,6 +90,7 @@ impl LoadState {
             delivery: RefCell::default(),
             acknowledgement: RefCell::default(),
             connect: RefCell::default(),
+            away: RefCell::default(),
             recent: RefCell::default(),
             faults: RefCell::default(),
             topics: (0..topics).map(|_| TopicState::default()).collect(),

@@ -165,6 +165,10 @@ pub struct Options {
     #[arg(long)]
     pub persistent: bool,
 
+    /// In the scenario `connections`: a client that loses its connection connects again, and the report says how long that took
+    #[arg(long)]
+    pub reconnect: bool,
+
     /// Protocol version: 5 or 311 (also mqttv5, mqttv311)
     #[arg(short = 'V', long = "protocol-version", value_name = "VERSION", default_value = "5", value_parser = parse_protocol)]
     pub protocol: Protocol,
@@ -235,6 +239,12 @@ impl Options {
 
     /// Why the load cannot be run.
     pub(crate) fn problem(&self) -> Option<String> {
+        if self.reconnect && self.scenario != Scenario::Connections {
+            return Some(
+                "--reconnect needs --scenario connections; quartet chaos tests messages through faults"
+                    .to_owned(),
+            );
+        }
         let parts = self.parts();
         let fewest = match self.scenario {
             Scenario::Broadcast if u64::from(self.clients) * u64::from(self.hubs) > BROADCAST => {
@@ -368,9 +378,12 @@ mod tests {
             .map(|part| (part.clients, part.hubs, part.rate, part.pids.len()));
         assert_eq!(parts, [(4, 2, Some(40.0), 1), (3, 1, Some(30.0), 0), (3, 1, Some(30.0), 0)]);
         assert_eq!(whole.problem(), None);
-        for line in
-            ["--scenario fan-in --threads 2", "--clients 2 --processes 3", "--scenario broadcast --threads 2"]
-        {
+        for line in [
+            "--scenario fan-in --threads 2",
+            "--clients 2 --processes 3",
+            "--scenario broadcast --threads 2",
+            "--reconnect",
+        ] {
             assert!(parse(line).expect(line).options.problem().is_some(), "{line}");
         }
     }

@@ -11,13 +11,21 @@ use crate::report::{Connections, Messages, Percentiles, Processor, Report};
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Outcome {
     report: Report,
-    /// Of connecting, delivery and acknowledgement.
-    times: [Histogram; 3],
+    /// Of connecting, delivery, acknowledgement and being away.
+    times: [Histogram; 4],
 }
 
 impl Outcome {
     pub(crate) fn new(report: Report, state: &LoadState) -> Self {
-        Self { report, times: [state.connect.take(), state.delivery.take(), state.acknowledgement.take()] }
+        Self {
+            report,
+            times: [
+                state.connect.take(),
+                state.delivery.take(),
+                state.acknowledgement.take(),
+                state.away.take(),
+            ],
+        }
     }
 
     /// Adds a part that has run at the same time.
@@ -42,8 +50,9 @@ impl Outcome {
     /// The report of the whole load with these options.
     pub(crate) fn report(self, options: &Options) -> Report {
         let Report { mut connections, mut messages, mut processor, faults, interrupted, .. } = self.report;
-        let [connect, delivery, acknowledgement] = self.times.each_ref().map(Percentiles::of);
-        connections.connect_milliseconds = connect;
+        let [connect, delivery, acknowledgement, away] = self.times.each_ref().map(Percentiles::of);
+        (connections.connect_milliseconds, connections.away_milliseconds) =
+            (connect, options.reconnect.then_some(away));
         if let Some(messages) = &mut messages {
             (messages.delivery_milliseconds, messages.acknowledgement_milliseconds) =
                 (delivery, acknowledgement);

@@ -18,6 +18,7 @@ pub(crate) struct Sample {
     arrived: u64,
     sent: u64,
     finished: u64,
+    returned: u64,
     faults: u64,
     /// The times since the sample before.
     recent: Histogram,
@@ -31,6 +32,7 @@ impl Sample {
             arrived: state.arrived.get(),
             sent: state.sent.get(),
             finished: state.finished.get(),
+            returned: state.away.borrow().total(),
             faults: state.faults.borrow().total(),
             recent: state.recent.take(),
         }
@@ -43,6 +45,7 @@ impl Sample {
         self.arrived += other.arrived;
         self.sent += other.sent;
         self.finished += other.finished;
+        self.returned += other.returned;
         self.faults += other.faults;
         self.recent.add(&other.recent);
         self
@@ -77,7 +80,7 @@ impl<'a> Progress<'a> {
     }
 
     fn line(&self, sample: &Sample) -> String {
-        let Sample { phase, opened, arrived, sent, finished, faults, ref recent } = *sample;
+        let Sample { phase, opened, arrived, sent, finished, returned, faults, ref recent } = *sample;
         let only_connects = self.options.scenario == Scenario::Connections;
         let name = match phase {
             LoadPhase::Connecting => "connecting",
@@ -99,6 +102,9 @@ impl<'a> Progress<'a> {
         }
         if self.options.qos > 0 && sent > 0 {
             line += &format!("  in flight {}", grouped(sent - finished));
+        }
+        if returned > 0 {
+            line += &format!("  returned {}", grouped(returned));
         }
         if faults > 0 {
             line += &format!("  faults {}", grouped(faults));

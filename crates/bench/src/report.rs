@@ -76,6 +76,9 @@ pub struct Connections {
     pub opened_per_second: f64,
     /// From opening a connection (open loop: from the due time) to CONNACK.
     pub connect_milliseconds: Percentiles,
+    /// With --reconnect: from the loss of a connection to the next CONNACK.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub away_milliseconds: Option<Percentiles>,
 }
 
 /// The messages while measuring. `lost`, `doubled` and `disordered` count all messages of the load.
@@ -151,6 +154,7 @@ impl Connections {
             opening_seconds: seconds,
             opened_per_second: opened as f64 / seconds.max(1e-9),
             connect_milliseconds: Percentiles::of(&state.connect.borrow()),
+            away_milliseconds: None,
         }
     }
 }
@@ -295,6 +299,10 @@ impl Display for Report {
             let took = number(connections.opening_seconds);
             row(f, "opened", format_args!("{} in {took} s, {rate}/s", grouped(connections.opened)))?;
             times(f, "connect", &connections.connect_milliseconds)?;
+            if let Some(away) = &connections.away_milliseconds {
+                row(f, "returned", grouped(away.count))?;
+                times(f, "away", away)?;
+            }
         }
         if let Some(seconds) = processor.broker_seconds {
             let unit = if messages.is_some() { "message" } else { "connection" };

@@ -10,7 +10,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
-use tokio::sync::oneshot;
+use tokio::sync::{Semaphore, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -19,6 +19,7 @@ use crate::clients::{self, PlannedClient};
 use crate::cpu::{self, ResourceUse};
 use crate::fault::ClientFault;
 use crate::frames::PublishTemplate;
+use crate::holder::Holder;
 use crate::load_connection::LoadConnection;
 use crate::load_state::{LoadPhase, LoadState};
 use crate::options::{Options, Scenario};
@@ -149,8 +150,12 @@ impl LoadRun {
         let open = self.opened(opening, "client").await?;
         let connections = Connections::new(&self.state, meter.began.elapsed());
         let (stop, mut holding) = (StopSignal::default(), JoinSet::new());
-        for (_, connection) in open {
-            holding.spawn_local(hold(connection, Rc::clone(&self.state), stop.receiver()));
+        let window = Rc::new(Semaphore::new(self.options.window().into()));
+        for (number, connection) in open {
+            let (client, window) = (self.client('c', number, number, Vec::new()), Rc::clone(&window));
+            let holder =
+                Holder { client, options: Rc::clone(&self.options), state: Rc::clone(&self.state), window };
+            holding.spawn_local(holder.run(connection, stop.receiver()));
         }
         start.wait().await;
         let (_, processor) = meter.stop(&self.options)?;
@@ -377,24 +382,6 @@ impl StopSignal {
         let (sender, receiver) = oneshot::channel();
         self.0.borrow_mut().push(sender);
         receiver
-    }
-}
-
-/// Holds a connection until `stop` resolves.
-async fn hold(mut connection: LoadConnection, state: Rc<LoadState>, mut stop: oneshot::Receiver<()>) {
-    loop {
-        let ready = tokio::select! {
-            ready = connection.ready() => ready,
-            _ = &mut stop => return connection.close().await,
-        };
-        let handled = ready.and_then(|()| connection.handle_arrived(|_, _| {}));
-        let done = match handled {
-            Ok(()) => connection.flush().await,
-            Err(fault) => Err(fault),
-        };
-        if let Err(fault) = done {
-            return state.fault(&fault);
-        }
     }
 }
 
