@@ -329,7 +329,7 @@ impl Broker {
     /// No message has more receivers than this.
     #[must_use]
     pub fn reach(&self) -> u64 {
-        self.subscriptions.reach() as u64
+        u64::try_from(self.subscriptions.reach()).unwrap_or(u64::MAX)
     }
 
     /// The number of subscriptions.

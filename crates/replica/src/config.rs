@@ -98,7 +98,7 @@ pub struct Limits {
 pub struct Timing {
     /// Interval between heartbeats.
     pub heartbeat: Duration,
-    /// The least time between two small entries of this leader.
+    /// The least time between two small entries. Commands wait for half of it before they go to the leader.
     pub commit_interval: Duration,
     /// Shortest time from the end of the leader's lease until a follower starts an election.
     pub election_min: Duration,

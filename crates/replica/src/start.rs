@@ -67,7 +67,11 @@ impl Parts {
         Self {
             fate: Fate::new(Arc::clone(&view)),
             applier: Arc::new(Mutex::new(Applier::new(0))),
-            inlet: Arc::new(Inlet::new(MemoryShares::of(&config).window, Arc::clone(&counters))),
+            inlet: Arc::new(Inlet::new(
+                MemoryShares::of(&config).window,
+                config.timing.commit_interval,
+                Arc::clone(&counters),
+            )),
             gates: Arc::new(Gates::new(config.access_list)),
             config: Arc::new(config),
             counters,

@@ -102,11 +102,11 @@ impl Config {
                  can go back to the release before. `quartet cluster upgrade` does it at once. The leader's value counts.")
                 .or(Span::seconds(600)),
             commit_interval: section.key("commit_interval", Restart,
-                "The least time between two small entries of the log while this node leads, up to 50ms. Under a quiet load it saves \
-                 processor time and syncs, and each answer takes up to so much longer.")
+                "The least time between two small entries of the log, up to 50ms; set it on all nodes. Under a quiet load it saves \
+                 processor time and syncs, and each answer takes about so much longer.")
                 .or_if(Span::milliseconds(0), |span| match *span <= Span::milliseconds(50) {
                     true => Ok(()),
-                    false => Err("more than 50 ms: every client would wait for it, and little more is saved; 5ms is usual".to_owned()),
+                    false => Err("more than 50 ms: every client would wait for it, and little more is saved; 8ms is usual".to_owned()),
                 }),
             maximum_batch_size: section.key("maximum_batch_size", Restart,
                 "Most bytes of commands in one entry of the log. A larger command has an entry of its own.").or(ByteSize::mib(2)),

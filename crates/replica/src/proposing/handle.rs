@@ -12,7 +12,7 @@ use quartet_broker::NodeId;
 use quartet_member::{Failure, Input, Member, Moment, Output, Serving, StreamId, Ticket};
 use tokio::sync::{Notify, oneshot, watch};
 
-use super::inlet::{Inlet, UNAWAITED_DELAY};
+use super::inlet::Inlet;
 use super::notices;
 use crate::counters::Counters;
 use crate::sink::Sink;
@@ -112,7 +112,7 @@ impl MemberHandle {
         if !is_blocked {
             let looks = locked.looks_at.take_if(|at| *at <= now).is_some();
             for parcel in self.inlet.take(looks) {
-                locked.looks_at = Some(now + UNAWAITED_DELAY);
+                locked.looks_at = Some(now + self.inlet.look_interval());
                 self.handle(&mut locked, Input::Commands(parcel));
             }
         }

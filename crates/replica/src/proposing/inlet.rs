@@ -23,13 +23,18 @@ const LARGE: usize = 64 << 10;
 /// A command that nobody waits for does not wake a loop that has just taken some. It leaves with the next command, or after this time. So
 /// most final acknowledgements need no message and no entry of their own. If its node dies meanwhile, its client gets a QoS 1 message or a
 /// PUBREL again.
-pub(crate) const UNAWAITED_DELAY: Duration = Duration::from_millis(10);
+const UNAWAITED_DELAY: Duration = Duration::from_millis(10);
+
+/// So many bytes of commands wake the loop even with a commit interval.
+const GATHERED: usize = 16 << 10;
 
 /// The outbox and the room in the window.
 pub(crate) struct Inlet {
     waiting: Mutex<Waiting>,
     small: Budget,
     large: Budget,
+    /// If the log's entries are spaced, any command may wait for half of that time: a message to the leader costs far more than a command.
+    commit_interval: Duration,
     /// Wakes the loop.
     pub(crate) wake: Notify,
     counters: Arc<Counters>,
@@ -38,17 +43,24 @@ pub(crate) struct Inlet {
 #[derive(Default)]
 struct Waiting {
     outbox: Outbox,
-    /// The loop has found commands at its last look. It looks again within [`UNAWAITED_DELAY`].
+    /// The loop has found commands at its last look. It looks again within [`Inlet::look_interval`].
     is_watched: bool,
     /// The loop was woken for them.
     is_urgent: bool,
+    /// Their bytes.
+    bytes: usize,
 }
 
 impl Inlet {
     /// For a window of `bytes`. A quarter is for large permits.
-    pub(crate) fn new(bytes: usize, counters: Arc<Counters>) -> Self {
+    pub(crate) fn new(bytes: usize, commit_interval: Duration, counters: Arc<Counters>) -> Self {
         let (small, large) = (Budget::new(bytes - bytes / 4), Budget::new(bytes / 4));
-        Self { waiting: Mutex::default(), small, large, wake: Notify::new(), counters }
+        Self { waiting: Mutex::default(), small, large, commit_interval, wake: Notify::new(), counters }
+    }
+
+    /// How long commands may wait without waking the loop.
+    pub(super) fn look_interval(&self) -> Duration {
+        if self.commit_interval.is_zero() { UNAWAITED_DELAY } else { self.commit_interval / 2 }
     }
 
     /// Waits for a permit for `bytes` of commands. A request that is larger than its part of the window gets all of that part.
@@ -84,7 +96,9 @@ impl Inlet {
 
     /// Adds a command. One of a boot that is over is dropped and counted.
     pub(crate) fn propose(&self, permit: &mut ProposalPermit, command: &ConnectionCommand, is_awaited: bool) {
+        let mut bytes = 0;
         let pay = |length| {
+            bytes = length;
             let (cost, overdrawn) = permit.spend(length + COMMAND_COST);
             if overdrawn > 0 {
                 self.counters.room_overdrawn.add(overdrawn as u64);
@@ -95,7 +109,9 @@ impl Inlet {
         if !waiting.outbox.push(command, tick::now, pay) {
             return self.counters.proposed_for_dead_boot.one();
         }
-        let wakes = (is_awaited || !waiting.is_watched) && !waiting.is_urgent;
+        waiting.bytes += bytes;
+        let is_due = is_awaited && (self.commit_interval.is_zero() || waiting.bytes >= GATHERED);
+        let wakes = (is_due || !waiting.is_watched) && !waiting.is_urgent;
         waiting.is_urgent |= wakes;
         drop(waiting);
         self.counters.proposed.one();
@@ -111,7 +127,7 @@ impl Inlet {
             return Vec::new();
         }
         let parcels = waiting.outbox.take();
-        waiting.is_watched = !parcels.is_empty();
+        (waiting.is_watched, waiting.bytes) = (!parcels.is_empty(), 0);
         parcels
     }
 
@@ -140,7 +156,7 @@ mod tests {
     const CONNECTION: ConnectionId = ConnectionId { node: NodeId(1), boot: Boot(4), serial: 1 };
 
     fn inlet(bytes: usize) -> Arc<Inlet> {
-        let inlet = Arc::new(Inlet::new(bytes, Arc::default()));
+        let inlet = Arc::new(Inlet::new(bytes, Duration::ZERO, Arc::default()));
         inlet.set_live(Some(CONNECTION.origin()));
         inlet
     }
@@ -174,6 +190,19 @@ mod tests {
             (384 << 10, 128 << 10),
             "debts are paid"
         );
+    }
+
+    #[test]
+    fn with_a_commit_interval_only_the_first_command_and_many_wake_the_loop() {
+        let inlet = Arc::new(Inlet::new(1 << 20, Duration::from_millis(8), Arc::default()));
+        inlet.set_live(Some(CONNECTION.origin()));
+        let wakes = |_: &usize| {
+            propose(&inlet, true);
+            inlet.wake.notified().now_or_never().is_some()
+        };
+        assert_eq!((0..GATHERED).find(wakes), Some(0));
+        assert_eq!(inlet.take(false).len(), 1);
+        assert!((0..GATHERED).find(wakes) > Some(500) && inlet.held().1 >= GATHERED as u64);
     }
 
     #[test]
