@@ -140,8 +140,11 @@ class Broker:
 class Quartet(Broker):
     setup = "three nodes with default settings; syncs on a majority before it acknowledges"
 
-    def __init__(self, name, program):
+    def __init__(self, name, program, commit_interval=None):
         self.name, self.program = name, program.resolve()
+        self.more = f'commit_interval = "{commit_interval}"' if commit_interval else ""
+        if commit_interval:
+            self.setup = f"the same with `cluster.{self.more}`"
 
     def version(self):
         return version_in(self.program, "--version")
@@ -161,6 +164,7 @@ class Quartet(Broker):
                 [cluster]
                 address = "{host}:{cluster[node]}"
                 seeds = {seeds}
+                {self.more}
                 [http]
                 address = "{HOST}:{self.http[node]}"
                 """

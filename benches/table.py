@@ -26,6 +26,8 @@ class Case(NamedTuple):
     flags: str
     peers: tuple = (Mosquitto,)
     reads_memory: bool = False
+    # Also measured with `cluster.commit_interval`.
+    is_quiet: bool = False
 
 
 def pairs(qos, count, **rest):
@@ -34,7 +36,7 @@ def pairs(qos, count, **rest):
 
 CASES = {
     "idle": Case("idle", ""),
-    "ordinary": Case("QoS 2, 10 pairs, 1,000 a second", "--qos 2 --clients 10 --rate 1000"),
+    "ordinary": Case("QoS 2, 10 pairs, 1,000 a second", "--qos 2 --clients 10 --rate 1000", is_quiet=True),
     "single": Case("QoS 2, 1 pair, window 1", "--qos 2 --clients 1 --window 1"),
     "qos2-4": pairs(2, 4),
     "qos2-64": pairs(2, 64, reads_memory=True),
@@ -43,8 +45,8 @@ CASES = {
     "qos1-64": pairs(1, 64),
     "fan-out": Case("QoS 1 to 100 subscribers", "--scenario fan-out --qos 1 --clients 100 --window 100"),
     "waiting": Case("QoS 1, 4,000 pairs, window 1, 16 B", "--qos 1 --clients 4000 --window 1 --size 16"),
-    "quiet-1000": Case("QoS 1, 1,000 pairs, one a second each", "--qos 1 --clients 1000 --rate 1000 --size 16"),
-    "quiet-8000": Case("QoS 1, 8,000 pairs, one a second each", "--qos 1 --clients 8000 --rate 8000 --size 16"),
+    "quiet-1000": Case("QoS 1, 1,000 pairs, one a second each", "--qos 1 --clients 1000 --rate 1000 --size 16", is_quiet=True),
+    "quiet-8000": Case("QoS 1, 8,000 pairs, one a second each", "--qos 1 --clients 8000 --rate 8000 --size 16", is_quiet=True),
     "large": Case("QoS 1, 4 pairs, window 20, 64 KiB", "--qos 1 --clients 4 --window 20 --size 65536"),
     "broadcast": Case("QoS 1, 5 publishers to 1,000 subscribers, 250,000 a second", "--scenario broadcast --qos 1 --clients 1000 --hubs 5 --rate 250 --size 16"),
     "qos0-64": pairs(0, 64, peers=(Mosquitto, Nats)),
@@ -110,7 +112,7 @@ def main():
     for name in options.cases or CASES:
         case = CASES[name]
         print(f"measuring: {case.title}", file=sys.stderr)
-        brokers = ours + [peer() for peer in case.peers]
+        brokers = ours + [Quartet("Quartet, spaced", options.program, "8ms")] * case.is_quiet + [peer() for peer in case.peers]
         for broker in brokers:
             run["brokers"][broker.name] = f"{broker.version()}: {broker.setup}" if broker.is_installed() else "is not installed"
         try:
