@@ -75,6 +75,7 @@ mod inspect;
 pub mod invariants;
 mod message;
 mod paged_map;
+mod prefetch;
 mod registry;
 mod routing;
 mod session;

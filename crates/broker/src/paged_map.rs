@@ -6,12 +6,16 @@
 //!
 //! Every message is added to several maps and removed again soon. A plain B-tree splits and merges its nodes all the time for that. Here
 //! the tree changes once for 64 keys. Scattered keys cost a small page each, and no choice of keys makes an operation slow.
+//! The last page is outside the tree, so most small maps have no tree at all.
 
 use alloc::collections::{BTreeMap, VecDeque, btree_map::Entry};
+use core::cmp::Ordering;
+use core::mem;
 
 use quartet_packet::PacketId;
 
 use crate::MessageHandle;
+use crate::prefetch::prefetch;
 
 /// One for each bit of a word.
 const PAGE_KEYS: u64 = 64;
@@ -43,8 +47,10 @@ impl NumberKey for MessageHandle {
 /// An ordered map for keys that mostly follow each other. Its methods are those of a `BTreeMap`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PagedMap<K, V> {
-    /// No page is empty.
-    pages: BTreeMap<u64, MapPage<K, V>>,
+    /// The page with the highest keys, and its number. In an empty map it is the empty page 0.
+    last: (u64, MapPage<K, V>),
+    /// The pages before it. None is empty.
+    earlier: BTreeMap<u64, MapPage<K, V>>,
     len: usize,
 }
 
@@ -60,6 +66,8 @@ fn locate(key: impl NumberKey) -> (u64, u64) {
 }
 
 impl<K, V> MapPage<K, V> {
+    const EMPTY: Self = Self { present: 0, items: VecDeque::new() };
+
     /// The number of keys below this one.
     fn rank(&self, bit: u64) -> usize {
         usize::try_from((self.present & (bit - 1)).count_ones()).unwrap_or(usize::MAX)
@@ -68,11 +76,24 @@ impl<K, V> MapPage<K, V> {
     fn find(&self, bit: u64) -> Option<usize> {
         (self.present & bit != 0).then(|| self.rank(bit))
     }
+
+    fn remove(&mut self, bit: u64) -> Option<V> {
+        let (_, value) = match self.find(bit)? {
+            0 => self.items.pop_front(),
+            at => self.items.remove(at),
+        }?;
+        self.present &= !bit;
+        if self.items.len() * 8 < self.items.capacity() {
+            // A few keys that stay must not keep the memory of a full page.
+            self.items.shrink_to_fit();
+        }
+        Some(value)
+    }
 }
 
 impl<K, V> Default for PagedMap<K, V> {
     fn default() -> Self {
-        Self { pages: BTreeMap::new(), len: 0 }
+        Self { last: (0, MapPage::EMPTY), earlier: BTreeMap::new(), len: 0 }
     }
 }
 
@@ -88,30 +109,54 @@ impl<K: NumberKey, V> PagedMap<K, V> {
         self.len == 0
     }
 
+    fn page(&self, number: u64) -> Option<&MapPage<K, V>> {
+        match number.cmp(&self.last.0) {
+            Ordering::Less => self.earlier.get(&number),
+            Ordering::Equal => Some(&self.last.1),
+            Ordering::Greater => None,
+        }
+    }
+
+    fn first_page(&self) -> &MapPage<K, V> {
+        if self.len == self.last.1.items.len() {
+            return &self.last.1;
+        }
+        self.earlier.first_key_value().map_or(&self.last.1, |(_, page)| page)
+    }
+
     pub fn contains_key(&self, key: &K) -> bool {
-        let (page, bit) = locate(*key);
-        self.pages.get(&page).is_some_and(|page| page.present & bit != 0)
+        let (number, bit) = locate(*key);
+        self.page(number).is_some_and(|page| page.present & bit != 0)
     }
 
     pub fn get(&self, key: &K) -> Option<&V> {
-        let (page, bit) = locate(*key);
-        let page = self.pages.get(&page)?;
+        let (number, bit) = locate(*key);
+        let page = self.page(number)?;
         page.items.get(page.find(bit)?).map(|(_, value)| value)
     }
 
     pub fn get_mut(&mut self, key: &K) -> Option<&mut V> {
-        let (page, bit) = locate(*key);
-        let page = self.pages.get_mut(&page)?;
+        let (number, bit) = locate(*key);
+        let page = if number == self.last.0 { &mut self.last.1 } else { self.earlier.get_mut(&number)? };
         page.items.get_mut(page.find(bit)?).map(|(_, value)| value)
     }
 
     pub fn insert(&mut self, key: K, value: V) -> Option<V> {
-        let (page, bit) = locate(key);
-        let page = self.pages.entry(page).or_insert_with(|| MapPage { present: 0, items: VecDeque::new() });
+        let (number, bit) = locate(key);
+        if self.is_empty() {
+            self.last.0 = number;
+        } else if number > self.last.0 {
+            let (before, page) = mem::replace(&mut self.last, (number, MapPage::EMPTY));
+            self.earlier.insert(before, page);
+        }
+        let page = match number == self.last.0 {
+            true => &mut self.last.1,
+            false => self.earlier.entry(number).or_insert(MapPage::EMPTY),
+        };
         if bit > page.present {
             page.items.push_back((key, value));
         } else if let Some(at) = page.find(bit) {
-            return page.items.get_mut(at).map(|(_, old)| core::mem::replace(old, value));
+            return page.items.get_mut(at).map(|(_, old)| mem::replace(old, value));
         } else {
             page.items.insert(page.rank(bit), (key, value));
         }
@@ -121,27 +166,28 @@ impl<K: NumberKey, V> PagedMap<K, V> {
     }
 
     pub fn remove(&mut self, key: &K) -> Option<V> {
-        let (page, bit) = locate(*key);
-        let Entry::Occupied(mut entry) = self.pages.entry(page) else { return None };
-        let page = entry.get_mut();
-        let (_, value) = match page.find(bit)? {
-            0 => page.items.pop_front(),
-            at => page.items.remove(at),
-        }?;
-        page.present &= !bit;
+        let (number, bit) = locate(*key);
+        let value = if number == self.last.0 {
+            let value = self.last.1.remove(bit)?;
+            if self.last.1.present == 0 {
+                self.last = self.earlier.pop_last().unwrap_or((0, MapPage::EMPTY));
+            }
+            value
+        } else {
+            let Entry::Occupied(mut page) = self.earlier.entry(number) else { return None };
+            let value = page.get_mut().remove(bit)?;
+            if page.get().present == 0 {
+                page.remove();
+            }
+            value
+        };
         self.len -= 1;
-        if page.present == 0 {
-            entry.remove();
-        } else if page.items.len() * 8 < page.items.capacity() {
-            // A few keys that stay must not keep the memory of a full page.
-            page.items.shrink_to_fit();
-        }
         Some(value)
     }
 
     #[must_use]
     pub fn first_key_value(&self) -> Option<(&K, &V)> {
-        self.pages.first_key_value()?.1.items.front().map(|(key, value)| (key, value))
+        self.first_page().items.front().map(|(key, value)| (key, value))
     }
 
     pub fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
@@ -151,9 +197,9 @@ impl<K: NumberKey, V> PagedMap<K, V> {
     /// The items whose keys have this number or a higher one, in order.
     pub fn iter_from(&self, number: u64) -> impl Iterator<Item = (&K, &V)> {
         let (first, bit) = locate(number);
-        let items = self
-            .pages
-            .range(first..)
+        let last = (self.last.0 >= first).then_some((&self.last.0, &self.last.1));
+        let pages = self.earlier.range(first..).chain(last);
+        let items = pages
             .flat_map(move |(at, page)| page.items.range(if *at == first { page.rank(bit) } else { 0 }..));
         items.map(|(key, value)| (key, value))
     }
@@ -163,12 +209,24 @@ impl<K: NumberKey, V> PagedMap<K, V> {
     }
 
     pub fn values_mut(&mut self) -> impl Iterator<Item = &mut V> {
-        self.pages.values_mut().flat_map(|page| &mut page.items).map(|(_, value)| value)
+        let pages = self.earlier.values_mut().chain([&mut self.last.1]);
+        pages.flat_map(|page| &mut page.items).map(|(_, value)| value)
     }
 
     pub fn retain(&mut self, keep: impl Fn(&K, &V) -> bool) {
-        let items = core::mem::take(self).pages.into_values().flat_map(|page| page.items);
+        let Self { last, earlier, .. } = mem::take(self);
+        let items = earlier.into_values().chain([last.1]).flat_map(|page| page.items);
         *self = items.filter(|(key, value)| keep(key, value)).collect();
+    }
+
+    /// Requests the memory of the first item.
+    pub(crate) fn prefetch_first(&self) {
+        self.first_page().items.front().inspect(|first| prefetch(*first));
+    }
+
+    /// Requests the memory into which the next key will probably go.
+    pub(crate) fn prefetch_next(&self) {
+        self.last.1.items.back().inspect(|last| prefetch(core::ptr::from_ref(*last).wrapping_add(1)));
     }
 }
 
@@ -209,7 +267,11 @@ mod tests {
                 assert_eq!((paged.len(), paged.first_key_value()), (tree.len(), tree.first_key_value()));
                 assert!(paged.iter_from(key).eq(tree.range(key..)) && paged.values_mut().eq(tree.values_mut()));
             }
-            assert_eq!(paged, tree.into_iter().collect(), "equal contents are equal maps");
+            assert_eq!(paged, tree.clone().into_iter().collect(), "equal contents are equal maps");
+            for (key, value) in tree.into_iter().rev() {
+                assert_eq!(paged.remove(&key), Some(value));
+            }
+            assert_eq!(paged, PagedMap::default());
         }
     }
 }

@@ -35,7 +35,7 @@ pub(crate) mod strategy;
 mod system;
 
 use bytes::{Bytes, BytesMut};
-use quartet_broker::{ClusterCommand, ConnectionCommand, Origin};
+use quartet_broker::{ClusterCommand, ConnectionCommand, Origin, SessionSlot};
 
 use super::{Malformed, Reader, Writer};
 pub(crate) use cluster::text;
@@ -82,6 +82,15 @@ mod kind {
 #[must_use]
 pub fn is_publish(command: &[u8]) -> bool {
     matches!(command.first(), Some(&(kind::PUBLISH | kind::RELAY)))
+}
+
+/// The session of an encoded PUBLISH or acknowledgement, without decoding the rest.
+#[must_use]
+pub fn session_of(command: Bytes) -> Option<SessionSlot> {
+    let mut reader = Reader::new("command of a connection", command);
+    reader.u8().ok().filter(|kind| matches!(*kind, kind::PUBLISH | kind::ACKNOWLEDGE))?;
+    let _serial = reader.u64().ok()?;
+    connection::slot(&mut reader).ok()
 }
 
 /// Whether an encoded command of the cluster may have thousands of items, users or messages.

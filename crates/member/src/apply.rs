@@ -17,11 +17,11 @@ mod warnings;
 use bytes::Bytes;
 use quartet_broker::{
     Admission, Broker, ClusterCommand, Command, ConnectionCommand, Effect, Effects, LogIndex,
-    NEWEST_BEHAVIOUR, NodeId, Origin, ServerPacket, Upgrade, Weakness,
+    NEWEST_BEHAVIOUR, NodeId, Origin, ServerPacket, SessionSlot, Upgrade, Weakness,
 };
 use quartet_codec::Malformed;
-use quartet_codec::batch::{BatchReader, NumberedCommands, Segment};
-use quartet_codec::command::{decode_connection_command, is_publish};
+use quartet_codec::batch::{BatchReader, EncodedCommands, NumberedCommands, Segment};
+use quartet_codec::command::{decode_connection_command, is_publish, session_of};
 
 use crate::Moment;
 pub use message_store::{MessageLocation, MessageStore};
@@ -31,6 +31,9 @@ pub use times::EntryTimes;
 use times::Stopwatch;
 use warnings::WatchedPublish;
 pub use warnings::{ClientWarning, WarningCause};
+
+/// Commands whose sessions are requested from memory together. That many fit the first level of the processor's cache.
+const AHEAD: u32 = 16;
 
 /// The content of an entry.
 #[derive(Clone, Copy, Debug)]
@@ -153,7 +156,11 @@ impl<H: Host> Applying<'_, H> {
     }
 
     fn numbered(&mut self, segment: &NumberedCommands, first: u32) -> Result<(), ApplyFailure> {
+        let mut ahead = self.broker.has_many_sessions().then(|| segment.iter());
         for (position, command) in (first..).zip(segment.iter()) {
+            if let Some(ahead) = ahead.as_mut().filter(|_| (position - first).is_multiple_of(AHEAD)) {
+                prefetch(self.broker, ahead);
+            }
             let (number, bytes) = command?;
             match self.broker.admit(segment.origin, number) {
                 Admission::Next => {
@@ -247,6 +254,20 @@ impl<H: Host> Applying<'_, H> {
             }
         }
     }
+}
+
+/// Requests the memory of the sessions of the next commands.
+fn prefetch(broker: &Broker, commands: &mut EncodedCommands) {
+    let (mut slots, mut count) = ([SessionSlot(0); AHEAD as usize], 0);
+    let sessions = commands.take(slots.len()).flatten().filter_map(|(_, command)| session_of(command));
+    // A busy client has many commands in a row.
+    let mut last = None;
+    for (slot, session) in
+        slots.iter_mut().zip(sessions.filter(|session| last.replace(*session) != Some(*session)))
+    {
+        (*slot, count) = (session, count + 1);
+    }
+    broker.prefetch(slots.get(..count).unwrap_or_default());
 }
 
 fn content_of(packet: &ServerPacket, messages: &mut MessageStore, tally: &mut Tally) -> DeliveryContent {

@@ -37,6 +37,9 @@ use filtered_share::ShareReceiver;
 use refusal::Admitted;
 pub(crate) use refusal::QueueAdmission;
 
+/// So many deliveries take as long as memory needs to answer.
+const AHEAD: usize = 3;
+
 /// A message and its receivers. Created and run within one command: nothing may change the state in between.
 pub(crate) struct FanOut {
     bytes: MessageBytes,
@@ -223,7 +226,14 @@ impl FanOut {
         for (slot, signature) in self.matched.streams {
             run.append(slot, signature);
         }
-        for (slot, merged, kind) in self.matched.sessions {
+        let mut receivers = self.matched.sessions.into_iter();
+        while let Some((slot, merged, kind)) = receivers.next() {
+            if let Some((near, ..)) = receivers.as_slice().get(AHEAD) {
+                run.broker.prefetch_window(*near);
+            }
+            if let Some((far, ..)) = receivers.as_slice().get(2 * AHEAD) {
+                run.broker.prefetch_session(*far);
+            }
             match kind {
                 CopyKind::Plain => run.give(slot, merged, Mark::None),
                 CopyKind::Job(key) => run.give(slot, merged, key.map_or(Mark::None, Mark::Key)),
