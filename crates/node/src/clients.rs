@@ -24,4 +24,5 @@ mod refusal_events;
 pub(crate) mod reloadable;
 pub(crate) mod replica_sink;
 pub(crate) mod revoked;
+mod signal;
 pub mod trace;

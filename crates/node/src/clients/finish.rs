@@ -17,7 +17,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 use quartet_broker::LogIndex;
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::oneshot;
+
+use crate::clients::signal::Signal;
 
 /// Clients whose last connection is remembered: those that connected in the last second of a storm. Older connections are found in the
 /// replicated state.
@@ -28,7 +30,7 @@ const REMEMBERED: usize = 16_384;
 pub(crate) struct FinishHandle {
     /// The entry that accepted its CONNECT; 0 until then.
     connected_at: AtomicU64,
-    requested: Notify,
+    requested: Signal,
     requests: Mutex<Requests>,
 }
 
@@ -48,7 +50,7 @@ impl FinishHandle {
         if !requests.over {
             requests.waiting.retain(|request| !request.is_closed());
             requests.waiting.push(answer);
-            self.requested.notify_one();
+            self.requested.raise();
         }
         // A dropped sender is an answer too.
         async move { answered.await.unwrap_or_default() }
@@ -58,8 +60,8 @@ impl FinishHandle {
         self.requests.lock().over
     }
 
-    pub(crate) async fn requested(&self) {
-        self.requested.notified().await;
+    pub(crate) fn requested(&self) -> impl Future<Output = ()> + Send {
+        self.requested.wait()
     }
 
     /// Answers: all data in the socket is proposed.

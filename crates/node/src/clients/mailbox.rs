@@ -15,11 +15,11 @@ use parking_lot::Mutex;
 use quartet_broker::{CloseReason, LogIndex, Message, MessageHandle, ServerPacket};
 use quartet_connection::{Config, Connection, StopReason};
 use quartet_packet::Utf8String;
-use tokio::sync::Notify;
 
 use crate::clients::finish::FinishHandle;
 use crate::clients::qos0_backlog::{BacklogReservation, Qos0Backlog, SHARE};
 use crate::clients::revoked::Proofs;
+use crate::clients::signal::Signal;
 
 /// Bytes that are taken at once, some hundred small items. The connection task holds them and they are not counted any more.
 const TAKEN: usize = 64 << 10;
@@ -66,7 +66,7 @@ pub(crate) struct Mailbox {
     /// The last entry with an item for this connection.
     entry: AtomicU64,
     items: Mutex<MailboxItems>,
-    arrived: Notify,
+    arrived: Signal,
     /// Used by other connections of the same client.
     pub(crate) finish: Arc<FinishHandle>,
     pub(super) proofs: Proofs,
@@ -115,7 +115,7 @@ impl Mailbox {
         Self {
             entry: AtomicU64::new(0),
             items: Mutex::default(),
-            arrived: Notify::new(),
+            arrived: Signal::default(),
             finish: Arc::default(),
             proofs: Proofs::default(),
             capacity,
@@ -188,7 +188,7 @@ impl Mailbox {
             items.queue.clear();
             items.queue.push_back(Waiting { item: MailboxItem::Stop(StopReason::SlowPeer), parts: None });
             drop(items);
-            self.arrived.notify_one();
+            self.arrived.raise();
             return PushOutcome::Overflowed;
         }
         items.queue.push_back(Waiting { item, parts });
@@ -201,7 +201,7 @@ impl Mailbox {
     }
 
     pub(crate) fn wake(&self) {
-        self.arrived.notify_one();
+        self.arrived.raise();
     }
 
     /// Moves the first items into `into`: all, or about [`TAKEN`] bytes.
@@ -221,15 +221,16 @@ impl Mailbox {
             into.push_back(item);
         }
         if !items.queue.is_empty() {
-            self.arrived.notify_one();
-        } else if items.queue.capacity() > ROOM {
-            items.queue.shrink_to(ROOM);
+            return self.arrived.raise();
         }
+        // The ring begins at its first place again, which is still in the processor's cache.
+        items.queue.clear();
+        items.queue.shrink_to(ROOM);
     }
 
     /// Waits until there may be items.
-    pub(crate) async fn arrived(&self) {
-        self.arrived.notified().await;
+    pub(crate) fn arrived(&self) -> impl Future<Output = ()> + Send {
+        self.arrived.wait()
     }
 }
 

@@ -12,6 +12,8 @@ use crate::edge::transport::Transport;
 impl Task {
     pub(super) fn handle_items(&mut self, transport: &mut impl Transport) {
         if self.items.is_empty() {
+            // As in the mailbox, the ring begins at its first place again.
+            self.items.clear();
             self.mailbox.take(&mut self.items);
         }
         if self.items.is_empty() {

@@ -45,7 +45,8 @@ pub(crate) trait Stream: Send + Sync {
 
 impl Stream for TcpStream {
     async fn readable(&self) -> io::Result<()> {
-        Self::readable(self).await
+        // One task reads, so it needs no place in a list of waiting tasks.
+        std::future::poll_fn(|context| self.poll_read_ready(context)).await
     }
 
     async fn writable(&self) -> io::Result<()> {

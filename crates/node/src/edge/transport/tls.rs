@@ -248,7 +248,7 @@ impl Stream for TlsSocket {
             consume_budget().await;
             return Ok(());
         }
-        self.socket.readable().await
+        Stream::readable(&self.socket).await
     }
 
     async fn writable(&self) -> io::Result<()> {
