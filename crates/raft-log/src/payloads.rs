@@ -5,11 +5,12 @@
 //!
 //! ```text
 //!   append to the file ─► sync it ─► RocksDB: the entry, and the file's key ─► callbacks
-//!   RocksDB: purge, and delete the file's key ─► the last reader ends ─► the file is deleted
+//!   RocksDB: purge, and delete the file's key ─► the last reader ends ─► the file is reused or deleted
 //! ```
 //!
-//! A file is never overwritten, and each start begins a new one. A file without a key is left from a crash, and is deleted at the start.
+//! Each start begins a new file. A file without a key is left from a crash, and is deleted at the start.
 
+mod spares;
 mod writer;
 
 use std::collections::BTreeMap;
@@ -35,7 +36,7 @@ pub(crate) struct PayloadFiles(Arc<BTreeMap<u64, Arc<PayloadFile>>>);
 #[derive(Debug)]
 struct PayloadFile {
     path: PathBuf,
-    /// Held by a reader in another process, since the node may delete the file.
+    /// Held and locked by a reader in another process, since the node may delete or reuse the file.
     open: Option<File>,
     is_purged: AtomicBool,
 }
@@ -60,7 +61,11 @@ impl PayloadFiles {
             if !self.0.contains_key(&number)
                 && let Ok(file) = File::open(&path)
             {
-                self.add(number, path, Some(file));
+                // Where locks do not work, no file is reused.
+                file.lock_shared().ok();
+                if path.exists() {
+                    self.add(number, path, Some(file));
+                }
             }
         }
     }
@@ -70,11 +75,11 @@ impl PayloadFiles {
             .insert(number, Arc::new(PayloadFile { path, open, is_purged: AtomicBool::new(false) }));
     }
 
-    /// The file is deleted when the last list that has it is dropped.
-    fn purge(&mut self, number: u64) {
-        if let Some(file) = Arc::make_mut(&mut self.0).remove(&number) {
-            file.is_purged.store(true, Ordering::Relaxed);
-        }
+    /// Takes a file out. It is deleted when its last holder is dropped.
+    fn purge(&mut self, number: u64) -> Option<Arc<PayloadFile>> {
+        Arc::make_mut(&mut self.0)
+            .remove(&number)
+            .inspect(|file| file.is_purged.store(true, Ordering::Relaxed))
     }
 
     /// Reads a payload, or says why it is damaged.

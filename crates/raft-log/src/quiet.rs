@@ -1,4 +1,4 @@
-//! Finds the times in which little is written. Then the log gives back the memory that it needed under load.
+//! Finds the times in which little is written. Then the log gives back the memory and the disk that it needed under load.
 
 use std::time::{Duration, Instant};
 

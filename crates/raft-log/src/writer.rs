@@ -156,6 +156,7 @@ impl Writer {
         }
         if self.quiet.wrote(Instant::now(), size) {
             self.shared.tail.write().shrink_to(QUIET_BYTES / 4);
+            self.payloads.delete_spares();
             // This also frees a write-ahead log file for reuse, whose syncs are faster.
             self.shared.database.flush_from(QUIET_BYTES);
         }
@@ -176,7 +177,7 @@ impl Writer {
         let unneeded = (self.purged > purged)
             .then(|| self.payloads.forget_below(&self.shared.database, &mut batch, self.purged));
         self.sync(batch, u64::try_from(group.len()).unwrap_or(u64::MAX), &tally)?;
-        unneeded.iter().for_each(|numbers| PayloadWriter::delete(&self.shared.database, numbers));
+        unneeded.iter().for_each(|numbers| self.payloads.release(&self.shared.database, numbers));
         Ok(())
     }
 
@@ -299,6 +300,7 @@ impl Writer {
 
     /// Writes the latest commit position and flushes the memtables, so that the next start has nothing to replay.
     fn leave(&mut self) {
+        self.payloads.delete_spares();
         let pending = *self.shared.committed.lock() != self.committed;
         if pending && self.shared.failure().is_none() {
             // `write` has recorded and logged an error.

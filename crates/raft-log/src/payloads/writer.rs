@@ -6,6 +6,7 @@ use std::io::{self, Write};
 
 use rocksdb::WriteBatch;
 
+use super::spares::Spares;
 use super::{PAYLOADS, list};
 use crate::codec::{PayloadPlace, decode_number, encode_number};
 use crate::database::Database;
@@ -24,6 +25,7 @@ pub(crate) struct PayloadWriter {
     /// The number of the newest file.
     number: u64,
     newest: Option<NewestFile>,
+    spares: Spares,
 }
 
 #[derive(Debug)]
@@ -54,7 +56,12 @@ impl PayloadWriter {
             ends.extend(end.map(|end| (number, end)));
         }
         found.into_values().try_for_each(fs::remove_file).map_err(io)?;
-        Ok(Self { number: ends.last_key_value().map_or(0, |(number, _)| *number), ends, newest: None })
+        Ok(Self {
+            number: ends.last_key_value().map_or(0, |(number, _)| *number),
+            ends,
+            newest: None,
+            spares: Spares::default(),
+        })
     }
 
     /// Appends the payload of the entry `index`. Call [`sync`](Self::sync) before `batch` is written.
@@ -94,7 +101,7 @@ impl PayloadWriter {
         }
         self.number += 1;
         let path = dir.join(self.number.to_string());
-        let file = File::create_new(&path)?;
+        let file = self.spares.reuse_as(&path).map_or_else(|| File::create_new(&path), Ok)?;
         sync_directory(&dir)?;
         database.payloads.write().add(self.number, path, None);
         batch.put_cf(database.family(META), Key::Format.bytes(), encode_number(FORMAT_WITH_PAYLOADS.into()));
@@ -111,7 +118,7 @@ impl PayloadWriter {
         Ok(())
     }
 
-    /// Forgets in `batch` the files whose entries are all below `first`. Pass them to [`delete`](Self::delete) once it is on disk.
+    /// Forgets in `batch` the files whose entries are all below `first`. Pass them to [`release`](Self::release) once it is on disk.
     pub(crate) fn forget_below(
         &mut self,
         database: &Database,
@@ -127,10 +134,17 @@ impl PayloadWriter {
         purged
     }
 
-    /// Deletes files, as soon as nobody reads them.
-    pub(crate) fn delete(database: &Database, numbers: &[u64]) {
-        // Held until the end: the disk's work must not be done under the lock.
-        let _before = database.payloads.read().clone();
-        numbers.iter().for_each(|number| database.payloads.write().purge(*number));
+    /// Lets files be reused or deleted, as soon as nobody reads them.
+    pub(crate) fn release(&mut self, database: &Database, numbers: &[u64]) {
+        for number in numbers {
+            // The disk's work must not be done under the lock.
+            let purged = database.payloads.write().purge(*number);
+            purged.into_iter().for_each(|file| self.spares.offer(file));
+        }
+    }
+
+    /// Gives back the disk of the files that wait to be reused.
+    pub(crate) fn delete_spares(&mut self) {
+        self.spares = Spares::default();
     }
 }

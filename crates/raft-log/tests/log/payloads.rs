@@ -1,7 +1,7 @@
 //! Tests of large entries, whose payloads are in files.
 
 use std::fs;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
 
 use openraft::storage::{RaftLogReader, RaftLogStorage};
@@ -55,23 +55,36 @@ async fn entries_of_both_kinds_are_read_after_a_truncation_and_a_restart() {
 }
 
 #[tokio::test]
-async fn a_file_goes_with_its_last_entry_and_another_process_still_reads_it() {
+async fn a_file_is_reused_after_its_last_entry_and_is_gone_after_a_stop() {
+    let dir = directory();
+    let inode = |name: &str| fs::metadata(dir.path().join("payloads").join(name)).unwrap().ino();
+    let mut log = with_files(dir.path());
+    append_and_wait(&mut log, entries(1, 0..16, LARGE)).await;
+    purge(&mut log, 1, 14).await;
+    append_and_wait(&mut log, entries(1, 16..32, LARGE)).await;
+    assert_eq!(files(dir.path()), ["1", "2"]);
+    let first = inode("1");
+    purge(&mut log, 1, 15).await;
+    append_and_wait(&mut log, entries(1, 32..34, LARGE + 1)).await;
+    assert_eq!((files(dir.path()), inode("3")), (vec!["2".into(), "3".into()], first));
+
+    purge(&mut log, 1, 31).await;
+    drop(log);
+    assert_eq!(files(dir.path()), ["3"]);
+    assert_eq!(read_all(&mut with_files(dir.path())).await, entries(1, 32..34, LARGE + 1));
+}
+
+#[tokio::test]
+async fn a_file_that_another_process_reads_is_not_written_again() {
     let dir = directory();
     let mut log = with_files(dir.path());
     append_and_wait(&mut log, entries(1, 0..16, LARGE)).await;
     append_and_wait(&mut log, entries(1, 16..18, LARGE)).await;
     let outside = open_read_only(dir.path()).unwrap();
-    purge(&mut log, 1, 14).await;
-    assert_eq!(files(dir.path()), ["1", "2"]);
-    purge(&mut log, 1, 15).await;
-    assert_eq!(files(dir.path()), ["2"]);
     purge(&mut log, 1, 17).await;
-    assert!(files(dir.path()).is_empty());
+    append_and_wait(&mut log, entries(2, 18..19, LARGE)).await;
+    assert_eq!(files(dir.path()), ["3"]);
     assert!(outside.entries(0..18).eq(entries(1, 0..18, LARGE).into_iter().map(ScannedEntry::Entry)));
-
-    append_and_wait(&mut log, entries(1, 18..19, LARGE)).await;
-    drop(log);
-    assert_eq!(read_all(&mut with_files(dir.path())).await, entries(1, 18..19, LARGE));
 }
 
 #[tokio::test]
