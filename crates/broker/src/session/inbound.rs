@@ -148,8 +148,8 @@ impl Inbound {
     }
 
     /// Restores the memory from a row.
-    pub(crate) fn restore(&mut self, repetitions: Option<Repetitions>, doubts: Option<Doubts>) {
-        self.repetitions = repetitions.map(Box::new);
+    pub(crate) fn restore(&mut self, repetitions: Option<Box<Repetitions>>, doubts: Option<Doubts>) {
+        self.repetitions = repetitions;
         self.doubts = doubts.map(Box::new);
     }
 

@@ -192,7 +192,7 @@ pub(crate) fn part(slot: SessionSlot, session: &Session) -> SessionPart {
         replay_writing: outbound.replays().is_writing(),
         subscriptions: subscriptions.map(|(f, s)| (f.clone(), *s)).collect(),
         will: session.will.as_deref().cloned(),
-        repetitions: session.inbound.repetitions().cloned(),
+        repetitions: session.inbound.repetitions().cloned().map(Into::into),
         doubts: session.inbound.doubts().cloned(),
         left_at: session.left_at,
         link: session.link.clone(),

@@ -175,7 +175,7 @@ pub struct SessionPart {
     /// Its will, if it has one.
     pub will: Option<SessionWill>,
     /// What behaviour 3 remembers of its client's QoS 2 messages.
-    pub repetitions: Option<Repetitions>,
+    pub repetitions: Option<Box<Repetitions>>,
     /// What later behaviours remember of them.
     pub doubts: Option<Doubts>,
     /// When its client left, if publishers wait for full queues, or it has messages to give back to a group.

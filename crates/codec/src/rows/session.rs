@@ -112,7 +112,7 @@ pub(crate) fn put_session(session: &SessionPart, out: &mut BytesMut) {
     let additions = put_additions(session);
     let has_more = link.is_some() || !additions.is_empty();
     if repetitions.is_some() || left_at.is_some() || has_more {
-        out.option(repetitions.as_ref(), put_repetitions);
+        out.option(repetitions.as_deref(), put_repetitions);
     }
     if left_at.is_some() || has_more {
         out.u64(left_at.map_or(0, |at| at.0));
@@ -169,7 +169,7 @@ pub(crate) fn session(bytes: Bytes) -> Result<SessionPart, Malformed> {
             Ok((filter, Subscription { options, identifier: NonZeroU32::new(reader.u32()?) }))
         })?,
         will: reader.option(will)?,
-        repetitions: reader.trailing(|reader| reader.option(repetitions))?.flatten(),
+        repetitions: reader.trailing(|reader| reader.option(repetitions))?.flatten().map(Into::into),
         left_at: reader.trailing(Reader::u64)?.filter(|at| *at > 0).map(Timestamp),
         link: reader.trailing(link)?.flatten(),
         doubts: None,
