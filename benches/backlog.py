@@ -176,7 +176,7 @@ def reading(program: Path, turns: int, scale: float) -> Rows:
 
 def ratio(rates: list[tuple[float, float]]) -> str:
     one, other = (statistics.median(column) for column in zip(*rates, strict=True))
-    return f"{statistics.median(a / b for a, b in rates):.2f} × ({one:,.0f} and {other:,.0f} a second)"
+    return f"{one / other:.2f} × ({one:,.0f} and {other:,.0f} a second)"
 
 
 def main() -> None:
@@ -185,7 +185,7 @@ def main() -> None:
     parser.add_argument("program", type=Path, help="the binary quartet")
     parser.add_argument("--only", choices=names, action="append", help="measure this part; may be repeated")
     parser.add_argument("--scale", type=float, default=1, help="a factor for the sizes, which need half an hour and 15 GB of disk at 1")
-    parser.add_argument("--turns", type=int, default=3, help="ratios are the medians of so many turns")
+    parser.add_argument("--turns", type=int, default=3, help="rates are the medians of so many turns")
     arguments = parser.parse_args()
     program, scale, turns = arguments.program, arguments.scale, arguments.turns
     parts = [
