@@ -24,9 +24,10 @@ pub mod streams;
 pub mod tokens;
 pub mod troubles;
 pub mod users;
+pub mod why;
 pub mod work_queues;
 
-crate::table::subjects!(nodes sessions retained links streams work_queues delayed backlog access users bans tokens audit settings membership);
+crate::table::subjects!(nodes sessions why retained links streams work_queues delayed backlog access users bans tokens audit settings membership);
 
 /// What the file of a subject needs.
 mod prelude {

@@ -51,6 +51,7 @@ mod terminal;
 mod token;
 mod trace;
 mod user;
+mod why;
 
 use std::process::ExitCode;
 
@@ -89,6 +90,7 @@ enum Command {
     Client(client::Command),
     #[command(subcommand)]
     Retained(retained::Command),
+    Why(why::Arguments),
     Trace(trace::Arguments),
     #[command(subcommand)]
     Log(log::Command),
@@ -163,6 +165,7 @@ impl Arguments {
             Command::Healthcheck(arguments) => block_on(healthcheck::run(arguments)),
             Command::Client(command) => block_on(client::run(command)),
             Command::Retained(command) => block_on(retained::run(command)),
+            Command::Why(arguments) => block_on(why::run(arguments)),
             Command::Trace(arguments) => block_on(trace::run(arguments)),
             Command::Log(command) => log::run(command),
             Command::Session(command) => block_on(session::run(command)),

@@ -19,6 +19,7 @@ mod handshake_clock;
 mod log_lines;
 pub(crate) mod operator;
 mod reading;
+mod remembering;
 mod rights;
 mod send_window;
 mod transport_setup;
@@ -59,6 +60,7 @@ use fetching::Fetching;
 use handshake_clock::HandshakeClock;
 use operator::OperatorLogin;
 use reading::{ReadSource, SMALLEST_READ};
+use remembering::OpenSubscribes;
 use rights::Rights;
 use send_window::SendWindow;
 use unanswered_connect::UnansweredConnect;
@@ -177,6 +179,7 @@ struct Task {
     session: Option<SessionSlot>,
     handshake_clock: HandshakeClock,
     send_window: SendWindow,
+    open_subscribes: OpenSubscribes,
 }
 
 /// A task that ends in any way, by a panic too, leaves nothing behind on this node and detaches its session.
@@ -246,6 +249,7 @@ impl Task {
             session: None,
             handshake_clock: HandshakeClock::default(),
             send_window: SendWindow::default(),
+            open_subscribes: OpenSubscribes::default(),
         };
         task.carry_out(None);
         task
@@ -366,6 +370,7 @@ impl Task {
             format!("· connection {} ended: {why}", self.id.serial)
         });
         self.log_ended();
+        self.remember_end();
     }
 
     /// Handles an input that can only propose the end of the connection and discarded messages.
@@ -395,6 +400,7 @@ impl Task {
                     self.context.metrics.dropped(dropped.into());
                     self.trace(|| packet_text::of_dropped(dropped));
                     self.log_dropped(dropped);
+                    self.remember_dropped(dropped);
                 }
                 Output::SystemDenied => self.log_system_denied(),
                 Output::FiltersUnread => {
@@ -462,7 +468,9 @@ impl Task {
         match (self.counted, self.connection.client_id().filter(|_| self.connection.is_connected())) {
             (CountedAs::Socket, Some(client_id)) => {
                 self.counted = CountedAs::Client;
-                self.mailbox.client.get_or_init(|| (client_id.clone(), self.peer.address));
+                self.mailbox
+                    .client
+                    .get_or_init(|| (client_id.clone(), self.peer.address, std::time::Instant::now()));
                 self.context.metrics.client_accepted();
             }
             (CountedAs::Client, None) => {
@@ -499,6 +507,7 @@ impl Task {
         if let ConnectionCommand::Publish(publish) = &mut command {
             self.judge(publish);
         }
+        self.remember_command(&command);
         let permit = match (&command, permit) {
             (ConnectionCommand::Disconnect(_), _) => {
                 self.session = None;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use arc_swap::ArcSwap;
+use parking_lot::Mutex;
 use quartet_broker::{Boot, ConnectionId, NodeId, Origin};
 use quartet_connection::MonotonicTime;
 use quartet_packet::Utf8String;
@@ -16,6 +17,7 @@ use crate::clients::cluster_overrides::ClusterOverrides;
 use crate::clients::finish::RecentConnections;
 use crate::clients::kept_out::KeptOut;
 use crate::clients::mailboxes::Mailboxes;
+use crate::clients::mishaps::MishapMemory;
 use crate::clients::places::Places;
 use crate::clients::qos0::Qos0Router;
 use crate::clients::refusal_events::RefusalEvents;
@@ -48,6 +50,7 @@ pub struct ClientContext {
     pub(crate) recent: RecentConnections,
     pub(super) refusal_events: RefusalEvents,
     pub(crate) kept_out: KeptOut,
+    pub(crate) mishaps: Mutex<MishapMemory>,
     /// Permits for CONNECTs that cannot be accepted now.
     pub(crate) held: Arc<Semaphore>,
     pub(crate) memory: Arc<MemoryMark>,
@@ -98,6 +101,7 @@ impl ClientContext {
             recent: RecentConnections::default(),
             refusal_events: RefusalEvents::default(),
             kept_out: KeptOut::default(),
+            mishaps: Mutex::new(MishapMemory::new(std::time::Instant::now())),
             held: Arc::new(Semaphore::new(HELD)),
             memory,
             cluster_overrides: ClusterOverrides::new(&config.replica.limits),

@@ -90,11 +90,12 @@ pub(crate) fn log_ended(client: &LoggedClient<'_>, accepted: bool, ending: Optio
     };
     let what = if accepted { "connection ended" } else { "client refused" };
     let what = if reason == Reason::PeerClosed { "client gone" } else { what };
-    let why = || match advice(ending) {
-        Some(advice) => format!("{what}: {ending}; {advice}"),
-        None => format!("{what}: {ending}"),
-    };
-    line(client, reason, level, why);
+    line(client, reason, level, || format!("{what}: {}", with_advice(ending)));
+}
+
+/// Why a connection has ended, and what to do.
+pub(crate) fn with_advice(ending: Ending) -> String {
+    advice(ending).map_or_else(|| ending.to_string(), |advice| format!("{ending}; {advice}"))
 }
 
 /// Logs a refused request of a connected client.

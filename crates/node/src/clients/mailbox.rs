@@ -10,6 +10,7 @@ use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::time::Instant;
 
 use parking_lot::Mutex;
 use quartet_broker::{CloseReason, LogIndex, Message, MessageHandle, ServerPacket};
@@ -72,8 +73,8 @@ pub(crate) struct Mailbox {
     pub(super) proofs: Proofs,
     /// The most items other than QoS 0.
     capacity: usize,
-    /// For operators: the client's id and address, from CONNACK on.
-    pub(super) client: OnceLock<(Utf8String, SocketAddr)>,
+    /// For operators: the client's id, its address and the time of its CONNACK.
+    pub(super) client: OnceLock<(Utf8String, SocketAddr, Instant)>,
     /// It came before behaviour 4, so the log lacks its address.
     pub(super) lacks_login: AtomicBool,
     /// For operators: the socket takes no more bytes.
@@ -84,6 +85,7 @@ pub(crate) struct Mailbox {
 pub(crate) struct ConnectionView<'a> {
     pub(crate) client_id: &'a str,
     pub(crate) address: SocketAddr,
+    pub(crate) since: Instant,
     pub(crate) lacks_login: bool,
     pub(crate) blocked: bool,
     pub(crate) unsent_packets: usize,
@@ -127,10 +129,11 @@ impl Mailbox {
 
     /// Its connection, if that is an accepted client.
     pub(crate) fn view(&self) -> Option<ConnectionView<'_>> {
-        let ((client_id, address), items) = (self.client.get()?, self.items.lock());
+        let ((client_id, address, since), items) = (self.client.get()?, self.items.lock());
         Some(ConnectionView {
             client_id: client_id.as_str(),
             address: *address,
+            since: *since,
             lacks_login: self.lacks_login.load(Ordering::Relaxed),
             blocked: self.blocked.load(Ordering::Relaxed),
             unsent_packets: items.queue.len(),

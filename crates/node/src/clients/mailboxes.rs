@@ -95,6 +95,10 @@ impl Mailboxes {
         self.by_serial.read().values().cloned().collect()
     }
 
+    pub(crate) fn get(&self, serial: u64) -> Option<Arc<Mailbox>> {
+        self.by_serial.read().get(&serial).cloned()
+    }
+
     pub(crate) fn serials(&self) -> Vec<u64> {
         self.by_serial.read().iter().map(|(serial, _)| *serial).collect()
     }

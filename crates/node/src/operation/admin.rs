@@ -33,6 +33,7 @@ mod trace;
 pub mod user_fields;
 mod users;
 pub(crate) mod verified;
+mod why;
 mod work_queues;
 
 pub use backlog::shown as queue_rule;

@@ -48,6 +48,11 @@ impl Rights {
         self.client = Some((connect.principal.clone(), connect.client_id.clone()));
     }
 
+    /// The user that the client has proved.
+    pub(super) fn user(&self) -> Option<&Utf8String> {
+        self.client.as_ref().map(|(principal, _)| &principal.0)
+    }
+
     fn now(&mut self) -> &AccessState {
         if self.source.has_changed().unwrap_or(false) {
             self.access = self.source.borrow_and_update().clone();
@@ -84,6 +89,7 @@ impl Task {
             && !self.rights.allow(&self.context.replica, Action::Publish, &will.message.topic)
         {
             self.log_refused(RefusedRequest::Will);
+            self.remember_refused(RefusedRequest::Will, Some(will.message.topic.as_str()));
         }
         // A change of groups is announced only once the user has a session.
         self.rights.groups = None;
@@ -95,7 +101,9 @@ impl Task {
         if !may {
             self.trace(|| packet_text::DENIED.to_owned());
             self.context.metrics.denied(DeniedAction::Publish, 1);
-            self.log_refused(RefusedRequest::Message(ReasonCode::NotAuthorized));
+            let refused = RefusedRequest::Message(ReasonCode::NotAuthorized);
+            self.log_refused(refused);
+            self.remember_refused(refused, Some(message.topic.as_str()));
         }
         may
     }

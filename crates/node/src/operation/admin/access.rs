@@ -29,7 +29,14 @@ impl Perform<GetAccessList> for Service {
 
 impl Perform<TestAccess> for Service {
     async fn perform(&self, request: TestAccess) -> Result<Decision, Status> {
-        let TestAccess { user, client_id, action, topic } = &request;
+        self.decide(&request)
+    }
+}
+
+impl Service {
+    /// What the list in force says.
+    pub(super) fn decide(&self, request: &TestAccess) -> Result<Decision, Status> {
+        let TestAccess { user, client_id, action, topic } = request;
         let groups = self.replica().read(|broker| broker.registry().users().groups_of(user).to_vec());
         let (list, subject) = (in_force(self).list, Subject::new(user, client_id).in_groups(&groups));
         let decision = match action {

@@ -1,0 +1,67 @@
+//! `quartet why`.
+
+use std::io::Write;
+use std::process::ExitCode;
+
+use clap::Args;
+use quartet_admin::why::{ExplainClient, Finding, FindingLevel};
+use serde_json::json;
+
+use super::style::{BAD, GOOD, WARNING};
+use super::table::escaped;
+use super::target::Target;
+use super::terminal;
+
+/// Columns before the sentences.
+const INDENT: usize = 9;
+
+/// Explain why a client is not connected, or does not get a message
+///
+/// It says how the client's last connection ended, what it was refused, whether a subscription matches,
+/// which access rule decides, what waits for it, and what it has missed. It works afterwards, and for a
+/// client without a session. Each node remembers the last 15,000 clients or more, until it stops.
+///
+/// Exit codes: 0 there is an answer; 1 no node answers.
+///
+/// Examples:
+///   quartet why press-7
+///   quartet why press-7 presses/press-7/command
+#[derive(Args, Debug)]
+#[command(verbatim_doc_comment)]
+pub(crate) struct Arguments {
+    /// Client id
+    #[arg(value_name = "CLIENT_ID")]
+    client_id: String,
+
+    /// A topic that it should receive or publish to
+    #[arg(value_name = "TOPIC")]
+    topic: Option<String>,
+
+    #[command(flatten)]
+    target: Target,
+
+    /// Print JSON for programs
+    #[arg(long)]
+    json: bool,
+}
+
+pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
+    let Arguments { client_id, topic, target, json } = arguments;
+    let answer = target.ask(ExplainClient { client_id, topic: topic.unwrap_or_default() }).await?;
+    let mut out = anstream::stdout().lock();
+    if json {
+        writeln!(out, "{:#}", json!(answer))?;
+        return Ok(ExitCode::SUCCESS);
+    }
+    let width = terminal::width().map_or(usize::MAX, |width| width.saturating_sub(INDENT).max(INDENT));
+    for Finding { level, text } in answer.findings {
+        let (style, word) = match level {
+            FindingLevel::Fine => (GOOD, "fine"),
+            FindingLevel::Note => (WARNING, "note"),
+            FindingLevel::Problem => (BAD, "problem"),
+        };
+        let lines = terminal::wrap(&escaped(&text), width).join(&format!("\n{:INDENT$}", ""));
+        writeln!(out, "{style}{word:INDENT$}{style:#}{lines}")?;
+    }
+    Ok(ExitCode::SUCCESS)
+}

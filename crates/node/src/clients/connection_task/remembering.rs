@@ -1,0 +1,79 @@
+//! Tells the node's memory of mishaps what happens to this client.
+
+use quartet_broker::{ConnectionCommand, FilterRequest, PublishVerdict, ServerPacket};
+use quartet_connection::{DropReason, Ending};
+use quartet_packet::{PacketId, ReasonCode, TopicFilter};
+
+use super::Task;
+use crate::clients::endings::RefusedRequest;
+use crate::clients::mishaps::{Happened, RememberedMishap};
+
+/// Most filters that wait for their SUBACK. Further ones are remembered without their text if they are refused.
+const OPEN_FILTERS: usize = 64;
+
+/// The filters that wait for their SUBACK, each with its packet and its place there. A SUBACK has only reason codes.
+#[derive(Debug, Default)]
+pub(super) struct OpenSubscribes(Vec<(PacketId, usize, TopicFilter)>);
+
+impl Task {
+    pub(super) fn remember_end(&self) {
+        let happened = |ending: Ending| match self.connection.had_connack() {
+            true => Happened::Ended(ending),
+            false => Happened::NotAccepted(ending),
+        };
+        if let Some(ending) = self.connection.ending() {
+            self.remember(happened(ending), None);
+        }
+    }
+
+    pub(super) fn remember_refused(&self, refused: RefusedRequest, topic: Option<&str>) {
+        self.remember(Happened::Refused(refused), topic);
+    }
+
+    pub(super) fn remember_dropped(&self, dropped: DropReason) {
+        if let Some(refused) = RefusedRequest::of_dropped(dropped) {
+            self.remember_refused(refused, None);
+        }
+    }
+
+    pub(super) fn remember_command(&mut self, command: &ConnectionCommand) {
+        match command {
+            ConnectionCommand::Publish(publish) if let PublishVerdict::Refuse(code) = publish.verdict => {
+                self.remember_refused(RefusedRequest::Message(code), Some(publish.message.topic.as_str()));
+            }
+            ConnectionCommand::Subscribe(subscribe) => {
+                let open = &mut self.open_subscribes.0;
+                for (place, request) in subscribe.filters.iter().enumerate().take(OPEN_FILTERS - open.len()) {
+                    if let FilterRequest::Admit(filter, _) = request {
+                        open.push((subscribe.packet_id, place, filter.clone()));
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+
+    pub(super) fn remember_answer(&mut self, packet: &ServerPacket) {
+        let ServerPacket::SubAck(packet_id, codes) = packet else {
+            return RefusedRequest::of(packet)
+                .into_iter()
+                .for_each(|refused| self.remember_refused(refused, None));
+        };
+        let open = std::mem::take(&mut self.open_subscribes.0);
+        let (answered, open): (Vec<_>, _) = open.into_iter().partition(|(id, ..)| id == packet_id);
+        self.open_subscribes.0 = open;
+        let refused = codes.iter().enumerate().filter(|(_, code): &(_, &ReasonCode)| code.is_error());
+        for (place, code) in refused.take(OPEN_FILTERS) {
+            let filter = answered.iter().find(|(_, at, _)| *at == place).map(|(.., filter)| filter.as_str());
+            self.remember_refused(RefusedRequest::Filters(*code), filter);
+        }
+    }
+
+    fn remember(&self, happened: Happened, topic: Option<&str>) {
+        let Some(client_id) = self.connection.client_id() else { return };
+        let user = self.rights.user().or(self.connection.user_name()).map_or("", |user| user.as_str());
+        let mishap =
+            RememberedMishap::new(happened, topic, user, self.peer.address, std::time::Instant::now());
+        self.context.mishaps.lock().add(client_id.as_str(), mishap);
+    }
+}

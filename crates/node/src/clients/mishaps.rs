@@ -1,0 +1,212 @@
+//! Remembers how the last connections of clients ended, and what they were refused, for `quartet why`.
+//!
+//! The clients are in two generations. When the newer one is full, the older one is forgotten. A client has a few mishaps at most, and
+//! repeated ones are counted, so one client cannot push out the others.
+
+use std::collections::HashMap;
+use std::hash::{BuildHasher, RandomState};
+use std::net::SocketAddr;
+use std::time::Instant;
+
+use quartet_connection::Ending;
+
+use crate::clients::endings::RefusedRequest;
+
+/// Bytes of one generation: some 15,000 clients.
+const GENERATION: usize = 4 << 20;
+
+/// Mishaps of one client. More would not be read.
+const EACH: usize = 8;
+
+/// Characters of an id, a name or a topic that are kept.
+const LONGEST: usize = 200;
+
+/// What the allocator and the table add for one client, in bytes.
+const OVERHEAD: usize = 96;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Happened {
+    /// After its CONNACK.
+    Ended(Ending),
+    NotAccepted(Ending),
+    Refused(RefusedRequest),
+}
+
+/// One thing that has happened to a client, once or several times.
+#[derive(Clone, Debug)]
+pub(crate) struct RememberedMishap {
+    pub(crate) happened: Happened,
+    pub(crate) topic: Option<Box<str>>,
+    pub(crate) user: Box<str>,
+    pub(crate) address: SocketAddr,
+    pub(crate) at: Instant,
+    pub(crate) times: u64,
+}
+
+impl RememberedMishap {
+    pub(crate) fn new(
+        happened: Happened,
+        topic: Option<&str>,
+        user: &str,
+        address: SocketAddr,
+        at: Instant,
+    ) -> Self {
+        Self { happened, topic: topic.map(cut), user: cut(user), address, at, times: 1 }
+    }
+
+    fn bytes(&self) -> usize {
+        size_of::<Self>() + self.user.len() + self.topic.as_ref().map_or(0, |topic| topic.len())
+    }
+}
+
+#[derive(Debug)]
+struct ClientMishaps {
+    client_id: Box<str>,
+    /// The oldest first.
+    mishaps: Vec<RememberedMishap>,
+}
+
+impl ClientMishaps {
+    fn bytes(&self) -> usize {
+        OVERHEAD + self.client_id.len() + self.mishaps.iter().map(RememberedMishap::bytes).sum::<usize>()
+    }
+
+    fn add(&mut self, mut new: RememberedMishap) {
+        // An answer has no topic. Its request may have been noted with one.
+        if new.topic.is_none()
+            && self.mishaps.iter().any(|old| old.happened == new.happened && old.topic.is_some())
+        {
+            return;
+        }
+        let is_same = |old: &RememberedMishap| {
+            (old.happened, &old.topic, &old.user) == (new.happened, &new.topic, &new.user)
+        };
+        if let Some(same) = self.mishaps.iter().position(is_same) {
+            new.times += self.mishaps.remove(same).times;
+        } else if self.mishaps.len() >= EACH {
+            // Many refused topics must not push out how a connection ended.
+            let refusal = self.mishaps.iter().position(|old| matches!(old.happened, Happened::Refused(_)));
+            self.mishaps
+                .remove(refusal.filter(|_| matches!(new.happened, Happened::Refused(_))).unwrap_or(0));
+        }
+        self.mishaps.reserve_exact(1);
+        self.mishaps.push(new);
+    }
+}
+
+#[derive(Debug)]
+struct Generation {
+    /// By the hash of the whole client id.
+    clients: HashMap<u64, ClientMishaps>,
+    began: Instant,
+}
+
+/// The memory of one node.
+#[derive(Debug)]
+pub(crate) struct MishapMemory {
+    hasher: RandomState,
+    newer: Generation,
+    older: Generation,
+    /// Those of the newer generation.
+    bytes: usize,
+}
+
+impl MishapMemory {
+    pub(crate) fn new(now: Instant) -> Self {
+        let empty = || Generation { clients: HashMap::new(), began: now };
+        Self { hasher: RandomState::new(), newer: empty(), older: empty(), bytes: 0 }
+    }
+
+    pub(crate) fn add(&mut self, client_id: &str, mishap: RememberedMishap) {
+        if self.bytes >= GENERATION {
+            let next = Generation { clients: HashMap::new(), began: mishap.at };
+            (self.older, self.bytes) = (std::mem::replace(&mut self.newer, next), 0);
+        }
+        let key = self.hasher.hash_one(client_id);
+        let known = self.newer.clients.remove(&key).inspect(|known| self.bytes -= known.bytes());
+        let known = known.or_else(|| self.older.clients.remove(&key));
+        let mut client =
+            known.unwrap_or_else(|| ClientMishaps { client_id: cut(client_id), mishaps: Vec::new() });
+        client.add(mishap);
+        self.bytes += client.bytes();
+        self.newer.clients.insert(key, client);
+    }
+
+    /// No client is forgotten that had a mishap after this time.
+    pub(crate) fn since(&self) -> Instant {
+        self.older.began
+    }
+
+    pub(crate) fn of(&self, client_id: &str) -> &[RememberedMishap] {
+        let key = self.hasher.hash_one(client_id);
+        let client = self.newer.clients.get(&key).or_else(|| self.older.clients.get(&key));
+        client.map_or(&[], |client| &client.mishaps)
+    }
+
+    /// The refused messages of all other clients, each with its client id.
+    pub(crate) fn refused_messages(&self, except: &str) -> impl Iterator<Item = (&str, &RememberedMishap)> {
+        let except = self.hasher.hash_one(except);
+        let others =
+            self.newer.clients.iter().chain(&self.older.clients).filter(move |(key, _)| **key != except);
+        others
+            .flat_map(|(_, client)| client.mishaps.iter().map(|mishap| (&*client.client_id, mishap)))
+            .filter(|(_, mishap)| matches!(mishap.happened, Happened::Refused(RefusedRequest::Message(_))))
+    }
+}
+
+fn cut(text: &str) -> Box<str> {
+    match text.char_indices().nth(LONGEST).and_then(|(end, _)| text.get(..end)) {
+        Some(start) => format!("{start}…").into(),
+        None => text.into(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use quartet_packet::ReasonCode;
+
+    use super::*;
+
+    const DENIED: Happened = Happened::Refused(RefusedRequest::Message(ReasonCode::NotAuthorized));
+    const LOST: Happened = Happened::Ended(Ending::PeerClosed);
+
+    fn mishap(happened: Happened, topic: Option<&str>, at: Instant) -> RememberedMishap {
+        RememberedMishap::new(happened, topic, "ann", ([127, 0, 0, 1], 1).into(), at)
+    }
+
+    #[test]
+    fn a_busy_client_pushes_out_neither_others_nor_its_own_ending() {
+        let now = Instant::now();
+        let mut memory = MishapMemory::new(now);
+        memory.add("quiet", mishap(LOST, None, now));
+        memory.add("busy", mishap(LOST, None, now));
+        for number in 0..100_000 {
+            for topic in [Some("same"), Some(&*number.to_string()), None] {
+                memory.add("busy", mishap(DENIED, topic, now));
+            }
+        }
+        let busy = memory.of("busy");
+        assert_eq!((memory.of("quiet").len(), busy.len(), busy[0].happened), (1, EACH, LOST));
+        assert_eq!(busy.iter().map(|mishap| mishap.times).max(), Some(100_000));
+        assert_eq!(
+            (memory.refused_messages("quiet").count(), memory.refused_messages("busy").count()),
+            (EACH - 1, 0)
+        );
+    }
+
+    #[test]
+    fn it_is_bounded_and_says_how_far_it_reaches() {
+        let (began, long) = (Instant::now(), "é".repeat(1000));
+        let mut memory = MishapMemory::new(began);
+        let at = |number| began + Duration::from_secs(number);
+        for number in 0..20_000 {
+            memory.add(&format!("{long}{number}"), mishap(DENIED, Some(&long), at(number)));
+        }
+        let all = memory.newer.clients.values().chain(memory.older.clients.values());
+        assert!(all.map(ClientMishaps::bytes).sum::<usize>() < 2 * GENERATION + 4096);
+        let first = (memory.since() - began).as_secs();
+        assert_eq!([first - 1, first].map(|number| memory.of(&format!("{long}{number}")).len()), [0, 1]);
+    }
+}
