@@ -26,6 +26,7 @@ mod guesses;
 mod healthcheck;
 mod help;
 mod import;
+mod init;
 mod link;
 mod log;
 mod man;
@@ -78,6 +79,7 @@ pub(crate) struct Arguments {
 enum Command {
     Server(server::Arguments),
     Dev(crate::dev::Arguments),
+    Init(init::Arguments),
     #[command(about = "Show the nodes and their health; short for `cluster status`")]
     Status(cluster::status::Arguments),
     Chaos(quartet_chaos::Arguments),
@@ -157,6 +159,7 @@ impl Arguments {
         match self.command {
             Command::Server(arguments) => server::run(arguments),
             Command::Dev(arguments) => block_on(crate::dev::run(arguments)),
+            Command::Init(arguments) => init::run(arguments),
             Command::Status(arguments) => block_on(cluster::status::run(arguments)),
             Command::Chaos(arguments) => block_on(chaos::run(arguments)),
             Command::Cluster(command) => block_on(cluster::run(command)),

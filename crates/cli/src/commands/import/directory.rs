@@ -64,7 +64,7 @@ pub(super) struct Written {
     pub(super) warnings: Vec<String>,
 }
 
-pub(super) fn check_unused(directory: &Path) -> anyhow::Result<()> {
+pub(crate) fn check_unused(directory: &Path) -> anyhow::Result<()> {
     ensure!(
         !directory.exists() || fs::read_dir(directory).is_ok_and(|mut entries| entries.next().is_none()),
         "{} exists, and nothing is written over; remove it, or name a new directory with --into DIR",

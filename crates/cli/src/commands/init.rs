@@ -1,0 +1,150 @@
+//! `quartet init`.
+
+mod directory;
+mod kubernetes;
+mod next_steps;
+mod plan;
+mod questions;
+mod texts;
+
+use std::io::Write;
+use std::net::IpAddr;
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use anyhow::ensure;
+use clap::Args;
+
+use super::import::check_unused;
+use super::shell::quoted;
+use crate::new_file::PRIVATE;
+use plan::{InitPlan, PlannedNode, Platform};
+use questions::ask;
+
+const USUAL_DIRECTORY: &str = "quartet-cluster";
+
+/// Write the files of a new cluster for production
+///
+/// Each node gets its configuration and certificate, TLS for clients, an access list (ACL) that keeps each
+/// device to its own topics, and the console. The load balancer passes TLS through to the nodes. The
+/// command starts nothing: it prints the next commands, and the ports for the firewall.
+///
+/// At a terminal it asks for what the flags leave out.
+///
+/// Examples:
+///   quartet init
+///   quartet init --node a=10.0.0.1 --node b=10.0.0.2 --node c=10.0.0.3 --balancer 10.0.0.10 --host mqtt.example.org
+///   quartet init --compose --host mqtt.example.org
+///   quartet init --kubernetes --host mqtt.example.org --image registry.example.org/quartet:0.4.0
+#[derive(Args, Debug)]
+#[command(verbatim_doc_comment)]
+pub(crate) struct Arguments {
+    /// A node, and the IP address or host name at which the others reach its machine; repeat it for each node
+    #[arg(long = "node", value_name = "NAME=ADDRESS", value_parser = PlannedNode::read, conflicts_with = "containers")]
+    nodes: Vec<PlannedNode>,
+
+    /// The host name or IP address that clients connect to
+    #[arg(long, value_name = "HOST", value_parser = plan::read_host)]
+    host: Option<String>,
+
+    /// A new directory for the files [default: quartet-cluster]
+    #[arg(long, value_name = "DIR")]
+    into: Option<PathBuf>,
+
+    /// The IP address of the balancer's machine, which may be that of a node. The nodes then learn each client's address from it, and accept
+    /// clients only through it
+    #[arg(long, value_name = "IP", conflicts_with = "containers")]
+    balancer: Option<IpAddr>,
+
+    /// Quartet's Debian package, to be installed with each node
+    #[arg(long, value_name = "FILE", conflicts_with = "containers")]
+    package: Option<PathBuf>,
+
+    /// Write a project for Docker Compose: three nodes and the balancer on one machine
+    #[arg(long, group = "containers")]
+    compose: bool,
+
+    /// Write manifests for Kubernetes: three pods and a service
+    #[arg(long, group = "containers")]
+    kubernetes: bool,
+
+    /// The container image [default: quartet, with this version]
+    #[arg(long, value_name = "IMAGE", value_parser = image, requires = "containers")]
+    image: Option<String>,
+}
+
+pub(crate) fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
+    let Arguments { nodes, host, into, balancer, package, compose, kubernetes, image } = arguments;
+    let is_dialogue = host.is_none();
+    let (platform, nodes) = if compose {
+        (Platform::Compose, (1..=3).map(|number| PlannedNode::named(format!("node-{number}"))).collect())
+    } else if kubernetes {
+        (Platform::Kubernetes, (0..3).map(|number| PlannedNode::named(format!("quartet-{number}"))).collect())
+    } else if nodes.is_empty() {
+        let nodes = ask("--node", "Addresses of the machines, as 10.0.0.1 10.0.0.2 10.0.0.3", read_nodes)?;
+        let ask_balancer = || ask("--balancer", "IP address of the load balancer [none]", read_balancer);
+        (Platform::Machines(balancer.map_or_else(ask_balancer, |ip| Ok(Some(ip)))?), nodes)
+    } else {
+        plan::check_nodes(&nodes)
+            .map_err(|why| clap::Error::raw(clap::error::ErrorKind::ValueValidation, why + "\n"))?;
+        (Platform::Machines(balancer), nodes)
+    };
+    let host =
+        host.map_or_else(|| ask("--host", "Host name that clients connect to", plan::read_host), Ok)?;
+    let into = match into {
+        Some(into) => into,
+        None if is_dialogue => {
+            ask("--into", &format!("Directory for the files [{USUAL_DIRECTORY}]"), read_directory)?
+        }
+        None => USUAL_DIRECTORY.into(),
+    };
+    check_unused(&into)?;
+    if let Some(package) = &package {
+        ensure!(
+            package.is_file(),
+            "{}: there is no such file; `make release` builds the package",
+            package.display()
+        );
+    }
+    let image = image.unwrap_or_else(|| format!("quartet:{}", env!("CARGO_PKG_VERSION")));
+    let plan = InitPlan { platform, nodes, host, image };
+    directory::write(&plan, &into, package.as_deref())?;
+    let (steps, kept) = (next_steps::text(&plan, &into, package.is_some())?, into.join("README.txt"));
+    directory::write_file(&kept, &steps, PRIVATE)?;
+    writeln!(
+        anstream::stdout(),
+        "The cluster is written. These steps are also in {}.\n\n{}",
+        quoted(&kept),
+        steps.trim_end()
+    )?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Nodes without a name are numbered.
+fn read_nodes(answer: &str) -> Result<Vec<PlannedNode>, String> {
+    let words = answer.split([' ', ',']).filter(|word| !word.is_empty());
+    let read = |(number, word): (u32, &str)| match word.contains('=') {
+        true => PlannedNode::read(word),
+        false => PlannedNode::read(&format!("node-{number}={word}")),
+    };
+    let nodes = (1..).zip(words).map(read).collect::<Result<Vec<_>, _>>()?;
+    plan::check_nodes(&nodes).map(|()| nodes)
+}
+
+fn read_balancer(answer: &str) -> Result<Option<IpAddr>, String> {
+    let is_none = answer.is_empty() || answer == "none";
+    (!is_none).then(|| answer.parse().map_err(|_| "write an IP address, or nothing".to_owned())).transpose()
+}
+
+fn read_directory(answer: &str) -> Result<PathBuf, String> {
+    let directory = PathBuf::from(if answer.is_empty() { USUAL_DIRECTORY } else { answer });
+    check_unused(&directory).map(|()| directory).map_err(|error| error.to_string())
+}
+
+fn image(text: &str) -> Result<String, String> {
+    let is_valid = !text.is_empty()
+        && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-/:@".contains(&byte));
+    is_valid
+        .then(|| text.to_owned())
+        .ok_or_else(|| "write an image, as registry.example.org/quartet:0.4.0".to_owned())
+}

@@ -1,0 +1,111 @@
+//! Writes a planned cluster, and checks it as a node would.
+//!
+//! ```text
+//!   DIR/certs/      the CA with its key, and an operator's certificate
+//!   DIR/NODE/       quartet.toml, access-list, the node's certificate; for a machine also install and the package
+//!   DIR/balancer/   haproxy.cfg; for a machine also install
+//! ```
+//! Only its owner may enter DIR. For containers the files in it are readable, since the nodes run as another user.
+
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+
+use anyhow::Context;
+use quartet_node::configuration::{Config, Overrides};
+use quartet_node::edge::tls::holder::HolderRole;
+
+use super::plan::{InitPlan, PlannedNode, Platform};
+use super::{kubernetes, texts};
+use crate::certificate::authority::{Authority, Holder};
+use crate::new_file;
+
+/// Devices keep the CA for their whole life.
+const AUTHORITY_DAYS: u32 = 30 * 365;
+
+/// Apple's systems refuse a server's certificate that is valid for more than 825 days.
+pub(super) const NODE_DAYS: u32 = 820;
+
+const READABLE: u32 = 0o644;
+const OPEN: u32 = 0o755;
+const CLOSED: u32 = 0o700;
+
+pub(super) fn write(plan: &InitPlan, into: &Path, package: Option<&Path>) -> anyhow::Result<()> {
+    make_directory(into, CLOSED)?;
+    let certs = into.join("certs");
+    Authority::make(&certs, AUTHORITY_DAYS)?;
+    let authority = Authority::open(&certs)?;
+    if plan.platform == Platform::Kubernetes {
+        return write_kubernetes(plan, into, &authority);
+    }
+    let is_compose = plan.platform == Platform::Compose;
+    for node in &plan.nodes {
+        let own = into.join(&node.name);
+        make_directory(&own, if is_compose { OPEN } else { CLOSED })?;
+        let issued = authority.issue(&own, &holder(plan, node), NODE_DAYS)?;
+        write_file(&own.join("authority.pem"), &fs::read_to_string(authority.certificate())?, READABLE)?;
+        write_file(&own.join("access-list"), texts::ACCESS_LIST, READABLE)?;
+        write_file(&own.join("quartet.toml"), &texts::node(plan, node), READABLE)?;
+        Config::load(&own.join("quartet.toml"), Overrides::default())?.check_files()?;
+        if is_compose {
+            [issued.key, issued.certificate].iter().try_for_each(|path| set_mode(path, READABLE))?;
+            continue;
+        }
+        write_file(&own.join("install"), texts::INSTALL_NODE, OPEN)?;
+        if let Some(package) = package {
+            fs::copy(package, own.join("quartet.deb"))
+                .with_context(|| format!("{} cannot be copied", package.display()))?;
+        }
+    }
+    let balancer = into.join("balancer");
+    make_directory(&balancer, OPEN)?;
+    write_file(&balancer.join("haproxy.cfg"), &texts::haproxy(plan), READABLE)?;
+    if is_compose {
+        return write_file(&into.join("compose.yaml"), &texts::compose(plan), READABLE);
+    }
+    let operator = Holder { role: HolderRole::Operator, name: "admin".to_owned(), hosts: Vec::new() };
+    authority.issue(&certs, &operator, NODE_DAYS)?;
+    write_file(&balancer.join("install"), texts::INSTALL_BALANCER, OPEN)
+}
+
+fn write_kubernetes(plan: &InitPlan, into: &Path, authority: &Authority) -> anyhow::Result<()> {
+    for node in &plan.nodes {
+        authority.issue(&into.join("certs"), &holder(plan, node), NODE_DAYS)?;
+    }
+    for (name, text) in kubernetes::MANIFESTS {
+        let path = into.join("manifests").join(name);
+        make_directory(path.parent().unwrap_or(into), OPEN)?;
+        write_file(&path, text, READABLE)?;
+    }
+    write_file(&into.join("kustomization.yaml"), &kubernetes::kustomization(plan), READABLE)?;
+    write_file(&into.join("namespace.yaml"), &kubernetes::namespace(), READABLE)?;
+    write_file(&into.join("quartet.toml"), &kubernetes::configuration(), READABLE)?;
+    write_file(&into.join("access-list"), texts::ACCESS_LIST, READABLE)
+}
+
+/// Clients use the common name. Browsers reach the console by the node's own, or through a forwarded port.
+fn holder(plan: &InitPlan, node: &PlannedNode) -> Holder {
+    let mut hosts = vec![plan.host.clone(), node.host.clone(), "localhost".to_owned()];
+    hosts.sort_unstable();
+    hosts.dedup();
+    Holder { role: HolderRole::Node, name: node.name.clone(), hosts }
+}
+
+fn make_directory(path: &Path, mode: u32) -> anyhow::Result<()> {
+    fs::create_dir_all(path).with_context(|| unwritable(path))?;
+    set_mode(path, mode)
+}
+
+pub(super) fn write_file(path: &Path, text: &str, mode: u32) -> anyhow::Result<()> {
+    new_file::write(path, text, mode).with_context(|| unwritable(path))?;
+    // Whatever the umask is.
+    set_mode(path, mode)
+}
+
+fn set_mode(path: &Path, mode: u32) -> anyhow::Result<()> {
+    fs::set_permissions(path, Permissions::from_mode(mode)).with_context(|| unwritable(path))
+}
+
+fn unwritable(path: &Path) -> String {
+    format!("{}: it cannot be written; name another directory with --into DIR", path.display())
+}

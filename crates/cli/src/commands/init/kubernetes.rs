@@ -1,0 +1,77 @@
+//! The kustomization of a planned cluster, on the manifests of `deploy/kubernetes`.
+
+use super::plan::InitPlan;
+
+pub(super) const NAMESPACE: &str = "mqtt";
+
+macro_rules! manifests {
+    ($($name:literal)*) => {
+        &[$(($name, include_str!(concat!("../../../../../deploy/kubernetes/", $name)))),*]
+    };
+}
+
+/// Each with its path under `manifests/`.
+pub(super) const MANIFESTS: &[(&str, &str)] = manifests! {
+    "base/disruption-budget.yaml" "base/kustomization.yaml" "base/network-policy.yaml" "base/services.yaml" "base/statefulset.yaml"
+    "own-authority/kustomization.yaml"
+    "production/kustomization.yaml" "production/priority-class.yaml" "production/quartet.toml" "production/service.yaml"
+    "production/statefulset.yaml"
+};
+
+/// That of `production`, with an access list and the cluster's own users in place of a password file.
+pub(super) fn configuration() -> String {
+    let production = include_str!("../../../../../deploy/kubernetes/production/quartet.toml");
+    let sections = production.split("\n\n").filter(|section| !section.starts_with("[authentication"));
+    format!("{}\n[access]\nfile = \"access-list\"\n", Vec::from_iter(sections).join("\n\n"))
+}
+
+pub(super) fn namespace() -> String {
+    format!("apiVersion: v1\nkind: Namespace\nmetadata:\n  name: {NAMESPACE}\n")
+}
+
+pub(super) fn kustomization(plan: &InitPlan) -> String {
+    let files = plan
+        .nodes
+        .iter()
+        .flat_map(|node| ["pem", "key"].map(|ending| format!("      - certs/{}.{ending}\n", node.name)));
+    let (files, image) = (String::from_iter(files), &plan.image);
+    format!(
+        r#"# Written by `quartet init`. The secrets keep their names, so a renewed certificate restarts no pod.
+apiVersion: kustomize.config.k8s.io/v1beta1
+kind: Kustomization
+namespace: {NAMESPACE}
+resources: [namespace.yaml, manifests/production]
+components: [manifests/own-authority]
+configMapGenerator:
+  - name: quartet
+    behavior: replace
+    files: [quartet.toml, access-list]
+secretGenerator:
+  - name: quartet-cluster
+    options: {{disableNameSuffixHash: true}}
+    files:
+      - certs/authority.pem
+{files}  - name: quartet-clients
+    options: {{disableNameSuffixHash: true}}
+    type: kubernetes.io/tls
+    files: [tls.crt=certs/quartet-0.pem, tls.key=certs/quartet-0.key]
+patches:
+  # The users are the cluster's own, so there is no password file.
+  - patch: |
+      apiVersion: apps/v1
+      kind: StatefulSet
+      metadata:
+        name: quartet
+      spec:
+        template:
+          spec:
+            containers:
+              - name: quartet
+                image: "{image}"
+                volumeMounts:
+                  - {{mountPath: /etc/quartet/passwords, $patch: delete}}
+            volumes:
+              - {{name: passwords, $patch: delete}}
+"#
+    )
+}

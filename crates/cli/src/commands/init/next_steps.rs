@@ -1,0 +1,109 @@
+//! What to do with the directory that `quartet init` has written.
+
+use std::fmt::{self, Write};
+use std::path::Path;
+
+use super::directory::NODE_DAYS;
+use super::kubernetes::NAMESPACE;
+use super::plan::{CLIENT_PORTS, CLUSTER_PORT, HTTP_PORT, InitPlan, Platform};
+use crate::commands::shell::quoted;
+
+/// `has_package`: the directories of the nodes have the package.
+pub(super) fn text(plan: &InitPlan, into: &Path, has_package: bool) -> Result<String, fmt::Error> {
+    let mut out = String::new();
+    let path = |name: &str| quoted(&into.join(name));
+    let Some(first) = plan.nodes.first() else { return Ok(out) };
+    let (on_a_node, console) = match plan.platform {
+        Platform::Machines(_) => {
+            machines(&mut out, plan, into, has_package)?;
+            (format!("ssh {} sudo quartet", first.host), format!("https://{}/console/", first.at(HTTP_PORT)))
+        }
+        Platform::Compose => {
+            let compose = format!("docker compose -f {}", path("compose.yaml"));
+            writeln!(
+                out,
+                "Start it. Only the ports {} and {} are open to other machines:",
+                CLIENT_PORTS[0], CLIENT_PORTS[1]
+            )?;
+            writeln!(out, "  {compose} up --wait")?;
+            (
+                format!("{compose} exec -T {} quartet", first.name),
+                format!("https://localhost:{HTTP_PORT}/console/"),
+            )
+        }
+        Platform::Kubernetes => {
+            let kubectl = format!("kubectl -n {NAMESPACE}");
+            writeln!(
+                out,
+                "Start it on three machines, and point {} at the address of the service:",
+                plan.host
+            )?;
+            writeln!(
+                out,
+                "  kubectl apply -k {}\n  {kubectl} rollout status statefulset/quartet\n  {kubectl} get service quartet",
+                quoted(into)
+            )?;
+            let console = format!(
+                "http://localhost:{HTTP_PORT}/console/ after `{kubectl} port-forward {} {HTTP_PORT}`",
+                first.name
+            );
+            (format!("{kubectl} exec {} -- quartet", first.name), console)
+        }
+    };
+    let (host, authority) = (&plan.host, path("certs/authority.pem"));
+    writeln!(out, "\nAdd a device, and let it publish:\n  SECRET=$({on_a_node} user add press-7)")?;
+    writeln!(
+        out,
+        "  quartet pub -h {host} -p {} --cafile {authority} -u press-7 -P \"$SECRET\" -q 1 -t devices/press-7/state -m on",
+        CLIENT_PORTS[0]
+    )?;
+    writeln!(
+        out,
+        "\nMake a token for the console at {console}:\n  {on_a_node} token add admin --role write"
+    )?;
+    writeln!(out, "\nDevices and browsers need the CA, {authority}.")?;
+    writeln!(out, "Keep {} safe: whoever has it can join the cluster.", path("certs/authority.key"))?;
+    writeln!(
+        out,
+        "The certificates of the nodes end in {NODE_DAYS} days; `quartet cert renew` renews them."
+    )?;
+    Ok(out)
+}
+
+fn machines(out: &mut String, plan: &InitPlan, into: &Path, has_package: bool) -> fmt::Result {
+    let Platform::Machines(balancer) = plan.platform else { return Ok(()) };
+    let ([mqtt, websocket], [node_mqtt, node_websocket]) = (CLIENT_PORTS, plan.node_ports());
+    let clients = if balancer.is_some() { "the balancer" } else { "clients, or the balancer" };
+    writeln!(out, "Open these TCP ports in the firewall:")?;
+    for (place, ports, from) in [
+        ("balancer", format!("{mqtt}, {websocket}"), "clients (MQTT and WebSocket, with TLS)"),
+        ("nodes", format!("{node_mqtt}, {node_websocket}"), clients),
+        ("nodes", CLUSTER_PORT.to_string(), "the other nodes, and operators"),
+        ("nodes", HTTP_PORT.to_string(), "the balancer, monitoring, and browsers of operators"),
+    ] {
+        writeln!(out, "  {place:10}{ports:12}from {from}")?;
+    }
+    writeln!(
+        out,
+        "\n{}",
+        if has_package {
+            "Install the nodes:"
+        } else {
+            "Install the package on each machine, and then its node:"
+        }
+    )?;
+    let install = |out: &mut String, name: &str, host: &str| {
+        let remote = if host.contains(':') { format!("[{host}]") } else { host.to_owned() };
+        writeln!(out, "  scp -r {} {remote}:\n  ssh -t {host} sudo {name}/install", quoted(&into.join(name)))
+    };
+    plan.nodes.iter().try_for_each(|node| install(out, &node.name, &node.host))?;
+    match balancer {
+        Some(_) => writeln!(out, "\nInstall the balancer, and point {} at it:", plan.host)?,
+        None => writeln!(
+            out,
+            "\nPoint {} at all nodes, or at a balancer on another machine.\nWithout --balancer the nodes see its address in place of the clients':",
+            plan.host
+        )?,
+    }
+    install(out, "balancer", &balancer.map_or_else(|| plan.host.clone(), |ip| ip.to_string()))
+}

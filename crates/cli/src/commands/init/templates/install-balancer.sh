@@ -1,0 +1,20 @@
+#!/bin/sh
+# Installs HAProxy with the configuration of this directory, and starts it.
+set -eu
+cd "$(dirname "$0")"
+fail() { echo "quartet: $1" >&2; exit 1; }
+installed=/etc/haproxy/haproxy.cfg
+
+[ "$(id -u)" = 0 ] || fail "only root may install the balancer: write sudo before the command"
+if ! command -v haproxy >/dev/null; then
+  command -v apt-get >/dev/null || fail "HAProxy is not installed: install it, and run this again"
+  apt-get update -qq
+  apt-get install -y -qq haproxy
+elif grep -Eqs '^[[:space:]]*(frontend|listen)[[:space:]]' $installed && ! grep -q 'quartet init' $installed; then
+  fail "HAProxy has other work here, and nothing is changed. Add the frontends and backends of haproxy.cfg to $installed"
+fi
+haproxy -c -q -f haproxy.cfg
+install -D -m 0644 haproxy.cfg $installed
+systemctl enable haproxy
+systemctl reload-or-restart haproxy
+echo "The balancer runs."
