@@ -243,6 +243,9 @@ pub async fn run(
 
 /// Refuses listeners without protection on addresses that other machines can reach.
 fn check_addresses(config: &NodeConfig) -> Result<(), Error> {
+    for warning in config.listeners.iter().filter_map(|listener| listener.exposed_passwords()) {
+        tracing::warn!("{warning}");
+    }
     if config.insecure {
         return Ok(());
     }
@@ -250,11 +253,6 @@ fn check_addresses(config: &NodeConfig) -> Result<(), Error> {
         let (what, address) = (listener.protocol.what(), listener.address);
         if listener.is_open() {
             return Err(Error::NotLoopback { what, address });
-        }
-        if listener.exposes_passwords() {
-            tracing::warn!(
-                "{what} {address} speaks no TLS: passwords can be read on the network; write tls = true for it"
-            );
         }
     }
     match config.cluster_certificates.is_some() || config.cluster.ip().is_loopback() {

@@ -13,6 +13,7 @@ impl Config {
         let cluster = self.cluster.certificates.as_ref().map(|files| files.of_node(&self.node.name));
         let mut warnings: Vec<String> =
             listeners.chain(cluster).flat_map(|files| of_certificates(&files)).collect();
+        warnings.extend(self.listeners.iter().filter_map(|listener| listener.listener().exposed_passwords()));
         if self.authentication.jwt.as_ref().is_some_and(|jwt| jwt.audience.is_none()) {
             let text = "authentication.jwt.audience is not set, so tokens with an audience (aud) are refused, and tokens without one \
                         are accepted although they may be for another service of the issuer; write the aud that the issuer uses for this \

@@ -61,9 +61,12 @@ impl Listener {
         self.anonymous || self.tls.as_ref().is_some_and(ListenerTls::asks_clients)
     }
 
-    /// Whether passwords from other machines arrive unencrypted. Behind a balancer this is up to the balancer.
-    pub(crate) fn exposes_passwords(&self) -> bool {
-        !self.address.ip().is_loopback() && self.tls.is_none() && self.proxies.is_none()
+    /// A warning, if passwords from other machines arrive unencrypted.
+    pub(crate) fn exposed_passwords(&self) -> Option<String> {
+        let (what, address) = (self.protocol.what(), self.address);
+        let remedy = if self.proxies.is_some() { ", and let the balancer pass TLS through" } else { "" };
+        (!address.ip().is_loopback() && self.tls.is_none() && !self.is_open())
+            .then(|| format!("{what} {address} speaks no TLS: passwords can be read on the network; write tls = true for it{remedy}"))
     }
 }
 

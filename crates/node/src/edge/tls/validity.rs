@@ -18,8 +18,11 @@ pub struct Validity {
 /// A warning is due when less than this part (one quarter) of the period is left. Automatic renewals usually come after two thirds.
 const LAST_PART: i64 = 4;
 
-/// A warning is due only in the last 30 days, in seconds, also for a certificate of ten years.
+/// A warning is due only in the last 30 days, in seconds.
 const LAST_SECONDS: i64 = 30 * 86_400;
+
+/// A certificate of two years or more is renewed by hand, by somebody who has to find out how. It has the last 90 days.
+const LONG_LIFE: i64 = 730 * 86_400;
 
 impl Validity {
     /// The period of this certificate.
@@ -53,7 +56,7 @@ impl Validity {
     /// Whether a renewal is overdue.
     pub(crate) fn is_ending(self, now: ASN1Time) -> bool {
         let life = self.until.timestamp() - self.from.timestamp();
-        self.left(now) < LAST_SECONDS.min(life / LAST_PART)
+        self.left(now) < if life >= LONG_LIFE { 3 * LAST_SECONDS } else { LAST_SECONDS.min(life / LAST_PART) }
     }
 
     pub(super) fn end(self) -> ASN1Time {
@@ -80,7 +83,7 @@ mod tests {
     fn its_end_is_near_when_renewing_is_overdue() {
         const DAY: i64 = 86_400;
         let at = |day: i64| ASN1Time::from_timestamp(day * DAY).expect("a date");
-        for (life, last_quiet) in [(90, 67), (3650, 3620), (4, 3)] {
+        for (life, last_quiet) in [(90, 67), (365, 335), (820, 730), (3650, 3560), (4, 3)] {
             let validity = Validity { from: at(0), until: at(life) };
             assert!(!validity.is_ending(at(last_quiet)), "{life} days");
             assert!(validity.is_ending(at(last_quiet + 1)), "{life} days");
