@@ -22,12 +22,13 @@ pub mod sessions;
 pub mod settings;
 pub mod streams;
 pub mod tokens;
+pub mod traffic;
 pub mod troubles;
 pub mod users;
 pub mod why;
 pub mod work_queues;
 
-crate::table::subjects!(nodes sessions why retained links streams work_queues delayed backlog access users bans tokens audit settings membership);
+crate::table::subjects!(nodes sessions why traffic retained links streams work_queues delayed backlog access users bans tokens audit settings membership);
 
 /// What the file of a subject needs.
 mod prelude {

@@ -26,4 +26,5 @@ pub(crate) mod reloadable;
 pub(crate) mod replica_sink;
 pub(crate) mod revoked;
 mod signal;
+pub(crate) mod topic_tree;
 pub mod trace;

@@ -7,6 +7,7 @@ pub mod http;
 pub(crate) mod life;
 pub mod logging;
 pub(crate) mod probes;
+pub(crate) mod rates;
 pub mod reload;
 pub(crate) mod sys_report;
 pub(crate) mod troubles;

@@ -174,6 +174,8 @@ pub async fn run(
         life: Arc::clone(&life),
         links: Arc::new(RunningLinks::new(&config)),
         backlog: Arc::default(),
+        rates: Arc::default(),
+        http: config.http.as_ref().map(|http| http.address),
         troubles: Arc::new(Troubles::new(config.name.clone())),
     };
     let links = Supervisor::new(Arc::clone(&context), Arc::clone(&handle.links), &config);
@@ -192,6 +194,7 @@ pub async fn run(
         tasks.spawn(verified::tell(admin));
     }
     tasks.spawn(Arc::clone(&handle.backlog).watch(replica.clone()));
+    tasks.spawn(Arc::clone(&handle.rates).watch(replica.clone()));
     tasks.spawn(troubles::watch(handle));
     tasks.spawn(Arc::clone(&memory).watch());
     tasks.spawn(places::follow(Arc::clone(&context)));

@@ -61,6 +61,7 @@ fn figures(status: Node, committed: u64) -> Figures {
         messages_sent: status.messages_sent,
         version: status.version,
         uptime_milliseconds: status.uptime_milliseconds,
+        machine: status.machine,
         test_switches: status.test_switches,
         lag: committed.saturating_sub(status.applied),
         // 0.1.0 knows behaviour 1, and reports none.

@@ -127,6 +127,26 @@ pub struct Node {
     #[prost(message, optional, tag = 37)]
     #[serde(skip)]
     pub backlog: Option<Backlog>,
+    #[prost(message, optional, tag = 38)]
+    #[serde(skip)]
+    pub machine: Option<Machine>,
+}
+
+/// What a node has of its machine
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+pub struct Machine {
+    #[prost(uint64, tag = 1)]
+    pub memory_bytes: u64,
+    /// Above it, new clients are refused
+    #[prost(uint64, tag = 2)]
+    pub memory_mark_bytes: u64,
+    /// On the disk of its data; null without a reserve, since the disk is not watched then
+    #[prost(uint64, optional, tag = 3)]
+    pub free_disk_bytes: Option<u64>,
+    /// Where it listens for the console, the API and probes
+    #[prost(string, optional, tag = 4)]
+    pub http_address: Option<String>,
 }
 
 impl Node {
@@ -288,6 +308,10 @@ pub struct Figures {
     pub behaviour: u32,
     pub newest_behaviour: u32,
     pub uptime_milliseconds: u64,
+    /// Nodes of 0.3.0 leave it out
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Machine")]
+    pub machine: Option<Machine>,
     /// The switches for tests that are set in its environment, if there are any
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub test_switches: Vec<String>,

@@ -35,7 +35,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use futures::future::BoxFuture;
-use quartet_broker::{ConnectionCommand, ConnectionId, LogIndex, Message, SessionSlot};
+use quartet_broker::{ConnectionCommand, ConnectionId, LogIndex, Message, PublishVerdict, SessionSlot};
 use quartet_connection::{Connection, Input, MAX_PIPELINED, Output, Reading, StopReason};
 use quartet_packet::ReasonCode;
 use quartet_replica::ProposalPermit;
@@ -47,6 +47,7 @@ use crate::clients::context::ClientContext;
 use crate::clients::endings::RefusedRequest;
 use crate::clients::mailbox::{Mailbox, MailboxItem};
 use crate::clients::reloadable::ReloadableConfig;
+use crate::clients::topic_tree::TopicSampler;
 use crate::clients::trace::packet_text;
 use crate::edge::limits::connects::AddressSlot;
 use crate::edge::limits::half_open::HalfOpenSocket;
@@ -179,6 +180,7 @@ struct Task {
     session: Option<SessionSlot>,
     handshake_clock: HandshakeClock,
     send_window: SendWindow,
+    topic_sampler: TopicSampler,
     open_subscribes: OpenSubscribes,
 }
 
@@ -249,6 +251,7 @@ impl Task {
             session: None,
             handshake_clock: HandshakeClock::default(),
             send_window: SendWindow::default(),
+            topic_sampler: TopicSampler::default(),
             open_subscribes: OpenSubscribes::default(),
         };
         task.carry_out(None);
@@ -446,6 +449,7 @@ impl Task {
         if !self.may_publish(&message) {
             return self.context.metrics.dropped(MessageDropped::NotAuthorized);
         }
+        self.count_topic(&message);
         // For a client that has closed, perhaps long ago, the log decides whether the message still counts.
         let behind = self.connection.has_left() || self.connection.has_qos0_in_log();
         let logged = match behind {
@@ -455,6 +459,12 @@ impl Task {
         if let Some(message) = logged {
             let command = self.connection.through_log(session, message);
             self.propose(command, permit);
+        }
+    }
+
+    fn count_topic(&mut self, message: &Message) {
+        if let Some(sample) = self.topic_sampler.next() {
+            self.context.topics.lock().add(message.topic.as_str(), &message.payload, sample);
         }
     }
 
@@ -506,6 +516,12 @@ impl Task {
         self.trace(|| packet_text::of_command(&command));
         if let ConnectionCommand::Publish(publish) = &mut command {
             self.judge(publish);
+            // A QoS 0 message without RETAIN was counted when it was routed.
+            if publish.verdict == PublishVerdict::Admit
+                && (publish.packet_id.is_some() || publish.message.retain)
+            {
+                self.count_topic(&publish.message);
+            }
         }
         self.remember_command(&command);
         let permit = match (&command, permit) {

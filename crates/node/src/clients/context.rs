@@ -22,6 +22,7 @@ use crate::clients::places::Places;
 use crate::clients::qos0::Qos0Router;
 use crate::clients::refusal_events::RefusalEvents;
 use crate::clients::reloadable::ReloadableConfig;
+use crate::clients::topic_tree::TopicTree;
 use crate::clients::trace::Traces;
 use crate::configuration::for_node::NodeConfig;
 use crate::edge::limits::Limits;
@@ -50,6 +51,7 @@ pub struct ClientContext {
     pub(crate) recent: RecentConnections,
     pub(super) refusal_events: RefusalEvents,
     pub(crate) kept_out: KeptOut,
+    pub(crate) topics: Mutex<TopicTree>,
     pub(crate) mishaps: Mutex<MishapMemory>,
     /// Permits for CONNECTs that cannot be accepted now.
     pub(crate) held: Arc<Semaphore>,
@@ -101,6 +103,7 @@ impl ClientContext {
             recent: RecentConnections::default(),
             refusal_events: RefusalEvents::default(),
             kept_out: KeptOut::default(),
+            topics: Mutex::default(),
             mishaps: Mutex::new(MishapMemory::new(std::time::Instant::now())),
             held: Arc::new(Semaphore::new(HELD)),
             memory,

@@ -30,6 +30,7 @@ mod status;
 mod streams;
 mod tokens;
 mod trace;
+mod traffic;
 pub mod user_fields;
 mod users;
 pub(crate) mod verified;

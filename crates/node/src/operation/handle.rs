@@ -1,5 +1,6 @@
 //! Access to the running node, for the admin service and HTTP.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -13,6 +14,7 @@ use crate::metrics::backlog::RANKED;
 use crate::metrics::collectors::CollectorReport;
 use crate::operation::backlog::BacklogHistory;
 use crate::operation::life::Life;
+use crate::operation::rates::RateHistory;
 use crate::operation::troubles::Troubles;
 
 /// The parts of the running node that operators can read or change.
@@ -31,7 +33,10 @@ pub struct Handle {
     pub(crate) life: Arc<Life>,
     pub(crate) links: Arc<RunningLinks>,
     pub(crate) backlog: Arc<BacklogHistory>,
+    pub(crate) rates: Arc<RateHistory>,
     pub(crate) troubles: Arc<Troubles>,
+    /// Where it answers HTTP.
+    pub(crate) http: Option<SocketAddr>,
 }
 
 impl Handle {

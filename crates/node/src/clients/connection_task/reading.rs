@@ -119,6 +119,7 @@ impl Task {
 
     fn give_bytes(&mut self, applied: LogIndex, permit: &mut ProposalPermit) {
         let now = self.context.instant(Instant::now());
+        self.topic_sampler.set_time(now);
         self.connection.set_short_of_disk(self.context.disk.cluster_is_short());
         self.connection.set_collects(self.context.replica.behaviour() >= quartet_broker::COLLECTORS_SINCE);
         self.connection.set_slowed(self.context.memory.slows_publishers());

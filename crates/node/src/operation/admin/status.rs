@@ -13,6 +13,7 @@ use tonic::Status;
 
 use super::Service;
 use crate::operation::handle::Handle;
+use crate::operation::rates;
 
 /// The longest queues that a status names. `quartet backlog show` has more.
 const QUEUES: usize = 3;
@@ -57,7 +58,7 @@ fn node(handle: &Handle, cluster_id: String) -> Node {
     });
     let backlog = handle.backlog.report(&handle.replica, &status.members, QUEUES);
     let traffic = handle.metrics.traffic.sum();
-    let per_second = |loads: [u64; 3]| loads.map(|load| (load / 600_000) as f64 / 100.0).to_vec();
+    let per_second = |loads: [u64; 3]| loads.map(rates::per_second).to_vec();
     let [received_per_second, sent_per_second] =
         handle.replica.read(Broker::message_loads).map(|both| both.map(per_second)).unwrap_or_default();
     Node {
@@ -96,6 +97,12 @@ fn node(handle: &Handle, cluster_id: String) -> Node {
         test_switches: quartet_replica::test_switches().into_iter().map(str::to_owned).collect(),
         troubles: handle.troubles.present(handle, &status, &backlog),
         backlog: Some(backlog),
+        machine: Some(nodes::Machine {
+            memory_bytes: handle.metrics.memory_used.get(),
+            memory_mark_bytes: handle.metrics.memory_mark.get(),
+            free_disk_bytes: (handle.metrics.disk_reserve.get() > 0).then(|| handle.metrics.disk_room.get()),
+            http_address: handle.http.map(|address| address.to_string()),
+        }),
         login_files: [handle.context.authentication.versions(), handle.certificates.revocation_lists()]
             .concat(),
     }

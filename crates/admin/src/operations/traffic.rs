@@ -1,0 +1,86 @@
+//! What clients publish: the tree of topics, and the rates of the last hour.
+
+use super::prelude::*;
+
+operations! {
+    ListTopics => Topics: route(GET, "/topics", Reader).within(ALL_TIMEOUT);
+    GetRates => Rates: route(GET, "/rates", Reader).within(ALL_TIMEOUT);
+    TopicsHere => Topics: between_nodes("topicsHere");
+    RatesHere => Rates: between_nodes("ratesHere");
+}
+
+/// Most branches of one answer.
+pub const BRANCHES: usize = 200;
+
+/// The busiest branches of one level of the topics that clients publish to. Rates are estimates
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct ListTopics {
+    /// The levels above, with their last slash, as `plant/hall-2/`. Empty: the first level
+    pub prefix: String,
+}
+
+/// The same for the clients of this node. `busiest` has every branch with a hundredth of its messages
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct TopicsHere {
+    pub prefix: String,
+}
+
+/// One level
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub struct Topics {
+    /// Of all topics
+    pub messages_per_second: f64,
+    /// The busiest first, 200 at most
+    pub branches: Vec<Branch>,
+    /// Whether this level may have more branches than are listed
+    pub has_more: bool,
+    /// The deepest branches of the whole tree that have a twentieth of all messages
+    pub busiest: Vec<Branch>,
+    /// Nodes whose clients are missing
+    pub silent_nodes: Vec<String>,
+}
+
+/// A topic, and all below it
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Branch {
+    pub path: String,
+    /// Averages over about half a minute
+    pub messages_per_second: f64,
+    pub bytes_per_second: f64,
+    pub has_branches: bool,
+    /// The last message on this very topic. Of a very busy client it is a recent one
+    pub last: Option<LastValue>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+pub struct LastValue {
+    pub milliseconds_ago: u64,
+    pub payload_bytes: u64,
+    /// The start of the payload; null if it is not text, or if the access list denies it to `console:NAME`
+    pub text: Option<String>,
+}
+
+/// The messages of the cluster in the last hour
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct GetRates {}
+
+/// The same, as far as this node has seen it
+#[derive(Debug, Serialize, Deserialize)]
+pub struct RatesHere {}
+
+/// Samples ten seconds apart, the oldest first; none without reports for $SYS
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub struct Rates {
+    pub samples: Vec<RateSample>,
+}
+
+/// Messages a second, averaged over a minute
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+pub struct RateSample {
+    pub milliseconds_ago: u64,
+    pub received: f64,
+    pub sent: f64,
+}

@@ -1,0 +1,148 @@
+//! The tree of topics, joined from those of all nodes, and the rates of the last hour.
+
+use std::collections::BTreeMap;
+
+use futures::future::join_all;
+use quartet_admin::Perform;
+use quartet_admin::access::{Action, TestAccess};
+use quartet_admin::traffic::{
+    BRANCHES, Branch, GetRates, ListTopics, RateSample, Rates, RatesHere, Topics, TopicsHere,
+};
+use tonic::Status;
+
+use super::Service;
+use super::actor::Actor;
+use super::scan::in_turn;
+use super::status::milliseconds;
+
+/// A busy branch has one of so many messages.
+const BUSY: f64 = 20.0;
+
+impl Perform<ListTopics> for Service {
+    async fn perform(&self, ListTopics { prefix }: ListTopics) -> Result<Topics, Status> {
+        if !prefix.is_empty() && !prefix.ends_with('/') {
+            return Err(Status::invalid_argument("a prefix ends with a slash, as plant/hall-2/"));
+        }
+        let (request, nodes) = (TopicsHere { prefix }, self.nodes()?);
+        let asked: Vec<_> = nodes.iter().map(|(_, address)| address.ask(request.clone())).collect();
+        let answers = join_all(asked).await.into_iter().zip(&nodes);
+        let mut topics = joined(answers.map(|(answer, (name, _))| answer.map_err(|_| name.clone())));
+        // The console's Watch has the same user.
+        if let Some(actor) = Actor::now().filter(|actor| actor.proof == "token") {
+            for Branch { path, last, .. } in topics.branches.iter_mut().chain(&mut topics.busiest) {
+                let (user, topic) = (format!("console:{}", actor.who), path.clone());
+                let request = TestAccess { user, client_id: String::new(), action: Action::Receive, topic };
+                if let Some(last) =
+                    last.as_mut().filter(|_| !self.decide(&request).is_ok_and(|decision| decision.allowed))
+                {
+                    last.text = None;
+                }
+            }
+        }
+        Ok(topics)
+    }
+}
+
+impl Perform<TopicsHere> for Service {
+    async fn perform(&self, TopicsHere { prefix }: TopicsHere) -> Result<Topics, Status> {
+        let context = self.handle.context.clone();
+        in_turn(move || context.topics.lock().level(&prefix, context.instant(tokio::time::Instant::now())))
+            .await
+    }
+}
+
+/// The tree of the cluster, from the answer or the name of each node.
+fn joined(answers: impl Iterator<Item = Result<Topics, String>>) -> Topics {
+    let mut all = Topics::default();
+    for answer in answers {
+        match answer {
+            Ok(topics) => {
+                all.messages_per_second += topics.messages_per_second;
+                all.has_more |= topics.has_more;
+                all.branches.extend(topics.branches);
+                all.busiest.extend(topics.busiest);
+            }
+            Err(name) => all.silent_nodes.push(name),
+        }
+    }
+    let mut branches = summed(all.branches);
+    let has_more = all.has_more || branches.len() > BRANCHES;
+    branches.truncate(BRANCHES);
+    let mut busy = summed(all.busiest);
+    busy.retain(|branch| branch.messages_per_second * BUSY > all.messages_per_second);
+    let is_above = |one: &Branch, other: &Branch| {
+        other.path.strip_prefix(&one.path).is_some_and(|rest| rest.starts_with('/'))
+    };
+    let busiest = busy.iter().filter(|one| !busy.iter().any(|other| is_above(one, other))).cloned().collect();
+    Topics { branches, has_more, busiest, ..all }
+}
+
+/// One for each path, the busiest first.
+fn summed(branches: Vec<Branch>) -> Vec<Branch> {
+    let mut by_path = BTreeMap::<String, Branch>::new();
+    for branch in branches {
+        let sum = by_path
+            .entry(branch.path.clone())
+            .or_insert_with(|| Branch { path: branch.path, ..Branch::default() });
+        sum.messages_per_second += branch.messages_per_second;
+        sum.bytes_per_second += branch.bytes_per_second;
+        sum.has_branches |= branch.has_branches;
+        sum.last = sum.last.take().into_iter().chain(branch.last).min_by_key(|last| last.milliseconds_ago);
+    }
+    let mut sums = Vec::from_iter(by_path.into_values());
+    sums.sort_by(|one, other| other.messages_per_second.total_cmp(&one.messages_per_second));
+    sums
+}
+
+impl Perform<GetRates> for Service {
+    async fn perform(&self, _: GetRates) -> Result<Rates, Status> {
+        let nodes = self.nodes()?;
+        let asked: Vec<_> = nodes.iter().map(|(_, address)| address.ask(RatesHere {})).collect();
+        // All have the same rates, and the one that has run longest has most.
+        Ok(join_all(asked)
+            .await
+            .into_iter()
+            .flatten()
+            .max_by_key(|rates| rates.samples.len())
+            .unwrap_or_default())
+    }
+}
+
+impl Perform<RatesHere> for Service {
+    async fn perform(&self, _: RatesHere) -> Result<Rates, Status> {
+        let samples = self.handle.rates.samples().into_iter();
+        let samples = samples.map(|(at, [received, sent])| RateSample {
+            milliseconds_ago: milliseconds(at.elapsed()),
+            received,
+            sent,
+        });
+        Ok(Rates { samples: samples.collect() })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_busiest_branches_are_the_deepest_that_are_busy_in_the_whole_cluster() {
+        let node = |total, rates: &[(&str, f64)]| {
+            let branch = |&(path, rate): &(&str, f64)| Branch {
+                path: path.to_owned(),
+                messages_per_second: rate,
+                ..Branch::default()
+            };
+            Ok(Topics {
+                messages_per_second: total,
+                busiest: rates.iter().map(branch).collect(),
+                ..Topics::default()
+            })
+        };
+        let one = node(90.0, &[("a", 60.0), ("a/x", 4.0), ("ab", 30.0), ("ab/y", 2.0)]);
+        let all = joined([one, node(10.0, &[("a", 10.0), ("a/x", 4.0)]), Err("down".to_owned())].into_iter());
+        let busiest = Vec::from_iter(
+            all.busiest.iter().map(|branch| (branch.path.as_str(), branch.messages_per_second)),
+        );
+        assert_eq!((busiest, all.silent_nodes), (vec![("ab", 30.0), ("a/x", 8.0)], vec!["down".to_owned()]));
+    }
+}

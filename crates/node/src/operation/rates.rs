@@ -1,0 +1,41 @@
+//! The cluster's rates of messages in the last hour. They come from the replicated state, so they do not depend on which nodes still run.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use quartet_broker::Broker;
+use quartet_replica::{Replica, tick};
+
+/// That of the reports for `$SYS`, by default.
+const INTERVAL: Duration = Duration::from_secs(10);
+
+const KEPT: Duration = Duration::from_secs(3600);
+
+/// Messages a second that were received and sent, the oldest first.
+#[derive(Debug, Default)]
+pub(crate) struct RateHistory(Mutex<VecDeque<(Instant, [f64; 2])>>);
+
+impl RateHistory {
+    pub(crate) async fn watch(self: Arc<Self>, replica: Replica) {
+        loop {
+            tick(INTERVAL).await;
+            let mut samples = self.0.lock();
+            while samples.pop_front_if(|(at, _)| at.elapsed() > KEPT).is_some() {}
+            // The state of a node that catches up has the rates of another time.
+            let loads =
+                replica.serving().borrow().is_yes().then(|| replica.read(Broker::message_loads)).flatten();
+            samples.extend(loads.map(|both| (Instant::now(), both.map(|[minute, ..]| per_second(minute)))));
+        }
+    }
+
+    pub(crate) fn samples(&self) -> Vec<(Instant, [f64; 2])> {
+        self.0.lock().iter().copied().collect()
+    }
+}
+
+/// One of the state's [loads](Broker::message_loads).
+pub(crate) fn per_second(load: u64) -> f64 {
+    (load / 600_000) as f64 / 100.0
+}
