@@ -19,6 +19,9 @@ export const operator = {
   },
 };
 
+/** The nodes, as the last answer has listed them. */
+export const known = { nodes: [] };
+
 /** A query without its empty values. It writes a space as %20, which no reader mistakes for a wildcard. */
 export function queryText(query) {
   const pairs = Object.entries(query).filter(([, value]) => value != null && value !== "" && value !== false);
@@ -35,7 +38,7 @@ export async function respond(path, query, options) {
     [url, options] = [address(path), { ...options, method: "POST", headers, body: url.search.slice(1) }];
   }
   const response = await fetch(url, options).catch(() => {
-    throw new Error("This node does not answer. Every other node has the same page.");
+    throw Object.assign(new Error("This node does not answer. Every other node has the same page."), { isDown: true });
   });
   if (response.ok) return response;
   if (response.status === 401 && operator.name) dispatchEvent(new Event("signed-out"));
@@ -45,7 +48,9 @@ export async function respond(path, query, options) {
 
 export async function read(path, query, signal) {
   const signals = [AbortSignal.timeout(READ_TIMEOUT), signal].filter(Boolean);
-  return (await respond(path, query, { signal: AbortSignal.any(signals) })).json();
+  const answer = await (await respond(path, query, { signal: AbortSignal.any(signals) })).json();
+  if (path === "nodes") known.nodes = answer.nodes;
+  return answer;
 }
 
 /**

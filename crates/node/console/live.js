@@ -2,7 +2,7 @@
 
 import { queryText } from "./api.js";
 import { h, update } from "./dom.js";
-import { button } from "./parts.js";
+import { button, nodeIsDown } from "./parts.js";
 
 /** Rows of a page. */
 export const PAGE = 50;
@@ -15,7 +15,7 @@ const LONGEST_REST = 10_000;
 
 export const sleep = (milliseconds) => new Promise((resolve) => setTimeout(resolve, milliseconds));
 
-/** A region with the result of `render`, again and again. After an error the last result stays, faded. */
+/** A region with the result of `render`, again and again. After an error the last result stays, faded, unless the node is gone. */
 export function live(signal, render, interval = 2000) {
   const [fault, content] = [h("p", { role: "alert" }), h("div", h("p.empty", "Loading…"))];
   let request, timer;
@@ -30,8 +30,8 @@ export function live(signal, render, interval = 2000) {
     const [result] = await Promise.allSettled([render(own.signal)]);
     if (own.signal.aborted) return;
     if (!result.reason) update(content, result.value);
-    else if (result.reason.status === 400) update(content);
-    update(fault, result.reason?.message);
+    else if (result.reason.status === 400 || result.reason.isDown) update(content);
+    update(fault, result.reason?.isDown ? nodeIsDown() : result.reason?.message);
     content.classList.toggle("stale", Boolean(result.reason));
     const rest = Math.max(interval, Math.min(REST * (performance.now() - began), LONGEST_REST));
     timer = setTimeout(() => document.hidden || refresh(), rest);

@@ -2,12 +2,13 @@
 
 import { change, operator, read } from "./api.js";
 import { h, nodes, update } from "./dom.js";
-import { button, card, field, form, submit } from "./parts.js";
+import { button, card, field, form, nodeIsDown, submit } from "./parts.js";
 
 const VIEWS = {
   overview: "Overview",
   clients: "Clients",
   lagging: "Lagging",
+  topics: "Topics",
   receivers: "Receivers",
   retained: "Retained",
   watch: "Watch",
@@ -55,7 +56,7 @@ async function showView() {
   const signal = begin(VIEWS[view] ?? PAGES[view][0]);
   const module = await import(`./views/${view}.js`).catch(() => null);
   if (signal.aborted) return;
-  const missing = [h("p", { role: "alert" }, "This node does not answer."), button("Try again", () => location.reload())];
+  const missing = [h("p", { role: "alert" }, nodeIsDown()), button("Try again", () => location.reload())];
   main.append(...nodes(module?.default(Object.fromEntries(new URLSearchParams(query.join("?"))), signal) ?? missing));
 }
 
@@ -65,6 +66,8 @@ async function enter({ name, role }) {
   const failed = (error) => (error.status === 502 ? showSignIn(error) : Promise.reject(error));
   const signOut = () => change("DELETE", "sign-in").then(() => showSignIn(), failed);
   update(account, h("small", name, ROLES[role]), form(signOut, h("button", "Sign out")));
+  // Where the other nodes are must be known before this one fails.
+  if (role !== "users") read("nodes").catch(() => null);
   await showView();
 }
 

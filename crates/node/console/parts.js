@@ -1,6 +1,6 @@
 // The parts that all views are made of.
 
-import { queryText } from "./api.js";
+import { known, queryText } from "./api.js";
 import { h, update } from "./dom.js";
 import { escapedLines, name } from "./words.js";
 
@@ -18,6 +18,17 @@ export const clientLink = (id) => link("client", { id }, name(id));
 export const button = (text, onclick, attributes) => h("button", { type: "button", onclick, "data-key": text, ...attributes }, text);
 
 export const submit = (text) => h("button", { type: "submit" }, text);
+
+/** Says that the node of this page is gone, with links to the same view at the others. */
+export function nodeIsDown() {
+  const consoles = known.nodes.flatMap(({ name, address, machine }) => {
+    // A node that listens on all addresses is reached where its peers reach it.
+    const host = machine?.http_address?.replace(/^(0\.0\.0\.0|\[::\])(?=:)/, () => address.replace(/:\d+$/, ""));
+    const url = host && URL.parse(`${location.protocol}//${host}/console/${location.hash}`);
+    return url && url.host !== location.host ? [" ", h("a.button", { href: url.href }, name)] : [];
+  });
+  return ["This node does not answer, so nothing is known of the cluster. ", consoles.length ? ["Go on at", consoles] : "Try another node."];
+}
 
 /** A list of names and values. Those without a value are left out. */
 export function facts(values) {

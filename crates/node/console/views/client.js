@@ -6,6 +6,7 @@ import { PAGE, live } from "../live.js";
 import { ask, button, card, empty, facts, link, table } from "../parts.js";
 import { bytes, count, name, number, queueLimits, span } from "../words.js";
 import { whereabouts } from "./clients.js";
+import whyCard from "./why.js";
 
 const VERSIONS = { 3: "3.1", 4: "3.1.1", 5: "5.0" };
 const NEVER = 2 ** 32 - 1;
@@ -18,7 +19,8 @@ const STEPS = {
   "awaiting-pubrel": [2, "PUBREC sent", "PUBREL"],
 };
 
-export default function client({ id = "" }, signal) {
+export default function client(asked, signal) {
+  const { id = "" } = asked;
   // The id is in the query, since browsers remove `.` and `..` from paths.
   const query = { client_id: id };
   let [rows, known] = [PAGE, {}];
@@ -52,7 +54,7 @@ export default function client({ id = "" }, signal) {
     ];
   }
   const region = live(signal, render, 1000);
-  return region;
+  return [region, id && whyCard(asked, signal)];
 }
 
 const byReason = (counts) =>
@@ -98,7 +100,7 @@ function handshakeTable(handshakes) {
     Step: ({ step }) => STEPS[step][1],
     "Waits for": ({ step }) => h("b", STEPS[step][2]),
   };
-  return table(handshakes, ({ direction, packet_id }) => direction + packet_id, columns, "Every message of this client is complete.");
+  return table(handshakes, ({ direction, packet_id }) => direction + packet_id, columns, "No handshake is open.");
 }
 
 export const shareText = ({ members, messages, undelivered }) =>

@@ -5,16 +5,18 @@ import { h } from "../dom.js";
 import { live } from "../live.js";
 import { ask, button, card, empty, facts, state } from "../parts.js";
 import { bytes, count, escaped, name, number, queueLimits, span } from "../words.js";
+import addLink from "./link_form.js";
 
 const LEVELS = { running: "good", failing: "bad" };
 const EXAMPLE = "quartet link add readings --filter 'plant/#' --to postgresql://app@db/plant";
 
 export default function links(_, signal) {
-  return live(signal, async (request) => {
+  const list = live(signal, async (request) => {
     const { links } = await read("links", {}, request);
     const none = ["There are no links. A link carries messages to PostgreSQL, Kafka, HTTP or another broker: ", h("code", EXAMPLE)];
     return links.length ? links.map(describe) : card(null, empty(none));
   });
+  return [list, operator.mayChange && h("div.row", button("Add a link", addLink))];
 }
 
 function describe(link) {

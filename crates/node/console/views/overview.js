@@ -4,21 +4,25 @@ import { read } from "../api.js";
 import { h } from "../dom.js";
 import { live } from "../live.js";
 import { card, facts, link, state, table } from "../parts.js";
-import { number, span } from "../words.js";
+import { bytes, escaped, number, span } from "../words.js";
 import backlogCard from "./backlog.js";
 
-/** The chart has the last five minutes, in milliseconds. Nodes keep no history, so it begins when this view is opened. */
-const CHART_SPAN = 300_000;
+/** The chart has the last hour, in milliseconds: what the nodes have kept, and then what this view sees. */
+const CHART_SPAN = 3_600_000;
 const DIRECTIONS = { received: "━━ Received", sent: "╍╍ Sent" };
 
 export default function overview(_, signal) {
-  let [samples, before] = [[], null];
+  let [samples, before, now] = [[], null, null];
   return live(signal, async (request) => {
-    const cluster = await read("nodes", {}, request);
+    // The verdict does not depend on the other two.
+    const optional = (path) => read(path, {}, request).catch(() => ({}));
+    const [cluster, { links = [] }, past] = await Promise.all([read("nodes", {}, request), optional("links"), before || optional("rates")]);
     const at = performance.now();
+    if (before) samples.push((now = { at, received: rate(before, cluster, "messages_received"), sent: rate(before, cluster, "messages_sent") }));
+    else samples = (past.samples ?? []).map((sample) => ({ ...sample, at: at - sample.milliseconds_ago }));
     samples = samples.filter((sample) => at - sample.at < CHART_SPAN);
-    if (before) samples.push({ at, received: rate(before, cluster, "messages_received"), sent: rate(before, cluster, "messages_sent") });
     before = cluster;
+    const failing = links.filter((one) => one.state === "failing");
     const level = { healthy: "good", degraded: "warning" }[cluster.health] ?? "bad";
     return [
       h(
@@ -27,8 +31,9 @@ export default function overview(_, signal) {
         h("h2", cluster.sentence),
         cluster.advice.map((line) => h("p", line)),
       ),
+      failing.length > 0 && card("Failing links", failingLinks(failing)),
       totals(cluster.nodes),
-      card("Messages a second", h("div.beside", chart(samples, at), averages(cluster, samples.at(-1)))),
+      card("Messages a second", h("div.beside", chart(samples, at), averages(cluster, now))),
       card("Nodes", nodeTable(cluster.nodes), h("small", "Lag: committed log entries that a node has not applied yet.")),
       cluster.backlog && backlogCard(cluster.backlog),
     ];
@@ -58,6 +63,14 @@ function totals(nodes) {
   );
 }
 
+function failingLinks(links) {
+  return table(links, (one) => one.name, {
+    Link: (one) => link("links", {}, one.name),
+    "#Waiting": (one) => number(one.waiting_messages),
+    "Last error": (one) => escaped(one.last_error ?? ""),
+  });
+}
+
 function chart(samples, now) {
   const highest = Math.max(1, ...samples.flatMap(({ received, sent }) => [received, sent]));
   const top = [1, 2, 5, 10, 20].map((step) => step * 10 ** Math.floor(Math.log10(highest))).find((round) => round >= highest * 1.1);
@@ -70,7 +83,7 @@ function chart(samples, now) {
     h("small", number(top)),
     h(
       "svg.chart",
-      { viewBox: "0 0 100 100", preserveAspectRatio: "none", role: "img", "aria-label": "Rates since this view was opened" },
+      { viewBox: "0 0 100 100", preserveAspectRatio: "none", role: "img", "aria-label": "Rates of up to an hour" },
       lines,
     ),
     h("small.axis", h("span", `${span(Math.round(width / 1000) * 1000)} ago`), h("span", "now")),
@@ -101,6 +114,8 @@ function nodeTable(nodes) {
     Role: (node) => (node.answers ? node.role : "–"),
     "#Lag": (node) => number(node.lag),
     "#Connections": (node) => number(node.connections),
+    "#Memory": ({ machine }) => (machine ? `${bytes(machine.memory_bytes)} of ${bytes(machine.memory_mark_bytes)}` : "–"),
+    "#Free disk": ({ machine }) => (machine?.free_disk_bytes == null ? "–" : bytes(machine.free_disk_bytes)),
     "#Up for": (node) => span(node.uptime_milliseconds),
     "#Version": (node) => node.version ?? "–",
   });
