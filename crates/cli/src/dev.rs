@@ -43,7 +43,8 @@ use supervisor::{DevNode, Supervisor};
 ///   PORT+1001 …   connections between the nodes
 ///   PORT+6200     MQTT over WebSocket: ws://127.0.0.1:8083/mqtt
 ///   PORT+6201 …   the same of each node
-///   PORT+8001 …   console and metrics of each node: http://127.0.0.1:9884/console/
+///   PORT+8000     the console: http://127.0.0.1:9883/console/
+///   PORT+8001 …   console and metrics of each node
 ///
 /// A killed node stays down until you start it again. Ctrl-C stops all nodes and keeps the data; the
 /// next start with the same directory continues with it.
@@ -97,7 +98,13 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
         serving.spawn(Arc::clone(&balancer).run(listener));
         balancers.push(balancer);
     }
-    banner::print(plan, &arguments.dir, respawn_after, &nodes)?;
+    // A cluster from before this port must still start if something else has it.
+    let console = TcpListener::bind(plan.console()).await.ok().map(|listener| {
+        let consoles = nodes.iter().filter(|node| node.tokens.is_some()).filter_map(|node| node.http);
+        serving.spawn(Arc::new(Balancer::new(consoles)).run(listener));
+        plan.console()
+    });
+    banner::print(plan, &arguments.dir, respawn_after, console, &nodes)?;
     Supervisor::new(nodes, balancers, respawn_after)?.run().await?;
     Ok(ExitCode::SUCCESS)
 }

@@ -26,6 +26,8 @@ const file = (name) => `${directory}/${name}`;
 const origin = (node, scheme = "http") => `${scheme}://127.0.0.1:${port + 8000 + node}`;
 const token = () => banner.match(/#token=(\w+)/)[1];
 
+const printed = () => banner.match(/http\S+#token=\w+/)[0];
+
 /** Runs a command, and returns what it prints. */
 async function quartet(words, input) {
   const running = promisify(execFile)(program, Array.isArray(words) ? words : words.split(" "), { cwd: directory, timeout: PATIENCE });
@@ -55,8 +57,8 @@ async function connect(clientId, node = 1, options = {}) {
   return (await mqtt.connectAsync(`mqtt://127.0.0.1:${port + node}`, { ...usual, ...login, ...options }, false)).on("error", () => {});
 }
 
-/** A page in a browser profile of its own; by default the one that `quartet dev` has printed. */
-async function open(url = banner.match(/http\S+#token=\w+/)[0]) {
+/** A page in a browser profile of its own; by default that of node-1. */
+async function open(url = `${origin(1)}/console/#token=${token()}`) {
   const context = await browser.newContext({ viewport: { width: 1400, height: 800 }, ignoreHTTPSErrors: true });
   const tab = new Tab(await context.newPage());
   tabs.push(tab);
@@ -106,4 +108,4 @@ async function run(steps, { nodes = 3, users = ["line-a"] } = {}) {
   process.exit();
 }
 
-module.exports = { READER, api, connect, eventually, file, open, origin, port, quartet, run, start, token };
+module.exports = { READER, api, connect, eventually, file, open, origin, port, printed, quartet, run, start, token };

@@ -2,6 +2,7 @@
 
 use std::fmt::Write as _;
 use std::io::Write as _;
+use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
@@ -17,10 +18,11 @@ pub(crate) fn print(
     plan: ClusterPlan,
     dir: &Path,
     respawn_after: Option<Duration>,
+    balanced_console: Option<SocketAddr>,
     nodes: &[DevNode],
 ) -> anyhow::Result<()> {
     let mut out = anstream::stdout().lock();
-    out.write_all(text(plan, dir, respawn_after, nodes)?.as_bytes())?;
+    out.write_all(text(plan, dir, respawn_after, balanced_console, nodes)?.as_bytes())?;
     out.flush()?;
     Ok(())
 }
@@ -34,6 +36,7 @@ fn text(
     plan: ClusterPlan,
     dir: &Path,
     respawn_after: Option<Duration>,
+    balanced_console: Option<SocketAddr>,
     nodes: &[DevNode],
 ) -> Result<String, std::fmt::Error> {
     let dir = quoted(dir);
@@ -51,7 +54,7 @@ fn text(
         let address = plan.websocket_balancer();
         writeln!(text, "  browsers  {STRONG}ws://{address}/mqtt{STRONG:#}  the same over WebSocket")?;
     }
-    match nodes.iter().find_map(console) {
+    match nodes.iter().find_map(|node| console(node, balanced_console)) {
         Some(url) => writeln!(text, "  console   {STRONG}{url}{STRONG:#}")?,
         None => writeln!(
             text,
@@ -95,13 +98,13 @@ fn text(
     Ok(text)
 }
 
-/// The address of a node's console. It signs in with the token that `quartet dev` has made; other tokens are not printed.
-fn console(node: &DevNode) -> Option<String> {
+/// The address of the console, at the balancer if there is one. It signs in with the token that `quartet dev` has made; other tokens are not printed.
+fn console(node: &DevNode, balanced: Option<SocketAddr>) -> Option<String> {
     let tokens = std::fs::read_to_string(node.tokens.as_ref()?).unwrap_or_default();
     let token = tokens.lines().find_map(|line| line.strip_prefix("dev ")?.split_whitespace().next());
     Some(format!(
         "http://{}/console/{}",
-        node.http?,
+        balanced.unwrap_or(node.http?),
         token.map(|token| format!("#token={token}")).unwrap_or_default()
     ))
 }

@@ -135,6 +135,11 @@ impl ClusterPlan {
         loopback(self.port + CLUSTER_OFFSET + number)
     }
 
+    /// The port in front of the consoles of all nodes.
+    pub(crate) fn console(self) -> SocketAddr {
+        self.http(0)
+    }
+
     pub(crate) fn http(self, number: u16) -> SocketAddr {
         loopback(self.port + HTTP_OFFSET + number)
     }
