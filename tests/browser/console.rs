@@ -53,3 +53,8 @@ fn users_bans_tokens_and_the_audit_trail() -> Result<()> {
 fn streams_queues_and_delayed_messages() -> Result<()> {
     run("history.cjs")
 }
+
+#[test]
+fn topics_explanations_new_links_and_a_node_that_dies() -> Result<()> {
+    run("answers.cjs")
+}

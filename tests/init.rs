@@ -1,0 +1,46 @@
+//! `quartet init` refuses what cannot work, and keeps keys to their owner. `docs/production.md` runs what it writes.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+
+use anyhow::{Result, ensure};
+use quartet_tests::{LIMIT, quartet, story};
+
+const NODES: &str = "--node a=10.0.0.1 --node b=[fd00::2] --node c=c.example";
+
+#[test]
+fn wrong_requests_write_nothing_and_nothing_is_written_over() -> Result<()> {
+    story(LIMIT, async {
+        let home = tempfile::tempdir()?;
+        let into = home.path().join("my cluster");
+        let place = into.display().to_string();
+        let init = async |flags: &str| {
+            quartet(&Vec::from_iter(["init", "--into", &place].into_iter().chain(flags.split(' ')))).await
+        };
+        for (flags, code, words) in [
+            ("--host h", 2, "--node is missing"),
+            (NODES, 2, "--host is missing"),
+            ("--host h --node a=10.0.0.1 --node b=10.0.0.2", 2, "even number"),
+            ("--host h --node a=10.0.0.1:2883", 2, "without a port"),
+            ("--host h --compose --kubernetes", 2, "cannot be used with"),
+            ("--host h --node a=h --package nowhere.deb", 1, "no such file"),
+        ] {
+            let refused = init(flags).await?.expect_code(code)?;
+            ensure!(refused.stderr.contains(words) && !into.exists(), "{flags}: {}", refused.stderr);
+        }
+
+        let flags = format!("{NODES} --host mqtt.example");
+        let said = init(&flags).await?.expect_code(0)?.stdout;
+        ensure!(said.contains("my cluster/b' [fd00::2]:") && said.contains("2883"), "{said}");
+        for secret in ["", "a", "a/a.key", "certs/authority.key"] {
+            ensure!(
+                fs::metadata(into.join(secret))?.permissions().mode() & 0o077 == 0,
+                "others may read {secret:?}"
+            );
+        }
+        let key = fs::read(into.join("certs/authority.key"))?;
+        init(&flags).await?.expect_code(1)?;
+        ensure!(key == fs::read(into.join("certs/authority.key"))?);
+        Ok(())
+    })
+}

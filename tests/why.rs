@@ -1,0 +1,120 @@
+//! `quartet why` names each usual cause of a missing message, afterwards and from a node that has not seen it.
+
+use std::fs;
+
+use anyhow::{Result, ensure};
+use quartet_tests::{Client, Cluster, ClusterOptions, Connect, LIMIT, Version, frame, story, until};
+
+const RULES: &str = "default allow\ndeny client ruled receive plant/secret\ndeny client nosy receive shut/#\ndeny client old publish orders/#\n";
+
+/// Waits until the answer has all these words, and returns it.
+async fn says(cluster: &Cluster, question: &[&str], words: &[&str]) -> Result<String> {
+    until(&format!("why {question:?} says {words:?}"), async || {
+        let said = cluster.run(0, &[&["why"], question].concat()).await?.expect_code(0)?.stdout;
+        ensure!(words.iter().all(|words| said.contains(words)), "{said}");
+        Ok(said)
+    })
+    .await
+}
+
+async fn subscriber(cluster: &Cluster, connect: Connect, filter: &str) -> Result<Client> {
+    let mut client = Client::connect(cluster.address(1), &connect).await?;
+    client.subscribe(1, &[(filter, 1)]).await?;
+    Ok(client)
+}
+
+#[test]
+fn each_cause_gets_its_answer() -> Result<()> {
+    story(LIMIT, async {
+        let mut cluster = Cluster::start_with(ClusterOptions::default()).await?;
+        let rules = cluster.directory().join("rules");
+        fs::write(&rules, RULES)?;
+        cluster.run(0, &["acl", "load", &rules.display().to_string()]).await?.expect_code(0)?;
+        let kept = |id| Connect::kept(Version::V5, id);
+        let mut sender = Client::connect(cluster.address(2), &kept("sender")).await?;
+
+        let _ruled = subscriber(&cluster, kept("ruled"), "plant/#").await?;
+        sender.publish("plant/secret", "x", 1, 1).await?;
+        let words = [
+            "Receiving \"plant/secret\" is denied by line 2",
+            "\"plant/#\" matches",
+            "missed 1 message: the receiver was not allowed",
+        ];
+        says(&cluster, &["ruled", "plant/secret"], &words).await?;
+        let fine =
+            says(&cluster, &["sender"], &["has been connected to node-3 for", "No message waits"]).await?;
+        ensure!(!fine.contains("problem"), "{fine}");
+
+        subscriber(&cluster, kept("away"), "away/#").await?.send(&frame::disconnect()).await?;
+        cluster.has_left("away").await?;
+        sender.publish("away/1", "kept", 1, 2).await?;
+        sender.publish("away/2", "not kept", 0, 0).await?;
+        let mut expiring = vec![0x32, 17, 0, 6];
+        expiring.extend(
+            [b"away/3".as_slice(), &[0, 3], &frame::properties(&frame::message_expiry(1)), b"x"].concat(),
+        );
+        sender.send(&expiring).await?;
+        let words = [
+            "\"away\" is away",
+            "ago at node-2: the client sent DISCONNECT",
+            "Its queue keeps 1 message",
+            "missed 1 message: they expired",
+            "published at QoS 0 while it is away is neither kept nor counted",
+        ];
+        says(&cluster, &["away"], &words).await?;
+
+        let _silent =
+            subscriber(&cluster, Connect { keep_alive: 1, ..Connect::clean(Version::V311, "silent") }, "a")
+                .await?;
+        says(&cluster, &["silent"], &["has no session", "Its last connection ended", "keep alive"]).await?;
+
+        let _small =
+            subscriber(&cluster, Connect { maximum_packet_size: Some(100), ..kept("small") }, "large")
+                .await?;
+        sender.publish("large", [0; 200], 1, 4).await?;
+        says(&cluster, &["small"], &["missed 1 message: they were larger than the Maximum Packet Size"])
+            .await?;
+
+        let _nosy = subscriber(&cluster, kept("nosy"), "shut/door").await?;
+        says(&cluster, &["nosy"], &["SUBSCRIBE to \"shut/door\" was refused", "0x87", "denied by line 3"])
+            .await?;
+
+        let _spaced = subscriber(&cluster, kept("spaced"), "orders/7 ").await?;
+        says(&cluster, &["spaced"], &["\"orders/7 \" has a space"]).await?;
+        says(&cluster, &["spaced", "orders/7"], &["No subscription matches", "would match, but for a space"])
+            .await?;
+
+        let _waiting = subscriber(&cluster, kept("waiting"), "orders/+").await?;
+        let mut old = Client::connect(cluster.address(2), &Connect::clean(Version::V311, "old")).await?;
+        old.publish("orders/8", "x", 1, 1).await?;
+        old.publish("orders/8", "x", 0, 0).await?;
+        for question in [&["old"][..], &["waiting"], &["waiting", "orders/8"]] {
+            says(
+                &cluster,
+                question,
+                &["A PUBLISH of \"old\" to \"orders/8\" was refused 2 times at node-3", "denied by line 4"],
+            )
+            .await?;
+        }
+
+        cluster.run(0, &["user", "add", "press-7"]).await?.expect_code(0)?;
+        ensure!(
+            Client::connect_once(cluster.address(1), &kept("press").with_login("press-7", "wrong"))
+                .await
+                .is_err()
+        );
+        says(&cluster, &["press"], &["as user \"press-7\" was refused", "check its user name and password"])
+            .await?;
+        says(
+            &cluster,
+            &["no\u{1b}body"],
+            &["\"no\\u{1b}body\" is not connected", "No node has seen this client id"],
+        )
+        .await?;
+
+        cluster.kill(1)?;
+        says(&cluster, &["away"], &["Its queue keeps 1 message", "No node remembers", "node-2 is down"])
+            .await
+            .map(drop)
+    })
+}
