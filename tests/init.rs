@@ -14,9 +14,8 @@ fn wrong_requests_write_nothing_and_nothing_is_written_over() -> Result<()> {
         let home = tempfile::tempdir()?;
         let into = home.path().join("my cluster");
         let place = into.display().to_string();
-        let init = async |flags: &str| {
-            quartet(&Vec::from_iter(["init", "--into", &place].into_iter().chain(flags.split(' ')))).await
-        };
+        let init =
+            async |flags: &str| quartet(["init", "--into", &place].into_iter().chain(flags.split(' '))).await;
         for (flags, code, words) in [
             ("--host h", 2, "--node is missing"),
             (NODES, 2, "--host is missing"),

@@ -3,16 +3,18 @@
 use std::fs;
 
 use anyhow::{Result, ensure};
-use quartet_tests::{Client, Cluster, ClusterOptions, Connect, LIMIT, Version, frame, story, until};
+use quartet_tests::{
+    Client, Cluster, ClusterOptions, Connect, LIMIT, SOON, Version, eventually, frame, story,
+};
 
 const RULES: &str = "default allow\ndeny client ruled receive plant/secret\ndeny client nosy receive shut/#\ndeny client old publish orders/#\n";
 
 /// Waits until the answer has all these words, and returns it.
 async fn says(cluster: &Cluster, question: &[&str], words: &[&str]) -> Result<String> {
-    until(&format!("why {question:?} says {words:?}"), async || {
+    eventually(&format!("why {question:?} says {words:?}"), SOON, || async {
         let said = cluster.run(0, &[&["why"], question].concat()).await?.expect_code(0)?.stdout;
         ensure!(words.iter().all(|words| said.contains(words)), "{said}");
-        Ok(said)
+        Ok(Some(said))
     })
     .await
 }

@@ -33,6 +33,13 @@ fn manifests_are_right() -> Result<()> {
 }
 
 #[test]
+fn init_writes_right_containers() -> Result<()> {
+    story(LIMIT, async {
+        python("written.py", &[&quartet_tests::quartet_binary()?.display().to_string()]).await.map(drop)
+    })
+}
+
+#[test]
 fn example_configurations_are_right() -> Result<()> {
     story(LIMIT, async {
         for (file, name) in [
@@ -45,7 +52,7 @@ fn example_configurations_are_right() -> Result<()> {
             let arguments = ["config", "check", "--config", &file].into_iter().chain(name.as_deref());
             quartet(arguments).await?.expect_code(0)?;
         }
-        // The one for three machines names files beside itself, which the guide has people make.
+        // The one for three machines names files beside itself, which people make.
         let beside = tempfile::tempdir()?;
         let at = beside.path().display().to_string();
         quartet(["cert", "authority", "--dir", &at]).await?.expect_code(0)?;
