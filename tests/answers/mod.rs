@@ -11,6 +11,7 @@
 
 mod calls;
 pub(crate) mod description;
+mod page;
 mod plant;
 
 use std::fs;

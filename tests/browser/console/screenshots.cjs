@@ -8,6 +8,7 @@ const DOCUMENTED = { overview: "light", client: "dark", receivers: "light" };
 const OTHERS = [
   "clients",
   "lagging",
+  "topics",
   "retained",
   "watch",
   "trace",

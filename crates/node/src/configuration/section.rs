@@ -96,7 +96,11 @@ impl KeyReader<'_> {
 
     /// The same with a rule.
     pub(crate) fn optional_if<T: Field>(self, rule: impl FnOnce(&T) -> Result<(), String>) -> Option<T> {
-        let each = if T::IS_LIST { "a list, each " } else { "" };
+        let each = match (T::IS_LIST, T::EXPECTED.starts_with("write each ")) {
+            (true, true) => "a list, ",
+            (true, false) => "a list, each ",
+            (false, _) => "",
+        };
         self.read((each, T::EXPECTED), T::read, T::toml, rule)
     }
 
