@@ -74,6 +74,7 @@ test-kubernetes: build ## docs/kubernetes.md on a real Kubernetes of three machi
 
 test-install: release ## Install the release on bare systems, and time it (as root)
 	@tests/install/run.sh dist $(ARGS)
+	@tests/install/production.sh dist/quartet_*.deb
 
 lint: ## Format check, lints and documents, without running tests
 	@scripts/setup.sh lint

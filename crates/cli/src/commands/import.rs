@@ -69,7 +69,7 @@ pub(crate) struct Arguments {
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let Some(file) = &arguments.file else { return retained::run(arguments.retained, arguments.json).await };
     let nodes = nodes(&arguments.node)?;
-    directory::check_unused(&arguments.into)?;
+    check_unused(&arguments.into)?;
     let installation = read(file, arguments.database.as_deref(), &nodes)?;
     let written = directory::write(&arguments.into, installation, &nodes, arguments.data_dir.as_deref())?;
     let text = report::text(&written);

@@ -48,8 +48,8 @@ export default function addLink() {
     let isTest = true;
     const act = (/** @type {Values} */ values) => (isTest ? test(values) : add(values).then(close));
     const [testing, adding] = [submit("Test"), submit("Add")];
-    testing.onclick = () => (isTest = true);
-    adding.onclick = () => (isTest = false);
+    testing.addEventListener("click", () => (isTest = true));
+    adding.addEventListener("click", () => (isTest = false));
     return [
       h("p", "The target is a URL: postgresql://, kafka://, mqtt://, https:// and others. A test writes nothing there."),
       form(

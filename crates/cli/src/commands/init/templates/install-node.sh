@@ -26,5 +26,9 @@ install -m 0640 -g quartet -t /etc/quartet ./*.key ./*.pem
 command -v systemctl >/dev/null ||
   fail "the files are in place, but there is no systemd. Start the node as the user quartet: quartet server"
 systemctl enable --now quartet
-if quartet cluster wait --timeout 3s 2>/dev/null; then exit; fi
+if quartet cluster wait --timeout 3s 2>/dev/null; then
+  # A balancer gives it clients only when its health check passes, which is a little later.
+  for _ in 1 2 3 4 5 6 7 8 9; do quartet healthcheck >/dev/null 2>&1 && exit; sleep 1; done
+  exec quartet healthcheck
+fi
 echo "This node runs. The cluster forms when all of its nodes run: \`quartet status\` shows them."

@@ -150,7 +150,7 @@ impl ClientFacts<'_> {
         let rule = |action| {
             let topic = mishap.topic.as_ref().filter(|_| mishap.is_denial);
             match topic.and_then(|topic| (self.decide)(user, client_id, action, topic)) {
-                Some(Decision { allowed: false, reason }) => format!(" It is {reason}."),
+                Some(Decision { allowed: false, reason }) => format!(" It is denied {reason}."),
                 Some(_) => " The access list allows it now.".to_owned(),
                 None => String::new(),
             }
@@ -267,14 +267,15 @@ impl ClientFacts<'_> {
             let denied = filters.filter(|filter| !filter.starts_with('$')).take(NAMED).filter_map(|filter| {
                 let Decision { reason, .. } =
                     decide(Action::Subscribe, filter).filter(|decision| !decision.allowed)?;
-                Some(finding(Problem, format!("It gets nothing of {filter:?}: that is {reason}.")))
+                Some(finding(Problem, format!("It gets nothing of {filter:?}: that is denied {reason}.")))
             });
             return denied.collect();
         };
         let actions = [(Action::Receive, "Receiving", Problem), (Action::Publish, "Publishing to", Note)];
         let decided = actions.into_iter().filter_map(|(action, verb, when_denied)| {
             let Decision { allowed, reason } = decide(action, topic)?;
-            Some(finding(if allowed { Fine } else { when_denied }, format!("{verb} {topic:?} is {reason}.")))
+            let (level, word) = if allowed { (Fine, "allowed") } else { (when_denied, "denied") };
+            Some(finding(level, format!("{verb} {topic:?} is {word} {reason}.")))
         });
         decided.collect()
     }
