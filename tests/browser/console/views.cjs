@@ -182,7 +182,7 @@ run({
     await tab.follow("Links");
     await tab.sees(/orders failing.*Waiting1 .*Last error.*503.*readings running/);
     await tab.isUsable();
-    for (const [action, result] of Object.entries({ Pause: "orders paused", Resume: "orders failing", Remove: /^Linksreadings/ })) {
+    for (const [action, result] of Object.entries({ Pause: "orders paused", Resume: "orders failing", Remove: /^LinksAdd a linkreadings/ })) {
       await tab.press(action);
       await tab.confirm(action);
       await tab.sees(result);

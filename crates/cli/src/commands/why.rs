@@ -19,7 +19,7 @@ const INDENT: usize = 9;
 ///
 /// It says how the client's last connection ended, what it was refused, whether a subscription matches,
 /// which access rule decides, what waits for it, and what it has missed. It works afterwards, and for a
-/// client without a session. Each node remembers the last 15,000 clients or more, until it stops.
+/// client without a session. Each node remembers some 15,000 clients, until it stops.
 ///
 /// Exit codes: 0 there is an answer; 1 no node answers.
 ///

@@ -16,7 +16,7 @@ export default function links(_, signal) {
     const none = ["There are no links. A link carries messages to PostgreSQL, Kafka, HTTP or another broker: ", h("code", EXAMPLE)];
     return links.length ? links.map(describe) : card(null, empty(none));
   });
-  return [list, operator.mayChange && h("div.row", button("Add a link", addLink))];
+  return [operator.mayChange && h("div.row", button("Add a link", addLink)), list];
 }
 
 function describe(link) {

@@ -9,7 +9,7 @@ if [ -n "$(ls -A /var/lib/quartet 2>/dev/null)" ] && ! cmp -s authority.pem /etc
   fail "/var/lib/quartet has the data of another cluster, and nothing is changed. Stop that node and move its data away first"
 fi
 if [ -f quartet.deb ] && ! command -v quartet >/dev/null; then
-  apt-get install -y -qq ./quartet.deb
+  apt-get install -y -qq --no-install-recommends ./quartet.deb
 fi
 command -v quartet >/dev/null || fail "Quartet is not installed: install its package, and run this again"
 quartet config check --config quartet.toml >/dev/null
