@@ -106,7 +106,7 @@ bench-streams: build ## Streams, work queues and delayed messages (docs/measurem
 bench-links: setup-tests build ## Links to PostgreSQL, Kafka and a second cluster (docs/measurements.md)
 	@benches/links.py $(QUARTET) $(ARGS)
 
-chaos-table: build ## The same faults against Quartet and others (docs/chaos.md)
+chaos-table: build ## The same faults against Quartet and others (docs/measurements.md)
 	@benches/chaos.py $(ARGS)
 
 clean: ## Remove what was built

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs `quartet chaos` against clusters of Quartet, NATS and RabbitMQ with the same faults, and prints the table of docs/chaos.md."""
+"""Runs `quartet chaos` against clusters of Quartet, NATS and RabbitMQ with the same faults, and prints the table of docs/measurements.md."""
 
 import argparse
 import json
