@@ -16,7 +16,7 @@ import network
 from brokers import TARGET, BenchError, Nats, Quartet, RabbitMq
 from report import number, table
 
-# By broker and QoS. docs/chaos.md names the sources.
+# By broker and QoS. docs/measurements.md names the sources.
 PROMISES = {
     ("Quartet", 2): "exactly once, in order",
     ("NATS", 2): "exactly once; order and reconnects are known issues",
