@@ -121,8 +121,10 @@ fn steady_json(key: &str, value: &mut Value) {
         Value::Object(fields) => {
             // Only nodes under test have them.
             fields.remove("test_switches");
-            // 0.3.0 lacks them. `tests/backlog_operator.rs` checks them.
-            fields.retain(|key, value| !(["backlog", "limits"].contains(&key.as_str()) && value.is_object()));
+            // 0.3.0 lacks them. `tests/backlog_operator.rs` and `tests/browser` check them.
+            fields.retain(|key, value| {
+                !(["backlog", "limits", "machine"].contains(&key.as_str()) && value.is_object())
+            });
             // 0.3.0 lacks these too. `tests/users` and `tests/collectors` check them.
             if fields.contains_key("made_milliseconds") || fields.contains_key("removed") {
                 fields.retain(|key, _| {
