@@ -83,7 +83,7 @@ count=$(sed '/^That is all/q' docs/production.md | commands | grep -vc '\\$')
 {
   commands <docs/production.md
   # shellcheck disable=SC2016 # the machine's shell expands them
-  echo 'printf "%s\n" "$SECRET" "$ERP" "$TOKEN" devices/press-7 >secrets'
+  echo 'for secret in "$SECRET" "$ERP" "$TOKEN" devices/press-7; do echo "$secret"; done >secrets'
 } >"$home/page"
 on 100 "cd /home/you; echo 'APT::Get::Assume-Yes true; APT::Install-Recommends false;' >/etc/apt/apt.conf.d/yes; runuser -u you -- bash -e page </dev/null" | tee "$work/said"
 grep -qx "devices/press-7/state on" "$work/said"
