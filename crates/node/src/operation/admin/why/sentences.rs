@@ -1,7 +1,7 @@
 //! Turns what is known of one client into sentences. Ids and topics are quoted, so that spaces at their ends show.
 
 use quartet_admin::access::{Action, Decision};
-use quartet_admin::sessions::{SessionState, Subscription};
+use quartet_admin::sessions::{Connection, SessionState, Subscription};
 use quartet_admin::why::{Finding, FindingLevel, Mishap, MishapKind, Mishaps};
 use quartet_broker::Undelivered;
 use quartet_packet::{Topic, TopicFilter, matches};
@@ -84,6 +84,16 @@ impl ClientFacts<'_> {
         };
         let user = as_user(session.user());
         match (&session.connection, session.expires_in_milliseconds) {
+            (Some(Connection { node, .. }), _)
+                if self.nodes.iter().any(|(name, answer)| name == node && answer.is_none()) =>
+            {
+                finding(
+                    Note,
+                    format!(
+                        "{id:?} was last connected to {node}, {user}. That node does not say whether it still is."
+                    ),
+                )
+            }
             (Some(connection), _) => {
                 let since =
                     self.connected().map(|(lasts, from)| format!(" for {}, from {from}", span(*lasts)));
@@ -355,6 +365,25 @@ fn missed(session: &SessionState) -> impl Iterator<Item = Finding> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_connection_on_a_silent_node_is_not_called_fine() {
+        let connection = Some(Connection { node: "node-1".to_owned(), ..Connection::default() });
+        let session = SessionState { connection, ..SessionState::default() };
+        let level = |answer| {
+            let facts = ClientFacts {
+                client_id: "bob",
+                topic: None,
+                session: Some(&session),
+                nodes: vec![("node-1", answer)],
+                queues_qos0: false,
+                is_current: true,
+                decide: &|_, _, _, _| None,
+            };
+            facts.whereabouts().level
+        };
+        assert_eq!([level(Some(Mishaps::default())), level(None)], [Fine, Note]);
+    }
 
     #[test]
     fn a_near_miss_is_named() {
