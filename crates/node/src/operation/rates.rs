@@ -21,11 +21,12 @@ impl RateHistory {
     pub(crate) async fn watch(self: Arc<Self>, replica: Replica) {
         loop {
             tick(INTERVAL).await;
+            // The state of a node that catches up has the rates of another time. No lock is held while the state is read: `apply` has
+            // the state's lock when it changes whether the node serves.
+            let serves = replica.serving().borrow().is_yes();
+            let loads = serves.then(|| replica.read(Broker::message_loads)).flatten();
             let mut samples = self.0.lock();
             while samples.pop_front_if(|(at, _)| at.elapsed() > KEPT).is_some() {}
-            // The state of a node that catches up has the rates of another time.
-            let loads =
-                replica.serving().borrow().is_yes().then(|| replica.read(Broker::message_loads)).flatten();
             samples.extend(loads.map(|both| (Instant::now(), both.map(|[minute, ..]| per_second(minute)))));
         }
     }
