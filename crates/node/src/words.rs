@@ -1,4 +1,4 @@
-//! Numbers with units, for people.
+//! Numbers with units, and shortened texts, for people.
 
 /// A span in its two largest units: `2 h 5 min`, `12 s`, `340 ms`.
 pub fn span(milliseconds: u64) -> String {
@@ -32,6 +32,14 @@ pub fn size(count: u64) -> String {
     match (count / size, count % size * 10 / size) {
         (whole @ ..10, tenths @ 1..) => format!("{whole}.{tenths} {name}"),
         (whole, _) => format!("{whole} {name}"),
+    }
+}
+
+/// The first `longest` characters, and `…` if there are more.
+pub(crate) fn shortened(text: &str, longest: usize) -> Box<str> {
+    match text.char_indices().nth(longest).and_then(|(end, _)| text.get(..end)) {
+        Some(start) => format!("{start}…").into(),
+        None => text.into(),
     }
 }
 

@@ -67,7 +67,7 @@ pub struct LastValue {
 pub struct GetRates {}
 
 /// The same, as far as this node has seen it
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct RatesHere {}
 
 /// Samples ten seconds apart, the oldest first; none without reports for $SYS

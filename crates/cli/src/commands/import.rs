@@ -16,7 +16,7 @@ use clap::{ArgGroup, Args};
 use quartet_import::mosquitto::Placement;
 use quartet_import::{Installation, Node, emqx, mosquitto};
 
-pub(super) use directory::{STATE, check_unused};
+pub(super) use directory::{STATE, check_unused, unwritable};
 use machine::ThisMachine;
 
 /// Move from another broker: its configuration, users, rights, retained messages and sessions

@@ -11,6 +11,7 @@ use std::time::Instant;
 use quartet_connection::Ending;
 
 use crate::clients::endings::RefusedRequest;
+use crate::words::shortened;
 
 /// Bytes of one generation: some 15,000 clients.
 const GENERATION: usize = 4 << 20;
@@ -51,6 +52,7 @@ impl RememberedMishap {
         address: SocketAddr,
         at: Instant,
     ) -> Self {
+        let cut = |text| shortened(text, LONGEST);
         Self { happened, topic: topic.map(cut), user: cut(user), address, at, times: 1 }
     }
 
@@ -125,8 +127,10 @@ impl MishapMemory {
         let key = self.hasher.hash_one(client_id);
         let known = self.newer.clients.remove(&key).inspect(|known| self.bytes -= known.bytes());
         let known = known.or_else(|| self.older.clients.remove(&key));
-        let mut client =
-            known.unwrap_or_else(|| ClientMishaps { client_id: cut(client_id), mishaps: Vec::new() });
+        let mut client = known.unwrap_or_else(|| ClientMishaps {
+            client_id: shortened(client_id, LONGEST),
+            mishaps: Vec::new(),
+        });
         client.add(mishap);
         self.bytes += client.bytes();
         self.newer.clients.insert(key, client);
@@ -151,13 +155,6 @@ impl MishapMemory {
         others
             .flat_map(|(_, client)| client.mishaps.iter().map(|mishap| (&*client.client_id, mishap)))
             .filter(|(_, mishap)| matches!(mishap.happened, Happened::Refused(RefusedRequest::Message(_))))
-    }
-}
-
-fn cut(text: &str) -> Box<str> {
-    match text.char_indices().nth(LONGEST).and_then(|(end, _)| text.get(..end)) {
-        Some(start) => format!("{start}…").into(),
-        None => text.into(),
     }
 }
 

@@ -18,6 +18,7 @@ use quartet_node::edge::tls::holder::HolderRole;
 use super::plan::{InitPlan, PlannedNode, Platform};
 use super::{kubernetes, texts};
 use crate::certificate::authority::{Authority, Holder};
+use crate::commands::import::unwritable;
 use crate::new_file;
 
 /// Devices keep the CA for their whole life.
@@ -104,8 +105,4 @@ pub(super) fn write_file(path: &Path, text: &str, mode: u32) -> anyhow::Result<(
 
 fn set_mode(path: &Path, mode: u32) -> anyhow::Result<()> {
     fs::set_permissions(path, Permissions::from_mode(mode)).with_context(|| unwritable(path))
-}
-
-fn unwritable(path: &Path) -> String {
-    format!("{}: it cannot be written; name another directory with --into DIR", path.display())
 }

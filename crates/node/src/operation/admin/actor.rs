@@ -4,6 +4,8 @@ use std::net::SocketAddr;
 
 use quartet_broker::Deed;
 
+use crate::words::shortened;
+
 /// Most characters of each field in the audit trail. A client id may have 65,535.
 const LONGEST: usize = 300;
 
@@ -40,13 +42,7 @@ impl Actor {
 
     pub(super) fn deed(&self, node: &str, action: &str, subject: &str) -> Box<Deed> {
         let [who, proof, from, node, action, subject] =
-            [&self.who, self.proof, &self.from, node, action, subject].map(short);
+            [&self.who, self.proof, &self.from, node, action, subject].map(|text| shortened(text, LONGEST));
         Box::new(Deed { who, proof, from, node, action, subject })
     }
-}
-
-fn short(text: &str) -> Box<str> {
-    text.char_indices()
-        .nth(LONGEST)
-        .map_or_else(|| text.into(), |(end, _)| format!("{}…", &text[..end]).into())
 }

@@ -1,6 +1,7 @@
 //! The other nodes, for operations that need them. This node asks each as the command line does, for that node alone, so no request goes
 //! in circles.
 
+use futures::future::join_all;
 use quartet_admin::{Address, Error, Forward, Operation};
 use tonic::Status;
 
@@ -21,6 +22,16 @@ impl Service {
     pub(super) fn nodes(&self) -> Result<Vec<(String, Address)>, Status> {
         let (own, members) = (self.address()?, self.replica().status().members);
         Ok(members.into_iter().map(|member| (member.name, own.beside(member.peer_address))).collect())
+    }
+
+    /// Asks all members at once. Returns the name of each, with its answer if it gave one.
+    pub(super) async fn ask_all<O: Operation + Clone>(
+        &self,
+        request: O,
+    ) -> Result<Vec<(String, Option<O::Answer>)>, Status> {
+        let (names, addresses): (Vec<_>, Vec<_>) = self.nodes()?.into_iter().unzip();
+        let asked: Vec<_> = addresses.iter().map(|address| address.ask(request.clone())).collect();
+        Ok(names.into_iter().zip(join_all(asked).await.into_iter().map(Result::ok)).collect())
     }
 
     /// The address of this node, with its certificate.

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use futures::future::join_all;
 use quartet_admin::Perform;
 use quartet_admin::access::{Action, TestAccess};
 use quartet_admin::traffic::{
@@ -23,10 +22,8 @@ impl Perform<ListTopics> for Service {
         if !prefix.is_empty() && !prefix.ends_with('/') {
             return Err(Status::invalid_argument("a prefix ends with a slash, as plant/hall-2/"));
         }
-        let (request, nodes) = (TopicsHere { prefix }, self.nodes()?);
-        let asked: Vec<_> = nodes.iter().map(|(_, address)| address.ask(request.clone())).collect();
-        let answers = join_all(asked).await.into_iter().zip(&nodes);
-        let mut topics = joined(answers.map(|(answer, (name, _))| answer.map_err(|_| name.clone())));
+        let answers = self.ask_all(TopicsHere { prefix }).await?.into_iter();
+        let mut topics = joined(answers.map(|(name, answer)| answer.ok_or(name)));
         // The console's Watch has the same user.
         if let Some(actor) = Actor::now().filter(|actor| actor.proof == "token") {
             for Branch { path, last, .. } in topics.branches.iter_mut().chain(&mut topics.busiest) {
@@ -96,15 +93,9 @@ fn summed(branches: Vec<Branch>) -> Vec<Branch> {
 
 impl Perform<GetRates> for Service {
     async fn perform(&self, _: GetRates) -> Result<Rates, Status> {
-        let nodes = self.nodes()?;
-        let asked: Vec<_> = nodes.iter().map(|(_, address)| address.ask(RatesHere {})).collect();
+        let answers = self.ask_all(RatesHere {}).await?.into_iter().filter_map(|(_, answer)| answer);
         // All have the same rates, and the one that has run longest has most.
-        Ok(join_all(asked)
-            .await
-            .into_iter()
-            .flatten()
-            .max_by_key(|rates| rates.samples.len())
-            .unwrap_or_default())
+        Ok(answers.max_by_key(|rates| rates.samples.len()).unwrap_or_default())
     }
 }
 

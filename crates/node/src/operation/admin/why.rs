@@ -4,7 +4,6 @@ mod sentences;
 
 use std::cmp::Reverse;
 
-use futures::future::join_all;
 use quartet_admin::Perform;
 use quartet_admin::access::{Action, TestAccess};
 use quartet_admin::sessions::FindSession;
@@ -39,9 +38,7 @@ impl Perform<ExplainClient> for Service {
             Some(topic) => vec![topic.as_str().to_owned()],
             None => subscribed.map(|subscription| subscription.filter.clone()).collect(),
         };
-        let (request, nodes) = (MishapsHere { client_id: client_id.clone(), filters }, self.nodes()?);
-        let asked: Vec<_> = nodes.iter().map(|(_, address)| address.ask(request.clone())).collect();
-        let answers = join_all(asked).await.into_iter().map(Result::ok);
+        let nodes = self.ask_all(MishapsHere { client_id: client_id.clone(), filters }).await?;
         let decide = |user: &str, client_id: &str, action: Action, topic: &str| {
             let (user, client_id, topic) = (user.to_owned(), client_id.to_owned(), topic.to_owned());
             self.decide(&TestAccess { user, client_id, action, topic }).ok()
@@ -50,7 +47,7 @@ impl Perform<ExplainClient> for Service {
             client_id: &client_id,
             topic: topic.as_ref(),
             session: session.as_ref(),
-            nodes: nodes.iter().map(|(name, _)| name.as_str()).zip(answers).collect(),
+            nodes,
             queues_qos0: self.replica().read(|broker| broker.settings().queue_qos0_messages),
             is_current: self.handle.context.serves(),
             decide: &decide,

@@ -21,7 +21,7 @@ pub(super) struct ClientFacts<'a> {
     pub(super) topic: Option<&'a Topic>,
     pub(super) session: Option<&'a SessionState>,
     /// Each member, with its answer.
-    pub(super) nodes: Vec<(&'a str, Option<Mishaps>)>,
+    pub(super) nodes: Vec<(String, Option<Mishaps>)>,
     pub(super) queues_qos0: bool,
     /// Whether the node that has read the session has a leader, and does not lag.
     pub(super) is_current: bool,
@@ -57,7 +57,7 @@ impl ClientFacts<'_> {
 
     /// Those of all nodes, the newest first.
     fn mishaps(&self) -> Vec<(&str, &Mishap)> {
-        let answers = self.nodes.iter().filter_map(|(name, answer)| Some((*name, answer.as_ref()?)));
+        let answers = self.nodes.iter().filter_map(|(name, answer)| Some((name.as_str(), answer.as_ref()?)));
         let mut all = Vec::from_iter(
             answers.flat_map(|(name, answer)| answer.mishaps.iter().map(move |mishap| (name, mishap))),
         );
@@ -375,7 +375,7 @@ mod tests {
                 client_id: "bob",
                 topic: None,
                 session: Some(&session),
-                nodes: vec![("node-1", answer)],
+                nodes: vec![("node-1".to_owned(), answer)],
                 queues_qos0: false,
                 is_current: true,
                 decide: &|_, _, _, _| None,
