@@ -139,6 +139,8 @@ fn every_topic_of_mosquitto_is_there_in_its_form() -> Result<()> {
         .await?;
         for (topic, value) in &theirs {
             let own = ours.get(topic).with_context(|| format!("no {topic} here"))?;
+            // Mosquitto counts its disconnected clients as -1 while one has not yet sent CONNECT.
+            let value = value.trim_start_matches('-');
             ensure!(form(value) == form(own), "{topic}: {value:?} there, {own:?} here");
             ensure!(form(own) != "something else", "{topic}: {own:?}");
         }
