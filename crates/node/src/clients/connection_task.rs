@@ -402,13 +402,14 @@ impl Task {
                 Output::Dropped(dropped) => {
                     self.context.metrics.dropped(dropped.into());
                     self.trace(|| packet_text::of_dropped(dropped));
-                    self.log_dropped(dropped);
-                    self.remember_dropped(dropped);
+                    if let Some(refused) = RefusedRequest::of_dropped(dropped) {
+                        self.report_refused(refused, None);
+                    }
                 }
                 Output::SystemDenied => self.log_system_denied(),
                 Output::FiltersUnread => {
                     self.context.metrics.limit_reached("filters_in_a_packet");
-                    self.log_refused(RefusedRequest::Filters(ReasonCode::QuotaExceeded));
+                    self.report_refused(RefusedRequest::Filters(ReasonCode::QuotaExceeded), None);
                 }
                 Output::Slowed => self.context.metrics.limit_reached("publishes_per_second"),
                 // The loop asks the connection.

@@ -49,8 +49,7 @@ impl Task {
                     return self.input(Input::Withheld(packet));
                 }
                 self.count_denied(&packet);
-                self.log_refusal_in(&packet);
-                self.remember_answer(&packet);
+                self.report_answer(&packet);
                 self.handshake_clock.answered(&packet, &self.context.metrics.handshakes);
                 self.trace(|| packet_text::of_packet(&packet, message.as_deref()));
                 self.connection.deliver(now, packet, message, &mut self.outputs);

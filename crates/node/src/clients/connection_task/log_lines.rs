@@ -1,7 +1,6 @@
 //! The log lines of one connection. `endings.rs` decides their level and limits their number.
 
-use quartet_broker::ServerPacket;
-use quartet_connection::{DropReason, Ending, reason_name};
+use quartet_connection::{Ending, reason_name};
 
 use super::Task;
 use crate::clients::endings::{self, LoggedClient, RefusedRequest};
@@ -24,20 +23,6 @@ impl Task {
             && !self.connection.had_connack()
         {
             self.context.report_refusal(&self.client(), "connect", ending.name());
-        }
-    }
-
-    /// Logs an answer that refuses a request of the client.
-    pub(super) fn log_refusal_in(&self, packet: &ServerPacket) {
-        if let Some(refused) = RefusedRequest::of(packet) {
-            self.log_refused(refused);
-        }
-    }
-
-    /// Logs a dropped QoS 0 message, which has no answer.
-    pub(super) fn log_dropped(&self, dropped: DropReason) {
-        if let Some(refused) = RefusedRequest::of_dropped(dropped) {
-            self.log_refused(refused);
         }
     }
 

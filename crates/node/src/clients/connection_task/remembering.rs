@@ -1,7 +1,7 @@
 //! Tells the node's memory of mishaps what happens to this client.
 
 use quartet_broker::{ConnectionCommand, FilterRequest, PublishVerdict, ServerPacket};
-use quartet_connection::{DropReason, Ending};
+use quartet_connection::Ending;
 use quartet_packet::{PacketId, ReasonCode, TopicFilter};
 
 use super::Task;
@@ -26,20 +26,19 @@ impl Task {
         }
     }
 
-    pub(super) fn remember_refused(&self, refused: RefusedRequest, topic: Option<&str>) {
+    /// Logs a refusal and remembers it.
+    pub(super) fn report_refused(&self, refused: RefusedRequest, topic: Option<&str>) {
+        self.log_refused(refused);
         self.remember(Happened::Refused(refused), topic);
-    }
-
-    pub(super) fn remember_dropped(&self, dropped: DropReason) {
-        if let Some(refused) = RefusedRequest::of_dropped(dropped) {
-            self.remember_refused(refused, None);
-        }
     }
 
     pub(super) fn remember_command(&mut self, command: &ConnectionCommand) {
         match command {
             ConnectionCommand::Publish(publish) if let PublishVerdict::Refuse(code) = publish.verdict => {
-                self.remember_refused(RefusedRequest::Message(code), Some(publish.message.topic.as_str()));
+                self.remember(
+                    Happened::Refused(RefusedRequest::Message(code)),
+                    Some(publish.message.topic.as_str()),
+                );
             }
             ConnectionCommand::Subscribe(subscribe) => {
                 let open = &mut self.open_subscribes.0;
@@ -53,19 +52,20 @@ impl Task {
         }
     }
 
-    pub(super) fn remember_answer(&mut self, packet: &ServerPacket) {
+    /// Reports what an answer refuses. A SUBACK gets one line in the log, and each of its filters is remembered.
+    pub(super) fn report_answer(&mut self, packet: &ServerPacket) {
+        let refused = RefusedRequest::of(packet);
         let ServerPacket::SubAck(packet_id, codes) = packet else {
-            return RefusedRequest::of(packet)
-                .into_iter()
-                .for_each(|refused| self.remember_refused(refused, None));
+            return refused.into_iter().for_each(|refused| self.report_refused(refused, None));
         };
+        refused.into_iter().for_each(|refused| self.log_refused(refused));
         let open = std::mem::take(&mut self.open_subscribes.0);
         let (answered, open): (Vec<_>, _) = open.into_iter().partition(|(id, ..)| id == packet_id);
         self.open_subscribes.0 = open;
         let refused = codes.iter().enumerate().filter(|(_, code): &(_, &ReasonCode)| code.is_error());
         for (place, code) in refused.take(OPEN_FILTERS) {
             let filter = answered.iter().find(|(_, at, _)| *at == place).map(|(.., filter)| filter.as_str());
-            self.remember_refused(RefusedRequest::Filters(*code), filter);
+            self.remember(Happened::Refused(RefusedRequest::Filters(*code)), filter);
         }
     }
 

@@ -88,8 +88,7 @@ impl Task {
             && self.context.replica.drops_denied_wills()
             && !self.rights.allow(&self.context.replica, Action::Publish, &will.message.topic)
         {
-            self.log_refused(RefusedRequest::Will);
-            self.remember_refused(RefusedRequest::Will, Some(will.message.topic.as_str()));
+            self.report_refused(RefusedRequest::Will, Some(will.message.topic.as_str()));
         }
         // A change of groups is announced only once the user has a session.
         self.rights.groups = None;
@@ -102,8 +101,7 @@ impl Task {
             self.trace(|| packet_text::DENIED.to_owned());
             self.context.metrics.denied(DeniedAction::Publish, 1);
             let refused = RefusedRequest::Message(ReasonCode::NotAuthorized);
-            self.log_refused(refused);
-            self.remember_refused(refused, Some(message.topic.as_str()));
+            self.report_refused(refused, Some(message.topic.as_str()));
         }
         may
     }
