@@ -34,7 +34,7 @@ struct Linked {
 impl Linked {
     async fn start(nodes: u16, settings: &str) -> Result<Self> {
         let directory = tempfile::Builder::new().prefix("quartet-test-").tempdir()?;
-        let local = LocalCluster::start(directory.path(), &quartet_binary()?, nodes, settings).await?;
+        let local = LocalCluster::start(directory.path(), &[quartet_binary()?], nodes, settings).await?;
         let addresses = local.addresses().iter().map(|address| address.parse()).collect::<Result<_, _>>()?;
         let linked = Self { local, addresses, _directory: directory };
         linked.leader(&(0..usize::from(nodes)).collect::<Vec<_>>()).await?;

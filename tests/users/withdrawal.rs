@@ -51,7 +51,7 @@ struct Run {
 fn nothing_is_accepted_after_the_answer() -> Result<()> {
     story(LIMIT * u32::try_from(size(1, 4))?, async {
         let directory = tempfile::Builder::new().prefix("quartet-test-").tempdir()?;
-        let local = LocalCluster::start(directory.path(), &quartet_binary()?, 3, "").await?;
+        let local = LocalCluster::start(directory.path(), &[quartet_binary()?], 3, "").await?;
         let (mut users, peer) = (Vec::new(), local.grpc()[0].to_string());
         quartet(["cluster", "wait", "--address", &peer]).await?.expect_code(0)?;
         for name in (0..USERS).map(|number| format!("user-{number}")) {

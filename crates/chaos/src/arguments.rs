@@ -42,6 +42,10 @@ pub struct Arguments {
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=9), conflicts_with = "targets")]
     pub nodes: u16,
 
+    /// The program of a node of the new cluster, such as another release; repeat it, and the nodes take them in turn [default: this one]
+    #[arg(long = "program", value_name = "FILE", conflicts_with = "targets")]
+    pub programs: Vec<PathBuf>,
+
     /// Running brokers to test instead: the nodes of one cluster, or a single broker
     #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',')]
     pub targets: Vec<String>,

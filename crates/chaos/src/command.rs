@@ -63,7 +63,11 @@ async fn try_run(arguments: &Arguments, quartet: &QuartetBinary) -> Result<bool,
     let directory = directory(arguments, plan.seed)?;
     let said = format!("seed {}; {} nodes in {}", plan.seed, arguments.nodes, directory.display());
     progress.message(&said);
-    let local = Arc::new(LocalCluster::start(&directory, &quartet.program, arguments.nodes, "").await?);
+    let programs = match arguments.programs.is_empty() {
+        true => std::slice::from_ref(&quartet.program),
+        false => &arguments.programs,
+    };
+    let local = Arc::new(LocalCluster::start(&directory, programs, arguments.nodes, "").await?);
     let inspection = Inspection { inspector: &*quartet.inspector, nodes: local.grpc() };
     let brokers: Arc<dyn Brokers> = Arc::clone(&local) as Arc<dyn Brokers>;
     let outcome = run_inspected(brokers, &plan, &progress, stop, Some(&inspection)).await;

@@ -73,8 +73,8 @@ impl Inspection<'_> {
                 let left = checked.err().map(|left| (format!("node {node}"), format!("{client_id}: {left}")));
                 unfinished.extend(left);
             }
-            let accounts =
-                self.inspector.metrics(*address).await.and_then(|metrics| check_accounts(&metrics));
+            let metrics = self.inspector.metrics(*address).await;
+            let accounts = metrics.and_then(|metrics| check_digests(&metrics).and(check_accounts(&metrics)));
             unfinished.extend(accounts.err().map(|wrong| (format!("node {node}"), wrong)));
         }
         unfinished
@@ -89,6 +89,14 @@ impl Inspection<'_> {
             }
             None => Err("there is no session".to_owned()),
         }
+    }
+}
+
+/// Without a majority for one digest no node stops, so only this counter shows it.
+fn check_digests(metrics: &str) -> Result<(), String> {
+    match metrics.lines().find_map(|line| line.strip_prefix("quartet_digests_differing_total ")) {
+        None | Some("0") => Ok(()),
+        Some(times) => Err(format!("the digests of the nodes' states have differed {times} times")),
     }
 }
 
@@ -113,6 +121,14 @@ fn check_accounts(metrics: &str) -> Result<(), String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn digests_that_differed_are_found() {
+        let metrics = |differing| {
+            format!("quartet_digests_agreed_total 7\nquartet_digests_differing_total {differing}\n")
+        };
+        assert!(check_digests(&metrics(0)).is_ok() && check_digests(&metrics(10)).is_err());
+    }
 
     #[test]
     fn a_message_that_is_missing_in_the_accounts_or_dropped_is_found() {

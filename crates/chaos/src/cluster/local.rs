@@ -46,13 +46,13 @@ pub struct LocalCluster {
 }
 
 impl LocalCluster {
-    /// Writes the configurations of `nodes` nodes below `root` and starts the nodes with `program`, the binary `quartet`.
+    /// Writes the configurations of `nodes` nodes below `root` and starts the nodes, which take the `binaries` in turn.
     /// `settings` are added to the section `[cluster]`.
     ///
     /// # Errors
     ///
     /// A file cannot be written, no address is free, or a process cannot be started.
-    pub async fn start(root: &Path, program: &Path, nodes: u16, settings: &str) -> Result<Self, Error> {
+    pub async fn start(root: &Path, binaries: &[PathBuf], nodes: u16, settings: &str) -> Result<Self, Error> {
         let (address, owner) = own_address(root)?;
         let on = |base: u16| move |number: u16| SocketAddr::from((address, base + number));
         let mqtt: Vec<SocketAddr> = (1..=nodes).map(on(MQTT)).collect();
@@ -60,14 +60,14 @@ impl LocalCluster {
         let file = |path: PathBuf| move |cause| Error::File { path, cause };
         let proxies = proxies(root, usize::from(nodes))?;
         let mut programs = Vec::new();
-        for number in 1..=usize::from(nodes) {
+        for (number, binary) in (1..=usize::from(nodes)).zip(binaries.iter().cycle()) {
             let directory = root.join(format!("node-{number}"));
             fs::create_dir_all(&directory).map_err(file(directory.clone()))?;
             let path = directory.join("quartet.toml");
             let text = configuration(number, mqtt[number - 1], grpc[number - 1], &proxies, settings);
             fs::write(&path, text).map_err(file(path.clone()))?;
             let log = directory.join("log");
-            programs.push(Program { path: program.to_owned(), configuration: path, log });
+            programs.push(Program { path: binary.clone(), configuration: path, log });
         }
         let processes = Processes::new(vec![None; usize::from(nodes)]);
         let wires = Wires::serve(&proxies, &grpc, &processes);
