@@ -65,6 +65,7 @@ pub(crate) struct ConnectFlags {
 
     /// Add a property to a packet, and use MQTT 5.0: -D publish content-type text/plain, -D connect user-property KEY VALUE
     #[arg(short = 'D', long, value_names = ["PACKET", "NAME", "VALUE"], num_args = 3..=4, allow_negative_numbers = true)]
+    #[arg(long_help = properties::HELP)]
     property: Vec<String>,
 
     /// Keep alive in seconds; 0 turns it off

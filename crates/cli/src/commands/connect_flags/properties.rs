@@ -17,7 +17,16 @@ const COMMON_PACKETS: &[&str] = &["connect", "will", "disconnect"];
 /// The largest Variable Byte Integer.
 const LARGEST_IDENTIFIER: u32 = 268_435_455;
 
-const UNKNOWN: &str = "this packet has no such property; docs/pub-sub.md lists them";
+pub(super) const HELP: &str = "Add a property to a packet, and use MQTT 5.0; may be repeated. \
+Each packet, also unsubscribe, takes user-property KEY VALUE, and:
+  publish: topic-alias, and those of will but the first
+  will: will-delay-interval, content-type, correlation-data, message-expiry-interval, payload-format-indicator, response-topic
+  subscribe: subscription-identifier
+  connect: session-expiry-interval, receive-maximum, maximum-packet-size, topic-alias-maximum, request-problem-information, \
+request-response-information, authentication-method, authentication-data (no exchange of AUTH)
+  disconnect: session-expiry-interval, reason-string";
+
+const UNKNOWN: &str = "this packet has no such property; --help lists them";
 
 /// All properties of a command line.
 pub(crate) struct Properties {

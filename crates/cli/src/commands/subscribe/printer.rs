@@ -9,14 +9,28 @@ use super::format::{self, Format};
 use crate::commands::connect_flags::reporter;
 use crate::commands::dialect::Dialect;
 
+const FORMATS: &str = r"Print each message in this format:
+  %t %p %l     topic, payload, length of the payload
+  %x %X        the payload in hexadecimal
+  %q %r %m     QoS, retain flag, packet identifier
+  %C %R %D     content type, response topic, correlation data
+  %P %E %F     user properties, message expiry, payload format
+  %S %A        subscription identifier, topic alias
+  %j %J        JSON, with the payload as a string or as JSON
+  %I %U        the time of arrival, in ISO 8601 or as Unix time
+  @H @M …      that field of strftime; @N is nanoseconds
+  %20t %-20t   aligned right, aligned left
+  %.20t %05l   cut, padded with zeros
+  %% @@ \\ \0 \a \e \n \r \t \v   that character";
+
 #[derive(Args, Debug)]
 pub(crate) struct Printer {
     /// Print the topic before each payload
     #[arg(short, long)]
     verbose: bool,
 
-    /// Print each message in this format: %t topic, %p payload, %x hex, %q QoS, %r retained, %I time, %j JSON; docs/pub-sub.md has all
-    #[arg(short = 'F', long, value_name = "FORMAT", allow_hyphen_values = true)]
+    /// Print each message in this format: %t topic, %p payload, %x hex, %q QoS, %r retained, %I time, %j JSON; --help has all
+    #[arg(short = 'F', long, value_name = "FORMAT", allow_hyphen_values = true, long_help = FORMATS)]
     format: Option<Format>,
 
     /// Indent the JSON of %j and %J
