@@ -27,7 +27,7 @@ export default function queues(_, signal) {
   return [
     operator.mayChange &&
       h(
-        "p",
+        "div.row",
         button("Add a work queue", () => edit()),
       ),
     all,

@@ -25,7 +25,7 @@ export default function streams(_, signal) {
   return [
     operator.mayChange &&
       h(
-        "p",
+        "div.row",
         button("Add a stream", () => edit()),
       ),
     all,
