@@ -356,7 +356,7 @@ fn nothing_is_left_unfinished() -> Result<()> {
 /// Each line of the list of hostile input names tests that exist.
 #[test]
 fn hostile_input_is_tested() -> Result<()> {
-    let list = fs::read_to_string(root().join("docs/hostile-input.md")).context("reading the list")?;
+    let list = fs::read_to_string(root().join("fuzz/README.md")).context("reading the list")?;
     let named: Vec<&str> = list.split('`').filter(|words| words.contains(".rs::")).collect();
     ensure!(named.len() > 20, "only {named:?} are named");
     let mut faults = Vec::new();
@@ -364,7 +364,7 @@ fn hostile_input_is_tested() -> Result<()> {
         let (path, test) = name.split_once("::").unwrap_or_default();
         let text = fs::read_to_string(root().join(path)).unwrap_or_default();
         if !text.contains(&format!("fn {test}(")) {
-            faults.push(format!("docs/hostile-input.md: no {name}"));
+            faults.push(format!("fuzz/README.md: no {name}"));
         }
     }
     none(faults)
