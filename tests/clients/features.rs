@@ -1,5 +1,5 @@
 //! A program of a client library that goes through its features and tells a line for each, judged by the table in
-//! `docs/clients.md`: every feature that the table says was seen must be told, and nothing else.
+//! `features.md`: every feature that the table says was seen must be told, and nothing else.
 //!
 //! ```text
 //!   features   one cluster, every library at once     ok NAME | FAILED NAME: why
@@ -49,7 +49,11 @@ const LIBRARIES: &[Library] = &[
 
 /// The table under a heading of `docs/clients.md`: its rows, the head first, without the line between.
 pub(crate) fn table(heading: &str) -> Result<Vec<Vec<String>>> {
-    let path = quartet_tests::package().join("../docs/clients.md");
+    table_in("../docs/clients.md", heading)
+}
+
+fn table_in(page: &str, heading: &str) -> Result<Vec<Vec<String>>> {
+    let path = quartet_tests::package().join(page);
     let text = std::fs::read_to_string(&path).with_context(|| format!("reading {}", path.display()))?;
     let section =
         text.split(&format!("\n## {heading}\n")).nth(1).with_context(|| format!("no `{heading}`"))?;
@@ -62,9 +66,9 @@ pub(crate) fn table(heading: &str) -> Result<Vec<Vec<String>>> {
     Ok(rows)
 }
 
-/// The features under a heading of `docs/clients.md` whose cell for a client says yes.
+/// The features under a heading of `features.md` whose cell for a client says yes.
 pub(crate) fn expected(heading: &str, client: &str) -> Result<BTreeSet<String>> {
-    let mut rows = table(heading)?.into_iter();
+    let mut rows = table_in("clients/features.md", heading)?.into_iter();
     let head = rows.next().with_context(|| format!("no table under `{heading}`"))?;
     let column =
         head.iter().position(|cell| cell == client).with_context(|| format!("no column `{client}`"))?;
@@ -92,7 +96,7 @@ pub(crate) fn judge(heading: &str, client: &str, lines: &[String]) -> Result<()>
     let unknown: Vec<_> = seen.difference(&table).collect();
     ensure!(
         missing.is_empty() && unknown.is_empty(),
-        "{client}, {heading}: the table in docs/clients.md says yes to {missing:?}, which did not run; what ran and is not in it: {unknown:?}"
+        "{client}, {heading}: the table in tests/clients/features.md says yes to {missing:?}, which did not run; what ran and is not in it: {unknown:?}"
     );
     tell(format_args!("    {client}: {} of {heading}", seen.len()));
     Ok(())

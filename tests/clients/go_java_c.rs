@@ -1,5 +1,5 @@
-//! The programs in Go, Java and C of `docs/clients.md`, as they stand there, while their nodes are killed with -9. The table above
-//! them says what is asserted.
+//! The programs in Go, Java and C of `docs/examples`, while their nodes are killed with -9. The table in
+//! `docs/clients.md` says what is asserted.
 //!
 //! ```text
 //!   numbered lines ──► program ──► cluster ──┬─► the same program, which prints them: judges the library as subscriber

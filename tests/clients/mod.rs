@@ -13,16 +13,16 @@
 //! | rumqttc | the program polling on | kept, order aside | forgotten; the program gives it back | once |
 //!
 //! Libraries go through their features, one by one and once more across the death of every node (`features.rs`); which they
-//! have stands in `docs/clients.md`, and is held to it.
+//! have stands in `features.md`, and is held to it.
 //!
 //! Programs of others do their usual work while a node or a majority dies: Node-RED (`node_red.rs`), Mosquitto as a bridge
 //! (`bridge.rs`), MQTT.js and `mosquitto_sub` with their defaults (`majority.rs`).
 //!
 //! A group of MQTT.js clients that share a subscription, and one with a will, go through the same death.
 //!
-//! The programs in Go, Java and C of `docs/clients.md` lose their nodes in the middle of their traffic (`go_java_c.rs`).
+//! The programs in Go, Java and C of `docs/examples` lose their nodes in the middle of their traffic (`go_java_c.rs`).
 //!
-//! Libraries are installed by `setup.sh`, pinned in `packages/`, `answers/go/go.mod` and the `pom.xml` of `docs/clients.md`.
+//! Libraries are installed by `setup.sh`, pinned in `packages/`, `answers/go/go.mod` and `docs/examples/pom.xml`.
 
 mod across_a_death;
 mod answers;

@@ -5,7 +5,7 @@
 #   tests/clients/setup.sh node-red  Node-RED; prints the directory of its modules
 #   tests/clients/setup.sh browser   Playwright without its browsers, axe and MQTT.js; prints the directory for NODE_PATH
 #   tests/clients/setup.sh oidc      oidc-provider, a certified OpenID Connect server; prints the directory for NODE_PATH
-# These also build the programs of docs/clients.md and of answers/, and print their directory:
+# These also build the programs of docs/examples and of answers/, and print their directory:
 #   tests/clients/setup.sh go        paho.mqtt.golang, paho.golang; needs Go 1.19 or newer, and fetches a later one if they ask for it
 #   tests/clients/setup.sh java      Paho's two clients and HiveMQ's; needs a JDK and Maven
 #   tests/clients/setup.sh c         Paho's; needs libpaho-mqtt-dev
@@ -17,11 +17,8 @@ cd "$(dirname "$0")"
 
 sort=${1:?usage: tests/clients/setup.sh python|node|node-red|browser|oidc|go|java|c}
 cache=${QUARTET_CLIENTS:-$HOME/.cache/quartet/clients}
-guide=$PWD/../../docs/clients.md
+examples=$PWD/../../docs/examples
 go_release=1.26.8
-
-# Prints a file that stands in the guide.
-from_guide() { awk -v mark="<!-- file: $1 -->" '$0 == mark { getline; on = 1; next } /^```/ { on = 0 } on' "$guide"; }
 
 # Prints the root of a Go that is new enough. Go publishes its releases as modules. Debian 12's Go 1.19 does not switch to one by itself,
 # but it can fetch one and verify its checksum.
@@ -49,7 +46,7 @@ case $sort in
   node-red) pins="node-red@4.1.18 --before=2026-12-01" ;;
   browser) pins="playwright-core@1.64.1 axe-core@4.11.0 mqtt@5.16.0 --before=2026-12-24" ;;
   oidc) pins="oidc-provider@8.8.1 --before=2026-12-24" ;;
-  go | java | c) cd "answers/$sort"; pins=$(find . -type f | sort | xargs cat; for file in "${files[@]}"; do from_guide "$file"; done) ;;
+  go | java | c) cd "answers/$sort"; pins=$(find . -type f | sort | xargs cat; for file in "${files[@]}"; do cat "$examples/$file"; done) ;;
   *) echo "quartet: $sort is no sort of client: python, node, node-red, browser, oidc, go, java or c" >&2; exit 1 ;;
 esac
 quietly=(--silent --omit=dev --omit=optional --ignore-scripts --no-audit --no-fund)
@@ -61,7 +58,7 @@ if [ ! -e "$directory/installed" ]; then
   exec 9>"$directory.lock"
   flock 9
   if [ ! -e "$directory/installed" ]; then
-    for file in "${files[@]}"; do from_guide "$file" >"$directory/$file"; done
+    for file in "${files[@]}"; do cp "$examples/$file" "$directory"; done
     case $sort in
       python)
         python3 -m venv "$directory" >&2

@@ -56,11 +56,8 @@ fn judge(libraries: &'static [Library]) -> Result<()> {
         let plant =
             Plant::start_with(quartet_tests::ClusterOptions { nodes: 1, ..Default::default() }).await?;
         let (rows, port, mut wrong) = (table(HEADING)?, on_localhost(&plant).await?, Vec::new());
+        let row = rows.iter().find(|row| row[0] == "all above").context("no row for the libraries")?;
         for library in libraries {
-            let row = rows
-                .iter()
-                .find(|row| row[0] == library.name)
-                .with_context(|| format!("no row for {}", library.name))?;
             let run = Run { library: *library, version: library.versions[library.versions.len() - 1] };
             for (column, filter) in WAYS {
                 let name = prepared(&plant).await?;
