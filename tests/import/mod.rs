@@ -1,4 +1,4 @@
-//! `quartet import` against a real Mosquitto, and with a backup in the form of EMQX. docs/from-mosquitto.md moves a whole plant.
+//! `quartet import` against a real Mosquitto, and with a backup in the form of EMQX. docs/coming-from.md moves a whole plant.
 
 mod certificates;
 mod differential;

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A plant on Mosquitto 2, for docs/from-mosquitto.md: its files as Debian has them, its data, a hub behind a bridge, and its devices.
+"""A plant on Mosquitto 2, for docs/coming-from.md: its files as Debian has them, its data, a hub behind a bridge, and its devices.
 
 It prints `ready` when all runs. The devices go on while the guide is followed. At SIGUSR1 it checks that nothing is lost or doubled."""
 

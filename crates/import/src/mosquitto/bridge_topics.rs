@@ -70,9 +70,8 @@ pub(super) fn definitions(
     }
     for (line, flags, qos, is_own, place) in carried {
         match definitions[place].maximum_qos {
-            _ if is_own => {
-                line.say(Outcome::Differs, format!("{flags}; these are Quartet's own topics (docs/sys.md)"))
-            }
+            _ if is_own => line
+                .say(Outcome::Differs, format!("{flags}; these are Quartet's own topics (docs/metrics.md)")),
             None if qos == 2 => line.say(Outcome::Same, flags),
             None => line.say(
                 Outcome::Differs,

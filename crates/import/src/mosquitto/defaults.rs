@@ -65,7 +65,7 @@ pub(super) fn of_clients(general: &Section<'_>, security: &Security, has_tls: bo
             true,
             "topics that begin with $",
             "clients cannot publish, or have a will, under $SYS, $share, $events, $link, $stream, $queue, $delayed and $CONTROL. $SYS \
-             has the topics of docs/sys.md",
+             has the topics of docs/metrics.md",
         ),
     ];
     for (_, original, text) in notes.into_iter().filter(|(applies, ..)| *applies) {
