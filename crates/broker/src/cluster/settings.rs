@@ -76,17 +76,17 @@ settings! {
     /// again. `paho.mqtt.golang` does so when a connection is lost.
     21 recognise_repetitions: bool = true, Flag, since 3;
     /// Whether a client whose subscriptions overlap gets one copy of a message for each subscription that has an identifier. Otherwise one
-    /// copy has all identifiers, which Node-RED does not read. Clusters formed before 0.3.0 have `false`.
+    /// copy has all identifiers, which Node-RED does not read.
     22 copy_for_each_identifier: bool = false => true, Flag, since 3;
     /// What the queue of a session or a shared subscription does at a limit: `drop-newest` (or `drop`) and `drop-oldest` discard messages
     /// and count them, `keep` refuses publishers for as long as it takes, `refuse` does so until its client has taken nothing for a minute.
     23 when_queue_full: WhenQueueFull = WhenQueueFull::Drop, Choice(WhenQueueFull::NAMES), since 3;
     /// What happens when a client before MQTT 5.0 publishes what the access list denies: `acknowledge` acknowledges and drops the message,
-    /// `close` closes the connection. Clusters formed before 0.3.0 have `close`.
+    /// `close` closes the connection.
     24 when_publish_denied: WhenPublishDenied = WhenPublishDenied::Close => WhenPublishDenied::Acknowledge,
         Choice(WhenPublishDenied::NAMES), since 3;
     /// Whether user properties, content type and response topic may contain control characters, such as line feeds, and non-characters.
-    /// Clients on libmosquitto close their connection at each such message. Clusters formed before 0.3.0 have `true`.
+    /// Clients on libmosquitto close their connection at each such message.
     25 control_characters_in_properties: bool = true => false, Flag, since 3;
     /// Whether the cluster publishes a message under `$events/` when a client connects, disconnects, subscribes, unsubscribes or is
     /// refused, and when a session ends.
