@@ -40,7 +40,8 @@ exec podman --runtime runc --cgroup-manager cgroupfs "$command" "$@" 2> >(grep -
 END
 chmod +x "$work/podman"
 podman() { "$work/podman" "$@"; }
-compose() { podman-compose --podman-path "$work/podman" -p quartet-test -f "$root/deploy/docker/compose.yaml" "$@"; }
+project=$root/deploy/docker/compose.yaml
+compose() { podman-compose --podman-path "$work/podman" -p quartet-test -f "$project" "$@"; }
 finish() {
   compose down -v >/dev/null 2>&1 || true
   podman rm -f -v quartet-alone >/dev/null 2>&1 || true
@@ -127,4 +128,19 @@ echo "500 messages through the balancer while a node was killed: none lost, none
 prometheus=$(address "$(name prometheus)")
 scraped() { curl -fs "http://$prometheus:9090/api/v1/query?query=quartet_serving" | grep -q '"node-3:9884"'; }
 within 60 "Prometheus has the nodes' metrics" scraped
+compose down -v >/dev/null 2>&1
+
+step "the Compose project of quartet init: TLS through the balancer, a user and the access list"
+"$quartet" init --compose --host localhost --into "$work/written" >/dev/null
+project=$work/written/compose.yaml
+compose up -d >"$work/up" 2>&1 || { cat "$work/up"; exit 1; }
+within 60 "the cluster is healthy" podman exec "$(name node-1)" quartet cluster status
+secret=$(podman exec "$(name node-1)" quartet user add press-7)
+device=(-h localhost -p 8883 --cafile "$work/written/certs/authority.pem" -u press-7 -P "$secret" -q 1)
+within 30 "the device publishes" "$quartet" pub "${device[@]}" -r -t devices/press-7/state -m on
+if "$quartet" pub "${device[@]}" -t devices/press-8/state -m on 2>/dev/null; then echo "the access list does not count" >&2; exit 1; fi
+token=$(podman exec "$(name node-2)" quartet token add admin --role write)
+curl -fsS --noproxy '*' --cacert "$work/written/certs/authority.pem" -H "Authorization: Bearer $token" https://localhost:9884/api/v1/users | grep -q press-7
+podman kill "$(name node-1)" >/dev/null
+[ "$(timeout 60 "$quartet" sub "${device[@]}" -t 'devices/press-7/#' -C 1)" = on ]
 echo "all as it should be"
