@@ -9,6 +9,7 @@ import json
 import os
 import pathlib
 import shutil
+import socket
 import subprocess
 import sys
 import time
@@ -59,12 +60,15 @@ class Story:
     def step(self, what):
         print(f"== {what} ({time.monotonic() - self.begun:.0f} s)", flush=True)
 
-    def clients(self, authority):
-        """Clients that know the service by its name, as their resolver does."""
+    def name_the_service(self):
         address = run("kubectl", "get", "service/quartet", "--output=jsonpath={.spec.clusterIP}")
         hosts = self.directory / "hosts"
         hosts.write_text(f"127.0.0.1 localhost\n{address} {HOST}\n")
         run("mount", "--bind", hosts, "/etc/hosts")
+
+    def clients(self, authority):
+        """Clients that know the service by its name, as their resolver does."""
+        self.name_the_service()
         # After a failed reconnect paho publishes released messages again, without DUP. These payloads never repeat.
         run("kubectl", "exec", "quartet-0", "--", "quartet", "settings", "set", "recognise_repetitions_without_dup=true")
         self.traffic = Traffic(Service(HOST, 8883, str(authority), USER, PASSWORD))
@@ -167,6 +171,28 @@ def production(story):
     run("kubectl", "delete", "namespace/mqtt", "priorityclass/quartet")
 
 
+def is_open():
+    with socket.socket() as probe:
+        probe.settimeout(2)
+        return probe.connect_ex((HOST, 8883)) == 0
+
+
+def written(story):
+    story.step("what `quartet init` writes, started by the commands that it prints")
+    version = run("quartet", "--version").split()[1]
+    said = run("quartet", "init", "--kubernetes", f"--host={HOST}", f"--image=registry.example.org/quartet:{version}")
+    start, use = ("\n".join(line for line in part.splitlines() if line.startswith("  ")) for part in said.split("Add a device"))
+    run("timeout", "300", "bash", "-ec", start)
+    run("kubectl", "config", "set-context", "--current", "--namespace=mqtt")
+    story.name_the_service()
+    eventually("the service has a pod", 60, is_open)
+    run("timeout", "60", "bash", "-ec", use)
+    users = run("kubectl", "exec", "quartet-2", "--", "quartet", "user", "list")
+    if "press-7" not in users:
+        raise SystemExit(f"another pod does not know the device:\n{users}")
+    run("kubectl", "delete", "namespace/mqtt", "priorityclass/quartet")
+
+
 def chart(story):
     story.step("the Helm chart, with certificates of `quartet cert`")
     run("kubectl", "create", "namespace", "mqtt")
@@ -179,7 +205,7 @@ def chart(story):
     story.judged()
 
 
-PARTS = {"one-node": one_node, "production": production, "chart": chart}
+PARTS = {"one-node": one_node, "production": production, "written": written, "chart": chart}
 
 
 def main(directory, programs, cgroup, *parts):
