@@ -19,8 +19,9 @@ const LARGEST_IDENTIFIER: u32 = 268_435_455;
 
 pub(super) const HELP: &str = "Add a property to a packet, and use MQTT 5.0; may be repeated. \
 Each packet, also unsubscribe, takes user-property KEY VALUE, and:
-  publish: topic-alias, and those of will but the first
-  will: will-delay-interval, content-type, correlation-data, message-expiry-interval, payload-format-indicator, response-topic
+  publish, will: content-type, correlation-data, message-expiry-interval, payload-format-indicator, response-topic
+  publish: topic-alias
+  will: will-delay-interval
   subscribe: subscription-identifier
   connect: session-expiry-interval, receive-maximum, maximum-packet-size, topic-alias-maximum, request-problem-information, \
 request-response-information, authentication-method, authentication-data (no exchange of AUTH)
