@@ -112,10 +112,10 @@ impl Guide {
         })
     }
 
-    /// Whether it has a file with this extension.
-    pub(crate) fn has_file(&self, extension: &str) -> bool {
-        let ending = format!(".{extension}");
-        self.blocks.iter().any(|block| matches!(&block.how, How::File(path) if path.ends_with(&ending)))
+    /// Whether a command of the guide calls this program.
+    pub(crate) fn calls(&self, program: &str) -> bool {
+        let mut lines = self.blocks.iter().flat_map(|block| block.text.lines());
+        lines.any(|line| line.split(' ').next() == Some(program))
     }
 
     /// Whether there is anything to be done.

@@ -59,8 +59,8 @@ pub(crate) async fn play(guide: &Guide) -> Result<()> {
         .stderr(said)
         .kill_on_drop(true);
     // For `machine/go` and `machine/mvn`.
-    for (sort, variable) in [("go", "GO_CLIENTS"), ("java", "JAVA_CLIENTS")] {
-        if guide.has_file(sort) {
+    for (program, sort, variable) in [("go", "go", "GO_CLIENTS"), ("mvn", "java", "JAVA_CLIENTS")] {
+        if guide.calls(program) {
             machine.env(variable, installed(&root, "clients/setup.sh", &[sort]).await?);
         }
     }
