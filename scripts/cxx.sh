@@ -9,9 +9,11 @@ set -euo pipefail
 # Twelve units: enough for several cores, and a compiler needs about 2 GiB for the largest.
 files_in_unit=30
 list=rocksdb_lib_sources.txt
+# arm64.sh names the cross compiler.
+cxx=${QUARTET_CXX:-c++}
 
 source=${!#}
-[[ $source == rocksdb/*.cc && -f $list ]] || exec c++ "$@"
+[[ $source == rocksdb/*.cc && -f $list ]] || exec "$cxx" "$@"
 mapfile -t files < <(grep -v -e build_version.cc -e util/crc32c "$list")
 members=() chooser=
 # RocksDB's own releases are built with -O2.
@@ -19,7 +21,7 @@ flags=(-O2 -w)
 if [[ $source == rocksdb/util/crc32c* ]]; then
   # The checksum is a unit of its own, since it alone may use newer instructions. On Arm, RocksDB asks the processor first.
   members=("${source#rocksdb/}")
-  case $(c++ -dumpmachine):$source in
+  case $("$cxx" -dumpmachine):$source in
     x86_64*/crc32c.cc) chooser=${0%/*}/crc32c.cc ;;
     aarch64*) flags+=(-march=armv8-a+crc+crypto) ;;
   esac
@@ -27,7 +29,7 @@ else
   for ((index = 0; index < ${#files[@]}; index++)); do
     [[ rocksdb/${files[index]} != "$source" ]] || break
   done
-  ((index < ${#files[@]})) || exec c++ "$@"
+  ((index < ${#files[@]})) || exec "$cxx" "$@"
   ((index % files_in_unit != 0)) || members=("${files[@]:index:files_in_unit}")
 fi
 
@@ -43,12 +45,12 @@ while (($# > 1)); do
   shift
 done
 
-((${#members[@]} > 0)) || exec c++ -c -x c++ /dev/null -o "$object"
+((${#members[@]} > 0)) || exec "$cxx" -c -x c++ /dev/null -o "$object"
 
 # The directory's name has the version of the crate and of RocksDB.
 key=$({
   echo "${PWD##*/} ${flags[*]} ${members[*]}"
-  c++ --version
+  "$cxx" --version
   [[ -z $chooser ]] || cat "$chooser" "$0"
   for directory in "${headers[@]}"; do cat "$directory"/*.h; done
 } | sha256sum | cut -c1-32)
@@ -60,7 +62,7 @@ exec 9>"$unit.lock"
 flock 9
 if [[ ! -f $unit.o ]]; then
   printf '#include "%s"\n' "${members[@]}" >"$unit.cc"
-  compile() { c++ "${flags[@]}" "${headers[@]/#/-I}" "$@"; }
+  compile() { "$cxx" "${flags[@]}" "${headers[@]/#/-I}" "$@"; }
   if [[ -z $chooser ]]; then
     compile "$unit.cc" -o "$unit.part"
   else
@@ -69,7 +71,7 @@ if [[ ! -f $unit.o ]]; then
     compile "$unit.cc" -Dcrc32c=sse42 -msse4.2 -o "$unit.2"
     compile "$unit.cc" -Dcrc32c=pclmul -msse4.2 -mpclmul -o "$unit.3"
     # In this order: of an inline function, the linker keeps the first copy.
-    c++ -r -nostdlib "$unit".[0-3] -o "$unit.part"
+    "$cxx" -r -nostdlib "$unit".[0-3] -o "$unit.part"
     rm "$unit".[0-3]
   fi
   mv "$unit.part" "$unit.o"

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# Installs what building (`build`), linting (`lint`), measuring (`bench`) or testing (`tests`) Quartet needs on Debian or Ubuntu:
+# Installs what building (`build`, `arm64`), linting (`lint`), measuring (`bench`) or testing (`tests`) Quartet needs on Debian or Ubuntu:
 #   build   g++ and libclang (RocksDB and its bindings), make and Perl (librdkafka and OpenSSL).
 #           No protoc: the protos are compiled in pure Rust.
+#   arm64   also the cross compiler for arm64, and qemu to run what it builds.
 #   lint    also shellcheck, Python with venv, and Node.js with npm.
 #   bench   also mosquitto and Python.
 #   tests   also mosquitto's clients and broker, openssl, haproxy, nginx, Prometheus, iproute2, curl, Chromium, PostgreSQL, a JDK with
@@ -29,7 +30,10 @@ if command -v dpkg-query >/dev/null; then
     command -v node >/dev/null || need nodejs
     command -v npm >/dev/null || need npm
   fi
-  if [ "$what" = bench ]; then
+  if [ "$what" = arm64 ]; then
+    need g++-aarch64-linux-gnu
+    need qemu-user
+  elif [ "$what" = bench ]; then
     need mosquitto
     need python3
   elif [ "$what" = tests ]; then

@@ -12,27 +12,34 @@ mkdir -p "${2:?usage: deploy/debian/build.sh BINARY DIRECTORY}"
 target=$(realpath "$2")
 cd "$(dirname "$0")"
 
-version=$("$binary" --version | cut -d' ' -f2)
-architecture=$(dpkg --print-architecture)
+architecture=$(dpkg --print-architecture) program=("$binary") strip=strip libc=libc6 triple=()
+# 183 is arm64 in the header of a program.
+if [[ $architecture != arm64 ]] && (($(od -An -j18 -N2 -tu2 "$binary") == 183)); then
+  architecture=arm64 program=(../../scripts/arm64.sh run "$binary") strip=aarch64-linux-gnu-strip libc=libc6-arm64-cross
+  triple=(aarch64-unknown-linux-gnu)
+fi
+version=$("${program[@]}" --version | cut -d' ' -f2)
 root=$(mktemp -d)
 trap 'rm -rf "$root"' EXIT
 chmod 0755 "$root"
 
 install -D -m 0755 "$binary" "$root/usr/bin/quartet"
-strip --strip-unneeded "$root/usr/bin/quartet"
+$strip --strip-unneeded "$root/usr/bin/quartet"
 install -D -m 0644 quartet.toml "$root/etc/quartet/quartet.toml"
 install -D -m 0644 sysusers.conf "$root/usr/lib/sysusers.d/quartet.conf"
 install -D -m 0644 ../systemd/quartet.service "$root/lib/systemd/system/quartet.service"
 install -D -m 0644 -t "$root/usr/share/doc/quartet" ../README.md ../quartet.toml
+install -D -m 0644 -t "$root/usr/share/doc/quartet/docs" ../../docs/*.md
+sed -i 's#](\.\./docs/#](docs/#g; s#](\.\./deploy/README#](../README#g' "$root"/usr/share/doc/quartet/{README.md,docs/*.md}
 install -D -m 0644 ../../LICENSE "$root/usr/share/doc/quartet/copyright"
-../release/components.py "$root/usr/bin/quartet" "$root/usr/share/doc/quartet"
+../release/components.py "$root/usr/bin/quartet" "$root/usr/share/doc/quartet" "${triple[@]}"
 
-"$binary" man "$root/usr/share/man/man1" >/dev/null
+"${program[@]}" man "$root/usr/share/man/man1" >/dev/null
 gzip --best --no-name "$root"/usr/share/man/man1/*
 install -d "$root"/usr/share/{bash-completion/completions,zsh/vendor-completions,fish/vendor_completions.d}
-"$binary" completions bash >"$root/usr/share/bash-completion/completions/quartet"
-"$binary" completions zsh >"$root/usr/share/zsh/vendor-completions/_quartet"
-"$binary" completions fish >"$root/usr/share/fish/vendor_completions.d/quartet.fish"
+"${program[@]}" completions bash >"$root/usr/share/bash-completion/completions/quartet"
+"${program[@]}" completions zsh >"$root/usr/share/zsh/vendor-completions/_quartet"
+"${program[@]}" completions fish >"$root/usr/share/fish/vendor_completions.d/quartet.fish"
 
 install -d "$root/DEBIAN"
 install -m 0755 postinst prerm "$root/DEBIAN"
@@ -45,7 +52,7 @@ Maintainer: The Quartet authors <quartet@example.invalid>
 Section: net
 Priority: optional
 Installed-Size: $(du -sk --apparent-size --exclude=DEBIAN "$root" | cut -f1)
-Depends: libc6 (>= $(dpkg-query -W -f '${Version}' libc6 | cut -d- -f1)), libgcc-s1, libstdc++6, passwd
+Depends: libc6 (>= $(dpkg-query -W -f '${Version}' $libc | cut -d- -f1)), libgcc-s1, libstdc++6, passwd
 Recommends: ca-certificates
 Description: clustered MQTT broker that delivers exactly once
  A QoS 2 handshake survives the node it began on: a client finishes it at any

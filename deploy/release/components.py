@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
-"""Writes what a built program consists of: components.py BINARY DIRECTORY.
+"""Writes what a built program consists of: components.py BINARY DIRECTORY [TARGET].
 
 `sbom.cdx.json` is the bill of materials (CycloneDX 1.6); `THIRD-PARTY.txt` and `RUST-LIBRARY.html` are the licence notices.
-BINARY must be built from this clone, for this machine. Cargo says which crates are linked. It does not know the C libraries inside
-crates, and neither do the tools that build on it, so those are listed here.
+BINARY must be built from this clone, for this machine or for Rust's TARGET for arm64. Cargo says which crates are linked. It does not
+know the C libraries inside crates, and neither do the tools that build on it, so those are listed here.
 """
 
 import hashlib
@@ -113,9 +113,10 @@ def find(pattern, path):
     return re.search(pattern, read(path)) or fail(f"{path} does not match `{pattern}`: update BUNDLED in {__file__}")
 
 
-def linked_crates():
+def linked_crates(target):
     """Name and version of each crate with those that it uses, the program first. Macros and build scripts are not linked."""
-    tree = output("cargo", "tree", "--locked", "--package=quartet", "--edges=normal,no-proc-macro", "--prefix=depth", "--color=never")
+    tree = output("cargo", "tree", "--locked", "--package=quartet", "--edges=normal,no-proc-macro", "--prefix=depth", "--color=never",
+                  f"--target={target}")
     uses, path = {}, []
     for depth, name, version in re.findall(r"^(\d+)(\S+) v(\S+)", tree, re.M):
         path[int(depth):] = [(name, version)]
@@ -164,15 +165,16 @@ def bundled(package, packages):
                         notices=notices)
 
 
-def components(rust_documents):
+def components(rust_documents, target):
     """The program, and all that is in it."""
     rust = dict(re.findall(r"^(\w+): (.+)", output("rustc", "-vV"), re.M))
-    metadata = json.loads(output("cargo", "metadata", "--locked", "--format-version=1", f"--filter-platform={rust['host']}"))
+    target = target or rust["host"]
+    metadata = json.loads(output("cargo", "metadata", "--locked", "--format-version=1", f"--filter-platform={target}"))
     packages = {(package["name"], package["version"]): package for package in metadata["packages"]}
     locked = re.findall(r'name = "(.+)"\nversion = "(.+)"\nsource = .+\nchecksum = "(.+)"', read(ROOT / "Cargo.lock"))
     checksums = {(name, version): checksum for name, version, checksum in locked}
 
-    uses = linked_crates()
+    uses = linked_crates(target)
     crates = {key: crate(packages[key], checksums.get(key, ""), rust_documents) for key in uses}
     program, *parts = crates.values()
     for key, user in crates.items():
@@ -221,15 +223,17 @@ def third_party(parts):
 
 
 def main():
-    if len(sys.argv) != 3:
-        fail("usage: deploy/release/components.py BINARY DIRECTORY")
-    binary, directory = (Path(argument).resolve() for argument in sys.argv[1:])
+    if len(sys.argv) not in (3, 4):
+        fail("usage: deploy/release/components.py BINARY DIRECTORY [TARGET]")
+    binary, directory = (Path(argument).resolve() for argument in sys.argv[1:3])
+    target = "".join(sys.argv[3:])
+    emulator = [ROOT / "scripts/arm64.sh", "run"] if target else []
     rust_documents = Path(output("rustc", "--print=sysroot")) / "share/doc/rust"
     rust_notices = rust_documents / "COPYRIGHT-library.html"
     if not rust_notices.exists():
         fail(f"{rust_notices} is missing, which has the notices of Rust's standard library: install Rust with rustup")
-    program, parts = components(rust_documents)
-    if (built := output(binary, "--version")) != f"quartet {program.version}":
+    program, parts = components(rust_documents, target)
+    if (built := output(*emulator, binary, "--version")) != f"quartet {program.version}":
         fail(f"the program says `{built}`, and the sources are of quartet {program.version}: run `make build`")
     program.sha256 = hashlib.sha256(binary.read_bytes()).hexdigest()
     seconds = int(os.environ.get("SOURCE_DATE_EPOCH") or time.time())
