@@ -10,8 +10,8 @@ export PYTHONDONTWRITEBYTECODE := 1
 CARGO := cargo
 QUARTET := $(CARGO_TARGET_DIR)/release/quartet
 
-TARGETS := help run build release setup setup-tests quick core test test-long test-kubernetes test-install lint fix bench bench-backlog bench-users bench-fleet bench-streams bench-links \
-  chaos-table screenshots clean
+TARGETS := help run build release setup setup-tests quick core test test-long test-kubernetes test-install test-arm64 lint fix \
+  bench bench-backlog bench-users bench-fleet bench-streams bench-links chaos-table screenshots clean
 .PHONY: $(TARGETS)
 .DEFAULT_GOAL := help
 
@@ -43,9 +43,16 @@ build: setup ## Build the binary
 	scripts/cargo.sh ship build --bin quartet
 	@echo "built $(QUARTET)"
 
-release: build ## Make package, archive, bill of materials and checksums in dist/
+# An ARCH in the environment is meant for another program.
+ifeq ($(origin ARCH),command line)
+release:
+	$(if $(filter-out arm64,$(ARCH)),$(error no build for `$(ARCH)`: write ARCH=arm64, or leave it out for this machine))
+	@program=$$(scripts/arm64.sh build) && rm -f dist/arm64/quartet[-_]* && deploy/release/build.sh "$$program" dist/arm64
+else
+release: build ## Make package, archive, bill of materials and checksums in dist/; with ARCH=arm64 in dist/arm64/
 	@rm -f dist/quartet[-_]*
 	@deploy/release/build.sh $(QUARTET) dist
+endif
 
 setup:
 	@scripts/setup.sh build
@@ -75,6 +82,9 @@ test-kubernetes: build ## docs/kubernetes.md on a real Kubernetes of three machi
 test-install: release ## Install the release on bare systems, and time it (as root)
 	@tests/install/run.sh dist $(ARGS)
 	@tests/install/production.sh dist/quartet_*.deb
+
+test-arm64: build ## Chaos in a cluster of x86-64 and arm64 nodes, under qemu
+	@program=$$(scripts/arm64.sh build) && tests/arm64/run.sh $(QUARTET) "$$program" $(ARGS)
 
 lint: ## Format check, lints and documents, without running tests
 	@scripts/setup.sh lint
