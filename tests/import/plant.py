@@ -70,6 +70,16 @@ def until(what, holds):
         time.sleep(0.02)
 
 
+class Paho(mqtt.Client):
+    """Without the fault that docs/clients.md describes: after a failed reconnect, paho publishes released messages again."""
+
+    def _messages_reconnect_reset_out(self):
+        for message in self._out_messages.values():
+            if message.state == mqtt.mqtt_ms_resend_pubrel:
+                message.state = mqtt.mqtt_ms_wait_for_pubcomp
+        super()._messages_reconnect_reset_out()
+
+
 class Device:
     """A client with a session that lasts. It subscribes only once, so it depends on its session."""
 
@@ -77,7 +87,7 @@ class Device:
         self.name, self.got, self.present, self.sent, self.is_subscribed = name, [], [], [], not filters
         options = {"protocol": mqtt.MQTTv5} if v5 else {"clean_session": False}
         transport = "websockets" if port == 9001 else "tcp"
-        self.client = client = mqtt.Client(mqtt.CallbackAPIVersion.VERSION2, name, transport=transport, **options)
+        self.client = client = Paho(mqtt.CallbackAPIVersion.VERSION2, name, transport=transport, **options)
         client.username_pw_set(user, f"{user}-secret")
         client.reconnect_delay_set(0.2, 0.5)
         if port == 8883:
@@ -130,7 +140,9 @@ def start_brokers():
         (ETC / name).write_text(text)
     run(f"mosquitto_passwd -U {ETC}/passwd; quartet cert authority --dir {ETC}/certs; quartet cert node old {BROKER} --dir {ETC}/certs")
     Path("/tmp/hub/passwd").write_text("north:hub-secret\nhub:hub-secret\n")
-    Path("/tmp/hub/conf").write_text(f"user root\nlistener 1999 {HUB}\npassword_file /tmp/hub/passwd\nmax_queued_messages 100000\n")
+    # Mosquitto's own bridge sends more than 20 messages at once. A hub with the default drops those, and before 5.0 cannot say so.
+    hub = "user root\nmax_inflight_messages 1024\n"
+    Path("/tmp/hub/conf").write_text(f"{hub}listener 1999 {HUB}\npassword_file /tmp/hub/passwd\nmax_queued_messages 100000\n")
     run(f"mosquitto_passwd -U /tmp/hub/passwd; /usr/sbin/mosquitto -d -c /tmp/hub/conf; /usr/sbin/mosquitto -d -c {ETC}/mosquitto.conf")
 
 
