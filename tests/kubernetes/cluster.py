@@ -250,3 +250,7 @@ class Cluster:
         names = {f"node/{self.nodes[number].name}" for number in numbers}
         eventually(f"{names} are known", START, lambda: names <= set(run("kubectl", "get", "nodes", "--output=name").split()))
         run("kubectl", "wait", *names, "--for=condition=Ready", f"--timeout={START}s")
+        for number in numbers:
+            # Two kubelets with one socket mostly start all the same. Then it is a matter of luck.
+            if not (self.nodes[number].disk / "var/lib/kubelet/device-plugins/kubelet.sock").exists():
+                raise SystemExit(f"node-{number} does not have its kubelet's socket on its own disk: see node.sh")
