@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep};
 
+use crate::node_metrics::NodeMetrics;
 use crate::{Error, Passage};
 
 /// How long all nodes together may take to apply everything.
@@ -74,8 +75,8 @@ impl Inspection<'_> {
                 unfinished.extend(left);
             }
             let metrics = self.inspector.metrics(*address).await;
-            let accounts = metrics.and_then(|metrics| check_digests(&metrics).and(check_accounts(&metrics)));
-            unfinished.extend(accounts.err().map(|wrong| (format!("node {node}"), wrong)));
+            let checked = metrics.and_then(|metrics| NodeMetrics(&metrics).check());
+            unfinished.extend(checked.err().map(|wrong| (format!("node {node}"), wrong)));
         }
         unfinished
     }
@@ -89,56 +90,5 @@ impl Inspection<'_> {
             }
             None => Err("there is no session".to_owned()),
         }
-    }
-}
-
-/// Without a majority for one digest no node stops, so only this counter shows it.
-fn check_digests(metrics: &str) -> Result<(), String> {
-    match metrics.lines().find_map(|line| line.strip_prefix("quartet_digests_differing_total ")) {
-        None | Some("0") => Ok(()),
-        Some(times) => Err(format!("the digests of the nodes' states have differed {times} times")),
-    }
-}
-
-/// What was matched is delivered, waits or is counted. The clients of a run give no reason for the last.
-fn check_accounts(metrics: &str) -> Result<(), String> {
-    let sum = |name: &str| -> u64 {
-        let lines = metrics
-            .lines()
-            .filter(|line| line.strip_prefix("quartet_messages_").is_some_and(|rest| rest.starts_with(name)));
-        lines.filter_map(|line| line.rsplit(' ').next()?.parse::<u64>().ok()).sum()
-    };
-    let [matched, delivered, waiting, undelivered] =
-        ["matched", "delivered", "waiting", "undelivered"].map(sum);
-    match matched == delivered + waiting && undelivered == 0 {
-        true => Ok(()),
-        false => Err(format!(
-            "of {matched} matched messages {delivered} are delivered, {waiting} wait and {undelivered} were dropped"
-        )),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn digests_that_differed_are_found() {
-        let metrics = |differing| {
-            format!("quartet_digests_agreed_total 7\nquartet_digests_differing_total {differing}\n")
-        };
-        assert!(check_digests(&metrics(0)).is_ok() && check_digests(&metrics(10)).is_err());
-    }
-
-    #[test]
-    fn a_message_that_is_missing_in_the_accounts_or_dropped_is_found() {
-        let metrics = |delivered, dropped| {
-            format!(
-                "quartet_messages_matched_total 9\nquartet_messages_delivered_total {delivered}\nquartet_messages_waiting 2\n\
-                 quartet_messages_undelivered_total{{reason=\"expired\"}} {dropped}\n"
-            )
-        };
-        assert_eq!(check_accounts(&metrics(7, 0)), Ok(()));
-        assert!(check_accounts(&metrics(6, 0)).is_err() && check_accounts(&metrics(6, 1)).is_err());
     }
 }

@@ -32,6 +32,7 @@ pub mod history;
 mod history_file;
 mod inspection;
 mod nemesis;
+mod node_metrics;
 mod passage;
 mod plan;
 mod plot;
