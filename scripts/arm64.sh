@@ -3,6 +3,8 @@
 #
 #   arm64.sh build                      installs the cross compiler, builds, and prints where the program is
 #   arm64.sh run PROGRAM [ARGUMENTS]    runs it under qemu, in this process
+#   arm64.sh strip ARGUMENTS            the `strip` that reads it
+#   arm64.sh target                     prints Rust's name of the target
 set -euo pipefail
 scripts=$(dirname "$0")
 triple=aarch64-unknown-linux-gnu
@@ -18,5 +20,7 @@ case ${1:-} in
     echo "${CARGO_TARGET_DIR:-$HOME/.cache/quartet/target}/$triple/release/quartet"
     ;;
   run) exec qemu-aarch64 -L /usr/$tools "${@:2}" ;;
-  *) sed -n '2,5s/^# \?//p' "$0" >&2; exit 2 ;;
+  strip) exec $tools-strip "${@:2}" ;;
+  target) echo $triple ;;
+  *) sed -n '2,7s/^# \?//p' "$0" >&2; exit 2 ;;
 esac

@@ -12,11 +12,11 @@ mkdir -p "${2:?usage: deploy/debian/build.sh BINARY DIRECTORY}"
 target=$(realpath "$2")
 cd "$(dirname "$0")"
 
-architecture=$(dpkg --print-architecture) program=("$binary") strip=strip libc=libc6 triple=()
+architecture=$(dpkg --print-architecture) program=("$binary") strip=(strip) libc=libc6 foreign=()
 # 183 is arm64 in the header of a program.
 if [[ $architecture != arm64 ]] && (($(od -An -j18 -N2 -tu2 "$binary") == 183)); then
-  architecture=arm64 program=(../../scripts/arm64.sh run "$binary") strip=aarch64-linux-gnu-strip libc=libc6-arm64-cross
-  triple=(aarch64-unknown-linux-gnu)
+  architecture=arm64 program=(../../scripts/arm64.sh run "$binary") strip=(../../scripts/arm64.sh strip) libc=libc6-arm64-cross
+  foreign=(--arm64)
 fi
 version=$("${program[@]}" --version | cut -d' ' -f2)
 root=$(mktemp -d)
@@ -24,7 +24,7 @@ trap 'rm -rf "$root"' EXIT
 chmod 0755 "$root"
 
 install -D -m 0755 "$binary" "$root/usr/bin/quartet"
-$strip --strip-unneeded "$root/usr/bin/quartet"
+"${strip[@]}" --strip-unneeded "$root/usr/bin/quartet"
 install -D -m 0644 quartet.toml "$root/etc/quartet/quartet.toml"
 install -D -m 0644 sysusers.conf "$root/usr/lib/sysusers.d/quartet.conf"
 install -D -m 0644 ../systemd/quartet.service "$root/lib/systemd/system/quartet.service"
@@ -32,7 +32,7 @@ install -D -m 0644 -t "$root/usr/share/doc/quartet" ../README.md ../quartet.toml
 install -D -m 0644 -t "$root/usr/share/doc/quartet/docs" ../../docs/*.md
 sed -i 's#](\.\./docs/#](docs/#g; s#](\.\./deploy/README#](../README#g' "$root"/usr/share/doc/quartet/{README.md,docs/*.md}
 install -D -m 0644 ../../LICENSE "$root/usr/share/doc/quartet/copyright"
-../release/components.py "$root/usr/bin/quartet" "$root/usr/share/doc/quartet" "${triple[@]}"
+../release/components.py "$root/usr/bin/quartet" "$root/usr/share/doc/quartet" "${foreign[@]}"
 
 "${program[@]}" man "$root/usr/share/man/man1" >/dev/null
 gzip --best --no-name "$root"/usr/share/man/man1/*

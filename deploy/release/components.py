@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""Writes what a built program consists of: components.py BINARY DIRECTORY [TARGET].
+"""Writes what a built program consists of: components.py BINARY DIRECTORY [--arm64].
 
 `sbom.cdx.json` is the bill of materials (CycloneDX 1.6); `THIRD-PARTY.txt` and `RUST-LIBRARY.html` are the licence notices.
-BINARY must be built from this clone, for this machine or for Rust's TARGET for arm64. Cargo says which crates are linked. It does not
+BINARY must be built from this clone, for this machine or cross-compiled for arm64. Cargo says which crates are linked. It does not
 know the C libraries inside crates, and neither do the tools that build on it, so those are listed here.
 """
 
@@ -223,11 +223,11 @@ def third_party(parts):
 
 
 def main():
-    if len(sys.argv) not in (3, 4):
-        fail("usage: deploy/release/components.py BINARY DIRECTORY [TARGET]")
+    if len(sys.argv) < 3 or sys.argv[3:] not in ([], ["--arm64"]):
+        fail("usage: deploy/release/components.py BINARY DIRECTORY [--arm64]")
     binary, directory = (Path(argument).resolve() for argument in sys.argv[1:3])
-    target = "".join(sys.argv[3:])
-    emulator = [ROOT / "scripts/arm64.sh", "run"] if target else []
+    arm64 = ROOT / "scripts/arm64.sh"
+    target, emulator = (output(arm64, "target"), [arm64, "run"]) if sys.argv[3:] else ("", [])
     rust_documents = Path(output("rustc", "--print=sysroot")) / "share/doc/rust"
     rust_notices = rust_documents / "COPYRIGHT-library.html"
     if not rust_notices.exists():
