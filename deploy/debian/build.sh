@@ -28,9 +28,7 @@ install -D -m 0755 "$binary" "$root/usr/bin/quartet"
 install -D -m 0644 quartet.toml "$root/etc/quartet/quartet.toml"
 install -D -m 0644 sysusers.conf "$root/usr/lib/sysusers.d/quartet.conf"
 install -D -m 0644 ../systemd/quartet.service "$root/lib/systemd/system/quartet.service"
-install -D -m 0644 -t "$root/usr/share/doc/quartet" ../README.md ../quartet.toml
-install -D -m 0644 -t "$root/usr/share/doc/quartet/docs" ../../docs/*.md
-sed -i 's#](\.\./docs/#](docs/#g; s#](\.\./deploy/README#](../README#g' "$root"/usr/share/doc/quartet/{README.md,docs/*.md}
+../release/manual.py "$root/usr/share/doc/quartet"
 install -D -m 0644 ../../LICENSE "$root/usr/share/doc/quartet/copyright"
 ../release/components.py "$root/usr/bin/quartet" "$root/usr/share/doc/quartet" "${foreign[@]}"
 

@@ -1,5 +1,7 @@
 //! The files of a release: built of this binary, opened, and used from where they lie.
 
+use std::path::Path;
+
 use anyhow::{Context, Result, ensure};
 use quartet_tests::{LIMIT, quartet_binary, story};
 
@@ -39,6 +41,7 @@ fn a_release_holds_what_runs() -> Result<()> {
         let page = content("gzip", &["-dc", "usr/share/man/man1/quartet-server.1.gz"], &root).await?;
         ensure!(page.contains("config"), "the page of quartet server says nothing of --config: {page}");
         python("bill.py", &[&root.join("usr").display().to_string()]).await?;
+        check_manual(&root.join("usr/share/doc/quartet"))?;
 
         content("tar", &["-xf", file(".tar.gz")?, "--strip-components=1"], at).await?;
         for same in
@@ -57,6 +60,27 @@ fn a_release_holds_what_runs() -> Result<()> {
         ensure!(unit.contains("\nExecStart=/usr/local/bin/quartet server "), "{unit}");
         Ok(())
     })
+}
+
+/// Each link of the packaged pages leads to a packaged file.
+fn check_manual(manual: &Path) -> Result<()> {
+    for file in ["README.md", "quartet.toml", "docs/production.md", "grafana/kustomization.yaml"] {
+        ensure!(manual.join(file).exists(), "the manual has no {file}");
+    }
+    for directory in [manual, &manual.join("docs")] {
+        for page in std::fs::read_dir(directory)? {
+            let page = page?.path();
+            if page.extension().is_none_or(|ending| ending != "md") {
+                continue;
+            }
+            let text = std::fs::read_to_string(&page)?;
+            let targets = text.split("](").skip(1).filter_map(|rest| rest.split([')', '#']).next());
+            for target in targets.filter(|target| !target.contains("://")) {
+                ensure!(directory.join(target).exists(), "{} links to {target}", page.display());
+            }
+        }
+    }
+    Ok(())
 }
 
 /// The script runs with programs that only say how they are called.
