@@ -20,10 +20,6 @@ use crate::{Failure, Moment, Notice, Output};
 /// NodeUp and NodeDown are proposed again after this time until they are applied. Repeating them is harmless.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
-/// How long a stop waits until the last commands of clients are applied: long enough for a change of leader, and short enough to leave
-/// time for the end of the boot.
-const LAST_COMMANDS: Duration = Duration::from_secs(2);
-
 /// The boot of this process.
 #[derive(Debug)]
 pub(crate) struct OwnBoot {
@@ -60,8 +56,9 @@ impl OwnBoot {
         }
     }
 
-    pub(crate) fn retire(&mut self, now: Moment, last: CommandNumber, cursor: CommandNumber) {
-        (self.phase, self.due) = (Phase::Draining(last), Some(now + LAST_COMMANDS));
+    /// Ends the boot once the commands up to `last` are applied, or at `latest`.
+    pub(crate) fn retire(&mut self, latest: Moment, last: CommandNumber, cursor: CommandNumber) {
+        (self.phase, self.due) = (Phase::Draining(last), Some(latest));
         self.follow(self.is_live.then_some(cursor));
     }
 

@@ -23,6 +23,8 @@ pub struct Config {
     pub leaderless: Duration,
     /// A leader ends the boot of a node that is silent for this long.
     pub silence: Duration,
+    /// A stop waits this long until the last commands of clients are applied.
+    pub last_commands: Duration,
     /// The interval of `$SYS`; zero turns it off.
     pub system: Duration,
     /// How long all members must have known a newer behaviour before it is put in force.

@@ -121,7 +121,9 @@ impl Member {
                 self.last_words.was_read(ticket, if skips { CommandNumber(0) } else { self.window.last() });
                 self.end_waits(outputs);
             }
-            Input::Retire => self.boot.retire(now, self.window.last(), self.window.cursor()),
+            Input::Retire => {
+                self.boot.retire(now + self.config.last_commands, self.window.last(), self.window.cursor());
+            }
         }
     }
 

@@ -34,6 +34,7 @@ impl Bench {
             commit_interval: Duration::ZERO,
             leaderless: seconds(5),
             silence: seconds(10),
+            last_commands: seconds(2),
             system: Duration::ZERO,
             upgrade_after: seconds(600),
             checkpoint_bytes: u64::MAX,

@@ -116,6 +116,9 @@ pub struct Timing {
     pub upgrade_after: Duration,
     /// The time limit of each step of a shutdown: the change of leader, the end of the boot, and the checkpoint.
     pub shutdown: Duration,
+    /// How long the end of the boot waits until the last commands of clients are applied: long enough for a change of leader, and short
+    /// enough to leave it time within its step of the shutdown.
+    pub last_commands: Duration,
 }
 
 impl Config {
@@ -233,6 +236,7 @@ impl Default for Timing {
             system: Duration::ZERO,
             upgrade_after: Duration::from_secs(600),
             shutdown: Duration::from_secs(5),
+            last_commands: Duration::from_secs(2),
         }
     }
 }

@@ -226,7 +226,7 @@ fn peers(parts: &Parts, peer_check: PeerCheck) -> Arc<Peers> {
 }
 
 fn member_config(config: &Config, node: NodeId, log_at_start: LogIndex) -> quartet_member::Config {
-    let Timing { leaderless, silence, system, upgrade_after, .. } = config.timing;
+    let Timing { leaderless, silence, last_commands, system, upgrade_after, .. } = config.timing;
     quartet_member::Config {
         node,
         log_at_start,
@@ -236,6 +236,7 @@ fn member_config(config: &Config, node: NodeId, log_at_start: LogIndex) -> quart
         commit_interval: config.timing.commit_interval,
         leaderless,
         silence,
+        last_commands,
         system,
         upgrade_after,
         checkpoint_bytes: config.checkpoint_bytes,

@@ -212,6 +212,9 @@ async fn a_disconnect_just_before_a_shutdown_cancels_the_will() {
     // One command in each entry, one entry at a time: the last command waits for all others.
     let mut cluster = Cluster::start(1, |config| {
         (config.limits.entries_in_flight, config.limits.batch_commands) = (1, 1);
+        // A busy disk takes seconds for a hundred syncs.
+        config.timing.last_commands = Duration::from_secs(60);
+        config.timing.shutdown = Duration::from_secs(90);
     })
     .await;
     let node = cluster.node(0);

@@ -406,6 +406,7 @@ fn draw_member(random: &mut Random) -> quartet_member::Config {
         entries_in_flight: random.between(1, 4),
         commit_interval: Duration::ZERO,
         leaderless: Duration::from_secs(random.between(2, 20) as u64),
+        last_commands: Duration::from_secs(2),
         silence: Duration::from_secs(random.between(2, 20) as u64),
         system: Duration::ZERO,
         upgrade_after: Duration::ZERO,
