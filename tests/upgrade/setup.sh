@@ -26,7 +26,7 @@ ask_for_present_features() {
   touch "$source/crates/features/src/lib.rs"
   {
     printf '[package]\nname = "features"\nedition = "2024"\n[dependencies]\n'
-    grep -E '^(proptest|bolero|schemars) =' "$clone/Cargo.toml"
+    grep -hE '^(proptest|bolero|roaring|schemars) =' "$clone/Cargo.toml" "$clone/crates/member/Cargo.toml"
   } >"$source/crates/features/Cargo.toml"
 }
 
