@@ -3,7 +3,7 @@
 name: quartet
 
 x-node: &node
-  image: quartet:0.4.0
+  image: quartet:0.5.0
   build:
     context: ../..
     dockerfile: deploy/docker/Dockerfile

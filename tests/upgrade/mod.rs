@@ -29,8 +29,8 @@ use tokio::time::Instant;
 use traveller::Traveller;
 
 /// The behaviours of the last release and of this one.
-const LAST: u64 = 3;
-const NEWEST: u64 = 4;
+const LAST: u64 = 4;
+const NEWEST: u64 = 5;
 
 /// Its version and its binary.
 fn last_release() -> Result<(String, PathBuf)> {

@@ -118,7 +118,7 @@ spec:
           value: $(QUARTET__NODE__NAME).quartet-headless:2883
         - name: QUARTET_CONFIG
           value: /etc/quartet/config/quartet.toml
-        image: quartet:0.4.0
+        image: quartet:0.5.0
         livenessProbe:
           failureThreshold: 6
           httpGet:

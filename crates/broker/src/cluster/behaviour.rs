@@ -7,6 +7,7 @@
 //! | 2 | 0.2.0 | commands that remove a session and a retained message |
 //! | 3 | 0.3.0 | six settings for policies, and what they turn on; links; publishing with an idempotency key |
 //! | 4 | 0.4.0 | numbered settings; `doubts.rs`, `accounts.rs`, `passing_on.rs`, `backlog`, `registry`; names anywhere in Mosquitto's patterns |
+//! | 5 | 0.5.0 | a worker needs the right to all topics of its queue; no disk lowers the budget |
 //!
 //! New commands, new effects of `apply`, and new fields of commands and rows are used only while
 //! [`Broker::behaviour`](crate::Broker::behaviour) says that their version is in force.
@@ -16,10 +17,10 @@ pub(crate) const FIRST_BEHAVIOUR: u16 = 1;
 
 /// The newest behaviour that this release knows. A node that meets a newer one, in an [`Upgrade`](crate::Upgrade) or in a stored state,
 /// stops: it would diverge from its peers.
-pub const NEWEST_BEHAVIOUR: u16 = 4;
+pub const NEWEST_BEHAVIOUR: u16 = 5;
 
 /// The first release that knows each of them.
-const RELEASES: &[&str] = &["0.1.0", "0.2.0", "0.3.0", "0.4.0"];
+const RELEASES: &[&str] = &["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0"];
 
 /// The first release that knows `behaviour`; `None` if this one does not know it either.
 #[must_use]
@@ -35,8 +36,8 @@ mod tests {
     #[test]
     fn each_behaviour_names_the_release_to_install() {
         assert_eq!(
-            [0, 1, 2, 3, 4, 5].map(release_with),
-            [None, Some("0.1.0"), Some("0.2.0"), Some("0.3.0"), Some("0.4.0"), None]
+            [0, 1, 2, 3, 4, 5, 6].map(release_with),
+            [None, Some("0.1.0"), Some("0.2.0"), Some("0.3.0"), Some("0.4.0"), Some("0.5.0"), None]
         );
         assert!((FIRST_BEHAVIOUR..=NEWEST_BEHAVIOUR).all(|behaviour| release_with(behaviour).is_some()));
     }
