@@ -190,8 +190,17 @@ impl AccessList {
         self.decide_filter_within(subject, filter, &mut steps)
     }
 
-    /// The same for many filters with a common budget: subtracts the cost from `steps`, each about a tenth of a microsecond or more. When
-    /// none are left, filters that are not shared are granted; their deliveries are checked anyway.
+    /// Whether a client may receive *all* topics that the filter matches, as one must that takes messages in place of others.
+    #[must_use]
+    pub fn decide_whole_filter(&self, subject: Subject<'_>, filter: &TopicFilter) -> Decision {
+        match self.0.as_deref() {
+            Some(list) => crate::shared_filter::decide(list, subject, filter),
+            None => Decision { allowed: true, rule: None },
+        }
+    }
+
+    /// [`decide_filter`](Self::decide_filter) for many filters with a common budget: subtracts the cost from `steps`, each about a tenth of
+    /// a microsecond or more. When none are left, filters that are not shared are granted; their deliveries are checked anyway.
     #[must_use]
     pub fn decide_filter_within(
         &self,

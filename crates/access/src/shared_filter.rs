@@ -1,4 +1,4 @@
-//! Decides about shared subscriptions, which need the right to receive everything that their filter matches.
+//! Decides about shared subscriptions and work queues, which need the right to receive everything that their filter matches.
 //!
 //! A member takes messages in place of the others, so it must be allowed to take each. `$share/g/a/#` is allowed if one rule that allows
 //! covers `a/#`, or the default does, and no rule that beats it denies a topic of it. Several rules that only together cover the filter do

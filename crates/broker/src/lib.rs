@@ -159,7 +159,7 @@ pub use registry::user_edit::{Expects, SecretEdit, UserEdit};
 pub use registry::user_table::UserTable;
 pub use registry::withdrawal::Sweep;
 pub use registry::{REGISTRY_SINCE, Registry, RegistryHead};
-pub use routing::access::{AccessState, substitution_in, text_digest};
+pub use routing::access::{AccessState, WORKER_RIGHTS_SINCE, substitution_in, text_digest};
 pub use routing::routes::{MessageCopy, Routes};
 pub use routing::subscriptions::Subscription;
 pub use session::doubts::id_count::{IdCount, RecentIds};

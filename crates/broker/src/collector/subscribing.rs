@@ -58,6 +58,13 @@ impl Broker {
         filter.as_str().starts_with(STREAM_PREFIX).then(|| self.reading(filter))
     }
 
+    /// The filter of the work queue that a client's filter names; `None` if it names none.
+    #[must_use]
+    pub fn job_topics(&self, filter: &TopicFilter) -> Option<TopicFilter> {
+        let found = self.collecting(filter, QoS::AtLeastOnce)?.ok()?;
+        found.filter.as_str().starts_with(QUEUE_PREFIX).then_some(found.topics)
+    }
+
     fn working(&self, name: &str, is_shared: bool, qos: QoS) -> Result<Collecting, ReasonCode> {
         // At QoS 0 nothing would say that a job is done.
         let queue = self.work_queue(name).filter(|_| qos > QoS::AtMostOnce).ok_or(NOT_THERE)?;

@@ -6,7 +6,7 @@
 //! ```text
 //!   CONNECT with a will ──► may it publish there?            else 0x87, and the session is unchanged
 //!   PUBLISH ──► may it publish there?                        else 0x87, unless the identifier is held
-//!   SUBSCRIBE ──► may it receive any topic of the filter?    else 0x87; a shared one needs all topics
+//!   SUBSCRIBE ──► may it receive any topic of the filter?    else 0x87; a shared one and a worker need all topics
 //!   a due will ──► may it still publish there?               else it is dropped
 //!   each delivery, retained ones too ──► may it receive?     else the session does not get it
 //! ```
@@ -37,6 +37,10 @@ pub(crate) const FILTER_STEPS: usize = 100_000;
 
 /// The first behaviour in which names stand anywhere in a pattern of Mosquitto.
 const NAMES_AS_TEXT_SINCE: u16 = 4;
+
+/// The first behaviour in which `apply` asks whether a worker may receive all topics of its queue. Before, one topic is enough there, and
+/// only the worker's node asks for all.
+pub const WORKER_RIGHTS_SINCE: u16 = 5;
 
 /// What `%u` and `%c` stand for while this behaviour is in force.
 #[must_use]
@@ -176,6 +180,23 @@ impl Broker {
     pub(crate) fn may_publish(&self, slot: SessionSlot, topic: &Topic) -> bool {
         let session = self.sessions.get(slot);
         session.is_some_and(|session| self.rights().publishes(session.client(), topic))
+    }
+
+    /// Whether a session may take the jobs of a work queue with this filter.
+    pub(crate) fn may_work(&self, slot: SessionSlot, topics: &TopicFilter) -> bool {
+        let (rights, Some(session)) = (self.rights(), self.sessions.get(slot)) else { return false };
+        let decide = match self.behaviour >= WORKER_RIGHTS_SINCE {
+            true => AccessList::decide_whole_filter,
+            false => AccessList::decide_filter,
+        };
+        !rights.list.is_loaded() || decide(rights.list, rights.subject(session.client()), topics).allowed
+    }
+
+    /// Whether this filter names a work queue that the access list denies a session.
+    pub(crate) fn refuses_worker(&self, slot: SessionSlot, filter: &TopicFilter) -> bool {
+        self.behaviour >= WORKER_RIGHTS_SINCE
+            && !self.filters_only()
+            && self.job_topics(filter).is_some_and(|topics| !self.may_work(slot, &topics))
     }
 
     /// The reason code, if the access list denies a session this filter.

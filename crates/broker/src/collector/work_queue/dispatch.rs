@@ -83,9 +83,8 @@ impl Broker {
                         .filters
                         .get(&filter)
                         .filter(|subscription| subscription.options.qos > QoS::AtMostOnce)?;
-                    let connection = self
-                        .live(session)
-                        .filter(|_| self.rights().shares(session.client(), &queue.rules.filter))?;
+                    let connection =
+                        self.live(session).filter(|_| self.may_work(slot, &queue.rules.filter))?;
                     Some(Worker { slot, connection, subscription, is_shared })
                 };
                 workers.extend(worker());
