@@ -51,3 +51,19 @@ fn tokens_expire_and_their_topics_hold() -> Result<()> {
         Ok(())
     })
 }
+
+#[test]
+fn a_worker_needs_all_topics_of_its_queue_in_its_token() -> Result<()> {
+    story(LIMIT, async {
+        let known = Known::start(1).await?;
+        for (name, filter) in [("own", "down/jobs/#"), ("wide", "+/jobs/#")] {
+            known.cluster.run(0, &["queue", "add", name, "--filter", filter]).await?.expect_code(0)?;
+        }
+        let connect = Connect::clean(Version::V5, "worker").with_login("any", token(600).await?);
+        let filters = ["$queue/own", "$queue/wide", "$queue/wide/+/jobs/#", "$share/wide/+/jobs/#"];
+        let mut worker = Client::connect(known.cluster.address(0), &connect).await?;
+        let codes = worker.subscribe(1, &filters.map(|filter| (filter, 1))).await?;
+        ensure!(codes == [1, 0x87, 0x87, 0x87], "SUBACK {codes:02x?}");
+        Ok(())
+    })
+}

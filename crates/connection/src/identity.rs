@@ -134,6 +134,12 @@ impl Connection {
         !grants.is_loaded() || grants.decide_filter(self.subject(), filter).allowed
     }
 
+    /// Whether the credentials allow the client to receive all topics of a filter, as a worker must.
+    #[must_use]
+    pub fn is_whole_filter_granted(&self, filter: &TopicFilter) -> bool {
+        self.grants.grants.decide_whole_filter(self.subject(), filter).allowed
+    }
+
     fn subject(&self) -> Subject<'_> {
         let client = self.client.as_deref();
         client.map_or(Subject::new("", ""), |client| {

@@ -525,6 +525,9 @@ impl Task {
             }
         }
         self.remember_command(&command);
+        if let ConnectionCommand::Subscribe(subscribe) = &mut command {
+            self.judge_workers(subscribe);
+        }
         let permit = match (&command, permit) {
             (ConnectionCommand::Disconnect(_), _) => {
                 self.session = None;

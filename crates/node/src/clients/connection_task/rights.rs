@@ -6,16 +6,18 @@
 //!   PUBLISH at QoS 0 beside the log ──► dropped              if its publisher or its receiver may not
 //!   PUBLISH through the log ──────────► proposed empty       the state refuses it, and still answers an identifier that is
 //!                                                            in an open handshake
-//!   a message from the state ─────────► withheld             if it was published under an earlier list, or is from a stream
+//!   a message from the state ─────────► withheld             if it was published under an earlier list, is from a stream, or is a job
+//!   SUBSCRIBE to a work queue ────────► proposed as refused  if the client may not receive all of the queue's topics
 //! ```
 //! Without a list this costs one comparison for each message.
 
-use quartet_access::{Action, Subject};
+use quartet_access::{AccessList, Action, Decision, Subject};
 use quartet_broker::{
-    AccessState, Broker, CloseReason, Connect, Delay, Label, Message, MessageHandle, Principal, Publish,
-    PublishVerdict, ServerPacket, UserGroups, is_notice,
+    AccessState, Broker, CloseReason, Connect, Delay, FilterRequest, Label, Message, MessageHandle,
+    Principal, Publish, PublishVerdict, QUEUE_PREFIX, ServerPacket, Subscribe, UserGroups,
+    WORKER_RIGHTS_SINCE, is_notice,
 };
-use quartet_packet::{PublishProperties, ReasonCode, Topic, Utf8String};
+use quartet_packet::{PublishProperties, ReasonCode, Topic, TopicFilter, Utf8String};
 use quartet_replica::Replica;
 use tokio::sync::watch;
 
@@ -66,6 +68,11 @@ impl Rights {
         if self.reads_only && action == Action::Publish {
             return false;
         }
+        self.ask(replica, |list, subject| list.decide(subject, action, topic))
+    }
+
+    /// Asks the list about this client.
+    fn ask(&mut self, replica: &Replica, decide: impl FnOnce(&AccessList, Subject<'_>) -> Decision) -> bool {
         if !self.now().list.is_loaded() {
             return true;
         }
@@ -77,7 +84,7 @@ impl Rights {
             self.groups = Some(replica.read(groups).unwrap_or_default());
         }
         let groups = self.groups.as_ref().map_or(&[][..], UserGroups::names);
-        self.access.list.decide(subject.in_groups(groups), action, topic).allowed
+        decide(&self.access.list, subject.in_groups(groups)).allowed
     }
 }
 
@@ -130,10 +137,31 @@ impl Task {
         }
     }
 
-    /// Whether a delivered message must not be sent to the client, because the list has changed. One from the past of a stream
-    /// has not been checked for this client at all.
+    /// Refuses each filter that names a work queue of which the client may not receive every job.
+    pub(super) fn judge_workers(&mut self, subscribe: &mut Subscribe) {
+        for request in &mut subscribe.filters {
+            if matches!(request, FilterRequest::Admit(filter, _) if self.refuses_worker(filter)) {
+                *request = FilterRequest::Refuse(ReasonCode::NotAuthorized);
+            }
+        }
+    }
+
+    /// The state never sees the topics of a token. It asks the list by itself only from [`WORKER_RIGHTS_SINCE`] on.
+    fn refuses_worker(&mut self, filter: &TopicFilter) -> bool {
+        if !filter.is_shared() && !filter.as_str().starts_with(QUEUE_PREFIX) {
+            return false;
+        }
+        let replica = &self.context.replica;
+        let Some(topics) = replica.read(|broker| broker.job_topics(filter)) else { return false };
+        !self.connection.is_whole_filter_granted(&topics)
+            || replica.behaviour() < WORKER_RIGHTS_SINCE
+                && !self.rights.ask(replica, |list, subject| list.decide_whole_filter(subject, &topics))
+    }
+
+    /// Whether a delivered message must not be sent to the client, because the list has changed. The topic of a job, or of a message from
+    /// the past of a stream, has not been checked for this client at all.
     pub(super) fn withholds(&mut self, handle: MessageHandle, label: Label, topic: &Topic) -> bool {
-        let withholds = (self.rights.now().needs_check(handle) || matches!(label, Label::Position(..)))
+        let withholds = (self.rights.now().needs_check(handle) || label != Label::None)
             && !is_notice(topic)
             && !self.rights.allow(&self.context.replica, Action::Receive, topic);
         if withholds {
