@@ -13,7 +13,7 @@ use crate::answers::description::Description;
 const TOKEN: &str = "Authorization: Bearer 0f1e2d3c4b5a69788796a5b4";
 
 /// Nearly all of a queue is on disk.
-const SHORT_HEADS: &str = "[settings]\nqueued_in_memory = 64\n";
+pub(crate) const SHORT_HEADS: &str = "[settings]\nqueued_in_memory = 64\n";
 
 /// Subscribes, and goes away.
 pub(crate) async fn leave(cluster: &Cluster, connect: &Connect, filter: &str) -> Result<()> {
@@ -40,27 +40,27 @@ pub(crate) async fn publish_many(cluster: &Cluster, topic: &str, count: u16, siz
     Ok(refused)
 }
 
-async fn one_node(toml: &str) -> Result<Cluster> {
+pub(crate) async fn one_node(toml: &str) -> Result<Cluster> {
     Cluster::start_with(ClusterOptions { nodes: 1, toml: toml.to_owned(), ..ClusterOptions::default() }).await
 }
 
-async fn run(cluster: &Cluster, line: &str, code: i32) -> Result<String> {
+pub(crate) async fn run(cluster: &Cluster, line: &str, code: i32) -> Result<String> {
     let done = cluster.run(0, &Vec::from_iter(line.split(' '))).await?.expect_code(code)?;
     Ok(done.stdout + &done.stderr)
 }
 
-async fn says(cluster: &Cluster, line: &str, code: i32, words: &[&str]) -> Result<()> {
+pub(crate) async fn says(cluster: &Cluster, line: &str, code: i32, words: &[&str]) -> Result<()> {
     let text = run(cluster, line, code).await?;
     ensure!(words.iter().all(|word| text.contains(word)), "{line}: one of {words:?} is not in:\n{text}");
     Ok(())
 }
 
-async fn backlog(cluster: &Cluster) -> Result<Value> {
+pub(crate) async fn backlog(cluster: &Cluster) -> Result<Value> {
     Ok(serde_json::from_str(&run(cluster, "backlog show --json", 0).await?)?)
 }
 
 #[test]
-fn the_budget_follows_the_disk_and_an_idle_node_reports_nothing() -> Result<()> {
+fn the_budget_rises_with_the_disk_and_an_idle_node_reports_nothing() -> Result<()> {
     story(LIMIT, async {
         let room = tempfile::NamedTempFile::new()?;
         std::fs::write(room.path(), "1001000000")?;
@@ -73,11 +73,11 @@ fn the_budget_follows_the_disk_and_an_idle_node_reports_nothing() -> Result<()> 
             until("the budget follows", async || Ok(backlog(&cluster).await?["budget_bytes"] == budget)).await
         };
         becomes(json!(500_000_000)).await?;
-        says(&cluster, "backlog show", 0, &["50 % of the 953 MiB that node-1 has", "not growing"]).await?;
+        says(&cluster, "backlog show", 0, &["50 % of the 953 MiB that node-1 had", "not growing"]).await?;
         std::fs::write(room.path(), "1000000000")?;
         tokio::time::sleep(Duration::from_millis(2500)).await;
-        std::fs::write(room.path(), "201000000")?;
-        becomes(json!(100_000_000)).await?;
+        std::fs::write(room.path(), "2001000000")?;
+        becomes(json!(1_000_000_000)).await?;
         let config = cluster.node_directory(0).join("quartet.toml").display().to_string();
         let dump = quartet_tests::quartet(["log", "dump", "--config", &config]).await?.expect_code(0)?.stdout;
         ensure!(dump.matches("of disk for backlogs").count() == 2, "{dump}");

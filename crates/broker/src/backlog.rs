@@ -12,6 +12,7 @@
 //! queue work on the summary. Nothing counts references to the messages of backlogs. Each node finds by itself which are still needed.
 
 pub(crate) mod budget;
+pub(crate) mod budget_basis;
 pub(crate) mod giving_way;
 pub(crate) mod refill;
 pub(crate) mod rules;

@@ -181,6 +181,7 @@ impl Broker {
                 ClusterCommand::History(history) => history.apply(self, effects),
                 ClusterCommand::PublishDue(publish_due) => publish_due.apply(self, effects),
                 ClusterCommand::CancelDelayed(cancel_delayed) => cancel_delayed.apply(self),
+                ClusterCommand::RaiseBudget(raise_budget) => raise_budget.apply(self),
             },
         }
     }

@@ -106,6 +106,8 @@ pub enum ClusterCommand {
     PublishDue(crate::PublishDue),
     /// An operator cancels delayed messages.
     CancelDelayed(crate::CancelDelayed),
+    /// All nodes have room for a higher budget.
+    RaiseBudget(crate::RaiseBudget),
 }
 
 impl ConnectionCommand {

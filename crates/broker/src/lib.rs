@@ -85,6 +85,7 @@ mod weaknesses;
 mod work;
 
 pub use backlog::budget::{BacklogMeasure, BacklogUse, NodeRoom, ReportRoom, Room};
+pub use backlog::budget_basis::{BUDGET_BASIS_SINCE, BudgetBasis, RaiseBudget};
 pub use backlog::refill::{Refill, RefillPart, RefillRequest};
 pub use backlog::rules::{MAXIMUM_QUEUE_RULES, QueueLimits, QueueRule, QueueRules, RuleHolder, SetQueueRule};
 pub use backlog::summary::{Backlog, BacklogId, BacklogRun};

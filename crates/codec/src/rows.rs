@@ -347,7 +347,7 @@ fn put_header(header: &StateHeader, out: &mut BytesMut) {
         out.u64(counters.accounts.delivered);
         put_undelivered(out, &counters.accounts.undelivered);
         out.u64(counters.reached.of_budget());
-        backlog::put_room(out, room);
+        backlog::put_room(out, room, *behaviour);
     }
 }
 
@@ -404,7 +404,7 @@ fn header(bytes: Bytes) -> Result<StateHeader, Malformed> {
             undelivered: undelivered(&mut reader)?,
         };
         header.counters.reached = LimitCounts::from_values(header.counters.reached.values(), reader.u64()?);
-        header.room = backlog::room(&mut reader)?;
+        header.room = backlog::room(&mut reader, behaviour)?;
     }
     reader.end()?;
     Ok(header)

@@ -75,6 +75,7 @@ impl QueuedCommand {
                 | ClusterCommand::History(_)
                 | ClusterCommand::PublishDue(_)
                 | ClusterCommand::CancelDelayed(_)
+                | ClusterCommand::RaiseBudget(_)
                 | ClusterCommand::SetQueueRule(_)
                 | ClusterCommand::ChangeRegistry(_),
             )

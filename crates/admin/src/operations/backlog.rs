@@ -49,10 +49,10 @@ pub struct Backlog {
 #[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
 #[schemars(inline)]
 pub struct BudgetDisk {
-    /// The node with the least room
+    /// The node that had the least room when the budget was found, or last rose
     #[prost(string, tag = 1)]
     pub node: String,
-    /// What backlogs could use there, above its reserve
+    /// What backlogs could use there then, above its reserve
     #[prost(uint64, tag = 2)]
     pub room_bytes: u64,
     /// The setting backlog_disk_percent

@@ -8,7 +8,7 @@ use alloc::collections::BTreeMap;
 use super::BACKLOG_SINCE;
 use super::summary::Amount;
 use crate::stored::digest::{DigestHasher, DigestKind};
-use crate::{BacklogId, Broker, LogIndex, NodeId, Origin};
+use crate::{BacklogId, Broker, BudgetBasis, LogIndex, NodeId, Origin, Settings};
 
 /// The size of all backlogs after one entry. It is the same on every node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -41,6 +41,8 @@ pub struct Room {
     pub measure: BacklogMeasure,
     /// The last report of each member. A node that is down keeps its place, since it has to hold everything when it returns.
     pub nodes: BTreeMap<NodeId, NodeRoom>,
+    /// See [`Broker::budget_basis`].
+    pub basis: Option<BudgetBasis>,
 }
 
 /// A node reports its room.
@@ -63,8 +65,8 @@ pub struct BacklogUse {
     pub used: u64,
     /// The most that they may use; `None` without a budget.
     pub budget: Option<u64>,
-    /// The node whose disk sets it, unless `Settings::backlog_budget` does.
-    pub smallest_node: Option<NodeId>,
+    /// What the budget is a share of, unless `Settings::backlog_budget` sets it.
+    pub basis: Option<BudgetBasis>,
     /// Queued messages that are not in memory, counted once for each queue.
     pub messages_on_disk: u64,
 }
@@ -96,7 +98,9 @@ impl Room {
         let BacklogMeasure { index, live, balance } = self.measure;
         let nodes =
             self.nodes.iter().flat_map(|(node, room)| [node.0, room.disk, room.short_of_memory.into()]);
-        let words = [self.backlogs, self.balance, index.0, live, balance].into_iter().chain(nodes);
+        let basis = self.basis.into_iter().flat_map(|basis| [basis.disk, basis.node.0]);
+        let words =
+            [self.backlogs, self.balance, index.0, live, balance].into_iter().chain(nodes).chain(basis);
         words.fold(DigestHasher::new(DigestKind::Room), DigestHasher::word).finish()
     }
 }
@@ -118,18 +122,23 @@ impl Broker {
     /// The budget and its use.
     #[must_use]
     pub fn backlog_use(&self) -> BacklogUse {
+        self.backlog_use_with(&self.settings)
+    }
+
+    /// The budget that these settings would give, and its use.
+    #[must_use]
+    pub fn backlog_use_with(&self, settings: &Settings) -> BacklogUse {
         let (in_memory, on_disk) = (self.in_memory(), self.on_disk());
         let kept = on_disk.plus(self.collectors.on_disk()).plus(self.delayed.size());
         // Sums over queues are too high where queues share messages, and the other two while they lag behind.
         let used = in_memory.bytes.min(self.messages.bytes()) + kept.weight().min(self.room.estimate());
-        let (set, percent) =
-            (self.settings.backlog_budget, u64::from(self.settings.backlog_disk_percent).min(100));
-        let smallest = self.room.nodes.iter().map(|(node, room)| (room.disk / 100 * percent, *node)).min();
-        let share = smallest.filter(|(share, _)| percent > 0 && *share < set);
+        let (set, percent) = (settings.backlog_budget, u64::from(settings.backlog_disk_percent).min(100));
+        let share = |basis: BudgetBasis| basis.disk / 100 * percent;
+        let basis = self.budget_basis().filter(|basis| percent > 0 && share(*basis) < set);
         BacklogUse {
             used,
-            budget: share.map(|(share, _)| share).or((set < u64::MAX).then_some(set)),
-            smallest_node: share.map(|(_, node)| node),
+            budget: basis.map(share).or((set < u64::MAX).then_some(set)),
+            basis,
             messages_on_disk: on_disk.messages,
         }
     }

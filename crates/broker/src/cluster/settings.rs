@@ -113,8 +113,8 @@ settings! {
     32 queued_in_memory: u32 = 65_536, Count, since 4;
     /// Most bytes that all queues may use together. A message for several queues counts once.
     33 backlog_budget: u64 = u64::MAX, BytesAboveZero, since 4;
-    /// The same in percent of the room that the smallest node has above its disk reserve; 0 turns it off. The lower of both is the budget.
-    /// Clusters formed before 0.4.0 have 0.
+    /// The same in percent of the room that the smallest node had above its disk reserve; 0 turns it off. The lower of both is the budget.
+    /// It rises when all disks have more room, and never falls by itself. Clusters formed before 0.4.0 have 0.
     // The rest is for messages that are read and not deleted yet, and for a snapshot that a node receives.
     34 backlog_disk_percent: u16 = 0 => 50, Count, since 4;
     /// How long a message may wait in a queue. It holds for messages that are queued after it was set.

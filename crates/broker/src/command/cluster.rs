@@ -12,8 +12,9 @@ use crate::inspect::events::SessionEnd;
 use crate::inspect::system::{NodeCounts, NodeGauges};
 use crate::routing::access::text_digest;
 use crate::{
-    ACCOUNTS_SINCE, Boot, Broker, CloseReason, Effect, Effects, LogIndex, NUMBERED_SETTINGS_SINCE, NodeId,
-    Origin, POLICIES_SINCE, REGISTRY_SINCE, REMOVALS_SINCE, RouteChange, Settings,
+    ACCOUNTS_SINCE, BUDGET_BASIS_SINCE, Boot, Broker, CloseReason, Effect, Effects, LogIndex,
+    NUMBERED_SETTINGS_SINCE, NodeId, Origin, POLICIES_SINCE, REGISTRY_SINCE, REMOVALS_SINCE, RouteChange,
+    Settings,
 };
 
 /// Longest name and version of a node, in bytes: both are in the state and in topics.
@@ -127,6 +128,9 @@ impl Upgrade {
     pub(crate) fn apply(self, broker: &mut Broker) {
         if broker.behaviour < ACCOUNTS_SINCE && self.behaviour >= ACCOUNTS_SINCE {
             broker.open_accounts();
+        }
+        if broker.behaviour < BUDGET_BASIS_SINCE && self.behaviour >= BUDGET_BASIS_SINCE {
+            broker.keep_budget_basis();
         }
         broker.behaviour = broker.behaviour.max(self.behaviour);
         broker.reread_access();

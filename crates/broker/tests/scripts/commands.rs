@@ -2,13 +2,13 @@
 
 use bytes::Bytes;
 use quartet_broker::{
-    Ack, AckKind, Acknowledge, AdvanceTime, BacklogMeasure, Boot, ChangeLink, ClusterCommand, Command,
-    Configure, Connect, ConnectionCommand, ConnectionId, Disconnect, EndSession, FilterRequest, LinkChange,
-    LoadAccess, LogIndex, Message, NEWEST_BEHAVIOUR, NodeCounts, NodeDown, NodeGauges, NodeId, NodeUp,
-    Origin, Partition, Principal, Publish, PublishKey, PublishOnce, PublishSystem, PublishVerdict, QueueRule,
-    Refill, RefillPart, RefillRequest, Relay, RelaySink, RelaySource, RelayStep, RemoveRetained, ReportDisk,
-    ReportNode, ReportRoom, RuleHolder, SETTINGS, SessionSlot, SetQueueRule, SettingKind, Subscribe,
-    TakeLink, Timestamp, Unsubscribe, Upgrade, VoteDigest, WhenQueueFull, Will,
+    Ack, AckKind, Acknowledge, AdvanceTime, BacklogMeasure, Boot, BudgetBasis, ChangeLink, ClusterCommand,
+    Command, Configure, Connect, ConnectionCommand, ConnectionId, Disconnect, EndSession, FilterRequest,
+    LinkChange, LoadAccess, LogIndex, Message, NEWEST_BEHAVIOUR, NodeCounts, NodeDown, NodeGauges, NodeId,
+    NodeUp, Origin, Partition, Principal, Publish, PublishKey, PublishOnce, PublishSystem, PublishVerdict,
+    QueueRule, RaiseBudget, Refill, RefillPart, RefillRequest, Relay, RelaySink, RelaySource, RelayStep,
+    RemoveRetained, ReportDisk, ReportNode, ReportRoom, RuleHolder, SETTINGS, SessionSlot, SetQueueRule,
+    SettingKind, Subscribe, TakeLink, Timestamp, Unsubscribe, Upgrade, VoteDigest, WhenQueueFull, Will,
 };
 use quartet_packet::{
     PacketId, PublishProperties, QoS, ReasonCode, RetainHandling, SubscriptionOptions, Topic, TopicFilter,
@@ -42,6 +42,10 @@ impl Stage {
             .into()),
             "limit" => self.limit(line),
             "room" => self.room(line),
+            "raise" => {
+                let basis = BudgetBasis { node: node(line.word(1)?)?, disk: line.number(2)? };
+                Ok(ClusterCommand::RaiseBudget(RaiseBudget(basis)).into())
+            }
             "report" => report(line),
             "acl" => self.load_access(line),
             "link" => self.change_link(line),

@@ -3,15 +3,16 @@
 //! ```text
 //!   Refill         count (queue backlog from items)*
 //!   ReportRoom     origin disk short-of-memory [measure]
+//!   RaiseBudget    disk node
 //!   SetQueueRule   holder rule read-at
 //! ```
 
-use quartet_broker::{BacklogId, LogIndex, Refill, RefillPart, ReportRoom, SetQueueRule};
+use quartet_broker::{BacklogId, LogIndex, RaiseBudget, Refill, RefillPart, ReportRoom, SetQueueRule};
 
 use super::cluster::{origin, put_origin};
 use super::kind;
 use crate::backlog::{items, put_items};
-use crate::rows::backlog::{measure, put_measure, put_rule, rule};
+use crate::rows::backlog::{basis, measure, put_basis, put_measure, put_rule, rule};
 use crate::rows::full_queue::{put_queue_name, queue_name};
 use crate::{Malformed, Reader, Writer};
 
@@ -56,4 +57,13 @@ pub(super) fn put_set_queue_rule(out: &mut Writer<'_>, command: &SetQueueRule) {
 pub(super) fn set_queue_rule(reader: &mut Reader) -> Result<SetQueueRule, Malformed> {
     let (holder, rule) = rule(reader)?;
     Ok(SetQueueRule { holder, rule, read_at: LogIndex(reader.u64()?) })
+}
+
+pub(super) fn put_raise_budget(out: &mut Writer<'_>, RaiseBudget(basis): &RaiseBudget) {
+    out.u8(kind::RAISE_BUDGET);
+    put_basis(out, *basis);
+}
+
+pub(super) fn raise_budget(reader: &mut Reader) -> Result<RaiseBudget, Malformed> {
+    basis(reader).map(RaiseBudget)
 }

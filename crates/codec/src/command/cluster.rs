@@ -105,6 +105,7 @@ pub(super) fn decode(reader: &mut Reader) -> Result<ClusterCommand, Malformed> {
         kind::HISTORY => ClusterCommand::History(collector::history(reader)?),
         kind::PUBLISH_DUE => ClusterCommand::PublishDue(collector::publish_due(reader)?),
         kind::CANCEL_DELAYED => ClusterCommand::CancelDelayed(collector::cancel_delayed(reader)?),
+        kind::RAISE_BUDGET => ClusterCommand::RaiseBudget(backlog::raise_budget(reader)?),
         kind::SET_QUEUE_RULE => ClusterCommand::SetQueueRule(backlog::set_queue_rule(reader)?),
         _ => return Err(reader.malformed("not a kind that goes without a number")),
     })

@@ -5,13 +5,13 @@ use core::num::NonZeroU32;
 use bytes::{Bytes, BytesMut};
 use proptest::prelude::*;
 use quartet_broker::{
-    Ack, AckKind, Acknowledge, AdvanceTime, BacklogId, BacklogMeasure, Boot, ChangeLink, ClusterCommand,
-    Command, Configure, Connect, ConnectionCommand, ConnectionId, Delivery, Disconnect, EndSession,
-    FilterRequest, LinkChange, LoadAccess, LogIndex, Message, MessageHandle, NodeCounts, NodeDown,
-    NodeGauges, NodeId, NodeUp, Origin, Principal, Publish, PublishKey, PublishOnce, PublishSystem,
-    PublishVerdict, QueueName, QueueRule, Refill, RefillPart, RemoveRetained, ReportDisk, ReportNode,
-    ReportRefusal, ReportRoom, RuleHolder, SessionSlot, SetQueueRule, Settings, Subscribe, TakeLink,
-    Timestamp, Unsubscribe, Upgrade, VoteDigest, WhenPublishDenied, WhenQueueFull, Will,
+    Ack, AckKind, Acknowledge, AdvanceTime, BacklogId, BacklogMeasure, Boot, BudgetBasis, ChangeLink,
+    ClusterCommand, Command, Configure, Connect, ConnectionCommand, ConnectionId, Delivery, Disconnect,
+    EndSession, FilterRequest, LinkChange, LoadAccess, LogIndex, Message, MessageHandle, NodeCounts,
+    NodeDown, NodeGauges, NodeId, NodeUp, Origin, Principal, Publish, PublishKey, PublishOnce, PublishSystem,
+    PublishVerdict, QueueName, QueueRule, RaiseBudget, Refill, RefillPart, RemoveRetained, ReportDisk,
+    ReportNode, ReportRefusal, ReportRoom, RuleHolder, SessionSlot, SetQueueRule, Settings, Subscribe,
+    TakeLink, Timestamp, Unsubscribe, Upgrade, VoteDigest, WhenPublishDenied, WhenQueueFull, Will,
 };
 use quartet_packet::{
     PacketId, PublishProperties, PublishProperty, QoS, ReasonCode, RetainHandling, SubscriptionOptions,
@@ -428,6 +428,10 @@ fn commands_of_backlogs() {
     golden(
         ClusterCommand::ReportRoom(ReportRoom { origin, disk: 300, short_of_memory: true, measured }),
         b"\x22\x01\x02\xac\x02\x01\x01\x03\x04\x05",
+    );
+    golden(
+        ClusterCommand::RaiseBudget(RaiseBudget(BudgetBasis { disk: 300, node: NodeId(2) })),
+        b"\x28\xac\x02\x02",
     );
     let rule = QueueRule { messages: Some(7), when_full: Some(WhenQueueFull::Keep), ..QueueRule::default() };
     golden(

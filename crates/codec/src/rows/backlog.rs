@@ -4,8 +4,8 @@ use alloc::boxed::Box;
 
 use bytes::{Bytes, BytesMut};
 use quartet_broker::{
-    Backlog, BacklogId, BacklogMeasure, BacklogRun, LogIndex, NodeId, NodeRoom, QueueRule, QueueRules, Room,
-    RuleHolder, Timestamp, WhenQueueFull,
+    BUDGET_BASIS_SINCE, Backlog, BacklogId, BacklogMeasure, BacklogRun, BudgetBasis, LogIndex, NodeId,
+    NodeRoom, QueueRule, QueueRules, Room, RuleHolder, Timestamp, WhenQueueFull,
 };
 
 use crate::{Malformed, Reader, Writer};
@@ -56,7 +56,17 @@ pub(crate) fn measure(reader: &mut Reader) -> Result<BacklogMeasure, Malformed> 
     Ok(BacklogMeasure { index: LogIndex(reader.u64()?), live: reader.u64()?, balance: reader.u64()? })
 }
 
-pub(super) fn put_room(out: &mut Writer<'_>, Room { backlogs, balance, measure, nodes }: &Room) {
+pub(crate) fn put_basis(out: &mut Writer<'_>, BudgetBasis { disk, node }: BudgetBasis) {
+    out.u64(disk);
+    out.u64(node.0);
+}
+
+pub(crate) fn basis(reader: &mut Reader) -> Result<BudgetBasis, Malformed> {
+    Ok(BudgetBasis { disk: reader.u64()?, node: NodeId(reader.u64()?) })
+}
+
+pub(super) fn put_room(out: &mut Writer<'_>, room: &Room, behaviour: u16) {
+    let Room { backlogs, balance, measure, nodes, basis } = room;
     out.u64(*backlogs);
     out.u64(*balance);
     put_measure(out, *measure);
@@ -66,14 +76,18 @@ pub(super) fn put_room(out: &mut Writer<'_>, Room { backlogs, balance, measure, 
         out.u64(*disk);
         out.bool(*short_of_memory);
     }
+    if behaviour >= BUDGET_BASIS_SINCE {
+        out.option(*basis, put_basis);
+    }
 }
 
-pub(super) fn room(reader: &mut Reader) -> Result<Room, Malformed> {
+pub(super) fn room(reader: &mut Reader, behaviour: u16) -> Result<Room, Malformed> {
     let (backlogs, balance, measure) = (reader.u64()?, reader.u64()?, measure(reader)?);
     let nodes = reader.list(3, |reader| {
         Ok((NodeId(reader.u64()?), NodeRoom { disk: reader.u64()?, short_of_memory: reader.bool()? }))
     })?;
-    Ok(Room { backlogs, balance, measure, nodes: nodes.into_iter().collect() })
+    let basis = if behaviour >= BUDGET_BASIS_SINCE { reader.option(basis)? } else { None };
+    Ok(Room { backlogs, balance, measure, nodes: nodes.into_iter().collect(), basis })
 }
 
 pub(crate) fn put_rule(out: &mut Writer<'_>, holder: &RuleHolder, rule: &QueueRule) {

@@ -1,5 +1,6 @@
 //! Limits of one node: connections, CONNECTs, memory, file descriptors, disk space.
 
+mod budget_rise;
 pub mod capacity;
 mod check_interval;
 pub(crate) mod connects;

@@ -79,9 +79,9 @@ impl BacklogHistory {
     pub(crate) fn report(&self, replica: &Replica, members: &[MemberStatus], most: usize) -> Backlog {
         let (all, longest, messages, budget_disk) = replica.read(|broker| {
             let all = broker.backlog_use();
-            let disk = all.smallest_node.map(|node| BudgetDisk {
-                node: super::admin::node_name(members, node.0),
-                room_bytes: broker.room_of(node).map_or(0, |room| room.disk),
+            let disk = all.basis.map(|basis| BudgetDisk {
+                node: super::admin::node_name(members, basis.node.0),
+                room_bytes: basis.disk,
                 percent: broker.settings().backlog_disk_percent.into(),
             });
             (all, broker.longest_queues(LONGEST), Broker::statistics(broker).queued_messages, disk)

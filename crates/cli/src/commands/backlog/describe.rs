@@ -28,7 +28,7 @@ pub(super) fn details(backlog: &Backlog) -> String {
         (None, _) => "none; see the settings backlog_disk_percent and backlog_budget".to_owned(),
         (Some(budget), None) => format!("{budget}, by the setting backlog_budget"),
         (Some(budget), Some(disk)) => format!(
-            "{budget}: {} % of the {} that {} has above its reserve",
+            "{budget}: {} % of the {} that {} had above its reserve",
             disk.percent,
             words::size(disk.room_bytes),
             disk.node
@@ -146,7 +146,7 @@ mod tests {
             anstream::adapter::strip_str(&details(&backlog())).to_string(),
             "waiting  9000 messages, 8000 of them on disk\n\
              used     1.5 GiB\n\
-             budget   10 GiB: 50 % of the 20 GiB that node-2 has above its reserve\n\
+             budget   10 GiB: 50 % of the 20 GiB that node-2 had above its reserve\n\
              outlook  growing by 1 MiB/s, so the room lasts 2 h 5 min\n\
              \n\
              queue  of    messages     size  on disk   growth    full in  when full  limits\n\

@@ -71,6 +71,13 @@ pub(super) fn describe(command: &ClusterCommand) -> String {
             let memory = if report.short_of_memory { ", and is short of memory" } else { "" };
             format!("· node {node} has {disk} of disk for backlogs{}{memory}", measured.unwrap_or_default())
         }
+        ClusterCommand::RaiseBudget(raise) => {
+            format!(
+                "· the budget rises to its share of the {} of node {}",
+                words::size(raise.0.disk),
+                raise.0.node.0
+            )
+        }
         ClusterCommand::History(history) => {
             let (messages, request) = (words::count(history.items.len() as u64, "message"), &history.request);
             format!(

@@ -118,6 +118,9 @@ fn of_cluster(command: &ClusterCommand) -> Value {
         ClusterCommand::Refill(refill) => {
             json!({ "kind": "refill", "queues": refill.parts.len(), "messages": super::cluster::refilled(refill) })
         }
+        ClusterCommand::RaiseBudget(raise) => {
+            json!({ "kind": "raise-budget", "node": raise.0.node.0, "disk_bytes": raise.0.disk })
+        }
         ClusterCommand::ReportRoom(report) => {
             let mut what = of_node("report-room", report.origin);
             (what["disk_bytes"], what["short_of_memory"]) =

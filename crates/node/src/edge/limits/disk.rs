@@ -10,12 +10,13 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use quartet_broker::{ClusterCommand, ReportDisk};
 use quartet_replica::{Replica, TestSwitch};
 
+use crate::edge::limits::budget_rise::BudgetRise;
 use crate::edge::limits::check_interval::CheckInterval;
 use crate::edge::limits::memory::MemoryMark;
 use crate::edge::limits::room::RoomReports;
@@ -40,6 +41,8 @@ pub(crate) struct DiskReserve {
     instead: Option<PathBuf>,
     /// Whether the cluster is short of disk space, as of the entries applied here.
     cluster_short: AtomicBool,
+    /// See [`room_for_backlogs`](Self::room_for_backlogs).
+    for_backlogs: AtomicU64,
     metrics: Arc<Metrics>,
 }
 
@@ -48,7 +51,14 @@ impl DiskReserve {
     pub(crate) fn new(directory: PathBuf, reserve: u64, metrics: Arc<Metrics>) -> Self {
         let instead = TestSwitch::DiskRoom.value().map(PathBuf::from);
         metrics.disk_reserve.set(reserve);
-        Self { directory, reserve, instead, cluster_short: AtomicBool::new(false), metrics }
+        Self {
+            directory,
+            reserve,
+            instead,
+            cluster_short: AtomicBool::new(false),
+            for_backlogs: AtomicU64::new(UNKNOWN_ROOM),
+            metrics,
+        }
     }
 
     /// Whether the cluster refuses everything that makes its state grow.
@@ -56,10 +66,16 @@ impl DiskReserve {
         self.cluster_short.load(Ordering::Relaxed)
     }
 
+    /// Bytes that backlogs could use on this disk above the reserve, with those that they use.
+    pub(crate) fn room_for_backlogs(&self) -> u64 {
+        self.for_backlogs.load(Ordering::Relaxed)
+    }
+
     /// Watches the disk and the state of the cluster until dropped, and reports the room of this node.
     pub(crate) async fn watch(self: Arc<Self>, replica: Replica, memory: Arc<MemoryMark>) {
         let (mut interval, mut reports) = (CheckInterval::default(), RoomReports::default());
         let (mut short, mut origin) = (self.look(self.room(), false), replica.origin());
+        let mut rise = BudgetRise::default();
         let mut reported: Option<Instant> = None;
         loop {
             tokio::select! {
@@ -83,10 +99,13 @@ impl DiskReserve {
                 replica.propose_cluster(&ClusterCommand::ReportDisk(ReportDisk { origin, short }));
                 reported = Some(Instant::now());
             }
-            // A disk that has just filled up first stops publishers. Without a budget before that, their messages would be dropped.
-            if said || !short {
-                reports.look(&replica, origin, &memory, room.unwrap_or(UNKNOWN_ROOM), self.reserve).await;
-            }
+            let disk = room
+                .unwrap_or(UNKNOWN_ROOM)
+                .saturating_add(replica.backlog_files().bytes)
+                .saturating_sub(self.reserve);
+            self.for_backlogs.store(disk, Ordering::Relaxed);
+            reports.look(&replica, origin, &memory, disk).await;
+            rise.look(&replica);
         }
     }
 

@@ -22,30 +22,20 @@ const SMALLEST_CHANGE: u64 = 1 << 20;
 pub(super) struct RoomReports(Option<Instant>);
 
 impl RoomReports {
-    /// Reports if there is news, and learns whether any node is short of memory. `free` and `reserve` are bytes of the disk.
-    pub(super) async fn look(
-        &mut self,
-        replica: &Replica,
-        origin: Origin,
-        memory: &MemoryMark,
-        free: u64,
-        reserve: u64,
-    ) {
-        let files = replica.backlog_files();
-        let disk = free.saturating_add(files.bytes).saturating_sub(reserve);
-        let (room, measure) = (NodeRoom { disk, short_of_memory: memory.is_far_above() }, files.measure);
+    /// Reports if there is news, and learns whether any node is short of memory. `disk` is as in [`NodeRoom`].
+    pub(super) async fn look(&mut self, replica: &Replica, origin: Origin, memory: &MemoryMark, disk: u64) {
+        let (short_of_memory, measure) = (memory.is_far_above(), replica.backlog_files().measure);
         let look = move |broker: &Broker| {
+            let disk = broker.disk_to_report(disk);
             let measured = measure.filter(|measure| broker.is_corrected_by(*measure));
-            let is_news = measured.is_some() || differs(broker.room_of(origin.node), room);
-            (
-                broker.is_short_of_memory(),
-                (is_news && broker.behaviour() >= BACKLOG_SINCE).then_some(measured),
-            )
+            let is_news = measured.is_some()
+                || differs(broker.room_of(origin.node), NodeRoom { disk, short_of_memory });
+            let report = ReportRoom { origin, disk, short_of_memory, measured };
+            (broker.is_short_of_memory(), (is_news && broker.behaviour() >= BACKLOG_SINCE).then_some(report))
         };
         let (cluster_is_short, news) = replica.inspect(look).await;
         memory.set_cluster_short(cluster_is_short);
-        if let Some(measured) = news.filter(|_| self.0.is_none_or(|at| at.elapsed() >= APART)) {
-            let report = ReportRoom { origin, disk, short_of_memory: room.short_of_memory, measured };
+        if let Some(report) = news.filter(|_| self.0.is_none_or(|at| at.elapsed() >= APART)) {
             replica.propose_cluster(&ClusterCommand::ReportRoom(report));
             self.0 = Some(Instant::now());
         }

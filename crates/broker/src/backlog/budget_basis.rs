@@ -1,0 +1,79 @@
+//! The disk space that the budget is a share of. It is found when the cluster forms, and only ever rises.
+//!
+//! Queues drop messages at the budget. So no measurement may lower it: a disk that fills up refuses new messages at its reserve instead.
+
+use crate::{Broker, NodeId};
+
+/// The first behaviour that stores the basis. Before, it is the smallest of the nodes' last reports.
+pub const BUDGET_BASIS_SINCE: u16 = 5;
+
+/// The first budget of a restored or imported cluster is at least this many percent of what it has stored. One queue gets only eight
+/// ninths of a budget, so 100 would drop messages.
+const PERCENT_OF_STORED: u64 = 125;
+
+/// The room that the smallest node had.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct BudgetBasis {
+    /// Bytes that backlogs could use on its disk.
+    pub disk: u64,
+    /// That node.
+    pub node: NodeId,
+}
+
+/// Raises the basis. A lower one changes nothing, so the command may come late and twice.
+///
+/// The leader proposes it, since `apply` does not know the members, and so not whether the smallest has reported yet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct RaiseBudget(pub BudgetBasis);
+
+impl RaiseBudget {
+    pub(crate) fn apply(self, broker: &mut Broker) {
+        let Self(BudgetBasis { disk, node }) = self;
+        if broker.is_raised_by(disk) {
+            broker.room.basis = Some(BudgetBasis { disk: disk.max(broker.least_basis()), node });
+        }
+    }
+}
+
+impl Broker {
+    /// The basis in force; `None` until it is found.
+    #[must_use]
+    pub fn budget_basis(&self) -> Option<BudgetBasis> {
+        if self.behaviour >= BUDGET_BASIS_SINCE { self.room.basis } else { self.smallest_report() }
+    }
+
+    /// A higher basis that every node which has reported can hold.
+    #[must_use]
+    pub fn higher_budget_basis(&self) -> Option<BudgetBasis> {
+        self.smallest_report().filter(|smallest| self.is_raised_by(smallest.disk))
+    }
+
+    /// What a node with so many bytes of room reports. Under an older behaviour the budget follows each report, so none may be lower.
+    #[must_use]
+    pub fn disk_to_report(&self, disk: u64) -> u64 {
+        if self.behaviour >= BUDGET_BASIS_SINCE { disk } else { disk.max(self.least_basis()) }
+    }
+
+    /// At the upgrade, the budget in force becomes the lasting one.
+    pub(crate) fn keep_budget_basis(&mut self) {
+        self.room.basis = self.smallest_report().filter(|smallest| smallest.disk > 0);
+    }
+
+    /// A full disk gives no basis: a budget of nothing would drop every message.
+    fn is_raised_by(&self, disk: u64) -> bool {
+        self.behaviour >= BUDGET_BASIS_SINCE && disk > self.room.basis.map_or(0, |basis| basis.disk)
+    }
+
+    fn smallest_report(&self) -> Option<BudgetBasis> {
+        self.room.nodes.iter().map(|(node, room)| BudgetBasis { disk: room.disk, node: *node }).min()
+    }
+
+    /// The bytes below which a new basis would cost messages.
+    fn least_basis(&self) -> u64 {
+        let for_stored = || {
+            let wanted = self.backlog_use().used.saturating_mul(PERCENT_OF_STORED);
+            wanted.checked_div(self.settings.backlog_disk_percent.into()).unwrap_or(0)
+        };
+        self.budget_basis().map_or_else(for_stored, |basis| basis.disk)
+    }
+}
