@@ -52,6 +52,7 @@ pub enum TroubleKind {
     BacklogRoom = 17,
     BacklogDamaged = 18,
     PublishersSlowed = 19,
+    DiskBelowBudget = 20,
 }
 
 /// The version in force of a file that decides who gets in. Nodes are compared by it
@@ -112,6 +113,7 @@ impl TroubleKind {
             Self::LinkStuck => "a link is stuck",
             Self::StatesDiffer => "the states of the nodes differ",
             Self::BacklogRoom => "the room for waiting messages runs out",
+            Self::DiskBelowBudget => "the disk cannot hold the budget for waiting messages",
             Self::BacklogDamaged => "waiting messages are damaged",
             Self::PublishersSlowed => "publishers are slowed for lack of memory",
             Self::Stopping => "a stop has begun",

@@ -39,7 +39,9 @@ impl Troubles {
     /// All troubles that this node has or sees now.
     pub(crate) fn present(&self, handle: &Handle, status: &Status, backlog: &Backlog) -> Vec<Trouble> {
         let mut troubles = self.look(handle);
-        troubles.extend(conditions::of(handle, status).into_iter().map(|trouble| trouble.on(&self.node)));
+        troubles.extend(
+            conditions::of(handle, status, backlog).into_iter().map(|trouble| trouble.on(&self.node)),
+        );
         troubles.extend(conditions::of_room(backlog));
         troubles
     }

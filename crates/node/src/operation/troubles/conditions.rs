@@ -18,8 +18,9 @@ const HANGS_AFTER: Duration = Duration::from_secs(5);
 /// Room for waiting messages that lasts less than this needs somebody now.
 const ROOM_ENDS_SOON: Duration = Duration::from_secs(3600);
 
-pub(super) fn of(handle: &Handle, status: &Status) -> Vec<Trouble> {
+pub(super) fn of(handle: &Handle, status: &Status, backlog: &Backlog) -> Vec<Trouble> {
     let mut troubles = Vec::from_iter(no_room(handle));
+    troubles.extend(disk_below_budget(handle.context.disk.room_for_backlogs(), backlog));
     if handle.context.memory.is_far_above() {
         let cause = "it is far above its memory mark, so publishers at QoS 1 and 2 are slowed";
         troubles.push(Trouble::new(
@@ -104,6 +105,17 @@ pub(super) fn of_room(backlog: &Backlog) -> Option<Trouble> {
     let cause = format!("the budget of {budget} for waiting messages {when}{}", longest.unwrap_or_default());
     let remedy = "let the receiver catch up, or make room: see quartet backlog show";
     Some(Trouble::new(TroubleKind::BacklogRoom, "", cause, remedy))
+}
+
+fn disk_below_budget(room: u64, backlog: &Backlog) -> Option<Trouble> {
+    let budget = backlog.budget_bytes.filter(|budget| *budget > room)?;
+    let cause = format!(
+        "its disk has room for {} of waiting messages, less than the budget of {}; beyond that, publishers are refused",
+        words::size(room),
+        words::size(budget)
+    );
+    let remedy = "make room on the disk of node.data_dir, or lower the budget: quartet settings set backlog_budget=SIZE";
+    Some(Trouble::new(TroubleKind::DiskBelowBudget, "", cause, remedy))
 }
 
 fn no_room(handle: &Handle) -> Option<Trouble> {
