@@ -6,6 +6,7 @@ mod answers;
 mod attack;
 mod authentication;
 mod backlog;
+mod backlog_budget;
 mod backlog_disk;
 mod backlog_memory;
 mod backlog_operator;

@@ -25,6 +25,10 @@ pub struct ChangeSettings {
     #[prost(string, repeated, tag = 3)]
     #[serde(rename = "body", deserialize_with = "assignments")]
     pub assignments: Vec<String>,
+    /// Lower the budget although that deletes stored messages
+    #[prost(bool, tag = 4)]
+    #[serde(default)]
+    pub force: bool,
 }
 
 fn assignments<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<String>, D::Error> {

@@ -51,11 +51,15 @@ enum SettingsCommand {
     /// Change settings; the others stay
     ///
     /// When the command returns, the change is in force on all nodes. A lower limit applies to what comes from now on; nothing that exists
-    /// is removed.
+    /// is removed. A lower budget is the exception: if it would delete stored messages, the command says which, and changes nothing.
     Set {
         /// A setting as in section `[settings]` of the configuration; the value `default` restores the default
         #[arg(value_name = "KEY=VALUE", required = true, value_parser = assignment)]
         assignments: Vec<String>,
+
+        /// Lower the budget although that deletes stored messages
+        #[arg(long)]
+        force: bool,
 
         #[command(flatten)]
         show: ShowArguments,
@@ -84,8 +88,8 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let command =
         arguments.command.unwrap_or(SettingsCommand::Show { keys: Vec::new(), show: arguments.show });
     let (reply, json, text) = match command {
-        SettingsCommand::Set { assignments, show: ShowArguments { target, json } } => {
-            let reply = ask_leader(&target, ChangeSettings { assignments }).await?;
+        SettingsCommand::Set { assignments, force, show: ShowArguments { target, json } } => {
+            let reply = ask_leader(&target, ChangeSettings { assignments, force }).await?;
             let text = changes(&reply);
             (reply, json, text)
         }

@@ -3,7 +3,9 @@
 import { change, operator, read } from "../api.js";
 import { h } from "../dom.js";
 import { live, searchForm } from "../live.js";
-import { ask, button, card, field, table } from "../parts.js";
+import { ask, button, card, checkbox, field, table } from "../parts.js";
+
+const OF_BUDGET = ["backlog_budget", "backlog_disk_percent"];
 
 const meaning = (text) => text.split("`").map((part, place) => (place % 2 ? h("code", part) : part));
 
@@ -36,8 +38,12 @@ function edit(setting) {
   ask({
     title: h("code", setting.key),
     about: meaning(setting.text),
-    fields: field(`New value (empty: ${setting.default ?? "never"})`, "value", { value: setting.value }),
+    fields: [
+      field(`New value (empty: ${setting.default ?? "never"})`, "value", { value: setting.value }),
+      OF_BUDGET.includes(setting.key) && checkbox("Force: also if a lower budget deletes messages", "force"),
+    ],
     verb: "Change for the cluster",
-    act: ({ value }) => change("PATCH", "settings", { body: { [setting.key]: value.trim() || "default" } }),
+    act: ({ value, force }) =>
+      change("PATCH", "settings", { body: { [setting.key]: value.trim() || "default" }, query: { force: Boolean(force) } }),
   });
 }

@@ -2,6 +2,7 @@
 //! seen.
 
 mod forecast;
+pub(super) mod lowering;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -194,14 +195,18 @@ pub fn rule_name(rule: WhenQueueFull) -> &'static str {
 
 /// Whose queue it is, for a sentence: `the link "db"`. The name is quoted, and cut if it is long.
 pub fn receiver(queue: &LongQueue) -> String {
-    let kind = match queue.kind() {
+    named(queue.kind(), &queue.name)
+}
+
+fn named(kind: ReceiverKind, name: &str) -> String {
+    let kind = match kind {
         ReceiverKind::Session => "session",
         ReceiverKind::Link => "link",
         ReceiverKind::WorkQueue => "work queue",
         ReceiverKind::SharedSubscription => "shared subscription",
     };
-    let name: String = queue.name.chars().take(LONGEST_NAME).collect();
-    format!("the {kind} {name:?}{}", if name.len() < queue.name.len() { "…" } else { "" })
+    let name: String = name.chars().take(LONGEST_NAME).collect();
+    format!("the {kind} {name:?}{}", if name.len() < name.len() { "…" } else { "" })
 }
 
 #[cfg(test)]

@@ -14,6 +14,7 @@ use tonic::Status;
 
 use super::service::{Service, refused};
 use crate::configuration::settings;
+use crate::operation::backlog::lowering;
 
 /// The time after which a change is proposed again: it may be lost with the leader that took it.
 const PROPOSE_AGAIN: Duration = Duration::from_secs(1);
@@ -33,7 +34,7 @@ impl Perform<GetSettings> for Service {
 
 impl Perform<ChangeSettings> for Service {
     async fn perform(&self, request: ChangeSettings) -> Result<answers::Settings, Status> {
-        let (now, before) = change(self.replica(), &self.changes, &request.assignments).await?;
+        let (now, before) = change(self.replica(), &self.changes, &request).await?;
         Ok(answers::Settings { cluster_id: self.cluster_id(), settings: listed(&now, &before) })
     }
 }
@@ -71,15 +72,23 @@ async fn read(replica: &Replica) -> Settings {
 async fn change(
     replica: &Replica,
     alone: &tokio::sync::Mutex<()>,
-    assignments: &[String],
+    request: &ChangeSettings,
 ) -> Result<(Settings, Settings), Status> {
     let _alone = alone.lock().await;
     if replica.status().role != Role::Leader {
         return Err(Status::aborted("this node does not lead"));
     }
     let before = read(replica).await;
-    let wanted = settings::changed(&before, assignments).map_err(refused)?;
+    let wanted = settings::changed(&before, &request.assignments).map_err(refused)?;
     settings::check_known(&wanted, replica.inspect(Broker::behaviour).await).map_err(refused)?;
+    if let Some(loss) = replica.read(|broker| lowering::loss(broker, &wanted)) {
+        if !request.force {
+            return Err(refused(format!(
+                "{loss}; nothing is changed. Let the receivers catch up first, or accept the loss with --force (over HTTP: force=true)"
+            )));
+        }
+        tracing::warn!("settings: an operator has accepted that {loss}");
+    }
     if timeout(MAXIMUM_WAIT, propose(replica, &wanted)).await.is_err() {
         return Err(refused(format!(
             "the change was not committed within {} s and may still come: see quartet cluster status, then quartet \

@@ -1,0 +1,117 @@
+//! No measurement of a disk lowers the budget. An operator can, and is told first what that would delete.
+
+use anyhow::{Result, ensure};
+use quartet_tests::{Cluster, ClusterOptions, Connect, LIMIT, Version, story, until};
+use tempfile::NamedTempFile;
+
+use crate::backlog_operator::{SHORT_HEADS, backlog, leave, one_node, publish_many, run, says};
+
+/// Half of what the small disk has above its reserve.
+const BUDGET: u64 = 50_000_000;
+
+/// Three nodes that are not started. The file has the free bytes of node-3, whose disk is the smallest.
+pub(crate) fn with_a_small_disk() -> Result<(Cluster, NamedTempFile)> {
+    let (disk, toml) = (NamedTempFile::new()?, format!("[storage]\ndisk_reserve = \"1 MB\"\n{SHORT_HEADS}"));
+    std::fs::write(&disk, "101000000")?;
+    let mut cluster = Cluster::prepare(&ClusterOptions { toml, ..ClusterOptions::default() })?;
+    cluster
+        .node(2)
+        .set_environment(vec![("QUARTET_TEST_DISK_ROOM".to_owned(), disk.path().display().to_string())]);
+    Ok((cluster, disk))
+}
+
+async fn status_says(cluster: &Cluster, words: &str) -> Result<()> {
+    until(words, async || Ok(cluster.command(&["status"]).await?.stdout.contains(words))).await
+}
+
+async fn waiting(cluster: &Cluster, client_id: &str) -> Result<Option<u64>> {
+    Ok(cluster.session(client_id).await?["queue"]["messages"].as_u64())
+}
+
+pub(crate) async fn finds_its_budget(cluster: &Cluster) -> Result<()> {
+    until(
+        "the smallest disk gives the budget",
+        async || Ok(backlog(cluster).await?["budget_bytes"] == BUDGET),
+    )
+    .await
+}
+
+/// The small disk fills up to just above its reserve, and no message is deleted or dropped.
+pub(crate) async fn fill_the_small_disk(cluster: &Cluster, disk: &NamedTempFile) -> Result<()> {
+    for name in ["archive", "other"] {
+        leave(cluster, &Connect::kept(Version::V5, name), name).await?;
+    }
+    ensure!(publish_many(cluster, "archive", 2000, 1000).await? == 0);
+    std::fs::write(disk, "1100000")?;
+    status_says(cluster, "less than the budget of").await?;
+    says(cluster, "status", 1, &["node-3", "the disk cannot hold the budget", "backlog_budget=SIZE"]).await?;
+    ensure!(publish_many(cluster, "other", 500, 100).await? == 0);
+    nothing_is_lost(cluster, 500).await
+}
+
+/// The budget stands, the archive is whole, and so many messages wait for the other session.
+pub(crate) async fn nothing_is_lost(cluster: &Cluster, others: u64) -> Result<()> {
+    let seen = backlog(cluster).await?;
+    ensure!(seen["budget_bytes"].as_u64() >= Some(BUDGET), "{seen}");
+    let all = [waiting(cluster, "archive").await?, waiting(cluster, "other").await?];
+    ensure!(all == [Some(2000), Some(others)], "{all:?} wait");
+    Ok(())
+}
+
+#[test]
+fn a_disk_that_fills_up_costs_no_message() -> Result<()> {
+    story(LIMIT, async {
+        let (mut cluster, disk) = with_a_small_disk()?;
+        cluster.restart_all().await?;
+        finds_its_budget(&cluster).await?;
+        fill_the_small_disk(&cluster, &disk).await?;
+
+        std::fs::write(&disk, "0")?;
+        cluster.logs(0, &["the cluster is short of disk"]).await?;
+        cluster.kill(2)?;
+        cluster.logs(0, &["the cluster has room on its disks again"]).await?;
+        ensure!(publish_many(&cluster, "other", 500, 100).await? == 0);
+        nothing_is_lost(&cluster, 1000).await?;
+
+        std::fs::write(&disk, "90000000")?;
+        cluster.restart(2)?;
+        status_says(&cluster, "healthy").await?;
+        nothing_is_lost(&cluster, 1000).await
+    })
+}
+
+#[test]
+fn an_operator_is_told_what_a_lower_budget_deletes() -> Result<()> {
+    story(LIMIT, async {
+        let cluster = one_node(SHORT_HEADS).await?;
+        for name in ["archive", "other"] {
+            leave(&cluster, &Connect::kept(Version::V5, name), name).await?;
+        }
+        run(&cluster, "stream add past --filter past", 0).await?;
+        ensure!(publish_many(&cluster, "archive", 2000, 1000).await? == 0);
+        run(&cluster, "settings set backlog_budget=8MiB", 0).await?;
+
+        // A queue that keeps loses nothing, and a higher budget needs no consent even while it is too low.
+        run(&cluster, "backlog limit --session archive --when-full keep", 0).await?;
+        run(&cluster, "settings set backlog_budget=512KiB", 0).await?;
+        run(&cluster, "backlog reset --session archive", 0).await?;
+        run(&cluster, "settings set backlog_budget=1MiB", 0).await?;
+        run(&cluster, "settings set backlog_budget=8MiB", 0).await?;
+
+        ensure!(publish_many(&cluster, "past", 500, 1000).await? == 0);
+        let told = [
+            "would delete up to",
+            "session \"archive\" (2000 messages",
+            "stream \"past\" (500 messages",
+            "--force",
+        ];
+        says(&cluster, "settings set backlog_budget=1MiB", 1, &told).await?;
+        publish_many(&cluster, "other", 10, 100).await?;
+        ensure!(waiting(&cluster, "archive").await? == Some(2000), "the refused change has deleted messages");
+
+        says(&cluster, "settings set backlog_budget=1MiB --force", 0, &["8 MiB -> 1 MiB"]).await?;
+        publish_many(&cluster, "other", 10, 100).await?;
+        ensure!(waiting(&cluster, "archive").await? < Some(1100), "the lower budget is not in force");
+        Ok(())
+    })
+}
