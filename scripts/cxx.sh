@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # The C++ compiler that cargo calls (.cargo/config.toml). It compiles RocksDB once on a machine, and passes all else to `c++`.
+# The quick build compiles none of it where the prebuilt library is installed (prebuilt-rocksdb.sh).
 #
 # RocksDB's headers cost more than its code, and a large unit reads them once. RocksDB supports such builds (`make unity.a`).
 # The crate asks for one file at a time: the first file of a unit gets the code of the whole unit, the others get empty objects.
@@ -14,6 +15,21 @@ cxx=${QUARTET_CXX:-c++}
 
 source=${!#}
 [[ $source == rocksdb/*.cc && -f $list ]] || exec "$cxx" "$@"
+
+# Only here is cargo's profile known: a ROCKSDB_LIB_DIR in its configuration would reach release builds too. The choice is made once for
+# all files, and crates/raft-log/build.rs links what it names.
+if [[ $PROFILE == debug && $TARGET == "$HOST" ]]; then
+  choice=$OUT_DIR/prebuilt
+  if [[ ! -f $choice ]]; then
+    "${0%/*}/prebuilt-rocksdb.sh" find "${CARGO_PKG_VERSION#*+}" >"$choice.$$" || true
+    mv -n "$choice.$$" "$choice" || true
+  fi
+  if [[ -s $choice ]]; then
+    while [[ $1 != -o ]]; do shift; done
+    exec as --noexecstack /dev/null -o "$2"
+  fi
+fi
+
 mapfile -t files < <(grep -v -e build_version.cc -e util/crc32c "$list")
 members=() chooser=
 # RocksDB's own releases are built with -O2.
