@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs what building (`build`, `arm64`), linting (`lint`), measuring (`bench`) or testing (`tests`) Quartet needs on Debian or Ubuntu:
-#   build   g++ and libclang (RocksDB and its bindings), make and Perl (librdkafka and OpenSSL).
+#   build   g++ and libclang (RocksDB and its bindings), make and Perl (librdkafka and OpenSSL), and OpenSSL's headers with pkg-config.
 #           No protoc: the protos are compiled in pure Rust.
 #   arm64   also the cross compiler for arm64, and qemu to run what it builds.
 #   lint    also shellcheck, Python with venv, and Node.js with npm.
@@ -23,6 +23,8 @@ if command -v dpkg-query >/dev/null; then
   need libclang-dev
   need make
   need perl
+  need libssl-dev
+  command -v pkg-config >/dev/null || need pkg-config
   if [ "$what" = lint ] || [ "$what" = tests ]; then
     need shellcheck
     need python3-venv
@@ -52,6 +54,8 @@ if command -v dpkg-query >/dev/null; then
   fi
 elif [ "$what" = build ]; then
   command -v c++ >/dev/null || { echo "quartet: a C++ compiler and libclang are needed to build RocksDB" >&2; exit 1; }
+  pkg-config --exists openssl || [ -n "${OPENSSL_DIR:-}" ] || [ "${OPENSSL_NO_VENDOR:-}" = 0 ] ||
+    { echo "quartet: install pkg-config and OpenSSL's headers (often openssl-devel), or set OPENSSL_NO_VENDOR=0 to compile it" >&2; exit 1; }
 fi
 
 if [ ${#packages[@]} -gt 0 ]; then

@@ -11,7 +11,7 @@ COPY . .
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/target \
     --mount=type=cache,target=/root/.cache/quartet \
-    CARGO_TARGET_DIR=/target cargo build --release --locked -p quartet \
+    CARGO_TARGET_DIR=/target OPENSSL_NO_VENDOR=0 cargo build --release --locked -p quartet \
  && strip -o /usr/local/bin/quartet /target/release/quartet \
  && deploy/release/components.py /usr/local/bin/quartet /usr/local/share/doc/quartet \
  && cp LICENSE /usr/local/share/doc/quartet
