@@ -73,7 +73,6 @@ pub(crate) struct Arguments {
 }
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
-    crate::test_aids::refuse_weakened_build()?;
     open_files::raise_limit();
     let respawn_after = arguments.respawn_after.map(|seconds| Duration::from_secs(seconds.into()));
     let directory = ClusterDirectory::new(&arguments.dir);

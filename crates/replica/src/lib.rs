@@ -69,3 +69,10 @@ pub use sink::{ChosenConsumer, QoS0Message, Sink};
 pub use state::connection_event::{ConnectionAction, ConnectionEvent};
 pub use status::{BacklogFiles, MemberStatus, ReplicaSizes, ReplicaTimes, Role, Status};
 pub use tick::tick;
+
+// Clippy makes no program, and lints all features at once.
+#[cfg(not(clippy))]
+const _: () = assert!(
+    !quartet_broker::WEAKENED,
+    "no node is built with planted bugs: use the feature `weakened` only with `-p quartet-sim`"
+);

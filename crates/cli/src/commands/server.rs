@@ -70,7 +70,6 @@ const LAST_TASKS: Duration = Duration::from_secs(1);
 const LAST_WRITES: Duration = Duration::from_secs(4);
 
 pub(crate) fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
-    test_aids::refuse_weakened_build()?;
     let mut set = arguments.set;
     if arguments.insecure {
         set.push("node.insecure=true".to_owned());
