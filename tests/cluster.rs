@@ -1,4 +1,4 @@
-//! The tests with real processes, as one program. Each module is one subject.
+//! The tests with real processes that `make test-all` runs, as one program. Each module is one subject.
 
 mod access;
 mod access_file;
@@ -27,9 +27,7 @@ mod digests;
 mod disk_reserve;
 mod doctor;
 mod endings;
-mod failover;
 mod faults;
-mod fencing;
 mod first_hour;
 mod health;
 mod http;
@@ -40,7 +38,6 @@ mod limits;
 mod linearizable;
 mod links;
 mod log;
-mod matrix;
 mod members;
 mod networks;
 mod one_topic;

@@ -374,7 +374,8 @@ fn hostile_input_is_tested() -> Result<()> {
 #[test]
 fn every_test_file_is_listed() -> Result<()> {
     let here = quartet_tests::package();
-    let lists = ["Cargo.toml", "cluster.rs", "tidy.rs"].map(|file| fs::read_to_string(here.join(file)));
+    let lists = ["Cargo.toml", "../crates/cli/Cargo.toml", "cluster.rs", "exactly_once.rs", "tidy.rs"]
+        .map(|file| fs::read_to_string(here.join(file)));
     let lists = lists.into_iter().collect::<Result<String, _>>()?;
     let mut faults = Vec::new();
     for entry in fs::read_dir(here)? {

@@ -5,8 +5,7 @@ use std::io::Write;
 use std::path::Path;
 
 fn main() -> Result<(), Box<dyn Error>> {
-    // Relative to the package, where cargo runs this program. Clones share one target directory, so an absolute path from compile time may
-    // belong to a clone that was deleted.
+    // Relative to the package, where cargo runs this program.
     let include = Path::new("../../proto");
     writeln!(std::io::stdout(), "cargo:rerun-if-changed={}", include.join("peer.proto").display())?;
     let descriptors = protox::compile(["peer.proto"], [include])?;

@@ -17,7 +17,7 @@ use crate::{
     until,
 };
 
-/// No client has come yet, so this failure may get a second try (scripts/runner/jobs.py).
+/// No client has come yet, so this failure is no lost message.
 const NOT_STARTED: &str = "the cluster did not start";
 
 /// How a cluster differs from the usual one.

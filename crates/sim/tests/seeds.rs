@@ -1,6 +1,6 @@
 //! Many seeds of the simulation without a planted bug: no violation may be found.
 //!
-//! `QUARTET_SIM_SEEDS` sets the number of seeds (default 10,000, in the long tests 100,000) and `QUARTET_SIM_FIRST` the first (default 1).
+//! `QUARTET_SIM_SEEDS` sets the number of seeds (default 300, in the long tests 100,000) and `QUARTET_SIM_FIRST` the first (default 1).
 //! A failure prints the seed and the command that repeats it with its trace.
 
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -8,8 +8,8 @@ use std::thread;
 
 use quartet_sim::{RaftTally, SimulationRun};
 
-/// Default seeds: about two minutes of processor time.
-const SEEDS: u64 = 10_000;
+/// Default seeds: some seconds of processor time. `make test-all` asks for 10,000.
+const SEEDS: u64 = 300;
 
 /// Seeds in the long tests: about 20 minutes of processor time.
 const MANY_SEEDS: u64 = 100_000;

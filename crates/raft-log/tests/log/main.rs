@@ -3,7 +3,6 @@
 
 mod boots;
 mod damage;
-mod disk_full;
 mod group_commit;
 mod kill;
 mod payloads;

@@ -2,6 +2,11 @@
 //!
 //! The test starts itself as a child process: once with a limit on the size of files, which every system supports, and once on a file
 //! system of a few MiB, mounted in the child's own mount namespace.
+#![allow(clippy::unwrap_used, reason = "a test that panics has failed")]
+
+#[expect(dead_code, reason = "the other tests of the log use the rest")]
+#[path = "log/setup.rs"]
+mod setup;
 
 use std::path::Path;
 use std::process::{Command, Output};
@@ -16,7 +21,7 @@ const EXPECT: &str = "QUARTET_FULL_EXPECT";
 
 /// Runs the child test in a shell that first prepares its directory, `$1`.
 fn child(shell: &[&str], prepare: &str, expect: &str, dir: &Path) -> Output {
-    let script = format!("{prepare} && exec \"$0\" disk_full::fill_and_reopen --exact --nocapture");
+    let script = format!("{prepare} && exec \"$0\" fill_and_reopen --exact --nocapture");
     let (program, before) = shell.split_first().unwrap();
     Command::new(program)
         .args(before)
@@ -58,10 +63,10 @@ fn a_full_disk_is_one_clear_error() {
             .output();
         probe.is_ok_and(|probe| probe.status.success())
     };
-    let Some(shell) = namespaces.iter().find(allowed) else {
-        eprintln!("not run: this system lets no test mount a file system of its own");
-        return;
-    };
+    let shell = namespaces
+        .iter()
+        .find(allowed)
+        .expect("this test needs root or user namespaces, to mount a file system");
     passed(&child(shell, mount, "disk full at", dir.path()));
 }
 
@@ -70,11 +75,11 @@ fn a_full_disk_is_one_clear_error() {
 async fn fill_and_reopen() {
     let Some(told) = std::env::var_os(DIR) else {
         let dir = directory();
-        crate::setup::append_and_wait(&mut reopen(dir.path()), entries(1, 0..9, 10_000)).await;
+        setup::append_and_wait(&mut reopen(dir.path()), entries(1, 0..9, 10_000)).await;
         return;
     };
     let dir = Path::new(&told);
-    quartet_raft_log::format(dir, &crate::setup::identity()).unwrap();
+    quartet_raft_log::format(dir, &setup::identity()).unwrap();
     let mut log = reopen(dir);
     let failed = log.failed();
     log.save_vote(&Vote::new(7, 1)).await.unwrap();
