@@ -4,7 +4,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Stdio;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use quartet_tests::{Finished, LIMIT, Loopback, quartet_binary, story, tell};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Command;
@@ -93,8 +93,7 @@ fn any_broker_can_be_judged() -> Result<()> {
         .into_iter()
         .find(|path| Path::new(path).is_file())
     else {
-        tell("mosquitto is not installed: nothing is run against it");
-        return Ok(());
+        bail!("this test needs mosquitto");
     };
     story(LIMIT, async {
         let root = tempfile::tempdir()?;

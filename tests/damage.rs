@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use quartet_tests::{
     Client, Cluster, ClusterOptions, Connect, Expected, History, LIMIT, Publisher, Subscriber, Version,
     numbered, quartet, story, tell, unique,
@@ -363,8 +363,7 @@ fn a_full_disk_is_told_and_nothing_is_lost() -> Result<()> {
         let toml = "[storage]\ndisk_reserve = \"0 B\"\n".to_owned();
         let mut cluster = Cluster::prepare(&ClusterOptions { toml, ..ClusterOptions::default() })?;
         let Some(small) = SmallDisk::mount(&cluster.data_directory(2))? else {
-            tell("    full disk: not tried, mounting a small file system takes root");
-            return Ok(());
+            bail!("this test needs root, to mount a small file system");
         };
         cluster.restart_all().await?;
         let mut ledger = Ledger::open(&cluster, 0).await?;

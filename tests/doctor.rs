@@ -4,8 +4,8 @@ use std::fs;
 use std::net::TcpListener;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
 
-use anyhow::{Context, Result, ensure};
-use quartet_tests::{LIMIT, Loopback, quartet, story, tell};
+use anyhow::{Context, Result, bail, ensure};
+use quartet_tests::{LIMIT, Loopback, quartet, story};
 use serde_json::Value;
 
 /// The doctor's finding on one subject.
@@ -81,8 +81,7 @@ fn root_checks_with_the_rights_of_the_nodes_user() -> Result<()> {
         const OWNER: u32 = 54_321;
         let (directory, loopback) = (tempfile::tempdir()?, Loopback::take()?);
         if directory.path().metadata()?.uid() != 0 {
-            tell(format_args!("left out: it needs root"));
-            return Ok(());
+            bail!("this test needs root");
         }
         let path = |name: &str| directory.path().join(name);
         let (mqtt, own) = (loopback.port(1883), loopback.port(2883));

@@ -123,8 +123,7 @@ impl Drop for Mosquitto {
 fn every_topic_of_mosquitto_is_there_in_its_form() -> Result<()> {
     story(LIMIT, async {
         let Some(mosquitto) = Mosquitto::start()? else {
-            tell("mosquitto is not installed here: nothing to compare with");
-            return Ok(());
+            bail!("this test needs mosquitto");
         };
         let cluster = Cluster::start_with(options()).await?;
         let theirs = eventually("mosquitto has published all of its tree", SOON, || async {

@@ -5,14 +5,14 @@
 
 use std::net::{SocketAddr, TcpListener};
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use nix::sys::signal::Signal;
 use quartet_tests::websocket::{
     BINARY, CLOSE, CONTINUATION, FIELDS, Frame, PING, PONG, TEXT, WebSocket, client_frame, request,
 };
 use quartet_tests::{
     AckKind, Client, Cluster, ClusterOptions, Connect, DEADLINE, LIMIT, Packet, SOON, Version, frame, story,
-    tell, unique,
+    unique,
 };
 
 const ALL: [Version; 3] = [Version::V31, Version::V311, Version::V5];
@@ -301,8 +301,7 @@ fn free_port() -> Result<u16> {
 fn ipv4_and_ipv6_side_by_side() -> Result<()> {
     story(LIMIT, async {
         if TcpListener::bind("[::1]:0").is_err() {
-            tell("    this machine has no IPv6");
-            return Ok(());
+            bail!("this test needs IPv6");
         }
         let plain = free_port()?;
         let mut framed = free_port()?;

@@ -3,8 +3,8 @@
 use std::fs;
 use std::process::Command;
 
-use anyhow::{Result, ensure};
-use quartet_tests::{package, tell};
+use anyhow::{Result, bail, ensure};
+use quartet_tests::package;
 use serde_json::{Value, json};
 
 use crate::links::server::{Server, output};
@@ -62,8 +62,7 @@ fn ntfy_gets_one_message_for_each_request() -> Result<()> {
         let program =
             output(&mut tokio::process::Command::new(package().join("links/setup-ntfy.sh"))).await?;
         if program.is_empty() {
-            tell("    ntfy is left out: it comes from conda-forge, and micromamba is missing");
-            return Ok(());
+            bail!("this test needs ntfy, which micromamba installs");
         }
         let (address, mut command) = (stage.port(8090), Command::new(program));
         command.args(["serve", "--listen-http", &address.to_string()]);

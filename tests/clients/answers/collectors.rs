@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use quartet_tests::{Connect, LIMIT, Version, story, tell, unique};
+use quartet_tests::{Connect, LIMIT, Version, story, unique};
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
 
-use super::{ASKED_FOR, LIBRARIES, Library, MORE, Run};
+use super::{LIBRARIES, Library, MORE, Run};
 use crate::clients::beside::Beside;
 use crate::clients::features::table;
 use crate::clients::installed::{installed, program};
@@ -86,10 +86,6 @@ fn spellings() -> Result<()> {
 
 #[test]
 fn spellings_in_more_libraries() -> Result<()> {
-    if std::env::var_os(ASKED_FOR).is_none() {
-        tell(format_args!("    only where {ASKED_FOR} is set: docs/clients.md"));
-        return Ok(());
-    }
     judge(MORE)
 }
 

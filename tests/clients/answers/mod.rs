@@ -107,9 +107,6 @@ const LIBRARIES: &[Library] = &[
     Library { name: "rumqttc", sort: HERE, program: "rumqttc.rs", versions: BOTH },
 ];
 
-/// Set by whoever wants [`MORE`] libraries.
-const ASKED_FOR: &str = "QUARTET_MORE_LIBRARIES";
-
 /// Libraries that take long here: each case starts a JVM, or waits out a long default pause before a reconnect.
 const MORE: &[Library] = &[
     Library { name: "paho.mqtt.golang", sort: "go", program: "classic", versions: &["311"] },
@@ -296,9 +293,5 @@ fn lost_answers() -> Result<()> {
 
 #[test]
 fn lost_answers_of_more_libraries() -> Result<()> {
-    if std::env::var_os(ASKED_FOR).is_none() {
-        tell(format_args!("    only where {ASKED_FOR} is set: docs/clients.md"));
-        return Ok(());
-    }
     judge(MORE)
 }
