@@ -14,6 +14,7 @@ mod backup;
 mod bench;
 mod bridge;
 mod browser;
+mod builds;
 mod certificates;
 mod chaos;
 mod clients;

@@ -19,6 +19,8 @@ if [[ $architecture != arm64 ]] && (($(od -An -j18 -N2 -tu2 "$binary") == 183));
   foreign=(--arm64)
 fi
 version=$("${program[@]}" --version | cut -d' ' -f2)
+[[ $("${program[@]}" --version) != *"quick build"* ]] ||
+  echo "quartet: warning: $1 is the quick build, which needs libraries of this machine. \`make release\` makes a package for others" >&2
 root=$(mktemp -d)
 trap 'rm -rf "$root"' EXIT
 chmod 0755 "$root"

@@ -233,7 +233,7 @@ def main():
     if not rust_notices.exists():
         fail(f"{rust_notices} is missing, which has the notices of Rust's standard library: install Rust with rustup")
     program, parts = components(rust_documents, target)
-    if (built := output(*emulator, binary, "--version")) != f"quartet {program.version}":
+    if (built := output(*emulator, binary, "--version")).split()[:2] != ["quartet", program.version]:
         fail(f"the program says `{built}`, and the sources are of quartet {program.version}: run `make build`")
     program.sha256 = hashlib.sha256(binary.read_bytes()).hexdigest()
     seconds = int(os.environ.get("SOURCE_DATE_EPOCH") or time.time())

@@ -38,6 +38,14 @@ pub struct Arguments {
     pub(crate) options: Options,
 }
 
+impl Arguments {
+    /// Whether this process measures a load and prints its result.
+    #[must_use]
+    pub fn reports_a_load(&self) -> bool {
+        self.command.is_none() && self.options.part.is_none()
+    }
+}
+
 /// What `quartet bench` does instead of a load.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {

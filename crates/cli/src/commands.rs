@@ -69,7 +69,7 @@ use clap::{CommandFactory, Parser, Subcommand};
 ///
 /// Exit codes: 0 done, or yes; 1 not done, or no; 2 wrong usage. `quartet COMMAND --help` says more.
 #[derive(Debug, Parser)]
-#[command(name = "quartet", version, verbatim_doc_comment)]
+#[command(name = "quartet", version = crate::build_kind::VERSION, verbatim_doc_comment)]
 pub(crate) struct Arguments {
     #[command(subcommand)]
     command: Command,

@@ -4,6 +4,7 @@
 //! `certificate` makes and describes certificates. The server itself is the crate `quartet-node`.
 
 mod balancer;
+mod build_kind;
 mod certificate;
 mod commands;
 mod dev;
