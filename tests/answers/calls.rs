@@ -7,13 +7,13 @@ use quartet_admin::sessions::ListClients;
 use quartet_admin::{Address, Error};
 use quartet_tests::{Cluster, ClusterOptions, LIMIT, SOON, quartet, story};
 
-use super::plant::last_release;
+use crate::upgrade::release;
 
 #[test]
 fn a_route_is_a_call_too_and_an_older_node_says_that_it_lacks_it() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::prepare(&ClusterOptions { nodes: 2, ..ClusterOptions::default() })?;
-        cluster.node(1).set_binary(Some(last_release()?));
+        cluster.node(1).set_binary(Some(release("0.3.0")?));
         (0..2).try_for_each(|node| cluster.restart(node))?;
         cluster.healthy().await?;
         let [new, old] = [0, 1].map(|node| Address::plain(cluster.peer_address(node).to_string()));
@@ -33,7 +33,6 @@ fn a_route_is_a_call_too_and_an_older_node_says_that_it_lacks_it() -> Result<()>
         let refused = new.ask(pause()).await;
         ensure!(matches!(&refused, Err(Error::Absent(why)) if why.contains("no link")), "{refused:?}");
         ensure!(cluster.log(0)?.contains("pauseLink {\"name\":\"none\"}"), "the change is not logged");
-        // When the last release knows this operation, take a newer one.
         let older = old.ask(pause()).await;
         ensure!(older == Err(Error::Older), "{older:?}");
 

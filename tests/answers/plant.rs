@@ -7,7 +7,7 @@ use std::process::Stdio;
 
 use anyhow::{Context, Result, bail, ensure};
 use quartet_tests::{
-    AckKind, Client, Cluster, ClusterOptions, Connect, SOON, Version, Will, eventually, frame, http, package,
+    AckKind, Client, Cluster, ClusterOptions, Connect, SOON, Version, Will, eventually, frame, http,
 };
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
@@ -26,9 +26,7 @@ const HEADERS: &str = "Idempotency-Key: 1\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBu
 
 /// The program of the last release.
 pub(super) fn last_release() -> Result<PathBuf> {
-    let built = std::process::Command::new(package().join("upgrade/setup.sh")).output()?;
-    ensure!(built.status.success(), "{built:?}");
-    Ok(String::from_utf8(built.stdout)?.trim().into())
+    Ok(crate::upgrade::last_release()?.1)
 }
 
 /// Two voters and a node that waits to be added. `alice` is connected to node-2 with a will and open handshakes; `bob/ä` is away, and

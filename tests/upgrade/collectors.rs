@@ -3,13 +3,13 @@
 use anyhow::{Result, ensure};
 use quartet_tests::{Client, Cluster, ClusterOptions, Connect, LIMIT, Version, story};
 
-use super::{last_release, start, stop, upgrade};
+use super::{release, start, stop, upgrade};
 
 #[test]
 fn they_come_with_the_upgrade() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::prepare(&ClusterOptions::default())?;
-        let (_, old) = last_release()?;
+        let old = release("0.3.0")?;
         (0..3).try_for_each(|node| start(&mut cluster, node, Some(old.clone())))?;
         cluster.serves().await?;
         let connect = async |cluster: &Cluster, node, id: &str| {
@@ -20,7 +20,10 @@ fn they_come_with_the_upgrade() -> Result<()> {
         let adding = ["stream add plant --filter plant/#", "queue add jobs --filter plant/# --key topic"];
         let filters = [("$share/jobs/plant/#", 1), ("$stream/plant@earliest", 1)];
         ensure!(connect(&cluster, 1, "worker").await?.subscribe(1, &filters).await? == [1, 1]);
-        run(&cluster, "stream list").await?.expect_code(1)?.says(&["needs 0.4.0"])?;
+        run(&cluster, "stream list")
+            .await?
+            .expect_code(1)?
+            .says(&[concat!("needs ", env!("CARGO_PKG_VERSION"))])?;
         for node in 0..3 {
             stop(&mut cluster, node).await?;
             start(&mut cluster, node, None)?;

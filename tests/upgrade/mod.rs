@@ -9,10 +9,12 @@
 //! The last release is the one that `last-release` names; `setup.sh` builds it. `stored` has the data of all releases.
 
 mod collectors;
+mod faults_of_0_4;
 mod handshakes;
 mod packets;
 mod queues;
 mod stored;
+mod stored_since_0_4;
 mod traveller;
 mod users;
 
@@ -33,20 +35,17 @@ const LAST: u64 = 4;
 const NEWEST: u64 = 5;
 
 /// Its version and its binary.
-fn last_release() -> Result<(String, PathBuf)> {
+pub(crate) fn last_release() -> Result<(String, PathBuf)> {
     let named = std::fs::read_to_string(package().join("upgrade/last-release"))?;
     let version = named.split_whitespace().next().context("`last-release` names no version")?;
     Ok((version.to_owned(), release(version)?))
 }
 
-/// The binary of a release.
-fn release(version: &str) -> Result<PathBuf> {
-    let cache = std::env::var_os("QUARTET_RELEASES").map(PathBuf::from);
-    let home = || std::env::var_os("HOME").map(|home| PathBuf::from(home).join(".cache/quartet/releases"));
-    let binary = cache.or_else(home).context("neither QUARTET_RELEASES nor HOME is set")?;
-    let binary = binary.join(version).join("quartet");
-    ensure!(binary.is_file(), "{} is not there: tests/upgrade/setup.sh builds it", binary.display());
-    Ok(binary)
+/// The binary of a release. It is built now if `make test-all` has not done that.
+pub(crate) fn release(version: &str) -> Result<PathBuf> {
+    let built = std::process::Command::new(package().join("upgrade/setup.sh")).arg(version).output()?;
+    ensure!(built.status.success(), "{}", String::from_utf8_lossy(&built.stderr));
+    Ok(String::from_utf8(built.stdout)?.trim().into())
 }
 
 /// Stops a node in order.

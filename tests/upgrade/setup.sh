@@ -1,17 +1,17 @@
 #!/usr/bin/env bash
 # Builds the last release, which the tests upgrade from, and prints where its binary is. The file last-release names its version
-# and its commit; two arguments name another release.
+# and its commit; an argument names a version of earlier-releases instead.
 #
 # It is kept in ~/.cache/quartet/releases (QUARTET_RELEASES moves it) and built once, from git's history. It shares the compiled
-# dependencies with the present version.
+# dependencies with the quick build of the present version.
 set -euo pipefail
 cd "$(dirname "$0")"
 
-if (($# == 2)); then version=$1 commit=$2; else read -r version commit <last-release; fi
+fail() { echo "quartet: $1" >&2; exit 1; }
+
+read -r version commit < <(grep -h "^${1:+$1 }" last-release earlier-releases) || fail "there is no release $1"
 directory=${QUARTET_RELEASES:-$HOME/.cache/quartet/releases}/$version
 release=$directory/quartet
-
-fail() { echo "quartet: $1" >&2; exit 1; }
 
 find_commit() {
   git rev-parse --git-dir >/dev/null 2>&1 ||
@@ -30,6 +30,13 @@ ask_for_present_features() {
   } >"$source/crates/features/Cargo.toml"
 }
 
+# The shared RocksDB may be the prebuilt one, which releases before 0.5.0 do not know.
+link_rocksdb_as_at_present() {
+  [ ! -f "$source/crates/raft-log/build.rs" ] || return 0
+  cp "$clone/crates/raft-log/build.rs" "$source/crates/raft-log"
+  sed -i "/^\[dependencies\]/a $(grep '^librocksdb-sys =' "$clone/Cargo.toml")" "$source/crates/raft-log/Cargo.toml"
+}
+
 build() {
   find_commit
   echo "building release $version, to upgrade from: once" >&2
@@ -37,20 +44,19 @@ build() {
   source=$(mktemp -d)
   trap 'rm -rf "$source"' EXIT
   git -C "$clone" archive "$commit" | tar -xm -C "$source"
-  # Dependencies are shared only under the same profile, and with the same compiler for RocksDB.
-  sed -i '/^\[profile\.release\.package\./,/^$/d' "$source/Cargo.toml"
-  export CXX=${CXX:-$clone/scripts/cxx.sh}
-  # Its own crates are compiled for this test alone: fast. Settings of their own also keep them apart from the present ones.
-  for manifest in "$source"/crates/*/Cargo.toml "$source"/stand-ins/*/Cargo.toml; do
-    [ -f "$manifest" ] || continue
-    printf '[profile.release.package.%s]\nopt-level = 0\ncodegen-units = 4\n' "$(sed -n '0,/^name = /s///p' "$manifest")"
+  # Dependencies are shared only under the same profile.
+  sed -i '/^\[profile\.\(dev\|test\)[].]/,/^$/d' "$source/Cargo.toml"
+  sed -n '/^\[profile\.dev[].]/,/^$/p' "$clone/Cargo.toml" | grep -vE '^(quartet|openraft)' >>"$source/Cargo.toml"
+  # Its own crates are compiled for this test alone: unoptimised, which also keeps its stand-ins apart from the present ones.
+  for manifest in "$source"/crates/*/Cargo.toml; do
+    printf '%s = { incremental = false, codegen-units = 4 }\n' "$(sed -n '0,/^name = /s///p' "$manifest")"
   done >>"$source/Cargo.toml"
-  printf '[profile.release.package.openraft]\nopt-level = 0\n' >>"$source/Cargo.toml"
+  link_rocksdb_as_at_present
   ask_for_present_features
-  export CARGO_BUILD_BUILD_DIR=${CARGO_BUILD_BUILD_DIR:-${CARGO_TARGET_DIR:-$HOME/.cache/quartet/target}}
-  # Not --locked, because of the new member. The release's own versions stay as its lock file has them.
-  (cd "$source" && cargo build --release --workspace --bin quartet --target-dir built >&2)
-  cp "$source/built/release/quartet" "$release.part"
+  # In the clone, for its .cargo/config.toml. Not --locked, because of the new member: the versions stay as the lock file has them.
+  (cd "$clone" && CARGO_BUILD_BUILD_DIR=${CARGO_BUILD_BUILD_DIR:-$(realpath -m "${CARGO_TARGET_DIR:-target}")} \
+    cargo build --manifest-path "$source/Cargo.toml" --workspace --bin quartet --target-dir "$source/built" >&2)
+  cp "$source/built/debug/quartet" "$release.part"
   mv "$release.part" "$release"
 }
 

@@ -5,7 +5,7 @@
 //! ```
 //!
 //! With `QUARTET_RECORD=1` the test of a data directory first writes its archive anew, with the program that
-//! `setup.sh VERSION COMMIT` has built. The node is opened at another address than it had, as after a move.
+//! `setup.sh VERSION` builds. The node is opened at another address than it had, as after a move.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -21,7 +21,7 @@ use quartet_tests::{
 use serde_json::Value;
 
 use super::handshakes::Handshakes;
-use super::{FORGETFUL, NEWEST, behaviour, packets, release, start, upgrade};
+use super::{FORGETFUL, NEWEST, behaviour, packets, release, start, stored_since_0_4, upgrade};
 
 /// Where the state is when the node is killed.
 const PARTS: [&str; 2] = ["checkpoint", "tail"];
@@ -110,6 +110,9 @@ impl Release {
             for version in BOTH {
                 connected.push(Handshakes::new(part, version).begin(address).await?);
             }
+            if self.behaviour >= 4 {
+                stored_since_0_4::leave(address, part, &run).await?;
+            }
             if index.is_none() {
                 index = Some(checkpoint(&cluster).await?);
             }
@@ -187,6 +190,9 @@ impl Release {
         cluster.restart(0)?;
         cluster.serves().await?;
         ensure!(behaviour(cluster).await? == [NEWEST], "the behaviour went back");
+        for part in PARTS.into_iter().filter(|_| self.behaviour >= 4) {
+            stored_since_0_4::take(cluster, part).await?;
+        }
         self.check(cluster, SETTINGS.len()).await
     }
 
@@ -261,6 +267,7 @@ fn append(archive: &mut tar::Builder<GzEncoder<File>>, root: &Path, path: &Path)
 const FIRST: Release = Release { version: "0.1.0", behaviour: 1 };
 const SECOND: Release = Release { version: "0.2.0", behaviour: 2 };
 const THIRD: Release = Release { version: "0.3.0", behaviour: 3 };
+const FOURTH: Release = Release { version: "0.4.0", behaviour: 4 };
 
 /// That release made no backups.
 #[test]
@@ -286,4 +293,14 @@ fn the_data_of_0_3_0_opens() -> Result<()> {
 #[test]
 fn the_backup_of_0_3_0_opens() -> Result<()> {
     THIRD.backup_opens()
+}
+
+#[test]
+fn the_data_of_0_4_0_opens() -> Result<()> {
+    FOURTH.data_opens()
+}
+
+#[test]
+fn the_backup_of_0_4_0_opens() -> Result<()> {
+    FOURTH.backup_opens()
 }

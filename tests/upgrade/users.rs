@@ -1,4 +1,4 @@
-//! A cluster of the last release keeps its files of users and tokens, and gets users of its own with the newest behaviour.
+//! A cluster of 0.3.0 keeps its files of users and tokens, and gets users of its own with the newest behaviour.
 
 use std::fs;
 use std::path::Path;
@@ -6,7 +6,7 @@ use std::path::Path;
 use anyhow::{Result, ensure};
 use quartet_tests::{Client, Cluster, ClusterOptions, Connect, LIMIT, SOON, Version, http, story};
 
-use super::{last_release, start, stop, upgrade};
+use super::{release, start, stop, upgrade};
 use crate::credentials::{answer, passwd};
 
 const TOKEN: &str = "0f1e2d3c4b5a69788796a5b4";
@@ -24,13 +24,16 @@ fn files_go_on_and_clients_from_before_can_be_withdrawn() -> Result<()> {
         );
         let login = Some(("harness".to_owned(), "secret".to_owned()));
         let mut cluster = Cluster::prepare(&ClusterOptions { toml, login, ..ClusterOptions::default() })?;
-        let (_, old) = last_release()?;
+        let old = release("0.3.0")?;
         (0..3).try_for_each(|node| start(&mut cluster, node, Some(old.clone())))?;
         cluster.serves().await?;
         let user = |name: &str| Connect::kept(Version::V5, name).with_login(name, "secret");
         let run =
             async |cluster: &Cluster, words: &str| cluster.run(0, &Vec::from_iter(words.split(' '))).await;
-        run(&cluster, "user list").await?.expect_code(1)?.says(&["needs 0.4.0"])?;
+        run(&cluster, "user list")
+            .await?
+            .expect_code(1)?
+            .says(&[concat!("needs ", env!("CARGO_PKG_VERSION"))])?;
         Client::connect(cluster.address(1), &user("ann")).await?;
         for node in 0..3 {
             stop(&mut cluster, node).await?;

@@ -1,0 +1,73 @@
+//! Two faults of 0.4.0 end at each node that is upgraded, while the cluster still has behaviour 4.
+
+use anyhow::{Result, ensure};
+use quartet_tests::{Client, Cluster, ClusterOptions, Connect, LIMIT, Version, story};
+
+use super::{release, start, stop, upgrade};
+use crate::backlog_budget::{fill_the_small_disk, finds_its_budget, nothing_is_lost, with_a_small_disk};
+use crate::backlog_operator::{publish_many, run};
+
+const RULES: &str =
+    "allow everyone publish #\nallow everyone receive jobs/%c/#\nallow client crew receive jobs/#\n";
+
+async fn start_old(cluster: &mut Cluster) -> Result<()> {
+    let old = release("0.4.0")?;
+    (0..3).try_for_each(|node| start(cluster, node, Some(old.clone())))?;
+    cluster.serves().await
+}
+
+async fn replace(cluster: &mut Cluster, node: usize) -> Result<()> {
+    stop(cluster, node).await?;
+    start(cluster, node, None)?;
+    cluster.serves().await?;
+    ensure!(cluster.status_number(node, "behaviour").await? == 4);
+    Ok(())
+}
+
+#[test]
+fn a_device_gets_no_jobs_of_others() -> Result<()> {
+    story(LIMIT, async {
+        let mut cluster = Cluster::prepare(&ClusterOptions::default())?;
+        start_old(&mut cluster).await?;
+        replace(&mut cluster, 2).await?;
+        let rules = cluster.node_directory(0).join("acl");
+        std::fs::write(&rules, RULES)?;
+        run(&cluster, &format!("acl load {}", rules.display()), 0).await?;
+        run(&cluster, "queue add jobs --filter jobs/#", 0).await?;
+        let connect = async |node, id: &str| {
+            Client::connect(cluster.address(node), &Connect::kept(Version::V5, id)).await
+        };
+        let filters = [("$queue/jobs", 1), ("$share/jobs/jobs/#", 1)];
+        ensure!(connect(2, "press-1").await?.subscribe(1, &filters).await? == [0x87, 0x87]);
+
+        // The subscription that 0.4.0 has granted stays in its session.
+        ensure!(connect(0, "press-2").await?.subscribe(1, &filters[..1]).await? == [1]);
+        let mut device = connect(2, "press-2").await?;
+        let mut shop = connect(2, "shop").await?;
+        shop.publish("jobs/press-1/order", "of another", 1, 1).await?;
+        shop.publish("jobs/press-2/order", "its own", 1, 1).await?;
+        ensure!(device.take().await?.payload == b"its own", "it reads the job of another device");
+        device.silence().await?;
+        let mut crew = connect(2, "crew").await?;
+        ensure!(crew.subscribe(1, &filters[..1]).await? == [1]);
+        ensure!(crew.take().await?.payload == b"of another");
+        Ok(())
+    })
+}
+
+#[test]
+fn a_disk_that_fills_up_costs_no_message_before_the_upgrade_or_at_it() -> Result<()> {
+    story(LIMIT, async {
+        let (mut cluster, disk) = with_a_small_disk()?;
+        start_old(&mut cluster).await?;
+        finds_its_budget(&cluster).await?;
+        replace(&mut cluster, 2).await?;
+        fill_the_small_disk(&cluster, &disk).await?;
+        for node in 0..2 {
+            replace(&mut cluster, node).await?;
+        }
+        upgrade(&cluster).await?;
+        ensure!(publish_many(&cluster, "other", 500, 100).await? == 0);
+        nothing_is_lost(&cluster, 1000).await
+    })
+}
