@@ -1,16 +1,25 @@
-# Two commands do everything on a Debian or Ubuntu machine with a Rust toolchain:
+# Two commands get you started on Linux with a Rust toolchain:
 #
-#   make run     installs what the build needs, builds, and starts three nodes behind one address
-#   make test    installs what the tests need, and runs every check and test that a change must pass
+#   make run     installs what the build needs, makes the quick build, and starts three nodes behind one address
+#   make test    runs the tests that need nothing more
 #
-# One target directory outside the clone serves everything, so that each dependency is compiled once (scripts/cargo.sh).
+# Both call plain cargo, so `cargo run -- dev` and `cargo test` share what they compile.
 
-export CARGO_TARGET_DIR ?= $(HOME)/.cache/quartet/target
 export PYTHONDONTWRITEBYTECODE := 1
 CARGO := cargo
-QUARTET := $(CARGO_TARGET_DIR)/release/quartet
+BUILT := $(or $(CARGO_TARGET_DIR),target)
+QUICK := $(BUILT)/debug/quartet
+# Where `make build` leaves the release build. Users' scripts and aliases know this place.
+QUARTET := $(or $(CARGO_TARGET_DIR),$(HOME)/.cache/quartet/target)/release/quartet
 
-TARGETS := help run build release setup setup-tests quick core test test-long test-kubernetes test-install test-arm64 lint fix \
+# A CXX in the environment, as conda sets one, would take the place of scripts/cxx.sh. So that script calls it instead.
+ifeq ($(origin CXX) $(words $(CXX)),environment 1)
+export QUARTET_CXX := $(CXX)
+unexport CXX
+endif
+
+TARGETS := help run build-quick build release setup setup-tests quick core lint fix \
+  test test-all test-long test-kubernetes test-install test-arm64 \
   bench bench-backlog bench-users bench-fleet bench-streams bench-links chaos-table screenshots clean
 .PHONY: $(TARGETS)
 .DEFAULT_GOAL := help
@@ -36,47 +45,57 @@ help: ## Show this list
 	@echo "Any flags:        make run -- --port 2883 --nodes 5"
 	@echo "                  make run ARGS='--port 2883 --nodes 5'"
 
-run: build ## Build and start a local cluster: three nodes, clients connect to port 1883
-	@$(QUARTET) dev $(strip $(RUN_FLAGS)) $(ARGS)
+run: build-quick ## Start a local cluster of the quick build: three nodes, clients connect to port 1883
+	@$(QUICK) dev $(strip $(RUN_FLAGS)) $(ARGS)
 
-build: setup ## Build the binary
-	scripts/cargo.sh ship build --bin quartet
+build-quick: setup ## Make the quick build, target/debug/quartet
+	$(CARGO) build --locked --bin quartet
+
+build: ## Make the release build: fully optimised, with RocksDB and OpenSSL compiled in
+	@scripts/setup.sh build
+	OPENSSL_NO_VENDOR=0 $(CARGO) build --locked --release --bin quartet
+	@[ $(BUILT)/release/quartet -ef $(QUARTET) ] || install -D --compare $(BUILT)/release/quartet $(QUARTET)
 	@echo "built $(QUARTET)"
 
 # An ARCH in the environment is meant for another program.
 ifeq ($(origin ARCH),command line)
-release:
+release: setup
 	$(if $(filter-out arm64,$(ARCH)),$(error no build for `$(ARCH)`: write ARCH=arm64, or leave it out for this machine))
-	@program=$$(scripts/arm64.sh build) && rm -f dist/arm64/quartet[-_]* && deploy/release/build.sh "$$program" dist/arm64
+	@program=$$(scripts/arm64.sh build) && scripts/test-release.sh "$$program" arm64 && \
+	  rm -f dist/arm64/quartet[-_]* && deploy/release/build.sh "$$program" dist/arm64
 else
-release: build ## Make package, archive, bill of materials and checksums in dist/; with ARCH=arm64 in dist/arm64/
+release: build ## Test the release build, and package it in dist/; with ARCH=arm64 in dist/arm64/
+	@scripts/test-release.sh $(QUARTET)
 	@rm -f dist/quartet[-_]*
 	@deploy/release/build.sh $(QUARTET) dist
 endif
 
-setup:
+setup: ## Install what the quick build needs, for plain cargo
 	@scripts/setup.sh build
+	@scripts/prebuilt-rocksdb.sh install
 
 setup-tests:
 	@scripts/setup.sh tests
 
-# T=NAME is a test of the program `cluster`; T=protocol/NAME and T=guides/NAME are those of the two others.
-quick: PROGRAM = $(if $(findstring /,$(T)),$(firstword $(subst /, ,$(T))),cluster)
-quick: setup ## The process tests that have T in their name, on an unoptimised program: make quick T=failover
+# T=NAME is a test of the programs `cluster` and `exactly_once`; T=protocol/NAME and T=guides/NAME are those of the two others.
+quick: PROGRAMS = $(if $(findstring /,$(T)),$(firstword $(subst /, ,$(T))),cluster exactly_once)
+quick: setup ## The process tests that have T in their name: make quick T=failover
 	$(if $(T),,$(error say which tests: make quick T=failover))
-	@scripts/cargo.sh quick build --bin quartet --test $(PROGRAM)
-	@QUARTET_BIN=$(CARGO_TARGET_DIR)/quick/release/quartet scripts/runner/main.py --only '$(lastword $(subst /, ,$(T)))' quick --test $(PROGRAM)
+	$(CARGO) test --locked --profile edit $(addprefix --test ,$(PROGRAMS)) '$(lastword $(subst /, ,$(T)))'
 
-core: ## The tests of the pure crates, and 300 seeds of the simulation
+core: setup ## The tests of the pure crates, and 300 seeds of the simulation
 	@scripts/core.sh
 
-test: ## Everything a change must pass: format, lints, documents, tests
+test: setup ## Unit and property tests, the protocol, and nodes killed at each step of the handshakes
 	@scripts/test.sh
 
-test-long: ## The long runs: many seeds, larger model, more tries
-	@scripts/test-long.sh
+test-all: setup ## All other checks: lints, each feature on a cluster, client libraries, browsers, databases, guides, the upgrade
+	@scripts/test-all.sh
 
-test-kubernetes: build ## docs/kubernetes.md on a real Kubernetes of three machines, all on this one (as root; ten minutes)
+test-long: setup build ## The long runs, on the release build: many seeds, larger model, more tries
+	@QUARTET_BIN=$(abspath $(QUARTET)) scripts/test-long.sh
+
+test-kubernetes: build-quick ## docs/kubernetes.md on a real Kubernetes of three machines, all on this one (as root; ten minutes)
 	@tests/kubernetes/run.sh
 
 test-install: release ## Install the release on bare systems, and time it (as root)
@@ -86,7 +105,7 @@ test-install: release ## Install the release on bare systems, and time it (as ro
 test-arm64: build ## Chaos in a cluster of x86-64 and arm64 nodes, under qemu
 	@program=$$(scripts/arm64.sh build) && tests/arm64/run.sh $(QUARTET) "$$program" $(ARGS)
 
-lint: ## Format check, lints and documents, without running tests
+lint: setup ## Format check, lints and documents, without running tests
 	@scripts/setup.sh lint
 	@scripts/lint.sh
 
@@ -98,8 +117,8 @@ bench: build ## Three nodes beside Mosquitto, NATS and RabbitMQ, in one run (doc
 	@benches/setup.sh
 	@benches/table.py $(ARGS)
 
-screenshots: setup-tests build ## Take the pictures of docs/console.md again
-	@NODE_PATH=$$(tests/clients/setup.sh browser) node tests/browser/console/screenshots.cjs $(QUARTET) 4883 $(ARGS)
+screenshots: setup-tests build-quick ## Take the pictures of docs/console.md again
+	@NODE_PATH=$$(tests/clients/setup.sh browser) node tests/browser/console/screenshots.cjs $(QUICK) 4883 $(ARGS)
 
 bench-backlog: build ## Memory and speed with long queues (docs/measurements.md)
 	@benches/backlog.py $(QUARTET) $(ARGS)

@@ -3,6 +3,7 @@
 #
 #   arm64.sh build                      installs the cross compiler, builds, and prints where the program is
 #   arm64.sh run PROGRAM [ARGUMENTS]    runs it under qemu, in this process
+#   arm64.sh wrap PROGRAM SCRIPT        writes a script that does so
 #   arm64.sh strip ARGUMENTS            the `strip` that reads it
 #   arm64.sh target                     prints Rust's name of the target
 set -euo pipefail
@@ -16,11 +17,13 @@ case ${1:-} in
     [ -d "$(rustc --print target-libdir --target $triple)" ] || rustup target add $triple >&2
     # librdkafka's `configure` knows only the plain names.
     export CC=$tools-gcc AR=$tools-ar QUARTET_CXX=$tools-g++ CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER=$tools-gcc
-    "$scripts/cargo.sh" ship build --bin quartet --target $triple >&2
-    echo "${CARGO_TARGET_DIR:-$HOME/.cache/quartet/target}/$triple/release/quartet"
+    cd "$scripts/.."
+    OPENSSL_NO_VENDOR=0 cargo build --locked --release --bin quartet --target $triple >&2
+    realpath "${CARGO_TARGET_DIR:-target}/$triple/release/quartet"
     ;;
   run) exec qemu-aarch64 -L /usr/$tools "${@:2}" ;;
+  wrap) printf '#!/usr/bin/env bash\nexec %q run %q "$@"\n' "$(realpath "$0")" "$(realpath "$2")" >"$3" && chmod +x "$3" ;;
   strip) exec $tools-strip "${@:2}" ;;
   target) echo $triple ;;
-  *) sed -n '2,7s/^# \?//p' "$0" >&2; exit 2 ;;
+  *) sed -n '2,8s/^# \?//p' "$0" >&2; exit 2 ;;
 esac

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The tests of the pure crates, and some hundred seeds of the simulation. `make test` adds the model check and the planted bugs.
+# The tests of the pure crates, and some hundred seeds of the simulation. `make test-all` adds the model check and the planted bugs.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -12,4 +12,4 @@ for crate in "${crates[@]}"; do
     [[ ! -f $test || $crate == sim && $name != seeds ]] || selection+=("--test=$name")
   done
 done
-QUARTET_SIM_SEEDS=${QUARTET_SIM_SEEDS:-300} exec scripts/runner/main.py tests "${selection[@]}"
+exec cargo test --locked --profile edit "${selection[@]}" -- --quiet

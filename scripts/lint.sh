@@ -11,5 +11,7 @@ twice=$(comm -23 <(features --edges no-dev) <(features))
   printf 'quartet: tests turn on further features of these, so they are compiled twice (see tests/Cargo.toml):\n%s\n' "$twice" >&2
   exit 1
 }
-scripts/cargo.sh quick clippy --all-targets -- -D warnings
-RUSTDOCFLAGS="-D warnings" scripts/cargo.sh quick doc --no-deps --document-private-items
+cargo clippy --locked --all-features --all-targets -- -D warnings
+# `--all-targets` leaves out the test programs that `cargo test` leaves out.
+cargo clippy --locked --all-features --test '*' -- -D warnings
+RUSTDOCFLAGS="-D warnings" cargo doc --locked --no-deps --document-private-items

@@ -6,7 +6,8 @@
 #   lint    also shellcheck, Python with venv, and Node.js with npm.
 #   bench   also mosquitto and Python.
 #   tests   also mosquitto's clients and broker, openssl, haproxy, nginx, Prometheus, iproute2, curl, Chromium, PostgreSQL, a JDK with
-#           Maven, Go, Paho for C and Erlang; and, once, into ~/.cache/quartet: the client libraries, Node-RED, Kafka, kubectl and helm.
+#           Maven, Go, Paho for C and Erlang; and, once, into ~/.cache/quartet: the client libraries, Node-RED, Kafka, kubectl, helm
+#           and cargo-nextest.
 # Does nothing, and needs no rights, if everything is installed.
 set -euo pipefail
 
@@ -85,4 +86,5 @@ if [ "$what" = tests ]; then
   "$(dirname "$0")/../tests/links/setup-kafka.sh" >/dev/null
   "$(dirname "$0")/../tests/links/setup-ntfy.sh" >/dev/null
   "$(dirname "$0")/../tests/deploy/setup.sh" >/dev/null
+  "$(dirname "$0")/nextest.sh" --version >/dev/null
 fi

@@ -1,18 +1,42 @@
-# For the scripts that have steps: `step NAME COMMAND…` runs one, and the time of each is printed at the end, also after a failure.
+# For the scripts that run tests in steps. A step that fails does not stop the later ones, and `report` sums all up.
 
-step_times=""
+# The output of each step stays here, with the lists that `report` prints. They are files, since steps also run in the background.
+steps=${CARGO_TARGET_DIR:-target}/logs/$(basename "$0" .sh)
+rm -rf "$steps"
+mkdir -p "$steps"
+touch "$steps"/{times,failed,not-run}
 
+# step NAME COMMAND...
 step() {
-  local name=$1 began=$SECONDS code=0
+  local name=$1 began=$SECONDS code
   shift
   printf '\n== %s (%s)\n' "$name" "$(date +%H:%M:%S)"
-  "$@" || code=$?
-  step_times+=$(printf '%5d s  %s' $((SECONDS - began)) "$name")$'\n'
-  if ((code != 0)); then
-    print_step_times
-    echo "== failed: $name" >&2
-    exit "$code"
-  fi
+  "$@" 2>&1 | tee "$steps/${name// /-}.log" && code=0 || code=$?
+  printf '%5d s  %s\n' $((SECONDS - began)) "$name" >>"$steps/times"
+  ((code == 0)) || echo "FAILED: $name" >>"$steps/failed"
 }
 
-print_step_times() { printf '\n%s%5d s  in all\n' "$step_times" "$SECONDS"; }
+# A step that the later ones cannot do without.
+required_step() {
+  step "$@"
+  ! grep -qxF "FAILED: $1" "$steps/failed" || report
+}
+
+not_run() { echo "not run: $1" >>"$steps/not-run"; }
+
+# Prints the times, what has not run or has failed, and the counts of cargo's and nextest's closing lines. After a failure it ends the script.
+report() {
+  printf '\n%s\n%5d s  in all; the output is in %s\n\n' "$(<"$steps/times")" "$SECONDS" "$steps"
+  cat "$steps"/{not-run,failed}
+  sed 's/\x1b[[(][0-9;]*[mB]//g' "$steps"/*.log | awk -v steps="$(wc -l <"$steps/failed")" '
+    /^test result: |^ +Summary \[/ {
+      for (i = 2; i <= NF; i++) {
+        if ($i ~ /^passed/) passed += $(i - 1)
+        if ($i ~ /^(failed|timed)/) failed += $(i - 1)
+        if ($i ~ /^(ignored|skipped)/) skipped += $(i - 1)
+      }
+    }
+    # A crash or a lint fails its step without a count.
+    END { printf "%d passed, %d failed, %d skipped\n", passed, (failed > steps ? failed : steps), skipped }'
+  [[ ! -s $steps/failed ]] || exit 1
+}

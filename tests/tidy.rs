@@ -394,3 +394,27 @@ fn every_test_file_is_listed() -> Result<()> {
     }
     none(faults)
 }
+
+/// A test program that `cargo test` leaves out would otherwise never run.
+#[test]
+fn make_test_all_runs_what_cargo_test_leaves_out() -> Result<()> {
+    let script = fs::read_to_string(root().join("scripts/test-all.sh"))?;
+    let named: BTreeSet<&str> =
+        script.split("--test ").skip(1).filter_map(|rest| words(rest).next()).collect();
+    let mut left_out = Vec::new();
+    for (_, text) in sources("Cargo.toml")? {
+        let manifest: toml::Table = text.parse()?;
+        let programs = manifest.get("test").and_then(toml::Value::as_array).into_iter().flatten();
+        let optional = programs
+            .filter(|program| ["test", "required-features"].iter().any(|key| program.get(key).is_some()));
+        left_out.extend(optional.filter_map(|program| program["name"].as_str().map(str::to_owned)));
+    }
+    ensure!(left_out.len() > 1, "only {left_out:?} were found");
+    left_out.retain(|name| !named.contains(name.as_str()));
+    none(
+        left_out
+            .iter()
+            .map(|name| format!("scripts/test-all.sh does not run the test program {name}"))
+            .collect(),
+    )
+}

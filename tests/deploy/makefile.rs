@@ -7,7 +7,7 @@ use crate::deploy::tools::{content, deploy};
 
 /// `make run` without the build, with `echo` as the program and a PORT in the environment.
 async fn run(words: &str) -> Result<String> {
-    let command = format!("MAKEFLAGS= ARGS= PORT=80 make -s --old-file=build QUARTET=echo run {words}");
+    let command = format!("MAKEFLAGS= ARGS= PORT=80 make -s --old-file=build-quick QUICK=echo run {words}");
     content("sh", &["-c", &command], &deploy("..")).await
 }
 

@@ -45,7 +45,7 @@ class Story:
         self.reader()
 
     def quartet(self):
-        return pathlib.Path(os.environ["CARGO_TARGET_DIR"]) / "release/quartet"
+        return pathlib.Path(os.environ["QUARTET_BIN"])
 
     def reader(self):
         """Somebody who follows the guide: a home directory, the clone in it, `quartet` in the path."""

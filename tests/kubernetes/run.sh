@@ -3,13 +3,15 @@
 #
 #   run.sh [PART…]    one-node, production, written or chart; all unless said
 #
+# It tests the quick build, unless QUARTET_BIN names another program.
 # Exit codes: 3 if this machine cannot run them, with the reason; else 0 or 1 as usual.
 #
 # Everything happens in namespaces of its own, so it meets nothing that runs here, and the kernel ends it with its first process. It needs
 # root, since kubelet and containerd do.
 set -euo pipefail
+QUARTET_BIN=$(realpath "${QUARTET_BIN:-${CARGO_TARGET_DIR:-$(dirname "$0")/../../target}/debug/quartet}")
+export QUARTET_BIN
 cd "$(dirname "$0")"
-export CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-$HOME/.cache/quartet/target}"
 
 [ "$(id -u)" = 0 ] || {
   echo "quartet: the tests on Kubernetes start machines with kubelet and containerd, which only root may do: run them as root" >&2

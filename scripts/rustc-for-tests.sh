@@ -1,0 +1,7 @@
+#!/bin/sh
+# The compiler of `make test`. It leaves test programs unoptimised; the libraries and the program that they test stay as they are.
+# Cargo has one level for all targets of a crate, so plain `cargo test` optimises each crate again for its unit tests, for minutes.
+case " $* " in
+  *" --test "*) exec "$@" -C opt-level=0 ;;
+  *) exec "$@" ;;
+esac

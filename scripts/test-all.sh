@@ -1,0 +1,61 @@
+#!/usr/bin/env bash
+# `make test-all`: all that a change must pass beyond `make test`. It installs what it needs, as root or with sudo.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+. scripts/steps.bash
+export PYTHONDONTWRITEBYTECODE=1
+
+# The test programs that `cargo test` leaves out, by `test = false` or by a feature. tests/tidy.rs checks that none is missing here.
+with_processes=(--test cluster --test guides --test judge --test emqx --test disk_full)
+with_planted_bugs=(--test model --test planted_bugs --test repetitions)
+
+# A test fails on a machine that lacks what it needs. So such tests are left out here, and are reported as not run.
+runnable="all()"
+needs() { # nextest's filter, what those tests need, a command that succeeds if it is there
+  "${@:3}" >/dev/null 2>&1 && return
+  runnable+=" - ($1)"
+  not_run "$1: it needs $2"
+}
+may_mount() { unshare "$@" --mount mount -t tmpfs tmpfs "$steps"; }
+choose_tests() {
+  needs "test(doctor::root_checks_with_the_rights_of_the_nodes_user)" root test "$(id -u)" = 0
+  needs "test(damage::a_full_disk_is_told_and_nothing_is_lost)" "root, to mount a file system" may_mount
+  needs "test(=a_full_disk_is_one_clear_error)" "user namespaces" may_mount --map-root-user
+  needs "test(websocket::ipv4_and_ipv6_side_by_side)" IPv6 grep -q ' lo$' /proc/net/if_inet6
+  needs "test(links::services::ntfy_)" "micromamba, for ntfy" test -n "$(tests/links/setup-ntfy.sh)"
+  needs "test(/^clients::.*_more_libraries/)" "QUARTET_MORE_LIBRARIES=1, and much time" test -n "${QUARTET_MORE_LIBRARIES:-}"
+}
+
+no_node_has_planted_bugs() {
+  local said
+  ! said=$(cargo check --locked --features quartet-sim/weakened --bin quartet 2>&1) || { echo "a node compiles with planted bugs"; return 1; }
+  grep -qF "no node is built with planted bugs" <<<"$said" || { echo "$said"; return 1; }
+}
+
+# These depend on no clock, so they take the processor time that the tests with processes leave.
+compute() {
+  renice -n 19 -p $BASHPID >/dev/null
+  step "lints and documents" scripts/lint.sh
+  step "no node has planted bugs" no_node_has_planted_bugs
+  [[ -n ${QUARTET_LONG:-} ]] || export QUARTET_SIM_SEEDS=${QUARTET_SIM_SEEDS:-10000}
+  step "the simulation" cargo test --locked --no-fail-fast --features quartet-sim/weakened --test seeds "${with_planted_bugs[@]}"
+}
+
+# Also after a failure: an interrupted apt would need repair.
+trap wait EXIT
+# Installing often waits for the network, so it runs beside the compiler.
+step "set-up" scripts/setup.sh tests &
+required_step "the test programs" cargo test --locked --no-run "${with_processes[@]}"
+step "the last release" tests/upgrade/setup.sh
+step "the release before it" tests/upgrade/setup.sh 0.3.0
+wait
+[[ ! -s $steps/failed ]] || report
+
+choose_tests
+compute >"$steps/background" &
+# Most of these tests wait most of the time, and each has a cluster of some 300 MB.
+step "tests with processes" scripts/nextest.sh run --locked --test-threads "${NEXTEST_TEST_THREADS:-$((2 * $(nproc)))}" \
+  "${with_processes[@]}" --filterset "$runnable"
+wait
+cat "$steps/background"
+report
