@@ -4,9 +4,8 @@ name: quartet
 
 x-node: &node
   image: quartet:0.5.0
-  build:
-    context: ../..
-    dockerfile: deploy/docker/Dockerfile
+  # node-1 builds the image for all three. No registry has it.
+  pull_policy: never
   restart: unless-stopped
   # More than limits.shutdown_timeout.
   stop_grace_period: 30s
@@ -19,6 +18,9 @@ x-node: &node
 services:
   node-1:
     <<: *node
+    build:
+      context: ../..
+      dockerfile: deploy/docker/Dockerfile
     environment:
       QUARTET__NODE__NAME: node-1
     volumes: [./node.toml:/etc/quartet/config/quartet.toml:ro, node-1:/var/lib/quartet]

@@ -32,6 +32,8 @@ def faults():
         if "build" in service and not (DOCKER / service["build"]["context"] / service["build"]["dockerfile"]).is_file():
             yield f"compose.yaml: {name}: there is no {service['build']['dockerfile']}"
     nodes = {name for name in services if name.startswith("node-")}
+    if len(builders := [name for name, service in services.items() if "build" in service]) != 1:
+        yield f"compose.yaml: one service must build the image, and {builders} do"
     for file, pattern in {
         "haproxy.cfg": r"^ *server \S+ ([\w-]+):",
         "prometheus.yml": r'"([\w-]+):9884"',
