@@ -134,6 +134,12 @@ impl Connection {
         !grants.is_loaded() || grants.decide_filter(self.subject(), filter).allowed
     }
 
+    /// Whether the credentials list topics, as a token can.
+    #[must_use]
+    pub fn has_grants(&self) -> bool {
+        self.grants.grants.is_loaded()
+    }
+
     /// Whether the credentials allow the client to receive all topics of a filter, as a worker must.
     #[must_use]
     pub fn is_whole_filter_granted(&self, filter: &TopicFilter) -> bool {

@@ -148,13 +148,16 @@ impl Task {
 
     /// The state never sees the topics of a token. It asks the list by itself only from [`WORKER_RIGHTS_SINCE`] on.
     fn refuses_worker(&mut self, filter: &TopicFilter) -> bool {
-        if !filter.is_shared() && !filter.as_str().starts_with(QUEUE_PREFIX) {
+        let replica = &self.context.replica;
+        let may_be_queue = filter.is_shared() || filter.as_str().starts_with(QUEUE_PREFIX);
+        let asks_list = replica.behaviour() < WORKER_RIGHTS_SINCE && self.rights.now().list.is_loaded();
+        // Reading the state waits for `apply`, so only clients that could be refused here pay for it.
+        if !may_be_queue || !(asks_list || self.connection.has_grants()) {
             return false;
         }
-        let replica = &self.context.replica;
         let Some(topics) = replica.read(|broker| broker.job_topics(filter)) else { return false };
         !self.connection.is_whole_filter_granted(&topics)
-            || replica.behaviour() < WORKER_RIGHTS_SINCE
+            || asks_list
                 && !self.rights.ask(replica, |list, subject| list.decide_whole_filter(subject, &topics))
     }
 
