@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# The C++ compiler that cargo calls (.cargo/config.toml). It compiles RocksDB once on a machine, and passes all else to `c++`.
+# The C++ compiler that cargo calls (.cargo/config.toml). It compiles RocksDB once for each of our two builds, and passes all else to `c++`.
 # The quick build compiles none of it where the prebuilt library is installed (prebuilt-rocksdb.sh).
 #
 # RocksDB's headers cost more than its code, and a large unit reads them once. RocksDB supports such builds (`make unity.a`).
 # The crate asks for one file at a time: the first file of a unit gets the code of the whole unit, the others get empty objects.
-# Units are kept in ~/.cache/quartet/rocksdb, so they serve every profile, clone and target directory.
+# Units are kept in ~/.cache/quartet/rocksdb, so they serve every clone and target directory.
 set -euo pipefail
 
 # Twelve units: enough for several cores, and a compiler needs about 2 GiB for the largest.
@@ -32,8 +32,8 @@ fi
 
 mapfile -t files < <(grep -v -e build_version.cc -e util/crc32c "$list")
 members=() chooser=
-# RocksDB's own releases are built with -O2.
-flags=(-O2 -w)
+# RocksDB's own releases are built with -O2. The quick build cannot wait for that.
+if [[ $PROFILE == debug ]]; then flags=(-O1 -w); else flags=(-O2 -w); fi
 if [[ $source == rocksdb/util/crc32c* ]]; then
   # The checksum is a unit of its own, since it alone may use newer instructions. On Arm, RocksDB asks the processor first.
   members=("${source#rocksdb/}")
