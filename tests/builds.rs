@@ -1,13 +1,17 @@
-//! The quick build says that it is one.
+//! The quick build says that it is one, and has the same data as the release build.
+
+use std::path::PathBuf;
 
 use anyhow::{Result, ensure};
-use quartet_tests::{Cluster, ClusterOptions, LIMIT, story};
+use quartet_tests::{Connect, LIMIT, Subscriber, Version, quartet_binary, story, until};
 use tokio::process::Command;
+
+use crate::backlog_operator::{SHORT_HEADS, leave, one_node, publish_many};
 
 #[test]
 fn only_the_quick_build_says_so_in_its_version_and_in_a_benchmark() -> Result<()> {
     story(LIMIT, async {
-        let cluster = Cluster::start_with(ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await?;
+        let cluster = one_node("").await?;
         let program = env!("CARGO_BIN_EXE_quartet");
         let expected = usize::from(!program.ends_with("/release/quartet"));
         let bench = format!(
@@ -22,6 +26,40 @@ fn only_the_quick_build_says_so_in_its_version_and_in_a_benchmark() -> Result<()
                 "{words}: {said}"
             );
         }
+        Ok(())
+    })
+}
+
+/// The two builds may have different copies of RocksDB. `make test-long` names the release build in `QUARTET_BIN`.
+#[test]
+fn each_build_opens_the_data_of_the_other() -> Result<()> {
+    story(LIMIT, async {
+        let (quick, release) = (PathBuf::from(env!("CARGO_BIN_EXE_quartet")), quartet_binary()?);
+        ensure!(release != quick, "this test needs the release build in QUARTET_BIN");
+        let mut cluster =
+            one_node(&format!("[storage]\ncheckpoint_after = \"64 KiB\"\n{SHORT_HEADS}")).await?;
+        let away = Connect::kept(Version::V5, "away");
+        leave(&cluster, &away, "t").await?;
+        // Each start turns RocksDB's log into tables, so each build reads both kinds of file of the other.
+        for next in [&quick, &release, &quick] {
+            let before = cluster.metric(0, "quartet_checkpoint_index").await?;
+            ensure!(publish_many(&cluster, "t", 500, 1000).await? == 0);
+            until("a checkpoint is made", async || {
+                Ok(cluster.metric(0, "quartet_checkpoint_index").await? > before)
+            })
+            .await?;
+            cluster.kill(0)?;
+            cluster.node(0).set_binary(Some(next.clone()));
+            cluster.restart_all().await?;
+        }
+        let mut reader = Subscriber::new(away);
+        reader.join(cluster.address(0)).await?;
+        reader.drain(1500).await?;
+        let came = reader.delivered().iter().map(|delivery| delivery.payload.trim_ascii());
+        ensure!(
+            came.eq((0..1500).map(|place| (place % 500 + 1).to_string().into_bytes())),
+            "the queue has changed"
+        );
         Ok(())
     })
 }
