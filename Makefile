@@ -90,7 +90,7 @@ test: setup ## Unit and property tests, the protocol, and nodes killed at each s
 	@scripts/test.sh
 
 test-all: setup ## All other checks: lints, each feature on a cluster, client libraries, browsers, databases, guides, the upgrade
-	@scripts/test-all.sh
+	@scripts/test-all.sh $(ARGS)
 
 test-long: setup build ## The long runs, on the release build: many seeds, larger model, more tries
 	@QUARTET_BIN=$(abspath $(QUARTET)) scripts/test-long.sh

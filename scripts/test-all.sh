@@ -1,8 +1,10 @@
 #!/usr/bin/env bash
 # `make test-all`: all that a change must pass beyond `make test`. It installs what it needs, as root or with sudo.
+# With `--kubernetes` it also runs the tests on Kubernetes.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 . scripts/steps.bash
+[[ $* == "" || $* == --kubernetes ]] || { echo "usage: scripts/test-all.sh [--kubernetes]" >&2; exit 2; }
 export PYTHONDONTWRITEBYTECODE=1
 
 # The test programs that `cargo test` leaves out, by `test = false` or by a feature. tests/tidy.rs checks that none is missing here.
@@ -33,6 +35,13 @@ no_node_has_planted_bugs() {
   grep -qF "no node is built with planted bugs" <<<"$said" || { echo "$said"; return 1; }
 }
 
+on_kubernetes() {
+  local code=0
+  tests/kubernetes/run.sh || code=$?
+  ((code == 3)) || return $code
+  not_run "the tests on Kubernetes: they need root and namespaces"
+}
+
 # These depend on no clock, so they take the processor time that the tests with processes leave.
 compute() {
   renice -n 19 -p $BASHPID >/dev/null
@@ -57,6 +66,7 @@ compute >"$steps/background" &
 # Most of these tests wait most of the time, and each has a cluster of some 300 MB.
 step "tests with processes" scripts/nextest.sh run --locked --test-threads "${NEXTEST_TEST_THREADS:-$((2 * $(nproc)))}" \
   "${with_processes[@]}" --filterset "$runnable"
+if (($# > 0)); then step Kubernetes on_kubernetes; else not_run "the tests on Kubernetes: \`make test-kubernetes\` runs them"; fi
 wait
 cat "$steps/background"
 report
