@@ -2,9 +2,11 @@
 
 use anyhow::{Result, ensure};
 use quartet_tests::{Cluster, ClusterOptions, Connect, LIMIT, Version, story, until};
+use serde_json::json;
 use tempfile::NamedTempFile;
 
 use crate::backlog_operator::{SHORT_HEADS, backlog, leave, one_node, publish_many, run, says};
+use crate::users::Plant;
 
 /// Half of what the small disk has above its reserve.
 const BUDGET: u64 = 50_000_000;
@@ -112,6 +114,23 @@ fn an_operator_is_told_what_a_lower_budget_deletes() -> Result<()> {
         says(&cluster, "settings set backlog_budget=1MiB --force", 0, &["8 MiB -> 1 MiB"]).await?;
         publish_many(&cluster, "other", 10, 100).await?;
         ensure!(waiting(&cluster, "archive").await? < Some(1100), "the lower budget is not in force");
+        Ok(())
+    })
+}
+
+#[test]
+fn over_http_a_lower_budget_needs_force_too() -> Result<()> {
+    story(LIMIT, async {
+        let plant = Plant::start_with(ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await?;
+        leave(&plant.cluster, &Connect::kept(Version::V5, "archive"), "t").await?;
+        ensure!(publish_many(&plant.cluster, "t", 2000, 1000).await? == 0);
+        let lower = || json!({ "backlog_budget": "1MiB" });
+        for request in ["PATCH settings", "PATCH settings?force=false"] {
+            let refusal = plant.ask(0, request, lower(), 409).await?.to_string();
+            ensure!(refusal.contains("would delete") && refusal.contains("force=true"), "{refusal}");
+        }
+        plant.ask(0, "PATCH settings?force=true", lower(), 200).await?;
+        ensure!(backlog(&plant.cluster).await?["budget_bytes"] == 1 << 20);
         Ok(())
     })
 }
