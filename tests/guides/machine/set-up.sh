@@ -9,7 +9,7 @@ stage=$1 clone=$2 quartet=$3 python=$4 NODE_MODULES=$5 KAFKA_JARS=$6
 
 ip link set lo up
 for last in 1 2 3 4 5 9; do ip address add 10.0.0.$last/32 dev lo; done
-mkdir -p "$stage"/{etc,lib/quartet,program,home/.cache/quartet/target/release,home/quartet}
+mkdir -p "$stage"/{etc,lib/quartet,program,home/quartet/target/debug}
 cp -r /etc/. "$stage/etc" 2>/dev/null || true      # what only its owner may read is not missed
 touch "$stage/program/quartet"
 mount --bind "$quartet" "$stage/program/quartet"
@@ -22,7 +22,7 @@ cp -r "$clone"/{deploy,docs,scripts,LICENSE,Makefile,README.md} "$stage/home/qua
 cp -r "$clone/tests/guides/machine" "$stage/bin"
 cp -r "$clone/tests/links" "$stage/targets"
 cp -r "$clone/tests/import" "$stage/import"
-ln -s /tmp/bin/quartet "$stage/home/.cache/quartet/target/release/quartet"
+ln -s /tmp/bin/quartet "$stage/home/quartet/target/debug/quartet"
 # Now the stage is /tmp: it was somewhere below, and stays in sight.
 mount --rbind "$stage" /tmp
 mount --bind /tmp/etc /etc
