@@ -149,6 +149,19 @@ pub struct Cluster {
     pub nodes: Vec<Option<Node>>,
 }
 
+/// A replica that is only dropped closes its databases on another thread. If the process exits meanwhile, RocksDB aborts it.
+impl Drop for Cluster {
+    fn drop(&mut self) {
+        let nodes = std::mem::take(&mut self.nodes);
+        // The test's own runtime cannot wait here.
+        let stop = move || {
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+            nodes.into_iter().flatten().for_each(|node| runtime.block_on(node.abort()));
+        };
+        std::thread::spawn(stop).join().expect("the nodes stop");
+    }
+}
+
 impl Cluster {
     /// A cluster of `size` new nodes that all serve clients. `change` modifies the configuration at every start.
     pub async fn start(size: usize, change: impl Fn(&mut Config) + 'static) -> Self {
