@@ -13,7 +13,16 @@ step() {
   printf '\n== %s (%s)\n' "$name" "$(date +%H:%M:%S)"
   "$@" 2>&1 | tee "$steps/${name// /-}.log" && code=0 || code=$?
   printf '%5d s  %s\n' $((SECONDS - began)) "$name" >>"$steps/times"
-  ((code == 0)) || echo "FAILED: $name" >>"$steps/failed"
+  ((code == 0)) || { echo "FAILED: $name"; failures "$steps/${name// /-}.log"; } >>"$steps/failed"
+}
+
+plain() { sed 's/\x1b[[(][0-9;]*[mB]//g' "$@"; }
+
+# The lines of a step's output that name what has failed. A CI service may show only the end of a run.
+failures() {
+  plain "$1" | awk '/^---- |^error|^ +(FAIL|SIG[A-Z]+|TIMEOUT) \[|panicked at|^ *Error: |signal: / && !seen[$0]++ && ++lines <= 10 {
+    print "  " substr($0, 1, 300)
+  }'
 }
 
 # A step that the later ones cannot do without.
@@ -28,7 +37,7 @@ not_run() { echo "not run: $1" >>"$steps/not-run"; }
 report() {
   printf '\n%s\n%5d s  in all; the output is in %s\n\n' "$(<"$steps/times")" "$SECONDS" "$steps"
   cat "$steps"/{not-run,failed}
-  sed 's/\x1b[[(][0-9;]*[mB]//g' "$steps"/*.log | awk -v steps="$(wc -l <"$steps/failed")" '
+  plain "$steps"/*.log | awk -v steps="$(grep -c ^FAILED "$steps/failed")" '
     /^test result: |^ +Summary \[/ {
       for (i = 2; i <= NF; i++) {
         if ($i ~ /^passed/) passed += $(i - 1)
