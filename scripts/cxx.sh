@@ -32,11 +32,13 @@ fi
 
 mapfile -t files < <(grep -v -e build_version.cc -e util/crc32c "$list")
 members=() chooser=
-# RocksDB's own releases are built with -O2. The quick build cannot wait for that.
-if [[ $PROFILE == debug ]]; then flags=(-O1 -w); else flags=(-O2 -w); fi
+# RocksDB's own releases are built with -O2. The quick build cannot wait for that: -Og compiles in little more than half the time.
+# At that level GCC cannot inline what xxHash demands.
+if [[ $PROFILE == debug ]]; then flags=(-Og -w -DXXH_NO_INLINE_HINTS=1); else flags=(-O2 -w); fi
 if [[ $source == rocksdb/util/crc32c* ]]; then
   # The checksum is a unit of its own, since it alone may use newer instructions. On Arm, RocksDB asks the processor first.
   members=("${source#rocksdb/}")
+  flags[0]=-O2
   case $("$cxx" -dumpmachine):$source in
     x86_64*/crc32c.cc) chooser=${0%/*}/crc32c.cc ;;
     aarch64*) flags+=(-march=armv8-a+crc+crypto) ;;
