@@ -15,8 +15,10 @@ pub(super) struct BudgetRise(Option<(Instant, BudgetBasis)>);
 impl BudgetRise {
     /// Proposes a higher budget if one is due. A proposal that is lost is made again by a later call.
     pub(super) fn look(&mut self, replica: &Replica) {
-        let is_first = replica.read(|broker| broker.budget_basis().is_none());
-        let higher = higher_basis(replica);
+        let (is_first, higher) =
+            replica.read(|broker| (broker.budget_basis().is_none(), broker.higher_budget_basis()));
+        // The status costs more than these questions, and is seldom needed.
+        let higher = higher.and_then(|_| higher_basis(replica));
         if let Some(basis) = if is_first { higher } else { self.steady(higher, Instant::now()) } {
             replica.propose_cluster(&ClusterCommand::RaiseBudget(RaiseBudget(basis)));
         }
@@ -30,8 +32,6 @@ impl BudgetRise {
 
 /// On the leader, a higher basis that all members can hold. One that has not reported yet may be the smallest.
 fn higher_basis(replica: &Replica) -> Option<BudgetBasis> {
-    // The status costs more than this question, and is seldom needed.
-    replica.read(|broker| broker.higher_budget_basis())?;
     let status = Some(replica.status()).filter(|status| status.role == Role::Leader)?;
     replica.read(|broker| {
         let all_reported = status.members.iter().all(|member| broker.room_of(member.node).is_some());
