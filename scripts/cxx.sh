@@ -7,8 +7,8 @@
 # Units are kept in ~/.cache/quartet/rocksdb, so they serve every clone and target directory.
 set -euo pipefail
 
-# Twelve units: enough for several cores, and a compiler needs about 2 GiB for the largest.
-files_in_unit=30
+# Twelve units, or six less optimised ones: enough for several cores, and a compiler needs about 2 GiB for the largest.
+if [[ ${PROFILE:-} == debug ]]; then files_in_unit=60; else files_in_unit=30; fi
 list=rocksdb_lib_sources.txt
 # arm64.sh names the cross compiler.
 cxx=${QUARTET_CXX:-c++}
