@@ -13,7 +13,6 @@ pub(crate) mod subscribing;
 pub(crate) mod work_queue;
 
 use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::format;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -24,8 +23,8 @@ use quartet_packet::{QoS, RetainHandling, SubscriptionOptions, TopicFilter};
 use crate::backlog::summary::Amount;
 use crate::stored::digest::{DigestHasher, DigestKind};
 use crate::{
-    Backlog, Broker, Delivery, Effects, Line, MessageStream, SessionSlot, StreamRules, Timestamp, WorkQueue,
-    WorkRules,
+    Backlog, Broker, Delivery, Effects, Line, MessageStream, ReceiverKind, SessionSlot, StreamRules,
+    Timestamp, WorkQueue, WorkRules,
 };
 
 /// The first behaviour with collectors and delayed messages.
@@ -92,14 +91,16 @@ impl CollectorKind {
     /// The name of the link of the collector `name`. No operator can give a link a name with a `/`.
     #[must_use]
     pub fn link(self, name: &str) -> String {
-        format!("{name}/{}", self.name())
+        self.receiver().link(name)
     }
 
-    /// The inverse of [`link`](Self::link).
+    /// The same kind among all receivers.
     #[must_use]
-    pub fn of_link(link: &str) -> Option<(Self, &str)> {
-        let (name, kind) = link.split_once('/')?;
-        [Self::Stream, Self::Queue].into_iter().find(|one| one.name() == kind).map(|kind| (kind, name))
+    pub fn receiver(self) -> ReceiverKind {
+        match self {
+            Self::Stream => ReceiverKind::Stream,
+            Self::Queue => ReceiverKind::WorkQueue,
+        }
     }
 }
 
@@ -263,8 +264,9 @@ impl Collectors {
 impl Broker {
     /// The names of all collectors of one kind, ascending.
     pub fn collector_names(&self, kind: CollectorKind) -> impl Iterator<Item = &str> {
-        let all = self.links.keys().filter_map(|link| CollectorKind::of_link(link.as_str()));
-        all.filter(move |(other, _)| *other == kind).map(|(_, name)| name)
+        self.linked()
+            .filter(move |(_, session)| session.kind() == kind.receiver())
+            .map(|(_, session)| session.name().as_str())
     }
 
     /// The collector with this name.

@@ -44,6 +44,7 @@
 //! | `delayed/` | messages that are published later |
 //! | `registry/` | who may connect: users and bans; also the tokens of operators, and the audit trail |
 //! | `session/` | who owns a session, the two halves of a QoS 2 handshake (`inbound.rs`, `outbound.rs`), queues, wills, links |
+//! | `receiver.rs` | the kinds of receivers |
 //! | `routing/` | who gets a message |
 //! | `shared/` | which consumer of a shared subscription gets it |
 //! | `backlog/` | the part of a queue that is on disk, its budget, and who gives way |
@@ -76,6 +77,7 @@ pub mod invariants;
 mod message;
 mod paged_map;
 mod prefetch;
+mod receiver;
 mod registry;
 mod routing;
 mod session;
@@ -139,13 +141,14 @@ pub use inspect::queues::LongQueue;
 pub use inspect::statistics::{EventCounters, NewerCounters, Statistics};
 pub use inspect::system::{LoadAverages, NodeCounts, NodeGauges, NodeReport, SysState};
 pub use inspect::view::{GroupView, SessionView};
-pub use message::accounts::{ACCOUNTS_SINCE, Accounts, Receiver};
+pub use message::accounts::{ACCOUNTS_SINCE, Accounts};
 pub use message::publish_keys::{PublishKey, UsedKey};
 pub use message::retained::RetainedMessage;
 pub use message::stored::StoredMessage;
 pub use message::undelivered::{Undelivered, UndeliveredCounts};
 pub use message::{Message, MessageHandle, PublishedBy};
 pub use paged_map::{NumberKey, PagedMap};
+pub use receiver::{Receiver, ReceiverKind};
 pub use registry::admission::{Login, Withdrawal};
 pub use registry::audit::{AUDIT_RECORDS, AuditRecord, AuditTrail, Deed};
 pub use registry::ban::{Ban, BanTarget, Bans, MAXIMUM_BANS};

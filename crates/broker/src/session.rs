@@ -39,7 +39,8 @@ use crate::routing::access::ClientIdentity;
 use crate::session::users::{ANONYMOUS, user};
 use crate::stored::digest::{DigestHasher, DigestKind, length};
 use crate::{
-    ConnectionId, Link, LogIndex, Login, Principal, PublishedBy, Reading, Timestamp, UndeliveredCounts,
+    ConnectionId, Link, LogIndex, Login, Principal, PublishedBy, Reading, Receiver, ReceiverKind, Timestamp,
+    UndeliveredCounts, link_name,
 };
 use filters::Filters;
 use inbound::Inbound;
@@ -89,6 +90,8 @@ pub(crate) struct Session {
     pub(crate) will: Option<Box<SessionWill>>,
     /// Present if a node serves the session itself.
     pub(crate) link: Option<Box<Link>>,
+    /// What a session with a link is to operators. Derived from its client id.
+    linked: Option<Box<Receiver>>,
     /// Hash of the principal, for the limits of one user ([`Users`](crate::session::users::Users)).
     pub(crate) user: u64,
     /// Hash of client id and principal.
@@ -127,16 +130,26 @@ impl Session {
             filters: Filters::default(),
             will: None,
             link: None,
+            linked: None,
             identity,
         }
     }
 
+    pub(crate) fn kind(&self) -> ReceiverKind {
+        self.linked.as_ref().map_or(ReceiverKind::Client, |receiver| receiver.kind)
+    }
+
+    /// Its client id, or the name that an operator has given it.
+    pub(crate) fn name(&self) -> &Utf8String {
+        self.linked.as_ref().map_or(&self.client_id, |receiver| &receiver.name)
+    }
+
+    pub(crate) fn receiver(&self) -> Receiver {
+        Receiver { kind: self.kind(), name: self.name().clone() }
+    }
+
     pub(crate) fn client(&self) -> ClientIdentity<'_> {
-        ClientIdentity {
-            principal: &self.principal,
-            client_id: &self.client_id,
-            is_link: self.link.is_some(),
-        }
+        ClientIdentity { principal: &self.principal, client_id: &self.client_id, kind: self.kind() }
     }
 
     pub(crate) fn as_publisher(&self) -> Arc<PublishedBy> {
@@ -147,7 +160,7 @@ impl Session {
     /// Whether a client of this user may have it.
     pub(crate) fn admits(&self, principal: &Principal) -> bool {
         let is_unclaimed = self.last_connect == UNCLAIMED && self.user == ANONYMOUS;
-        self.link.is_none() && (self.principal == *principal || is_unclaimed)
+        self.kind().is_of_clients() && (self.principal == *principal || is_unclaimed)
     }
 
     /// Gives it to a user that it [`admits`](Self::admits).
@@ -162,6 +175,8 @@ impl Session {
     /// Makes it the session of a link.
     pub(crate) fn set_link(&mut self, link: Box<Link>) {
         self.link = Some(link);
+        self.linked =
+            Some(Box::new(Receiver::of_link(link_name(self.client_id.as_str()).unwrap_or_default())));
         self.outbound.is_link = true;
     }
 

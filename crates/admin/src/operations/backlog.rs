@@ -94,6 +94,7 @@ pub enum ReceiverKind {
     Link = 1,
     SharedSubscription = 2,
     WorkQueue = 3,
+    Stream = 4,
 }
 
 /// The limits in force for one queue; null: unlimited

@@ -127,6 +127,10 @@ pub struct SessionSummary {
     /// Messages that its full queue has dropped
     #[prost(uint64, tag = 11)]
     pub overflowed: u64,
+    /// Present if it belongs to no client: link, stream, work queue, or list of refused messages
+    #[prost(string, optional, tag = 12)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kind: Option<String>,
 }
 
 /// One session with its subscriptions and open handshakes
@@ -191,6 +195,10 @@ pub struct SessionState {
     pub will: Option<Will>,
     #[prost(string, optional, tag = 12)]
     pub user: Option<String>,
+    /// Present if it belongs to no client: link, stream, work queue, or list of refused messages
+    #[prost(string, optional, tag = 13)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kind: Option<String>,
 }
 
 #[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
@@ -387,6 +395,10 @@ pub struct SubscriptionOfClient {
     /// Whether the access list lets it receive the topic of the request
     #[prost(message, optional, tag = 4)]
     pub access: Option<Decision>,
+    /// Present if it belongs to no client: link, stream, work queue, or list of refused messages
+    #[prost(string, optional, tag = 5)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kind: Option<String>,
 }
 
 /// Close a client's connection on any node. Its session stays, and the client may connect again

@@ -295,7 +295,7 @@ impl EndSession {
         let seen = broker
             .sessions
             .get(slot)
-            .is_some_and(|session| session.last_connect == last_connect && session.link.is_none());
+            .is_some_and(|session| session.last_connect == last_connect && session.kind().is_of_clients());
         if !seen || broker.behaviour < REMOVALS_SINCE {
             return;
         }

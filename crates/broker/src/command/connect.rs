@@ -17,7 +17,7 @@ use crate::shared::passing_on::PASSING_ON_SINCE;
 use crate::stored::digest::length;
 use crate::{
     Broker, CloseReason, ConnectionId, Effect, Effects, Limit, LogIndex, Login, Message, REGISTRY_SINCE,
-    RouteChange, ServerPacket, SessionSlot, UndeliveredCounts, Weakness, WhenWillDenied,
+    ReceiverKind, RouteChange, ServerPacket, SessionSlot, UndeliveredCounts, Weakness, WhenWillDenied,
 };
 
 /// The client's identity, as the front end found it; empty for anonymous. A session belongs to its principal.
@@ -160,8 +160,11 @@ impl Connect {
         if own.is_none() && session.is_some_and(|session| !replaces || session.link.is_some()) {
             return Some(CloseReason::NotAuthorized);
         }
-        let client =
-            ClientIdentity { principal: &self.principal, client_id: &self.client_id, is_link: false };
+        let client = ClientIdentity {
+            principal: &self.principal,
+            client_id: &self.client_id,
+            kind: ReceiverKind::Client,
+        };
         let judged =
             self.will.as_ref().filter(|_| broker.settings.when_will_denied == WhenWillDenied::Refuse);
         if judged.is_some_and(|will| !broker.rights().publishes(client, &will.message.topic)) {

@@ -11,9 +11,9 @@ use crate::inspect::events::SessionEnd;
 use crate::session::link::link_client_id;
 use crate::session::{NEVER, Session};
 use crate::{
-    Broker, COLLECTORS_SINCE, CloseReason, CollectorKind, CollectorRules, ConnectionId, Effect, Effects,
-    LINKS_SINCE, Link, LogIndex, MAXIMUM_COLLECTORS, MAXIMUM_LINKS, Principal, QueueRule, RouteChange,
-    RuleHolder, ServerPacket, SessionSlot, StreamRequest, Subscription, collector, refused_queue_name,
+    Broker, COLLECTORS_SINCE, CloseReason, CollectorRules, ConnectionId, Effect, Effects, LINKS_SINCE, Link,
+    LogIndex, MAXIMUM_COLLECTORS, MAXIMUM_LINKS, Principal, QueueRule, RouteChange, RuleHolder, ServerPacket,
+    SessionSlot, StreamRequest, Subscription, collector, refused_queue_name,
 };
 
 /// An operator adds, changes or removes a link.
@@ -47,7 +47,7 @@ pub enum LinkChange {
     Remove,
     /// Lets the next runner set aside the messages up to this position that its target does not have.
     Skip(u64),
-    /// Adds the link of a stream or a work queue, or replaces its rules. It must have the name that [`CollectorKind::link`] gives.
+    /// Adds the link of a stream or a work queue, or replaces its rules. It must have the name that [`link`](crate::CollectorKind::link) gives.
     Collect(CollectorRules),
 }
 
@@ -90,13 +90,13 @@ impl ChangeLink {
                 set_filters(broker, slot, &filters, options, effects)
             }
             LinkChange::Collect(rules) => {
-                let Some((_, name)) =
-                    CollectorKind::of_link(self.name.as_str()).filter(|(kind, _)| *kind == rules.kind())
+                let receiver = broker.sessions.get(slot).map(Session::receiver);
+                let Some(receiver) = receiver.filter(|receiver| receiver.kind == rules.kind().receiver())
                 else {
                     return;
                 };
                 set_filters(broker, slot, rules.filters(), collector::OPTIONS, effects);
-                broker.define_collector(slot, name, rules);
+                broker.define_collector(slot, receiver.name.as_str(), rules);
             }
             LinkChange::Pause | LinkChange::Resume | LinkChange::Skip(_) => {}
             LinkChange::Remove => {

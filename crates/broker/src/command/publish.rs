@@ -218,7 +218,7 @@ impl Publish {
             return Arrival::Known;
         }
         // The runner of a link decides that by itself.
-        let recognises = session.link.is_none()
+        let recognises = session.kind().is_of_clients()
             && broker.behaviour >= POLICIES_SINCE
             && broker.settings.recognise_repetitions;
         if !recognises && !remembers {

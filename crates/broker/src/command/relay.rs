@@ -16,11 +16,12 @@ use quartet_packet::{PacketId, ReasonCode};
 
 use crate::effect::send;
 use crate::routing::fan_out::{FanOut, QueueAdmission};
-use crate::session::refused::owner_of_refused;
+
 use crate::session::users::ANONYMOUS;
 use crate::{
     Ack, AckKind, Acknowledge, Broker, ConnectionId, Effects, Limit, LinkMarks, MAXIMUM_PARTITIONS, Message,
-    Partition, QueueName, ServerPacket, SessionSlot, Timestamp, Undelivered, Weakness, link_name,
+    Partition, QueueName, ReceiverKind, ServerPacket, SessionSlot, Timestamp, Undelivered, Weakness,
+    link_name,
 };
 
 /// The first behaviour with [`Relay`], [`LinkMarks`] and [`PublishedBy`](crate::PublishedBy).
@@ -190,8 +191,11 @@ impl RelaySink {
         let only = match self {
             Self::Subscribers => None,
             Self::Refused => broker.refused_queue(name, effects).map(|queue| (queue, broker.time)),
-            Self::Link(time) => owner_of_refused(name)
-                .and_then(|link| broker.links.get(link.as_bytes()))
+            Self::Link(time) => broker
+                .sessions
+                .get(slot)
+                .filter(|source| source.kind() == ReceiverKind::DeadLetters)
+                .and_then(|source| broker.links.get(source.name()))
                 .map(|link| (*link, time)),
         };
         if only.is_none() && self != Self::Subscribers {

@@ -112,7 +112,8 @@ impl Broker {
         effects: &mut Effects,
         fields: impl FnOnce(&mut JsonObject),
     ) -> u32 {
-        let session = self.sessions.get(slot).filter(|session| self.has_events() && session.link.is_none());
+        let session =
+            self.sessions.get(slot).filter(|session| self.has_events() && session.kind().is_of_clients());
         let message =
             session.and_then(|session| self.event(kind, &session.client_id, &session.principal.0, fields));
         self.publish_event(message, effects)

@@ -12,13 +12,15 @@ use alloc::vec::Vec;
 use quartet_packet::{QoS, Topic, TopicFilter, Utf8String, Version};
 
 use crate::message::retained::{self, LookupStep};
-use crate::{Broker, ConnectionId, Principal, Timestamp};
+use crate::{Broker, ConnectionId, Principal, ReceiverKind, Timestamp};
 pub use search::{SessionOrder, SessionQuery, SessionSearch};
 pub use subscriptions::SubscriptionSummary;
 
 /// The summary of a session.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SessionSummary {
+    /// The kind of receiver.
+    pub kind: ReceiverKind,
     /// The client's id.
     pub client_id: Utf8String,
     /// The user that it belongs to.
@@ -90,6 +92,7 @@ impl Broker {
         let length = |length: usize| u64::try_from(length).unwrap_or(u64::MAX);
         Some(SessionSummary {
             client_id: client_id.clone(),
+            kind: session.kind(),
             principal: session.principal.clone(),
             version: session.version,
             connection: self.live(session),

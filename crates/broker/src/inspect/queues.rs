@@ -36,8 +36,8 @@ impl Broker {
     #[must_use]
     pub fn long_queue(&self, name: QueueName) -> Option<LongQueue> {
         let receiver = match name {
-            QueueName::Session(slot) => Receiver::Session(self.sessions.get(slot)?.client_id.clone()),
-            QueueName::Group(id) => Receiver::Group(self.groups.get(id)?.filter.clone()),
+            QueueName::Session(slot) => self.sessions.get(slot)?.receiver(),
+            QueueName::Group(id) => self.groups.get(id)?.receiver(),
         };
         let queue = self.queue(name)?;
         let on_disk = queue.backlog().map_or(0, Backlog::messages);

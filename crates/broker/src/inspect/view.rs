@@ -5,13 +5,15 @@ use alloc::vec::Vec;
 use quartet_packet::{PacketId, TopicFilter, Utf8String, Version};
 
 use crate::{
-    Broker, ConnectionId, EventCounters, InflightMessage, LogIndex, Principal, SessionSlot, SessionWill,
-    Subscription, Timestamp, UndeliveredCounts,
+    Broker, ConnectionId, EventCounters, InflightMessage, LogIndex, Principal, ReceiverKind, SessionSlot,
+    SessionWill, Subscription, Timestamp, UndeliveredCounts,
 };
 
 /// One session as `session show` prints it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SessionView {
+    /// The kind of receiver.
+    pub kind: ReceiverKind,
     /// Its slot in the slab.
     pub slot: SessionSlot,
     /// The client's id.
@@ -88,6 +90,7 @@ impl Broker {
         Some(SessionView {
             slot,
             client_id: session.client_id.clone(),
+            kind: session.kind(),
             principal: session.principal.clone(),
             version: session.version,
             connection: self.live(session),

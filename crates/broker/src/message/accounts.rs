@@ -9,8 +9,6 @@
 
 use alloc::boxed::Box;
 
-use quartet_packet::{TopicFilter, Utf8String};
-
 use crate::stored::digest::DigestHasher;
 use crate::{Broker, Effect, Effects, QueueName, Undelivered, UndeliveredCounts};
 
@@ -26,15 +24,6 @@ pub struct Accounts {
     pub delivered: u64,
     /// Those that never will.
     pub undelivered: UndeliveredCounts,
-}
-
-/// Who was to get a message.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum Receiver {
-    /// The session of this client id, which may be that of a link.
-    Session(Utf8String),
-    /// A shared subscription.
-    Group(TopicFilter),
 }
 
 impl Accounts {
@@ -110,11 +99,11 @@ impl Broker {
         let receiver = match receiver {
             QueueName::Session(slot) => self.sessions.change(slot, |session| {
                 add(&mut session.undelivered);
-                Receiver::Session(session.client_id.clone())
+                session.receiver()
             }),
             QueueName::Group(id) => self.groups.change(id, |group| {
                 add(&mut group.undelivered);
-                Receiver::Group(group.filter.clone())
+                group.receiver()
             }),
         };
         if let Some(receiver) = receiver {

@@ -55,7 +55,7 @@ impl Broker {
     /// Why the client of this session would be refused now. A link is no client.
     pub(crate) fn withdrawal(&self, slot: SessionSlot) -> Option<Withdrawal> {
         let registry = Some(&self.registry).filter(|all| all.head.has_had_users || !all.bans.is_empty())?;
-        let session = self.sessions.get(slot).filter(|session| session.link.is_none())?;
+        let session = self.sessions.get(slot).filter(|session| session.kind().is_of_clients())?;
         registry.refusal(session.client_id.as_str(), session.principal.0.as_str(), session.login, self.time)
     }
 
@@ -155,7 +155,7 @@ impl Broker {
         let connection = self
             .sessions
             .get(slot)
-            .filter(|session| session.link.is_none())
+            .filter(|session| session.kind().is_of_clients())
             .and_then(|session| self.live(session));
         let keeps = self.weaknesses.has(Weakness::WithdrawnConnectionKept);
         match connection.zip(why).filter(|_| !keeps) {

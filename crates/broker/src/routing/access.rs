@@ -28,7 +28,8 @@ use quartet_packet::{ReasonCode, Topic, TopicFilter, Utf8String};
 
 use crate::stored::digest::{DigestHasher, DigestKind};
 use crate::{
-    Broker, GroupId, LogIndex, MessageHandle, Principal, SessionSlot, UserTable, WhenSubscriptionDenied,
+    Broker, GroupId, LogIndex, MessageHandle, Principal, ReceiverKind, SessionSlot, UserTable,
+    WhenSubscriptionDenied,
 };
 
 /// Steps that the filters of one entry may cost together, about ten milliseconds. Further filters are granted unchecked, since each
@@ -95,13 +96,13 @@ pub(crate) struct Rights<'a> {
 impl<'a> Rights<'a> {
     pub(crate) fn publishes(self, client: ClientIdentity<'a>, topic: &Topic) -> bool {
         !self.list.is_loaded()
-            || client.is_link
+            || !client.kind.is_of_clients()
             || self.list.decide(self.subject(client), Action::Publish, topic).allowed
     }
 
     pub(crate) fn receives(self, client: ClientIdentity<'a>, topic: &Topic) -> bool {
         !self.list.is_loaded()
-            || client.is_link
+            || !client.kind.is_of_clients()
             || self.list.decide(self.subject(client), Action::Receive, topic).allowed
     }
 
@@ -121,8 +122,7 @@ impl<'a> Rights<'a> {
 pub(crate) struct ClientIdentity<'a> {
     pub(crate) principal: &'a Principal,
     pub(crate) client_id: &'a Utf8String,
-    /// An operator has chosen the topics of a link, so the list does not apply.
-    pub(crate) is_link: bool,
+    pub(crate) kind: ReceiverKind,
 }
 
 impl Broker {

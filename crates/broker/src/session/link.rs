@@ -12,12 +12,14 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 
 use quartet_packet::{PacketId, Utf8String};
 
+use super::Session;
 use super::refused::refused_queue_name;
 use crate::stored::digest::{DigestHasher, DigestKind, length};
-use crate::{Broker, ConnectionId, LogIndex, MessageHandle, SessionSlot, Timestamp, Undelivered};
+use crate::{Broker, ConnectionId, LogIndex, MessageHandle, Receiver, SessionSlot, Timestamp, Undelivered};
 
 /// The first behaviour with links, events and [`PublishOnce`](crate::PublishOnce).
 pub const LINKS_SINCE: u16 = 3;
@@ -31,7 +33,7 @@ pub const MAXIMUM_PARTITIONS: usize = 4096;
 /// No further message is sent to a runner that has this many bytes unacknowledged: it holds them in memory.
 pub(crate) const LINK_WINDOW_BYTES: u64 = 16 << 20;
 
-const CLIENT_ID_PREFIX: &str = "$link/";
+pub(crate) const CLIENT_ID_PREFIX: &str = "$link/";
 
 /// The part of a session that makes it a link.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -165,11 +167,6 @@ pub fn link_name(client_id: &str) -> Option<&str> {
     client_id.strip_prefix(CLIENT_ID_PREFIX)
 }
 
-/// Whether it is the link of an operator. The others keep refused messages, or belong to a collector.
-fn has_runner(name: &str) -> bool {
-    !name.contains('/')
-}
-
 impl Broker {
     /// The number of links.
     #[must_use]
@@ -183,7 +180,20 @@ impl Broker {
     }
 
     fn link_names(&self) -> impl Iterator<Item = &str> {
-        self.links.keys().map(Utf8String::as_str).filter(|name| has_runner(name))
+        self.linked()
+            .filter(|(_, session)| session.kind().has_runner())
+            .map(|(_, session)| session.name().as_str())
+    }
+
+    /// The receivers that operators have added, ordered by name.
+    pub(crate) fn linked(&self) -> impl Iterator<Item = (SessionSlot, &Session)> {
+        self.links.values().filter_map(|slot| Some((*slot, self.sessions.get(*slot)?)))
+    }
+
+    /// The receiver that is stored under this client id.
+    #[must_use]
+    pub fn receiver(&self, client_id: &str) -> Option<Receiver> {
+        self.sessions.get(self.sessions.find(client_id.as_bytes())?).map(Session::receiver)
     }
 
     /// The link with this name.
@@ -207,7 +217,7 @@ impl Broker {
             waiting_bytes: outbound.queue().bytes() + outbound.held().bytes,
             overflowed: session.overflowed,
             expired: session.undelivered.as_ref().map_or(0, |counts| counts.of(Undelivered::Expired)),
-            set_aside: refused.and_then(|slot| self.sessions.get(*slot)).map_or(0, super::Session::waiting),
+            set_aside: refused.and_then(|slot| self.sessions.get(*slot)).map_or(0, Session::waiting),
             free_packet_id: outbound.free_packet_id(),
         })
     }
@@ -225,9 +235,9 @@ impl Broker {
 
     /// Pauses all links of a state that begins a new cluster: it may be a copy, which must not write to the targets of its original.
     pub fn pause_links(&mut self) {
-        for (_, slot) in self.links.iter().filter(|(name, _)| has_runner(name.as_str())) {
-            self.sessions
-                .change(*slot, |session| session.link.iter_mut().for_each(|link| link.paused = true));
+        let with_runner = self.linked().filter(|(_, session)| session.kind().has_runner());
+        for slot in Vec::from_iter(with_runner.map(|(slot, _)| slot)) {
+            self.sessions.change(slot, |session| session.link.iter_mut().for_each(|link| link.paused = true));
         }
     }
 }

@@ -171,7 +171,7 @@ impl Broker {
                 let client = ClientIdentity {
                     principal: &session.principal,
                     client_id: &session.client_id,
-                    is_link: session.link.is_some(),
+                    kind: session.kind(),
                 };
                 let subscriber = Subscriber { filters: &session.filters, client, access, seed };
                 let mut pulls = Pulls::new(slot, &subscriber, groups);

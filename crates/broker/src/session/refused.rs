@@ -1,7 +1,6 @@
 //! The messages that a link has set aside. They wait in a second link, `NAME/refused`, which has no filters and no runner. So they are on
 //! disk, in backups and within the budget like all others. An operator who retries them takes that link for a moment.
 
-use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -10,21 +9,14 @@ use quartet_packet::Utf8String;
 use crate::inspect::events::SessionEnd;
 use crate::stored::digest::length;
 use crate::{
-    Broker, CloseReason, Effects, MessageHandle, QueueName, RefillRequest, SessionSlot, link_client_id,
+    Broker, CloseReason, Effects, MessageHandle, QueueName, ReceiverKind, RefillRequest, SessionSlot,
+    link_client_id,
 };
-
-/// An operator cannot give a link a name with a `/`.
-const SUFFIX: &str = "/refused";
 
 /// The name of the link that keeps what the link `name` has set aside.
 #[must_use]
 pub fn refused_queue_name(name: &str) -> String {
-    format!("{name}{SUFFIX}")
-}
-
-/// The name of the link that a queue of refused messages belongs to.
-pub(crate) fn owner_of_refused(name: &str) -> Option<&str> {
-    name.strip_suffix(SUFFIX)
+    ReceiverKind::DeadLetters.link(name)
 }
 
 /// Some refused messages, the oldest first.

@@ -25,7 +25,7 @@ use quartet_packet::{QoS, TopicFilter};
 use crate::message::accounts::mix_counts;
 use crate::session::queue::{Delivery, ExpiryChange, Queue, QueueItem};
 use crate::stored::digest::{DigestHasher, DigestKind};
-use crate::{MessageHandle, SessionSlot, Subscription, Timestamp, UndeliveredCounts};
+use crate::{MessageHandle, Receiver, ReceiverKind, SessionSlot, Subscription, Timestamp, UndeliveredCounts};
 
 /// The id of a group while it has consumers. It counts up and is never reused: a new consumer of an abandoned share gets a new group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -100,6 +100,10 @@ impl Group {
         }
         group.returned_expiries.clear();
         group
+    }
+
+    pub(crate) fn receiver(&self) -> Receiver {
+        Receiver { kind: ReceiverKind::SharedGroup, name: self.filter.as_utf8().clone() }
     }
 
     /// Whether its consumers will soon need items from disk.

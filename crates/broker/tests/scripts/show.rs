@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use quartet_broker::{
-    CloseReason, Effect, GroupView, Inflight, Label, LinkDelivery, Message, MessageHandle, Receiver,
-    RouteChange, ServerPacket, SessionView,
+    CloseReason, Effect, GroupView, Inflight, Label, LinkDelivery, Message, MessageHandle, RouteChange,
+    ServerPacket, SessionView,
 };
 use quartet_packet::{PublishProperty, ReasonCode};
 
@@ -19,10 +19,9 @@ pub(crate) fn effect(
     Some(match effect {
         Effect::Send { to, packet } => format!("{} ← {}", name(*to), outgoing(packet, store)),
         Effect::Close { connection, reason } => format!("{} ✕ {}", name(*connection), close(*reason)),
-        Effect::Undelivered { receiver, reason, count } => match receiver {
-            Receiver::Session(name) => format!("{name} misses {count}: {}", reason.name()),
-            Receiver::Group(name) => format!("{name} misses {count}: {}", reason.name()),
-        },
+        Effect::Undelivered { receiver, reason, count } => {
+            format!("{} misses {count}: {}", receiver.stored_name(), reason.name())
+        }
         Effect::EndedByOperator { client_id, .. } => format!("{client_id}'s session was ended"),
         Effect::BootEnded(origin) => format!("boot {} of {} is over", origin.boot.0, node(origin.node.0)),
         _ if !trace => return None,

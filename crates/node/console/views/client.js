@@ -66,7 +66,7 @@ function summary(session, address) {
   const { queue, will, session_expiry: expiry, expires_in_milliseconds: left } = session;
   const afterConnection = { 0: "with its connection", [NEVER]: "never" }[expiry] ?? `${span(expiry * 1000)} after its connection`;
   return facts({
-    Node: whereabouts(session.connection?.node),
+    Node: whereabouts(session.connection?.node, session.kind),
     Address: address,
     User: session.user ? name(session.user) : "anonymous",
     MQTT: VERSIONS[session.protocol_level],

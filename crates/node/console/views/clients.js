@@ -30,13 +30,13 @@ export default function clients(query, signal) {
   return [card(null, search, sessions), connections];
 }
 
-export const whereabouts = (node) => (node ? state("good", node) : state("faint", "away"));
+export const whereabouts = (node, kind) => (node ? state("good", node) : (kind ?? state("faint", "away")));
 
 export function sessionTable(sessions, whenEmpty) {
   const columns = {
     Client: (session) => clientLink(session.client_id),
     User: (session) => (session.user ? name(session.user) : "–"),
-    Node: (session) => whereabouts(session.node),
+    Node: (session) => whereabouts(session.node, session.kind),
     "#Subscriptions": (session) => number(session.subscriptions),
     "#Handshakes": (session) => number(session.inflight + session.unreleased),
     "#Queued": (session) => number(session.queued_messages),

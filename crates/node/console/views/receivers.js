@@ -11,7 +11,7 @@ import { whereabouts } from "./clients.js";
 
 const COLUMNS = {
   Client: ({ client_id }) => clientLink(client_id),
-  Node: ({ node }) => whereabouts(node),
+  Node: ({ node, kind }) => whereabouts(node, kind),
   Filter: ({ filter, share }) => [name(filter), share && h("small", `Shared: ${shareText(share)}`)],
   QoS: ({ qos }) => qos,
   Access: ({ access }) => decision(access),

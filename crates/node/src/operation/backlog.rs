@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use quartet_admin::backlog::{Backlog, BudgetDisk, LongQueue, QueueLimits, ReceiverKind};
-use quartet_broker::{Broker, ITEM_BYTES, Receiver, WhenQueueFull, link_name};
+use quartet_broker::{Broker, ITEM_BYTES, Receiver, WhenQueueFull, refused_queue_name};
 use quartet_replica::{MemberStatus, Replica, tick};
 
 use forecast::{Trend, lasts};
@@ -156,17 +156,17 @@ fn outlook(
     (shown, by_budget)
 }
 
-fn key(receiver: &Receiver) -> (ReceiverKind, String) {
-    match receiver {
-        Receiver::Group(filter) => (ReceiverKind::SharedSubscription, filter.as_str().to_owned()),
-        Receiver::Session(id) => match link_name(id.as_str()) {
-            Some(name) if let Some((_, name)) = quartet_broker::CollectorKind::of_link(name) => {
-                (ReceiverKind::WorkQueue, name.to_owned())
-            }
-            Some(name) => (ReceiverKind::Link, name.to_owned()),
-            None => (ReceiverKind::Session, id.as_str().to_owned()),
-        },
-    }
+fn key(Receiver { kind, name }: &Receiver) -> (ReceiverKind, String) {
+    use quartet_broker::ReceiverKind::{Client, DeadLetters, Link, SharedGroup, Stream, WorkQueue};
+    let shown = match kind {
+        Client => ReceiverKind::Session,
+        SharedGroup => ReceiverKind::SharedSubscription,
+        Link => ReceiverKind::Link,
+        Stream => ReceiverKind::Stream,
+        WorkQueue => ReceiverKind::WorkQueue,
+        DeadLetters => return (ReceiverKind::Link, refused_queue_name(name.as_str())),
+    };
+    (shown, name.as_str().to_owned())
 }
 
 fn milliseconds(left: Duration) -> u64 {
@@ -202,11 +202,12 @@ fn named(kind: ReceiverKind, name: &str) -> String {
     let kind = match kind {
         ReceiverKind::Session => "session",
         ReceiverKind::Link => "link",
+        ReceiverKind::Stream => "stream",
         ReceiverKind::WorkQueue => "work queue",
         ReceiverKind::SharedSubscription => "shared subscription",
     };
-    let name: String = name.chars().take(LONGEST_NAME).collect();
-    format!("the {kind} {name:?}{}", if name.len() < name.len() { "…" } else { "" })
+    let cut: String = name.chars().take(LONGEST_NAME).collect();
+    format!("the {kind} {cut:?}{}", if cut.len() < name.len() { "…" } else { "" })
 }
 
 #[cfg(test)]
@@ -216,7 +217,7 @@ mod tests {
     /// The seconds until a queue of 1,000 messages of 92 bytes is full, and until the budget stops it. It grows by 10 messages a second.
     fn seconds(messages: u64, bytes: u64, room: Option<u64>) -> [Option<u64>; 2] {
         let queue = quartet_broker::LongQueue {
-            receiver: Receiver::Session("$link/db".try_into().expect("an id")),
+            receiver: Receiver::of_link("db"),
             messages: 1000,
             bytes: 92_000,
             on_disk: 0,

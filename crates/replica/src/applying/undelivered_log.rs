@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use quartet_broker::{Receiver, Undelivered, link_name};
+use quartet_broker::{Receiver, ReceiverKind, Undelivered};
 
 /// The time between two lines about one receiver and reason.
 const INTERVAL: Duration = Duration::from_secs(60);
@@ -90,14 +90,16 @@ impl UndeliveredLog {
 }
 
 fn write(Missed { receiver, reason, count }: &Missed) {
-    let (mut client_id, mut link, mut subscription) = (None, None, None);
-    match receiver {
-        Some(Receiver::Session(id)) => match link_name(id.as_str()) {
-            Some(name) => link = Some(name),
-            None => client_id = Some(id.as_str()),
-        },
-        Some(Receiver::Group(filter)) => subscription = Some(filter.as_str()),
-        None => {}
+    let (mut client_id, mut link, mut subscription, mut stream, mut queue) = (None, None, None, None, None);
+    if let Some(Receiver { kind, name }) = receiver {
+        let field = match kind {
+            ReceiverKind::Client => &mut client_id,
+            ReceiverKind::SharedGroup => &mut subscription,
+            ReceiverKind::Link | ReceiverKind::DeadLetters => &mut link,
+            ReceiverKind::Stream => &mut stream,
+            ReceiverKind::WorkQueue => &mut queue,
+        };
+        *field = Some(name.as_str());
     }
     let whose = if receiver.is_some() { "" } else { " for further receivers" };
     let text = match (link, reason) {
@@ -108,10 +110,28 @@ fn write(Missed { receiver, reason, count }: &Missed) {
     };
     match reason.is_asked_for() {
         true => {
-            tracing::info!(client_id, link, subscription, messages = count, reason = reason.name(), "{text}")
+            tracing::info!(
+                client_id,
+                link,
+                subscription,
+                stream,
+                queue,
+                messages = count,
+                reason = reason.name(),
+                "{text}"
+            )
         }
         false => {
-            tracing::warn!(client_id, link, subscription, messages = count, reason = reason.name(), "{text}")
+            tracing::warn!(
+                client_id,
+                link,
+                subscription,
+                stream,
+                queue,
+                messages = count,
+                reason = reason.name(),
+                "{text}"
+            )
         }
     }
 }
@@ -122,7 +142,7 @@ mod tests {
 
     fn missed(client: usize, reason: Undelivered, count: u64) -> Missed {
         let client_id = client.to_string().try_into().expect("a string of MQTT");
-        Missed { receiver: Some(Receiver::Session(client_id)), reason, count }
+        Missed { receiver: Some(Receiver { kind: ReceiverKind::Client, name: client_id }), reason, count }
     }
 
     #[test]

@@ -77,7 +77,7 @@ impl Broker {
         {
             let add = |slot, _: &Subscription| {
                 let worker = || {
-                    let session = self.sessions.get(slot).filter(|session| session.link.is_none())?;
+                    let session = self.sessions.get(slot).filter(|session| session.kind().is_of_clients())?;
                     // An older release has let clients subscribe to anything under `$queue`.
                     let subscription = *session
                         .filters

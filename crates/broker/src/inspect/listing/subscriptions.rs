@@ -8,11 +8,13 @@ use core::ops::Bound::{Included, Unbounded};
 use quartet_packet::{Topic, TopicFilter, Utf8String, matches};
 
 use super::{Page, STEPS};
-use crate::{Broker, ConnectionId, GroupView, Principal, Subscription};
+use crate::{Broker, ConnectionId, GroupView, Principal, ReceiverKind, Subscription};
 
 /// The summary of a subscription.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SubscriptionSummary {
+    /// The kind of receiver.
+    pub kind: ReceiverKind,
     /// The client that subscribes.
     pub client_id: Utf8String,
     /// Its user; `None` for a link, to which no access list applies.
@@ -55,7 +57,8 @@ impl Broker {
                 if topic.is_none_or(|topic| matches(filter, topic)) {
                     items.push(SubscriptionSummary {
                         client_id: client_id.clone(),
-                        principal: session.link.is_none().then(|| session.principal.clone()),
+                        kind: session.kind(),
+                        principal: session.kind().is_of_clients().then(|| session.principal.clone()),
                         connection: self.live(session),
                         filter: filter.clone(),
                         subscription: *subscription,

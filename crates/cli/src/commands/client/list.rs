@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use anyhow::ensure;
 use clap::{Args, ValueEnum};
 use quartet_admin::members::Member;
-use quartet_admin::sessions::{ListSessions, Order, Sessions};
+use quartet_admin::sessions::{ListSessions, Order, SessionSummary, Sessions};
 use quartet_node::words;
 
 use crate::commands::pages;
@@ -120,7 +120,7 @@ fn selection_table(page: &Sessions) -> Table {
         table.row(vec![
             name(&session.client_id),
             name(session.user()),
-            name(session.node()),
+            Cell::plain(whereabouts(session)),
             Cell::plain(session.queued_messages),
             Cell::plain(words::bytes(session.queued_bytes)),
             Cell::plain(session.overflowed),
@@ -142,7 +142,7 @@ fn table(page: &Sessions) -> Table {
     for session in &page.sessions {
         table.row(vec![
             Cell::plain(&session.client_id),
-            Cell::plain(session.node.as_deref().unwrap_or("-")),
+            Cell::plain(whereabouts(session)),
             Cell::plain(session.subscriptions),
             Cell::plain(session.queued_messages),
             Cell::plain(session.inflight.saturating_add(session.unreleased)),
@@ -150,4 +150,13 @@ fn table(page: &Sessions) -> Table {
         ]);
     }
     table
+}
+
+/// The node of a session. A stream or a work queue has none, and is no absent client either.
+fn whereabouts(session: &SessionSummary) -> String {
+    match (&session.node, &session.kind) {
+        (Some(node), _) => node.clone(),
+        (None, Some(kind)) => format!("({kind})"),
+        (None, None) => "-".to_owned(),
+    }
 }

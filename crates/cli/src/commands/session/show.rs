@@ -131,6 +131,7 @@ pub(crate) fn text(session: &SessionState) -> Result<String, std::fmt::Error> {
             "connected   to {} (boot {}, connection {}), since log index {}",
             connection.node, connection.boot, connection.serial, connection.since
         )?,
+        None if let Some(kind) = &session.kind => writeln!(text, "kind        a {kind}, not a client")?,
         None => writeln!(text, "connected   {WARNING}no{WARNING:#}")?,
     }
     let queue = &session.queue;
@@ -244,6 +245,7 @@ mod tests {
 
     fn session() -> SessionState {
         SessionState {
+            kind: None,
             user: None,
             client_id: "alice".into(),
             protocol_level: 5,

@@ -6,8 +6,8 @@ use quartet_admin::backlog::{
     RuleValues,
 };
 use quartet_broker::{
-    BACKLOG_SINCE, Broker, ClusterCommand, CollectorKind, MAXIMUM_QUEUE_RULES, QueueRule, RuleHolder,
-    SetQueueRule, WhenQueueFull, link_client_id, link_name,
+    BACKLOG_SINCE, Broker, ClusterCommand, CollectorKind, MAXIMUM_QUEUE_RULES, QueueRule, Receiver,
+    ReceiverKind, RuleHolder, SetQueueRule, WhenQueueFull, link_client_id, link_name,
 };
 use quartet_packet::Utf8String;
 use quartet_units::{ByteSize, Span, parse_size, parse_span};
@@ -125,8 +125,12 @@ fn check_link(broker: &Broker, holder: &RuleHolder) -> Result<(), Status> {
     match link_name(id.as_str())
         .filter(|name| broker.link(name).is_none() && broker.queue_rules().get(holder).is_none())
     {
-        Some(name) => Err(CollectorKind::of_link(name)
-            .map_or_else(|| no_such_link(name), |(kind, name)| not_found(kind, name))),
+        Some(name) => Err(match Receiver::of_link(name) {
+            Receiver { kind: ReceiverKind::WorkQueue, name } => {
+                not_found(CollectorKind::Queue, name.as_str())
+            }
+            _ => no_such_link(name),
+        }),
         None => Ok(()),
     }
 }
@@ -200,10 +204,14 @@ fn value<T>(
 /// A rule in the words in which it is set.
 pub fn shown(holder: &RuleHolder, rule: QueueRule) -> backlog::QueueRule {
     let (holder, name) = match holder {
-        RuleHolder::User(name) => (Holder::User, name.as_str()),
-        RuleHolder::Session(id) => link_name(id.as_str()).map_or((Holder::Session, id.as_str()), |name| {
-            CollectorKind::of_link(name).map_or((Holder::Link, name), |(_, name)| (Holder::Queue, name))
-        }),
+        RuleHolder::User(name) => (Holder::User, name.as_str().to_owned()),
+        RuleHolder::Session(id) => match link_name(id.as_str()).map(|link| (link, Receiver::of_link(link))) {
+            None => (Holder::Session, id.as_str().to_owned()),
+            Some((_, Receiver { kind: ReceiverKind::WorkQueue, name })) => {
+                (Holder::Queue, name.as_str().to_owned())
+            }
+            Some((link, _)) => (Holder::Link, link.to_owned()),
+        },
     };
     let amount = |most: u64, text: String| if most == u64::MAX { UNLIMITED.to_owned() } else { text };
     let age = |seconds: u32| {
@@ -215,7 +223,7 @@ pub fn shown(holder: &RuleHolder, rule: QueueRule) -> backlog::QueueRule {
         age: rule.age.map(age),
         when_full: rule.when_full.map(|rule| rule_name(rule).to_owned()),
     };
-    backlog::QueueRule { holder, name: name.to_owned(), values }
+    backlog::QueueRule { holder, name, values }
 }
 
 #[cfg(test)]

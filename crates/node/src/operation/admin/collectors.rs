@@ -2,7 +2,7 @@
 
 use quartet_broker::{
     Broker, COLLECTORS_SINCE, Collector, CollectorKind, CollectorRules, LinkChange, MAXIMUM_COLLECTORS,
-    link_client_id,
+    Receiver, link_client_id,
 };
 use quartet_packet::TopicFilter;
 use quartet_units::parse_span;
@@ -62,10 +62,7 @@ fn check_room(broker: &Broker, kind: CollectorKind, name: &str) -> Result<(), St
 
 /// Whether the link with this name belongs to a collector with these rules.
 pub(super) fn has_rules(broker: &Broker, link: &str, rules: &CollectorRules) -> bool {
-    CollectorKind::of_link(link)
-        .and_then(|(kind, name)| broker.collector(kind, name))
-        .map(Collector::rules)
-        .as_ref()
+    broker.collector(rules.kind(), Receiver::of_link(link).name.as_str()).map(Collector::rules).as_ref()
         == Some(rules)
 }
 

@@ -6,8 +6,8 @@ use quartet_admin::links::{
 };
 use quartet_admin::{Perform, everywhere};
 use quartet_broker::{
-    Broker, ClusterCommand, CollectorKind, LINKS_SINCE, LinkChange, LinkView, LogIndex, MAXIMUM_LINKS,
-    QueueName, RELAY_SINCE, STARTS, Start, StreamRequest, link_client_id,
+    Broker, ClusterCommand, LINKS_SINCE, LinkChange, LinkView, LogIndex, MAXIMUM_LINKS, QueueName,
+    RELAY_SINCE, Receiver, ReceiverKind, STARTS, Start, StreamRequest, link_client_id,
 };
 use quartet_connection::read_start;
 use quartet_link::{LinkDefinition, LinkPlan};
@@ -197,11 +197,16 @@ pub(super) async fn commit(
                 "another operator has changed it at the same time; look at it, and try again",
             ));
         }
-        match CollectorKind::of_link(name) {
-            Some((kind, name)) => {
-                tracing::info!(name, action = change.name(), "an operator has changed a {}", kind.name())
+        match Receiver::of_link(name) {
+            Receiver { kind: kind @ (ReceiverKind::Stream | ReceiverKind::WorkQueue), name } => {
+                tracing::info!(
+                    name = name.as_str(),
+                    action = change.name(),
+                    "an operator has changed a {}",
+                    kind.name()
+                )
             }
-            None => tracing::info!(link = name, action = change.name(), "an operator has changed a link"),
+            _ => tracing::info!(link = name, action = change.name(), "an operator has changed a link"),
         }
     }
     Ok(())

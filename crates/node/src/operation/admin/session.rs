@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use quartet_admin::sessions::{Connection, Handshake, Queue, SessionState, Share, Step, Subscription, Will};
-use quartet_broker::{GroupView, Inflight, LongQueue, Principal, SessionView, Timestamp, UndeliveredCounts};
+use quartet_broker::{
+    GroupView, Inflight, LongQueue, Principal, ReceiverKind, SessionView, Timestamp, UndeliveredCounts,
+};
 use quartet_packet::TopicFilter;
 use quartet_replica::MemberStatus;
 
@@ -49,6 +51,7 @@ pub fn session(
     SessionState {
         client_id: view.client_id.as_str().to_owned(),
         user: user(&view.principal),
+        kind: kind(view.kind),
         protocol_level: view.version.level().into(),
         connection,
         session_expiry: view.session_expiry,
@@ -113,6 +116,11 @@ fn handshake(packet_id: u16, step: Step) -> Handshake {
 
 fn left_out(count: usize) -> u64 {
     u64::try_from(count.saturating_sub(MAXIMUM_LISTED)).unwrap_or(u64::MAX)
+}
+
+/// What a receiver is that no client owns.
+pub(super) fn kind(kind: ReceiverKind) -> Option<String> {
+    (!kind.is_of_clients()).then(|| kind.name().to_owned())
 }
 
 #[cfg(test)]

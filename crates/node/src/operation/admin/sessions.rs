@@ -8,7 +8,8 @@ use quartet_admin::sessions::{
     Order, Session, SessionSummary, Sessions, SubscriptionOfClient, Subscriptions, page_size,
 };
 use quartet_broker::{
-    Broker, QueueName, SessionOrder, SessionQuery, SessionSearch, SubscriptionSummary, Timestamp, link_name,
+    Broker, QueueName, Receiver, ReceiverKind, SessionOrder, SessionQuery, SessionSearch,
+    SubscriptionSummary, Timestamp,
 };
 use quartet_packet::Topic;
 use quartet_replica::MemberStatus;
@@ -17,7 +18,7 @@ use tonic::Status;
 
 use super::scan;
 use super::service::{Service, refused, topic_name};
-use super::session::{session, subscription, user};
+use super::session::{kind, session, subscription, user};
 use super::status::node_name;
 
 /// Longest text of a search, in bytes. Its cost is paid for every session.
@@ -68,6 +69,7 @@ fn summary(
         user: user(&session.principal),
         queued_bytes: session.queued_bytes,
         overflowed: session.overflowed,
+        kind: kind(session.kind),
     }
 }
 
@@ -93,12 +95,12 @@ impl Perform<GetSession> for Service {
 
 impl Perform<EndSession> for Service {
     async fn perform(&self, EndSession { client_id }: EndSession) -> Result<Ended, Status> {
-        let is_link = |name: &&str| self.replica().read(|broker| broker.link(name).is_some());
-        if let Some(name) = link_name(&client_id).filter(is_link) {
-            let (kind, name) = quartet_broker::CollectorKind::of_link(name)
-                .map_or(("link", name), |(kind, name)| (kind.name(), name));
+        if let Some(receiver) = self.replica().read(|broker| broker.receiver(&client_id))
+            && let Some(command) = removal(&receiver)
+        {
             return Err(refused(format!(
-                "this is the session of a {kind}; quartet {kind} remove {name} ends it"
+                "this is the session of a {}; {command} ends it",
+                receiver.kind.name()
             )));
         }
         let ended = self.replica().end_session(&client_id).await.map_err(refused)?;
@@ -106,6 +108,17 @@ impl Perform<EndSession> for Service {
             tracing::info!(client_id, "an operator has ended the session of this client");
         }
         Ok(Ended { ended })
+    }
+}
+
+/// The command that removes a receiver which belongs to no client.
+fn removal(Receiver { kind, name }: &Receiver) -> Option<String> {
+    match kind {
+        ReceiverKind::Client | ReceiverKind::SharedGroup => None,
+        ReceiverKind::Link => Some(format!("quartet link remove {name}")),
+        ReceiverKind::Stream => Some(format!("quartet stream remove {name}")),
+        ReceiverKind::WorkQueue => Some(format!("quartet queue remove {name}")),
+        ReceiverKind::DeadLetters => Some(format!("quartet link refused {name} --clear")),
     }
 }
 
@@ -122,6 +135,7 @@ impl Perform<ListSubscriptions> for Service {
         let replica = self.replica().clone();
         let of_client = move |one: &SubscriptionSummary| SubscriptionOfClient {
             client_id: one.client_id.as_str().to_owned(),
+            kind: kind(one.kind),
             node: one.connection.map(|owner| node_name(&members, owner.node.0)),
             subscription: subscription(&one.filter, &one.subscription, one.group.as_ref()),
             access: topic.as_ref().map(|topic| may_receive((&list, &replica), one, topic)),
@@ -138,7 +152,7 @@ fn may_receive(
     topic: &Topic,
 ) -> Decision {
     let Some(principal) = &one.principal else {
-        return Decision { allowed: true, reason: "since it is a link".to_owned() };
+        return Decision { allowed: true, reason: format!("since it is a {}", one.kind.name()) };
     };
     let groups = replica.read(|broker| broker.registry().users().groups_of(principal.0.as_str()).to_vec());
     let subject = Subject::new(principal.0.as_str(), one.client_id.as_str()).in_groups(&groups);

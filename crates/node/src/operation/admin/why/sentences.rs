@@ -42,6 +42,12 @@ fn as_user(user: &str) -> String {
 
 impl ClientFacts<'_> {
     pub(super) fn findings(&self) -> Vec<Finding> {
+        if let Some((session, kind)) =
+            self.session.and_then(|session| Some((session, session.kind.as_ref()?)))
+        {
+            let what = finding(Note, format!("{:?} is a {kind}, not a client.", self.client_id));
+            return [what].into_iter().chain(self.subscriptions(session)).chain(missed(session)).collect();
+        }
         let mut found = vec![self.whereabouts()];
         found.extend(self.last_end());
         found.extend(self.mishaps().into_iter().filter_map(|(node, mishap)| self.refusal(node, mishap)));

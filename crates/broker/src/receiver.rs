@@ -1,0 +1,102 @@
+//! Receivers: all that has filters and a queue.
+//!
+//! Each rule that differs by kind is an exhaustive `match` on [`ReceiverKind`], so a new kind does not compile until every rule has an
+//! answer for it. The kind is not stored. [`Receiver::of_link`] derives it once, when a receiver is added or loaded.
+
+use alloc::format;
+use alloc::string::String;
+
+use quartet_packet::Utf8String;
+
+use crate::session::link::CLIENT_ID_PREFIX;
+
+/// What a receiver is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum ReceiverKind {
+    /// The session of an MQTT client.
+    Client,
+    /// A shared subscription.
+    SharedGroup,
+    /// A link to a database, to Kafka or to another broker.
+    Link,
+    /// A stream.
+    Stream,
+    /// A work queue.
+    WorkQueue,
+    /// The messages that the target of a link has refused.
+    DeadLetters,
+}
+
+/// A receiver as operators know it.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Receiver {
+    /// What it is.
+    pub kind: ReceiverKind,
+    /// A client id, a shared filter, or the name of a link, stream or work queue. Dead letters have the name of their link.
+    pub name: Utf8String,
+}
+
+impl ReceiverKind {
+    /// Its name in sentences.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Client => "session",
+            Self::SharedGroup => "shared subscription",
+            Self::Link => "link",
+            Self::Stream => "stream",
+            Self::WorkQueue => "work queue",
+            Self::DeadLetters => "list of refused messages",
+        }
+    }
+
+    /// Whether users, bans and the ACL apply. An operator has chosen the topics of the other kinds.
+    #[must_use]
+    pub fn is_of_clients(self) -> bool {
+        match self {
+            Self::Client | Self::SharedGroup => true,
+            Self::Link | Self::Stream | Self::WorkQueue | Self::DeadLetters => false,
+        }
+    }
+
+    /// Whether a node runs a task that carries its messages on.
+    pub(crate) fn has_runner(self) -> bool {
+        match self {
+            Self::Link => true,
+            Self::Client | Self::SharedGroup | Self::Stream | Self::WorkQueue | Self::DeadLetters => false,
+        }
+    }
+
+    /// The name under which the log and the stored state know a receiver of this kind. No operator can choose a name with a `/`.
+    pub(crate) fn link(self, name: &str) -> String {
+        format!("{name}{}", self.suffix())
+    }
+
+    fn suffix(self) -> &'static str {
+        match self {
+            Self::Client | Self::SharedGroup | Self::Link => "",
+            Self::Stream => "/stream",
+            Self::WorkQueue => "/queue",
+            Self::DeadLetters => "/refused",
+        }
+    }
+}
+
+impl Receiver {
+    /// Decodes the name that a link, a stream, a work queue or dead letters have in the log and in the stored state.
+    #[must_use]
+    pub fn of_link(link: &str) -> Self {
+        let (kind, name) = [ReceiverKind::Stream, ReceiverKind::WorkQueue, ReceiverKind::DeadLetters]
+            .into_iter()
+            .find_map(|kind| Some((kind, link.strip_suffix(kind.suffix())?)))
+            .unwrap_or((ReceiverKind::Link, link));
+        Self { kind, name: name.try_into().unwrap_or_default() }
+    }
+
+    /// The client id or filter under which it is stored, such as `$link/plant/stream`.
+    #[must_use]
+    pub fn stored_name(&self) -> String {
+        let prefix = if self.kind.is_of_clients() { "" } else { CLIENT_ID_PREFIX };
+        format!("{prefix}{}", self.kind.link(self.name.as_str()))
+    }
+}
