@@ -6,7 +6,7 @@ use core::hash::{Hash, Hasher};
 
 use quartet_packet::{Topic, Utf8String};
 
-use crate::cluster::behaviour::FIRST_BEHAVIOUR;
+use crate::cluster::behaviour::{FIRST_BEHAVIOUR, mends};
 use crate::cluster::stream::Streams;
 use crate::cluster::votes::Votes;
 use crate::collector::Collectors;
@@ -28,7 +28,7 @@ use crate::weaknesses::Weaknesses;
 use crate::{
     Admission, Boot, CloseReason, ClusterCommand, Command, CommandNumber, ConnectionCommand, ConnectionId,
     DigestVerdict, Effects, EventCounters, GroupId, LogIndex, MessageHandle, NodeId, Origin, QueueRules,
-    Registry, RetainedMessage, Room, SessionSlot, Settings, Statistics, Timestamp,
+    Registry, RetainedMessage, Room, SessionSlot, Settings, Statistics, Timestamp, Weakness,
 };
 
 /// Every session, subscription and open handshake of the cluster.
@@ -319,6 +319,11 @@ impl Broker {
     #[must_use]
     pub fn behaviour(&self) -> u16 {
         self.behaviour
+    }
+
+    /// See [`mends`].
+    pub(crate) fn mends(&self, fault: Weakness) -> bool {
+        mends(self.behaviour, self.weaknesses, fault)
     }
 
     /// The seed of the hashed look-ups.

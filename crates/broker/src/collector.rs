@@ -134,6 +134,13 @@ impl Collector {
         self.lines().flat_map(|line| &line.jobs)
     }
 
+    pub(crate) fn on_disk(&self) -> Amount {
+        match self {
+            Self::Stream(stream) => stream.size(),
+            Self::Queue(queue) => queue.on_disk(),
+        }
+    }
+
     fn lines(&self) -> impl Iterator<Item = &Line> {
         let queue = if let Self::Queue(queue) = self { Some(queue) } else { None };
         queue.into_iter().flat_map(WorkQueue::lines).map(|(_, line)| line)
@@ -230,11 +237,7 @@ impl Collectors {
 
     /// What they have on disk beside the queues of their links.
     pub(crate) fn on_disk(&self) -> Amount {
-        let sizes = self
-            .streams()
-            .map(|(_, stream)| stream.size())
-            .chain(self.queues().map(|(_, queue)| queue.on_disk()));
-        sizes.fold(Amount::default(), Amount::plus)
+        self.iter().map(|(_, collector)| collector.on_disk()).fold(Amount::default(), Amount::plus)
     }
 
     /// The jobs that have left the queues of their links, and are not finished.

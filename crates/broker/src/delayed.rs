@@ -13,12 +13,15 @@ use quartet_packet::Topic;
 use crate::backlog::ITEM_BYTES;
 use crate::routing::fan_out::FanOut;
 use crate::{
-    Broker, COLLECTORS_SINCE, Delay, DelayedMessage, Due, DueMessage, Effect, Effects, Limit, Message,
-    MessageHandle, Weakness,
+    Broker, COLLECTORS_SINCE, Delay, DelayedBy, DelayedMessage, Due, DueMessage, Effect, Effects, Limit,
+    Message, MessageHandle, RECEIVERS_SINCE, Weakness,
 };
 
-/// Most delayed messages. Each takes about 150 bytes of memory on every node.
+/// Most delayed messages of one user. All users together have an eighth more. Each takes about 200 bytes of memory on every node.
 pub const MAXIMUM_DELAYED: usize = 1_000_000;
+
+/// Most times that others give way for one delayed message.
+const GIVING_WAY: usize = 64;
 
 /// An operator cancels delayed messages.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -45,13 +48,36 @@ impl Broker {
         Delay::of(topic).filter(|_| self.behaviour >= COLLECTORS_SINCE)
     }
 
-    /// Makes room for a delayed message of this size, if there can be any.
-    pub(crate) fn admit_delayed(&mut self, delay: &Delay, size: u32) -> Result<(), Limit> {
-        let replaces = delay.key_hash(self.seed).is_some_and(|key| self.delayed.with_key(key).is_some());
-        let has_row = replaces || self.delayed.len() < MAXIMUM_DELAYED;
-        let is_admitted =
-            delay.due(self.time).is_none() || has_row && self.make_room(u64::from(size) + ITEM_BYTES);
-        is_admitted.then_some(()).ok_or(Limit::BacklogBudget)
+    /// Makes room for a user's delayed message of this size, if there can be any.
+    pub(crate) fn admit_delayed(
+        &mut self,
+        delay: &Delay,
+        user: &str,
+        size: u32,
+        effects: &mut Effects,
+    ) -> Result<(), Limit> {
+        if delay.due(self.time).is_none() {
+            return Ok(());
+        }
+        let replaced =
+            delay.key_hash(self.seed).and_then(|key| self.delayed.get(self.delayed.with_key(key)?));
+        if !self.mends(Weakness::DelayedUnowned) {
+            let has_row = replaced.is_some() || self.delayed.len() < MAXIMUM_DELAYED;
+            return (has_row && self.make_room(u64::from(size) + ITEM_BYTES))
+                .then_some(())
+                .ok_or(Limit::BacklogBudget);
+        }
+        // A message from before the upgrade has no user.
+        let replaced = replaced.filter(|old| old.user.is_none() || old.owner() == user).map(|old| old.size);
+        for _ in 0..GIVING_WAY {
+            let Some(excess) = self.ledger().delayed_excess(user, size, replaced) else { return Ok(()) };
+            if excess.limit != Limit::BacklogBudget
+                || !self.larger_gives_way(self.delayed.of_user(user).weight(), excess, effects)
+            {
+                return Err(excess.limit);
+            }
+        }
+        Err(Limit::BacklogBudget)
     }
 
     /// Keeps a message until it is due, in place of the one with its key.
@@ -62,14 +88,21 @@ impl Broker {
         effects: &mut Effects,
     ) -> Result<(), Limit> {
         let (key, size) = (delay.key_hash(self.seed), message.size());
-        self.admit_delayed(delay, size)?;
+        // A request over HTTP has no client id, and its name is that of an operator.
+        let by = message.published_by.as_ref().filter(|by| !by.client_id.is_empty());
+        let name = by.map_or("", |by| by.user.as_str());
+        self.admit_delayed(delay, name, size, effects)?;
+        let user = (self.behaviour >= RECEIVERS_SINCE && !name.is_empty()).then(|| DelayedBy {
+            name: name.into(),
+            added: self.registry.users.get(name).map(|user| user.added),
+        });
         key.and_then(|key| self.delayed.with_key(key))
             .into_iter()
             .for_each(|number| _ = self.forget_delayed(number));
         let Some(due) = delay.due(self.time) else { return Ok(()) };
         let handle = self.messages.name().in_backlog();
         self.room.add(u64::from(size) + ITEM_BYTES);
-        self.delayed.put(DelayedMessage { number: handle.number(), due, size, key });
+        self.delayed.put(DelayedMessage { number: handle.number(), due, size, key, user });
         effects.push(Effect::Store { handle, message });
         Ok(())
     }

@@ -2,7 +2,7 @@
 
 pub(crate) mod events;
 pub(crate) mod listing;
-pub(crate) mod queues;
+
 pub(crate) mod statistics;
 pub(crate) mod system;
 pub(crate) mod view;

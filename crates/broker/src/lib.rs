@@ -48,6 +48,7 @@
 //! | `routing/` | who gets a message |
 //! | `shared/` | which consumer of a shared subscription gets it |
 //! | `backlog/` | the part of a queue that is on disk, its budget, and who gives way |
+//! | `ledger/` | who owns each stored byte, and has room for more |
 //! | `message/` | how long it is kept, and its account |
 //! | `stored/` | the state as rows and as a digest |
 //! | `inspect/` | listings, `$SYS` and `$events` |
@@ -74,6 +75,7 @@ mod effect;
 mod faults;
 mod inspect;
 pub mod invariants;
+mod ledger;
 mod message;
 mod paged_map;
 mod prefetch;
@@ -93,7 +95,7 @@ pub use backlog::rules::{MAXIMUM_QUEUE_RULES, QueueLimits, QueueRule, QueueRules
 pub use backlog::summary::{Backlog, BacklogId, BacklogRun};
 pub use backlog::{BACKLOG_SINCE, ITEM_BYTES};
 pub use broker::Broker;
-pub use cluster::behaviour::{NEWEST_BEHAVIOUR, release_with};
+pub use cluster::behaviour::{NEWEST_BEHAVIOUR, RECEIVERS_SINCE, release_with};
 pub use cluster::connection_id::{Boot, ConnectionId, NodeId, Origin};
 pub use cluster::limit::{Limit, LimitCounts};
 pub use cluster::settings::{
@@ -128,7 +130,7 @@ pub use command::relay::{RELAY_SINCE, Relay, RelaySink, RelaySource, RelayStep, 
 pub use command::subscribe::{FilterRequest, Subscribe};
 pub use command::unsubscribe::Unsubscribe;
 pub use command::{ClusterCommand, Command, ConnectionCommand, REMOVALS_SINCE};
-pub use delayed::table::{DelayedMessage, DelayedMessages};
+pub use delayed::table::{DelayedBy, DelayedMessage, DelayedMessages};
 pub use delayed::topic::Delay;
 pub use delayed::{CancelDelayed, MAXIMUM_DELAYED};
 pub use effect::{CloseReason, Effect, Effects, RouteChange, ServerPacket, SessionSlot};
@@ -137,10 +139,12 @@ pub use inspect::events::ReportRefusal;
 pub use inspect::listing::{
     Page, RetainedSummary, SessionOrder, SessionQuery, SessionSearch, SessionSummary, SubscriptionSummary,
 };
-pub use inspect::queues::LongQueue;
 pub use inspect::statistics::{EventCounters, NewerCounters, Statistics};
 pub use inspect::system::{LoadAverages, NodeCounts, NodeGauges, NodeReport, SysState};
 pub use inspect::view::{GroupView, SessionView};
+pub use ledger::Ledger;
+pub use ledger::limits::LEFT_FOR_OTHERS;
+pub use ledger::listing::{Holding, Owner};
 pub use message::accounts::{ACCOUNTS_SINCE, Accounts};
 pub use message::publish_keys::{PublishKey, UsedKey};
 pub use message::retained::RetainedMessage;

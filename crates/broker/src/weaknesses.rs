@@ -83,6 +83,14 @@ weaknesses! {
         26 DelayIgnored,
         /// A late `PublishDue` publishes a delayed message again.
         26 DelayedRepeated,
+        /// The budget follows the last report of the smallest disk.
+        27 DiskLowersBudget,
+        /// Jobs in the lines of their keys count towards no limit.
+        27 LinesUncounted,
+        /// Delayed messages count towards no user's limit.
+        27 DelayedUnowned,
+        /// A stream gives way although a session is larger.
+        27 SmallerStreamGivesWay,
     }
     connection {
         /// PUBREC is sent when the PUBLISH is proposed.
@@ -144,9 +152,14 @@ weaknesses! {
     }
 }
 
+impl Weakness {
+    /// The reference model (`tests/reference`) has to find the faults of this invariant and of later ones. The simulation finds the others.
+    pub const FIRST_OF_REFERENCE_MODEL: u8 = 27;
+}
+
 /// The removed guards. The default is none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Weaknesses(#[cfg(feature = "weakened")] u64);
+pub struct Weaknesses(#[cfg(feature = "weakened")] u128);
 
 #[cfg(feature = "weakened")]
 #[expect(clippy::as_conversions, reason = "the number of a variant")]

@@ -178,7 +178,7 @@ pub fn put_row(row: &Row, out: &mut BytesMut) {
         Row::Retained(part) => put_retained(&part.retained, out),
         Row::Registry(row) => registry::put_row(row, out),
         Row::Collector(_, collector) => collector::put_collector(collector, out),
-        Row::Delayed(message) => collector::put_delayed(*message, out),
+        Row::Delayed(message) => collector::put_delayed(message, out),
         Row::UsedKey(_, used) => {
             let out = &mut Writer::new(out);
             out.raw(&used.content.to_be_bytes());

@@ -44,8 +44,9 @@ impl PlantedBug {
     }
 
     fn listed() -> impl Iterator<Item = (Self, &'static str, u8)> {
-        let shipped =
-            Weakness::ALL.iter().filter(|(weakness, ..)| WEAKENED && !NOT_PLANTED.contains(weakness));
+        let shipped = Weakness::ALL.iter().filter(|(weakness, _, invariant)| {
+            WEAKENED && *invariant < Weakness::FIRST_OF_REFERENCE_MODEL && !NOT_PLANTED.contains(weakness)
+        });
         let shipped = shipped.map(|&(weakness, home, invariant)| (Self::Shipped(weakness), home, invariant));
         shipped.chain(STAND_IN.map(|(bug, invariant)| (Self::StandIn(bug), "stand-in for a disk", invariant)))
     }

@@ -44,6 +44,20 @@ pub struct Backlog {
     /// The longest first
     #[prost(message, repeated, tag = 8)]
     pub queues: Vec<LongQueue>,
+    /// The streams and the users' delayed messages that are among the largest owners
+    #[prost(message, repeated, tag = 9)]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub others: Vec<LongQueue>,
+}
+
+impl Backlog {
+    /// The owners of every kind, the largest first. They come in two lists, since programs of 0.4.0 know only the kinds of queues.
+    #[must_use]
+    pub fn owners(&self) -> Vec<&LongQueue> {
+        let mut all = Vec::from_iter(self.queues.iter().chain(&self.others));
+        all.sort_by_key(|owner| std::cmp::Reverse(owner.bytes));
+        all
+    }
 }
 
 #[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
@@ -65,7 +79,7 @@ pub struct LongQueue {
     #[prost(enumeration = "ReceiverKind", tag = 1)]
     #[serde(with = "Named::<ReceiverKind>")]
     pub kind: i32,
-    /// A client id, the name of a link or a work queue, or the filter of a shared subscription
+    /// A client id, the name of a link, stream or work queue, the filter of a shared subscription, or the user of delayed messages
     #[prost(string, tag = 2)]
     pub name: String,
     #[prost(uint64, tag = 3)]
@@ -95,6 +109,7 @@ pub enum ReceiverKind {
     SharedSubscription = 2,
     WorkQueue = 3,
     Stream = 4,
+    Delayed = 5,
 }
 
 /// The limits in force for one queue; null: unlimited

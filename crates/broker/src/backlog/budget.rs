@@ -86,7 +86,7 @@ impl Room {
         self.balance = self.balance.wrapping_sub(dropped.weight());
     }
 
-    fn estimate(&self) -> u64 {
+    pub(crate) fn estimate(&self) -> u64 {
         self.measure.live.saturating_add_signed(self.balance.wrapping_sub(self.measure.balance).cast_signed())
     }
 
@@ -128,19 +128,7 @@ impl Broker {
     /// The budget that these settings would give, and its use.
     #[must_use]
     pub fn backlog_use_with(&self, settings: &Settings) -> BacklogUse {
-        let (in_memory, on_disk) = (self.in_memory(), self.on_disk());
-        let kept = on_disk.plus(self.collectors.on_disk()).plus(self.delayed.size());
-        // Sums over queues are too high where queues share messages, and the other two while they lag behind.
-        let used = in_memory.bytes.min(self.messages.bytes()) + kept.weight().min(self.room.estimate());
-        let (set, percent) = (settings.backlog_budget, u64::from(settings.backlog_disk_percent).min(100));
-        let share = |basis: BudgetBasis| basis.disk / 100 * percent;
-        let basis = self.budget_basis().filter(|basis| percent > 0 && share(*basis) < set);
-        BacklogUse {
-            used,
-            budget: basis.map(share).or((set < u64::MAX).then_some(set)),
-            basis,
-            messages_on_disk: on_disk.messages,
-        }
+        self.ledger().with(settings).usage()
     }
 
     /// The last report of a node.

@@ -2,7 +2,7 @@
 //!
 //! Queues drop messages at the budget. So no measurement may lower it: a disk that fills up refuses new messages at its reserve instead.
 
-use crate::{Broker, NodeId};
+use crate::{Broker, NodeId, Room};
 
 /// The first behaviour that stores the basis. Before, it is the smallest of the nodes' last reports.
 pub const BUDGET_BASIS_SINCE: u16 = 5;
@@ -35,17 +35,23 @@ impl RaiseBudget {
     }
 }
 
+impl Room {
+    pub(crate) fn smallest_report(&self) -> Option<BudgetBasis> {
+        self.nodes.iter().map(|(node, room)| BudgetBasis { disk: room.disk, node: *node }).min()
+    }
+}
+
 impl Broker {
     /// The basis in force; `None` until it is found.
     #[must_use]
     pub fn budget_basis(&self) -> Option<BudgetBasis> {
-        if self.behaviour >= BUDGET_BASIS_SINCE { self.room.basis } else { self.smallest_report() }
+        self.ledger().budget_basis()
     }
 
     /// A higher basis that every node which has reported can hold.
     #[must_use]
     pub fn higher_budget_basis(&self) -> Option<BudgetBasis> {
-        self.smallest_report().filter(|smallest| self.is_raised_by(smallest.disk))
+        self.room.smallest_report().filter(|smallest| self.is_raised_by(smallest.disk))
     }
 
     /// What a node with so many bytes of room reports. Under an older behaviour the budget follows each report, so none may be lower.
@@ -56,16 +62,12 @@ impl Broker {
 
     /// At the upgrade, the budget in force becomes the lasting one.
     pub(crate) fn keep_budget_basis(&mut self) {
-        self.room.basis = self.smallest_report().filter(|smallest| smallest.disk > 0);
+        self.room.basis = self.room.smallest_report().filter(|smallest| smallest.disk > 0);
     }
 
     /// A full disk gives no basis: a budget of nothing would drop every message.
     fn is_raised_by(&self, disk: u64) -> bool {
         self.behaviour >= BUDGET_BASIS_SINCE && disk > self.room.basis.map_or(0, |basis| basis.disk)
-    }
-
-    fn smallest_report(&self) -> Option<BudgetBasis> {
-        self.room.nodes.iter().map(|(node, room)| BudgetBasis { disk: room.disk, node: *node }).min()
     }
 
     /// The bytes below which a new basis would cost messages.

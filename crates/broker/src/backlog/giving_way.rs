@@ -1,20 +1,13 @@
-//! Which queue loses messages when there is no room, and their removal.
-//!
-//! At the budget and at a user's limit the longest queue gives way first, so that a forgotten subscriber costs nobody else a message.
+//! Removes the messages of the receiver that gives way. The ledger chooses it (`ledger/largest.rs`).
 
 use super::summary::Amount;
+use crate::ledger::largest::clearly_above;
 use crate::session::queue::Queue;
 use crate::session::queue::room::Excess;
 use crate::{
-    Broker, Effect, Effects, Limit, MessageHandle, QueueName, RouteChange, Undelivered, Weakness,
-    WhenQueueFull,
+    Broker, Effect, Effects, Limit, MessageHandle, QueueName, ReceiverKind, RouteChange, SessionSlot,
+    Undelivered, Weakness, WhenQueueFull,
 };
-
-/// Most of the longest queues that are asked to give way for one message. Only those that keep say no, and links are fewer.
-const ASKED: usize = 256;
-
-/// For a queue that keeps, any queue above this part of the budget gives way too, even if it is shorter.
-const LARGE_PART: u64 = 4;
 
 /// A queue that is read and lighter than this is in no index of sizes: its size changes with every message.
 const LIGHT: u64 = 256 << 10;
@@ -30,37 +23,82 @@ pub(crate) fn size_class(queue: &Queue, is_read: bool) -> u32 {
 }
 
 impl Broker {
-    /// Sessions and groups with the longest queues, about the longest first.
-    pub(crate) fn longest(&self) -> impl Iterator<Item = QueueName> {
-        let mut sessions = self.sessions.indexes().by_size().iter().rev().peekable();
-        let mut groups = self.groups.by_size().iter().rev().peekable();
-        core::iter::from_fn(move || match (sessions.peek(), groups.peek()) {
-            (Some((one, _)), Some((other, _))) if one < other => {
-                groups.next().map(|(_, id)| QueueName::Group(*id))
-            }
-            (Some(_), _) => sessions.next().map(|(_, slot)| QueueName::Session(*slot)),
-            (None, _) => groups.next().map(|(_, id)| QueueName::Group(*id)),
-        })
-    }
-
     /// Drops some messages to make room in the queue `name`; false if no queue gives way.
     pub(crate) fn give_way(&mut self, name: QueueName, excess: Excess, effects: &mut Effects) -> bool {
         if excess.limit == Limit::BacklogBudget
+            && !self.mends(Weakness::SmallerStreamGivesWay)
             && self.stream_gives_way(excess.by.bytes, self.stream_to_beat(name))
         {
             return true;
         }
-        let drops_own = || (self.limits_of(name).when_full == WhenQueueFull::DropOldest).then_some(name);
-        let Some(loser) = self.longer_queue(name, excess.limit).or_else(drops_own) else { return false };
-        let is_oldest = self.limits_of(loser).when_full == WhenQueueFull::DropOldest;
-        let Some(queue) = self.queue(loser) else { return false };
+        let drops_own =
+            || (self.ledger().limits(name).when_full == WhenQueueFull::DropOldest).then_some(name);
+        let loser = self.ledger().loser(name, excess.limit).or_else(drops_own);
+        loser.is_some_and(|loser| self.shed(loser, excess, effects))
+    }
+
+    /// The same for an owner of so many bytes that has no queue: a stream, or a user's delayed messages.
+    pub(crate) fn larger_gives_way(&mut self, weight: u64, excess: Excess, effects: &mut Effects) -> bool {
+        let loser = self.ledger().largest_above(clearly_above(weight));
+        loser.is_some_and(|loser| self.shed(loser, excess, effects))
+    }
+
+    /// Drops some messages of a receiver, by its own rule.
+    fn shed(&mut self, loser: QueueName, excess: Excess, effects: &mut Effects) -> bool {
+        let is_oldest = self.ledger().limits(loser).when_full == WhenQueueFull::DropOldest;
+        let of_lines = match loser {
+            QueueName::Group(_) => None,
+            QueueName::Session(slot) => match self.ledger().kind(loser) {
+                ReceiverKind::Client
+                | ReceiverKind::SharedGroup
+                | ReceiverKind::Link
+                | ReceiverKind::DeadLetters => None,
+                ReceiverKind::Stream => return self.trim_stream(slot, excess.by.bytes),
+                ReceiverKind::WorkQueue => self.shed_line(slot, is_oldest, excess.by, effects),
+            },
+        };
+        let dropped = of_lines.unwrap_or_else(|| self.shed_queue(loser, is_oldest, excess, effects));
+        if dropped > 0 && !self.weaknesses.has(Weakness::GivingWayUncounted) {
+            self.count_overflow(loser, excess.limit, dropped);
+            self.count_undelivered(loser, Undelivered::QueueFull, dropped, effects);
+        }
+        dropped > 0
+    }
+
+    /// Drops jobs of the longest line of a work queue, unless it is the turn of the newer jobs that are in no line yet.
+    fn shed_line(
+        &mut self,
+        slot: SessionSlot,
+        is_oldest: bool,
+        wanted: Amount,
+        effects: &mut Effects,
+    ) -> Option<u64> {
+        if !self.mends(Weakness::LinesUncounted)
+            || !(is_oldest || self.queue(QueueName::Session(slot))?.is_empty())
+        {
+            return None;
+        }
+        let (job, on_disk) = self.collectors.queue_mut(slot)?.shed(is_oldest, wanted)?;
+        job.iter().for_each(|job| self.messages.release(job.handle, effects));
+        self.room.free(on_disk);
+        Some(on_disk.messages + u64::from(job.is_some()))
+    }
+
+    fn shed_queue(
+        &mut self,
+        loser: QueueName,
+        is_oldest: bool,
+        excess: Excess,
+        effects: &mut Effects,
+    ) -> u64 {
+        let Some(queue) = self.queue(loser) else { return 0 };
         let (head, has_backlog) = (queue.places(), queue.backlog().is_some());
         let in_memory = match (head.is_empty(), is_oldest) {
             (false, true) => Some(head.start),
             (false, false) if !has_backlog => Some(head.end - 1),
             _ => None,
         };
-        let dropped = self.shorten(loser, effects, |broker, effects| match in_memory {
+        self.shorten(loser, effects, |broker, effects| match in_memory {
             Some(place) => broker.remove_queued(loser, place).map_or(0, |handle| {
                 broker.messages.release(handle, effects);
                 1
@@ -70,48 +108,18 @@ impl Broker {
             None => {
                 broker.drop_from_backlog(loser, |queue| queue.change_backlog(crate::Backlog::drop_newest))
             }
-        });
-        if dropped > 0 && !self.weaknesses.has(Weakness::GivingWayUncounted) {
-            self.count_overflow(loser, excess.limit, dropped);
-            self.count_undelivered(loser, Undelivered::QueueFull, dropped, effects);
-        }
-        dropped > 0
+        })
     }
 
-    /// A stream that is larger than this gives way for the queue `name`. For one that keeps, any stream does: history counts less than an
-    /// acknowledged message that nobody has got.
+    /// Before behaviour 5, a stream that is larger than this gives way for the queue `name`. For one that keeps, any stream does.
     fn stream_to_beat(&self, name: QueueName) -> u64 {
-        let keeps = self.limits_of(name).when_full == WhenQueueFull::Keep;
-        self.longest()
+        let keeps = self.ledger().limits(name).when_full == WhenQueueFull::Keep;
+        self.ledger()
+            .longest()
             .next()
             .filter(|_| !keeps)
             .and_then(|longest| self.queue(longest))
             .map_or(0, |queue| queue.size().weight())
-    }
-
-    /// The queue that gives way for `name`. It must be clearly longer, or queues of one length would take turns in dropping runs.
-    fn longer_queue(&self, name: QueueName, limit: Limit) -> Option<QueueName> {
-        let weight = |name| self.queue(name).map_or(0, |queue| queue.size().weight());
-        let mut least = weight(name) + weight(name) / 4;
-        let rule = |name| self.limits_of(name).when_full;
-        if limit == Limit::BacklogBudget {
-            if rule(name) == WhenQueueFull::Keep {
-                least = least.min(self.backlog_use().budget? / LARGE_PART);
-            }
-            let mut longer = self.longest().take(ASKED).take_while(|other| weight(*other) > least);
-            return longer.find(|other| rule(*other) != WhenQueueFull::Keep);
-        }
-        let (QueueName::Session(slot), Limit::UserQueue) = (name, limit) else { return None };
-        let session = self.sessions.get(slot)?;
-        // Absent sessions do not count for a connected one, so their messages would make no room.
-        let kinds: &[bool] = if session.connection.is_some() { &[true] } else { &[false, true] };
-        let longest_of = |is_connected: &bool| {
-            let of_user =
-                self.sessions.indexes().of_user_by_size(session.user, *is_connected).map(QueueName::Session);
-            let mut longer = of_user.take(ASKED).take_while(|other| weight(*other) > least);
-            longer.find(|other| matches!(rule(*other), WhenQueueFull::Drop | WhenQueueFull::DropOldest))
-        };
-        kinds.iter().filter_map(longest_of).max_by_key(|other| weight(*other))
     }
 
     /// Removes messages that no reader has taken, and lets a session's reader go on with what is behind them.

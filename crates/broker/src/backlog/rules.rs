@@ -6,9 +6,8 @@ use alloc::sync::Arc;
 use quartet_packet::Utf8String;
 
 use super::BACKLOG_SINCE;
-use crate::session::{NEVER, Session};
 use crate::stored::digest::{DigestHasher, DigestKind, length};
-use crate::{Broker, LogIndex, QueueName, SessionSlot, WhenLinkQueueFull, WhenQueueFull};
+use crate::{Broker, LogIndex, QueueName, RECEIVERS_SINCE, SessionSlot, WhenLinkQueueFull, WhenQueueFull};
 
 /// Most rules. Each change hashes and stores all of them.
 pub const MAXIMUM_QUEUE_RULES: usize = 10_000;
@@ -103,7 +102,7 @@ impl QueueRules {
         self.digest
     }
 
-    fn of(&self, holder: fn(Utf8String) -> RuleHolder, name: &Utf8String) -> QueueRule {
+    pub(crate) fn of(&self, holder: fn(Utf8String) -> RuleHolder, name: &Utf8String) -> QueueRule {
         let found = (!self.is_empty() && !name.is_empty()).then(|| self.get(&holder(name.clone())));
         found.flatten().unwrap_or_default()
     }
@@ -129,7 +128,7 @@ impl Broker {
     /// The limits of a session's own queue.
     #[must_use]
     pub fn queue_limits(&self, slot: SessionSlot) -> QueueLimits {
-        self.limits_of(QueueName::Session(slot))
+        self.ledger().limits(QueueName::Session(slot))
     }
 
     pub(crate) fn set_queue_rule(&mut self, holder: RuleHolder, rule: QueueRule) {
@@ -140,51 +139,12 @@ impl Broker {
         self.queue_rules_changed = true;
     }
 
-    pub(crate) fn limits_of(&self, name: QueueName) -> QueueLimits {
-        let settings = &self.settings;
-        let cluster = QueueLimits {
-            messages: unlimited_at_most(settings.maximum_queued_messages),
-            bytes: settings.maximum_queued_bytes,
-            age: settings.maximum_queued_age,
-            when_full: settings.when_queue_full,
-        };
-        let QueueName::Session(slot) = name else { return cluster };
-        let Some(session) = self.sessions.get(slot) else { return cluster };
-        let own = self.queue_rules.of(RuleHolder::Session, &session.client_id);
-        let user = self.queue_rules.of(RuleHolder::User, &session.principal.0);
-        let of_links = match settings.when_link_queue_full {
-            WhenLinkQueueFull::Same => None,
-            WhenLinkQueueFull::Keep => Some(WhenQueueFull::Keep),
-            WhenLinkQueueFull::DropNewest => Some(WhenQueueFull::Drop),
-            WhenLinkQueueFull::DropOldest => Some(WhenQueueFull::DropOldest),
-        };
-        let when_full = own.when_full.or(user.when_full).or(of_links.filter(|_| session.link.is_some()));
-        QueueLimits {
-            messages: own.messages.unwrap_or(cluster.messages),
-            bytes: own.bytes.unwrap_or(cluster.bytes),
-            age: own.age.or(user.age).unwrap_or(cluster.age),
-            when_full: when_full.unwrap_or(cluster.when_full),
-        }
-    }
-
-    /// Most messages and bytes for all sessions of this one's user.
-    pub(crate) fn user_limits(&self, session: &Session) -> (u64, u64) {
-        let rule = self.queue_rules.of(RuleHolder::User, &session.principal.0);
-        (
-            rule.messages.unwrap_or(unlimited_at_most(self.settings.maximum_user_queued_messages)),
-            rule.bytes.unwrap_or(self.settings.maximum_user_queued_bytes),
-        )
-    }
-
     /// Whether any queue may have the rule `keep`.
     pub(crate) fn may_keep(&self) -> bool {
         let settings = &self.settings;
         settings.when_queue_full == WhenQueueFull::Keep
             || (settings.when_link_queue_full == WhenLinkQueueFull::Keep && !self.links.is_empty())
             || !self.queue_rules.is_empty()
+            || (self.behaviour >= RECEIVERS_SINCE && self.collectors.queues().next().is_some())
     }
-}
-
-fn unlimited_at_most(messages: u32) -> u64 {
-    if messages == NEVER { u64::MAX } else { messages.into() }
 }

@@ -16,10 +16,7 @@ const SHORTEST_RUN: Amount = Amount { messages: 256, bytes: 64 << 10 };
 
 impl Broker {
     pub(crate) fn queue(&self, name: QueueName) -> Option<&Queue> {
-        match name {
-            QueueName::Session(slot) => self.sessions.get(slot).map(|session| session.outbound.queue()),
-            QueueName::Group(id) => self.groups.get(id).map(|group| group.queue()),
-        }
+        self.ledger().queue(name)
     }
 
     /// Changes the backlog of a queue. Items in memory have rows, and must not be removed here.
@@ -41,22 +38,6 @@ impl Broker {
         u64::from(self.settings.queued_in_memory) / QUEUE_PART
     }
 
-    /// What all queues have in memory.
-    pub(crate) fn in_memory(&self) -> Amount {
-        let (sessions, groups) = (self.sessions.indexes().totals(), self.groups.on_disk());
-        let (group_messages, group_bytes) = self.groups.waiting();
-        Amount {
-            messages: sessions.queued - sessions.on_disk.messages + group_messages - groups.messages,
-            bytes: sessions.queued_bytes - sessions.on_disk.bytes + group_bytes - groups.bytes,
-        }
-    }
-
-    /// What all queues have on disk.
-    pub(crate) fn on_disk(&self) -> Amount {
-        let (sessions, groups) = (self.sessions.indexes().totals().on_disk, self.groups.on_disk());
-        Amount { messages: sessions.messages + groups.messages, bytes: sessions.bytes + groups.bytes }
-    }
-
     /// Whether the next message of this queue goes to its backlog.
     pub(crate) fn spills(&self, name: QueueName) -> bool {
         let Some(queue) = self.queue(name).filter(|_| self.behaviour >= BACKLOG_SINCE) else { return false };
@@ -72,7 +53,7 @@ impl Broker {
         };
         // Queues that are read have a second share, so that absent clients do not send every burst to disk.
         let share = u64::from(self.settings.queued_in_memory) * if is_read { 2 } else { 1 };
-        let all = self.in_memory();
+        let all = self.ledger().in_memory();
         let has_room =
             queue.len() < self.longest_head() && all.messages < share && all.bytes < share * MESSAGE_BYTES;
         !has_room && queue.len() >= u64::from(window)

@@ -7,10 +7,12 @@
 //! | 2 | 0.2.0 | commands that remove a session and a retained message |
 //! | 3 | 0.3.0 | six settings for policies, and what they turn on; links; publishing with an idempotency key |
 //! | 4 | 0.4.0 | numbered settings; `doubts.rs`, `accounts.rs`, `passing_on.rs`, `backlog`, `registry`; names anywhere in Mosquitto's patterns |
-//! | 5 | 0.5.0 | a worker needs the right to all topics of its queue; no disk lowers the budget |
+//! | 5 | 0.5.0 | `gate`, `ledger`; no disk lowers the budget; failed jobs are kept; a reader goes back to its stream |
 //!
 //! New commands, new effects of `apply`, and new fields of commands and rows are used only while
 //! [`Broker::behaviour`](crate::Broker::behaviour) says that their version is in force.
+
+use crate::{Weakness, Weaknesses};
 
 /// The behaviour of a new state.
 pub(crate) const FIRST_BEHAVIOUR: u16 = 1;
@@ -27,6 +29,14 @@ const RELEASES: &[&str] = &["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0"];
 pub fn release_with(behaviour: u16) -> Option<&'static str> {
     let place = behaviour.checked_sub(FIRST_BEHAVIOUR)?;
     RELEASES.get(usize::from(place)).copied()
+}
+
+/// The first behaviour in which every kind of receiver has the same gates and the same ledger, and work queues keep failed jobs.
+pub const RECEIVERS_SINCE: u16 = 5;
+
+/// Whether a fault of 0.4.0 is mended. Older behaviours must repeat it, and a test can plant it again.
+pub(crate) fn mends(behaviour: u16, weaknesses: Weaknesses, fault: Weakness) -> bool {
+    behaviour >= RECEIVERS_SINCE && !weaknesses.has(fault)
 }
 
 #[cfg(test)]

@@ -21,8 +21,9 @@ use alloc::format;
 use quartet_packet::{PacketId, TopicFilter};
 
 use crate::backlog::summary::Amount;
+use crate::session::slab::indexes::replace;
 use crate::stored::digest::{DigestHasher, length};
-use crate::{BacklogId, Line, MessageHandle, SessionSlot, Stage, Timestamp, WorkRules};
+use crate::{BacklogId, Delivery, Line, MessageHandle, SessionSlot, Stage, Timestamp, WorkRules};
 
 /// The beginning of the filters of workers.
 pub const QUEUE_PREFIX: &str = "$queue/";
@@ -70,7 +71,9 @@ struct Indexes {
     dead: BTreeSet<(MessageHandle, u64)>,
     /// Lines that need items from their backlogs.
     hungry: BTreeMap<BacklogId, u64>,
-    in_memory: u64,
+    /// Lines by their [`Line::size_class`].
+    by_size: BTreeSet<(u32, u64)>,
+    in_memory: Amount,
     on_disk: Amount,
 }
 
@@ -88,7 +91,10 @@ impl WorkQueue {
         lines: impl IntoIterator<Item = (u64, Line)>,
     ) -> Self {
         let mut queue = Self { name, rules, progress, lines: BTreeMap::new(), indexes: Indexes::default() };
-        lines.into_iter().for_each(|(key, line)| queue.change(key, |empty| *empty = line));
+        for (key, line) in lines {
+            let bytes = line.jobs.iter().map(|job| u64::from(job.size)).sum();
+            queue.change(key, |empty| *empty = Line { bytes, ..line });
+        }
         queue
     }
 
@@ -100,7 +106,7 @@ impl WorkQueue {
     /// The jobs in its lines.
     #[must_use]
     pub fn jobs(&self) -> u64 {
-        self.indexes.in_memory + self.indexes.on_disk.messages
+        self.indexes.in_memory.messages + self.indexes.on_disk.messages
     }
 
     /// Those that are at a worker.
@@ -111,6 +117,25 @@ impl WorkQueue {
 
     pub(crate) fn on_disk(&self) -> Amount {
         self.indexes.on_disk
+    }
+
+    pub(crate) fn in_memory(&self) -> Amount {
+        self.indexes.in_memory
+    }
+
+    /// What it owns beside the queue of its link.
+    pub(crate) fn size(&self) -> Amount {
+        self.in_memory().plus(self.on_disk())
+    }
+
+    /// The key of about the longest line, if that has jobs behind its first.
+    pub(crate) fn longest_line(&self) -> Option<u64> {
+        self.indexes.by_size.last().map(|(_, key)| *key)
+    }
+
+    /// Drops jobs of that line. Returns the one that was in memory, or what was on disk.
+    pub(crate) fn shed(&mut self, is_oldest: bool, wanted: Amount) -> Option<(Option<Delivery>, Amount)> {
+        Some(self.change(self.longest_line()?, |line| line.shed(is_oldest, wanted)))
     }
 
     pub(crate) fn next_deadline(&self) -> Option<Timestamp> {
@@ -126,7 +151,9 @@ impl WorkQueue {
     fn change<R>(&mut self, key: u64, change: impl FnOnce(&mut Line) -> R) -> R {
         let line = self.lines.entry(key).or_default();
         self.indexes.follow(key, line, false);
+        let before = line.size_class();
         let result = change(line);
+        replace(&mut self.indexes.by_size, [before, line.size_class()].map(|class| Some((class?, key))));
         self.indexes.follow(key, line, true);
         if line.jobs.is_empty() && line.backlog.is_none() {
             self.lines.remove(&key);
@@ -172,16 +199,8 @@ impl Indexes {
         }
         let hungry = line.backlog.as_ref().filter(|_| length(line.jobs.len()) <= SHORTEST_LINE);
         map(&mut self.hungry, hungry.map(|backlog| backlog.id), is_there.then_some(key));
-        let (jobs, on_disk) = (
-            length(line.jobs.len()),
-            line.backlog.as_ref().map(|backlog| backlog.size()).unwrap_or_default(),
-        );
-        if is_there {
-            self.in_memory += jobs;
-            self.on_disk.follow(Amount::default(), on_disk);
-        } else {
-            self.in_memory -= jobs;
-            self.on_disk.follow(on_disk, Amount::default());
+        for (sum, part) in [(&mut self.in_memory, line.in_memory()), (&mut self.on_disk, line.on_disk())] {
+            if is_there { sum.follow(Amount::default(), part) } else { sum.follow(part, Amount::default()) }
         }
     }
 }

@@ -145,7 +145,10 @@ impl Publish {
             // Its own messages may be what fills the budget, and it could not acknowledge them meanwhile.
             let may_wait =
                 (!broker.delayed.is_empty() || broker.waiting() > session.waiting()) && is_new(broker);
-            may_wait.then(|| broker.admit_delayed(&delay, self.message.size()).err()).flatten()
+            let user = session.principal.0.clone();
+            may_wait
+                .then(|| broker.admit_delayed(&delay, user.as_str(), self.message.size(), effects).err())
+                .flatten()
         } else if broker.may_keep() && broker.waiting() > 0 && is_new(broker) {
             FanOut::of_message(broker, self.message.clone(), Some(self.session)).kept_out(
                 self.session,

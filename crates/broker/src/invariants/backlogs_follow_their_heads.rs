@@ -31,7 +31,7 @@ fn check(broker: &Broker) -> Result<(), Violation> {
             == broker
                 .refill_requests(None)
                 .any(|request| (request.queue, request.backlog) == (name, backlog.id))
-            && has_ended != broker.longest().any(|other| other == name);
+            && has_ended != broker.ledger().longest().any(|other| other == name);
         require(
             backlog.messages() > 0 && ascend && end <= backlog.end && is_named && is_indexed,
             INVARIANT.id,

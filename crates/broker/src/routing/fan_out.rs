@@ -434,7 +434,7 @@ impl FanOutRun<'_> {
             let own = u32::from(!core::mem::replace(&mut self.holds_reference, true));
             self.broker.messages.refer(self.handle, self.size, core::mem::take(&mut self.references) + own);
         }
-        if self.broker.limits_of(name).when_full != WhenQueueFull::Keep {
+        if self.broker.ledger().limits(name).when_full != WhenQueueFull::Keep {
             return self.broker.queue_limit(name, self.load(), 0, self.effects);
         }
         let was_asked =
@@ -446,7 +446,7 @@ impl FanOutRun<'_> {
 
     /// Lets a copy wait. It goes to the queue's backlog, or is returned to be queued in memory.
     fn queue(&mut self, name: QueueName, delivery: Delivery) -> Option<Delivery> {
-        let delivery = delivery.with_age_limit(self.broker.time, self.broker.limits_of(name).age);
+        let delivery = delivery.with_age_limit(self.broker.time, self.broker.ledger().limits(name).age);
         if !self.broker.spills(name) {
             return Some(self.refer(delivery));
         }

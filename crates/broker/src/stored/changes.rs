@@ -116,7 +116,7 @@ impl Broker {
                 .iter()
                 .map(|(slot, collector)| (slot, Some(collector.clone())))
                 .collect(),
-            delayed: self.delayed.iter().map(|message| (message.number, Some(*message))).collect(),
+            delayed: self.delayed.iter().map(|message| (message.number, Some(message.clone()))).collect(),
         }
     }
 }

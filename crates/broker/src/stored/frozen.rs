@@ -51,7 +51,7 @@ impl Broker {
             ends: ends.map(|(client, at)| (client.clone(), at)).collect(),
             publish_keys: self.publish_keys.iter().collect(),
             registry: self.registry.rows().collect(),
-            others: collectors.chain(self.delayed.iter().copied().map(Row::Delayed)).collect(),
+            others: collectors.chain(self.delayed.iter().cloned().map(Row::Delayed)).collect(),
         }
     }
 

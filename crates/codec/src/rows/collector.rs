@@ -4,15 +4,15 @@
 //!   collector   name rules, then for a stream: backlog last-time given-way
 //!                           for a queue: done failed is-behind last-worker count line*
 //!   line        key(8) attempts stage count job* [backlog]
-//!   delayed     due size [key(16)]
+//!   delayed     due size [key(16)] [user [added]]
 //! ```
 
 use alloc::boxed::Box;
 
 use bytes::{Bytes, BytesMut};
 use quartet_broker::{
-    BacklogId, Collector, CollectorRules, DelayedMessage, JobFailure, JobKey, Line, MessageStream, OpenJob,
-    Past, Reading, SessionSlot, Stage, StreamRules, Timestamp, WorkProgress, WorkQueue, WorkRules,
+    BacklogId, Collector, CollectorRules, DelayedBy, DelayedMessage, JobFailure, JobKey, Line, MessageStream,
+    OpenJob, Past, Reading, SessionSlot, Stage, StreamRules, Timestamp, WorkProgress, WorkQueue, WorkRules,
 };
 
 use super::backlog::{backlog, put_backlog};
@@ -115,7 +115,7 @@ pub(super) fn collector(bytes: Bytes) -> Result<Collector, Malformed> {
     reader.end().map(|()| collector)
 }
 
-fn put_line(out: &mut Writer<'_>, key: u64, Line { jobs, backlog, stage, attempts }: &Line) {
+fn put_line(out: &mut Writer<'_>, key: u64, Line { jobs, backlog, stage, attempts, .. }: &Line) {
     out.raw(&key.to_be_bytes());
     out.u32(*attempts);
     match *stage {
@@ -159,7 +159,13 @@ fn line(reader: &mut Reader) -> Result<(u64, Line), Malformed> {
     };
     Ok((
         key,
-        Line { stage, attempts, jobs: reader.list(6, delivery)?.into(), backlog: reader.option(backlog)? },
+        Line {
+            stage,
+            attempts,
+            jobs: reader.list(6, delivery)?.into(),
+            backlog: reader.option(backlog)?,
+            ..Line::default()
+        },
     ))
 }
 
@@ -202,18 +208,27 @@ pub(super) fn reading(reader: &mut Reader) -> Result<Box<Reading>, Malformed> {
     }))
 }
 
-pub(super) fn put_delayed(DelayedMessage { number: _, due, size, key }: DelayedMessage, out: &mut BytesMut) {
+pub(super) fn put_delayed(
+    DelayedMessage { number: _, due, size, key, user }: &DelayedMessage,
+    out: &mut BytesMut,
+) {
     let out = &mut Writer::new(out);
     out.u64(due.0);
-    out.u32(size);
-    out.option(key, |out, key| key.iter().for_each(|half| out.raw(&half.to_be_bytes())));
+    out.u32(*size);
+    out.option(*key, |out, key| key.iter().for_each(|half| out.raw(&half.to_be_bytes())));
+    if let Some(DelayedBy { name, added }) = user {
+        out.bytes(name.as_bytes());
+        out.option(*added, Writer::u32);
+    }
 }
 
 pub(super) fn delayed(number: u64, bytes: Bytes) -> Result<DelayedMessage, Malformed> {
     let mut reader = Reader::new("row of a delayed message", bytes);
     let (due, size) = (Timestamp(reader.u64()?), reader.u32()?);
     let key = reader.option(|reader| Ok([reader.fixed_u64()?, reader.fixed_u64()?]))?;
-    reader.end().map(|()| DelayedMessage { number, due, size, key })
+    let user = reader
+        .trailing(|reader| Ok(DelayedBy { name: text(reader)?, added: reader.option(Reader::u32)? }))?;
+    reader.end().map(|()| DelayedMessage { number, due, size, key, user })
 }
 
 #[cfg(test)]
@@ -263,8 +278,12 @@ mod tests {
             Stage::Paused(Timestamp(7)),
             Stage::Dead(JobFailure::WorkerLost),
         ];
-        let lines =
-            (0..).zip(stages.map(|stage| Line { jobs: [job()].into(), backlog: None, stage, attempts: 1 }));
+        let lines = (0..).zip(stages.map(|stage| Line {
+            jobs: [job()].into(),
+            stage,
+            attempts: 1,
+            ..Line::default()
+        }));
         let queue = WorkQueue::restored(
             "q".into(),
             rules,
@@ -296,6 +315,7 @@ mod tests {
                     due: Timestamp(2),
                     size: 3,
                     key: Some([0, u64::MAX]),
+                    user: None,
                 }),
                 b"\x59\0\0\0\0\0\0\0\x01",
                 [&b"\x02\x03\x01"[..], &[0; 8], &[255; 8]].concat(),

@@ -7,7 +7,8 @@ import { bytes, name, number, span } from "../words.js";
 /**
  * @typedef {{ bytes_per_second: number, lasts_milliseconds: number | null }} Outlook
  * @typedef {Outlook & { kind: string, name: string, messages: number, bytes: number, limits: { when_full: string } }} Queue
- * @typedef {Outlook & { used_bytes: number, budget_bytes: number | null, messages_on_disk: number, queues: Queue[] }} Backlog
+ * @typedef {Outlook & { used_bytes: number, budget_bytes: number | null, messages_on_disk: number, queues: Queue[],
+ *   others?: Queue[] }} Backlog
  */
 
 /** With less time left, in milliseconds, the cluster has a trouble. */
@@ -26,6 +27,9 @@ function timeLeft({ lasts_milliseconds: left }) {
 /** @param {Queue} queue */
 function receiver(queue) {
   if (queue.kind === "session") return clientLink(queue.name);
+  if (queue.kind === "stream") return ["Stream ", link("streams", {}, name(queue.name))];
+  if (queue.kind === "work-queue") return ["Work queue ", link("queues", {}, name(queue.name))];
+  if (queue.kind === "delayed") return queue.name ? ["Delayed messages of ", name(queue.name)] : "Delayed messages";
   return queue.kind === "link" ? ["Link ", link("links", {}, name(queue.name))] : name(queue.name);
 }
 
@@ -41,6 +45,7 @@ export default function backlogCard(backlog) {
     "When full": (queue) => queue.limits.when_full,
   };
   const key = (/** @type {Queue} */ queue) => `${queue.kind} ${queue.name}`;
+  const owners = [...backlog.queues, ...(backlog.others ?? [])].sort((one, other) => other.bytes - one.bytes);
   return card(
     "Waiting messages",
     facts({
@@ -50,6 +55,6 @@ export default function backlogCard(backlog) {
       Growth: growth(backlog),
       "Full in": timeLeft(backlog),
     }),
-    backlog.queues.length > 0 && h("div.pager", table(backlog.queues, key, columns, "")),
+    owners.length > 0 && h("div.pager", table(owners, key, columns, "")),
   );
 }

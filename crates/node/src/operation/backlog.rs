@@ -10,7 +10,9 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use quartet_admin::backlog::{Backlog, BudgetDisk, LongQueue, QueueLimits, ReceiverKind};
-use quartet_broker::{Broker, ITEM_BYTES, Receiver, WhenQueueFull, refused_queue_name};
+use quartet_broker::{
+    Broker, Holding, ITEM_BYTES, LEFT_FOR_OTHERS, Owner, Receiver, WhenQueueFull, refused_queue_name,
+};
 use quartet_replica::{MemberStatus, Replica, tick};
 
 use forecast::{Trend, lasts};
@@ -20,9 +22,6 @@ pub(crate) const LONGEST: usize = 10;
 
 /// Pause between two samples.
 const LOOK: Duration = Duration::from_secs(1);
-
-/// A queue may grow while the use and this part (one eighth) of its own size are below the budget, as the core decides.
-const LEFT_FOR_OTHERS: u64 = 8;
 
 /// The most characters of a name in a sentence. A client id may have 65,535 bytes.
 const LONGEST_NAME: usize = 100;
@@ -62,12 +61,12 @@ impl BacklogHistory {
                 continue;
             }
             let (all, longest) =
-                replica.inspect(|broker| (broker.backlog_use(), broker.longest_queues(LONGEST))).await;
+                replica.inspect(|broker| (broker.backlog_use(), broker.ledger().largest(LONGEST))).await;
             let (at, mut trends) = (self.began.elapsed(), self.trends.lock());
             trends.used.add(at, all.used);
             let mut before = std::mem::take(&mut trends.queues);
             for queue in longest {
-                let key = key(&queue.receiver);
+                let key = key(&queue.owner);
                 let mut of_queue = before.remove(&key).unwrap_or_default();
                 of_queue.messages.add(at, queue.messages);
                 of_queue.bytes.add(at, queue.bytes);
@@ -85,7 +84,7 @@ impl BacklogHistory {
                 room_bytes: basis.disk,
                 percent: broker.settings().backlog_disk_percent.into(),
             });
-            (all, broker.longest_queues(LONGEST), Broker::statistics(broker).queued_messages, disk)
+            (all, broker.ledger().largest(LONGEST), Broker::statistics(broker).queued_messages, disk)
         });
         let trends = self.trends.lock();
         let budget = Budget {
@@ -93,11 +92,14 @@ impl BacklogHistory {
             rate: trends.used.rate(),
         };
         let outlooks = longest.iter().map(|queue| {
-            let of_queue = trends.queues.get(&key(&queue.receiver));
+            let of_queue = trends.queues.get(&key(&queue.owner));
             outlook(queue, of_queue.map_or((0.0, 0.0), |of| (of.messages.rate(), of.bytes.rate())), budget)
         });
         let (mut queues, ends): (Vec<_>, Vec<_>) = outlooks.unzip();
         queues.truncate(most);
+        let (others, queues) = queues
+            .into_iter()
+            .partition(|one| matches!(one.kind(), ReceiverKind::Stream | ReceiverKind::Delayed));
         let end = ends.into_iter().chain([budget.lasts(0, 0.0).filter(|_| all.used > 0)]).flatten().min();
         Backlog {
             used_bytes: all.used,
@@ -108,6 +110,7 @@ impl BacklogHistory {
             bytes_per_second: budget.rate.round() as i64,
             lasts_milliseconds: end.map(milliseconds),
             queues,
+            others,
         }
     }
 }
@@ -127,22 +130,21 @@ impl Budget {
 }
 
 /// A queue that grows by so many messages and bytes each second, and the time until the budget stops it.
-fn outlook(
-    queue: &quartet_broker::LongQueue,
-    (messages, bytes): (f64, f64),
-    budget: Budget,
-) -> (LongQueue, Option<Duration>) {
+fn outlook(queue: &Holding, (messages, bytes): (f64, f64), budget: Budget) -> (LongQueue, Option<Duration>) {
     // A queue is full when its next message does not fit, a little before the limit.
     let next = queue.bytes / queue.messages.max(1) + ITEM_BYTES;
     let for_next = Budget { room: budget.room.map(|room| room.saturating_sub(next)), ..budget };
-    let by_budget =
-        for_next.lasts(queue.bytes + queue.messages * ITEM_BYTES, bytes + messages * ITEM_BYTES as f64);
+    let (kind, name) = key(&queue.owner);
+    // A stream leaves no room for others: it gives way when they need it.
+    let by_budget = match kind {
+        ReceiverKind::Stream => for_next.lasts(0, 0.0),
+        _ => for_next.lasts(queue.weight(), bytes + messages * ITEM_BYTES as f64),
+    };
     let ends = [
         lasts(queue.limits.messages.saturating_sub(queue.messages), messages),
         lasts(queue.limits.bytes.saturating_sub(queue.bytes + next - ITEM_BYTES), bytes),
         by_budget.filter(|left| left.is_zero() || bytes > 0.0),
     ];
-    let (kind, name) = key(&queue.receiver);
     let shown = LongQueue {
         kind: kind.into(),
         name,
@@ -156,8 +158,12 @@ fn outlook(
     (shown, by_budget)
 }
 
-fn key(Receiver { kind, name }: &Receiver) -> (ReceiverKind, String) {
+fn key(owner: &Owner) -> (ReceiverKind, String) {
     use quartet_broker::ReceiverKind::{Client, DeadLetters, Link, SharedGroup, Stream, WorkQueue};
+    let Receiver { kind, name } = match owner {
+        Owner::Receiver(receiver) => receiver,
+        Owner::Delayed(user) => return (ReceiverKind::Delayed, user.to_string()),
+    };
     let shown = match kind {
         Client => ReceiverKind::Session,
         SharedGroup => ReceiverKind::SharedSubscription,
@@ -202,6 +208,10 @@ fn named(kind: ReceiverKind, name: &str) -> String {
     let kind = match kind {
         ReceiverKind::Session => "session",
         ReceiverKind::Link => "link",
+        ReceiverKind::Delayed if name.is_empty() => {
+            return "the store of delayed messages without a user".to_owned();
+        }
+        ReceiverKind::Delayed => "store of delayed messages of the user",
         ReceiverKind::Stream => "stream",
         ReceiverKind::WorkQueue => "work queue",
         ReceiverKind::SharedSubscription => "shared subscription",
@@ -216,8 +226,8 @@ mod tests {
 
     /// The seconds until a queue of 1,000 messages of 92 bytes is full, and until the budget stops it. It grows by 10 messages a second.
     fn seconds(messages: u64, bytes: u64, room: Option<u64>) -> [Option<u64>; 2] {
-        let queue = quartet_broker::LongQueue {
-            receiver: Receiver::of_link("db"),
+        let queue = Holding {
+            owner: Owner::Receiver(Receiver::of_link("db")),
             messages: 1000,
             bytes: 92_000,
             on_disk: 0,

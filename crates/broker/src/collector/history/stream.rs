@@ -9,8 +9,9 @@ use quartet_packet::TopicFilter;
 use crate::backlog::ITEM_BYTES;
 use crate::backlog::summary::Amount;
 use crate::session::NEVER;
+use crate::session::queue::room::Excess;
 use crate::stored::digest::DigestHasher;
-use crate::{Backlog, BacklogId, Broker, Delivery, Effect, Effects, SessionSlot, Timestamp};
+use crate::{Backlog, BacklogId, Broker, Delivery, Effect, Effects, Limit, SessionSlot, Timestamp, Weakness};
 
 /// Old messages go by runs. A run spans at most this part of the time for which they are kept.
 const PARTS: u64 = 64;
@@ -18,7 +19,7 @@ const PARTS: u64 = 64;
 /// A run is not closed for its size below this. It costs 48 bytes of memory.
 const SHORTEST_RUN: Amount = Amount { messages: 256, bytes: 64 << 10 };
 
-/// All streams together keep this part of the budget, however much queues need.
+/// Streams delete nothing for their own new messages while all together have less than this part of the budget.
 const OWN_PART: u64 = 16;
 
 /// Most times that streams are shortened for one message. Later messages continue that.
@@ -144,10 +145,28 @@ impl Broker {
         let (backlog, place) = (stream.items.id, stream.push(&item, self.time));
         self.room.add(ITEM_BYTES);
         effects.push(Effect::Spill { backlog, place, delivery: item });
-        self.make_room(0);
+        if self.mends(Weakness::SmallerStreamGivesWay) {
+            self.let_larger_give_way(slot, effects);
+        } else {
+            self.make_room(0);
+        }
     }
 
-    /// Lets streams give way until the budget has room for so many bytes. Returns whether it has.
+    /// Brings the use back to the budget after a stream has grown.
+    fn let_larger_give_way(&mut self, slot: SessionSlot, effects: &mut Effects) {
+        for _ in 0..SHORTENINGS {
+            let all = self.backlog_use();
+            let bytes = all.used.saturating_sub(all.budget.unwrap_or(u64::MAX));
+            let excess = Excess { limit: Limit::BacklogBudget, by: Amount { messages: 0, bytes } };
+            let own = self.collectors.stream(slot).map_or(0, MessageStream::bytes);
+            if bytes == 0 || !(self.larger_gives_way(own, excess, effects) || self.stream_gives_way(bytes, 0))
+            {
+                return;
+            }
+        }
+    }
+
+    /// Before behaviour 5: lets streams give way until the budget has room for so many bytes. Returns whether it has.
     pub(crate) fn make_room(&mut self, bytes: u64) -> bool {
         let missing = |broker: &Self| {
             let all = broker.backlog_use();
@@ -172,6 +191,11 @@ impl Broker {
         {
             return false;
         }
+        self.trim_stream(slot, bytes)
+    }
+
+    /// Deletes the oldest messages of a stream before their time.
+    pub(crate) fn trim_stream(&mut self, slot: SessionSlot, bytes: u64) -> bool {
         let Some(stream) = self.collectors.stream_mut(slot) else { return false };
         let dropped = stream.items.drop_oldest(Amount { messages: 0, bytes });
         stream.given_way += dropped.messages;

@@ -152,7 +152,8 @@ impl Broker {
 
     /// Moves the next job of the link's queue to the end of its line. False if there is none in memory, or no room.
     fn line_up(&mut self, slot: SessionSlot, effects: &mut Effects) -> bool {
-        let has_room = |queue: &WorkQueue| queue.indexes.in_memory.max(length(queue.lines.len())) < IN_MEMORY;
+        let has_room =
+            |queue: &WorkQueue| queue.indexes.in_memory.messages.max(length(queue.lines.len())) < IN_MEMORY;
         let is_there = self.queue(QueueName::Session(slot)).is_some_and(|queue| {
             queue.front().is_some() || queue.backlog().is_some_and(|backlog| !backlog.is_pulled)
         });
@@ -178,7 +179,7 @@ impl Broker {
         {
             self.spill_job((slot, key), job, effects);
         } else {
-            queue.change(key, |line| line.jobs.push_back(job));
+            queue.change(key, |line| line.push(job));
         }
         true
     }
@@ -222,7 +223,7 @@ impl Broker {
         queue.change(key, |line| {
             for item in items {
                 line.backlog.iter_mut().for_each(|backlog| backlog.take_first(&item));
-                line.jobs.push_back(item);
+                line.push(item);
             }
             line.backlog.take_if(|backlog| backlog.messages() == 0);
         });

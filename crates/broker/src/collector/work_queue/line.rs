@@ -5,7 +5,8 @@ use alloc::collections::VecDeque;
 
 use quartet_packet::{PacketId, QoS};
 
-use crate::stored::digest::DigestHasher;
+use crate::backlog::summary::Amount;
+use crate::stored::digest::{DigestHasher, length};
 use crate::{Backlog, Delivery, SessionSlot, Timestamp};
 
 /// The jobs of one key, in order. It holds a reference to each that is in memory, also while a worker has it.
@@ -19,6 +20,8 @@ pub struct Line {
     pub stage: Stage,
     /// The attempts of the first one that have failed.
     pub attempts: u32,
+    /// The bytes of `jobs`. [`WorkQueue::restored`](crate::WorkQueue::restored) derives them.
+    pub bytes: u64,
 }
 
 /// Where a job is.
@@ -83,7 +86,43 @@ impl Line {
     /// Ends the first job.
     pub(super) fn finish(&mut self) -> Option<Delivery> {
         (self.stage, self.attempts) = (Stage::Ready, 0);
-        self.jobs.pop_front()
+        self.remove(0)
+    }
+
+    pub(super) fn push(&mut self, job: Delivery) {
+        self.bytes += u64::from(job.size);
+        self.jobs.push_back(job);
+    }
+
+    fn remove(&mut self, at: usize) -> Option<Delivery> {
+        self.jobs.remove(at).inspect(|job| self.bytes -= u64::from(job.size))
+    }
+
+    pub(super) fn in_memory(&self) -> Amount {
+        Amount { messages: length(self.jobs.len()), bytes: self.bytes }
+    }
+
+    pub(super) fn on_disk(&self) -> Amount {
+        self.backlog.as_deref().map(Backlog::size).unwrap_or_default()
+    }
+
+    /// The doublings of its size, if it has jobs that a limit may drop. The first job stays: a worker may have it.
+    pub(super) fn size_class(&self) -> Option<u32> {
+        (self.jobs.len() > 1 || self.backlog.is_some())
+            .then(|| self.in_memory().plus(self.on_disk()).weight().max(1).ilog2())
+    }
+
+    /// Drops one job in memory, or some on disk. The line must have a [`size_class`](Self::size_class).
+    pub(super) fn shed(&mut self, is_oldest: bool, wanted: Amount) -> (Option<Delivery>, Amount) {
+        let in_memory = self.jobs.len();
+        let dropped = match (&mut self.backlog, is_oldest) {
+            (Some(backlog), false) => backlog.drop_newest(),
+            (Some(backlog), true) if in_memory < 2 => backlog.drop_oldest(wanted),
+            (_, true) => return (self.remove(1), Amount::default()),
+            (None, false) => return (self.remove(in_memory - 1), Amount::default()),
+        };
+        self.backlog.take_if(|backlog| backlog.messages() == 0);
+        (None, dropped)
     }
 
     pub(super) fn mix(&self, mixer: DigestHasher) -> DigestHasher {

@@ -80,7 +80,7 @@ impl FanOut {
         if broker.expires_at_once(self.message_expiry.map(|seconds| broker.time.plus_seconds(seconds))) {
             return None;
         }
-        let is_asked = |broker: &Broker, name| match broker.limits_of(name).when_full {
+        let is_asked = |broker: &Broker, name| match broker.ledger().limits(name).when_full {
             WhenQueueFull::Keep => true,
             WhenQueueFull::Refuse => !only_keeping,
             WhenQueueFull::Drop | WhenQueueFull::DropOldest => false,
@@ -94,7 +94,7 @@ impl FanOut {
                 continue;
             };
             let is_link = broker.sessions.get(*slot).is_some_and(|session| session.link.is_some());
-            let keeps = broker.limits_of(QueueName::Session(*slot)).when_full == WhenQueueFull::Keep;
+            let keeps = broker.ledger().limits(QueueName::Session(*slot)).when_full == WhenQueueFull::Keep;
             // A link acknowledges every message, whatever its filter asks for.
             let kept =
                 copies.iter().filter(|(_, merged, _)| merged.qos > QoS::AtMostOnce || (is_link && keeps));
@@ -121,14 +121,12 @@ impl FanOut {
 
     /// Whether publishers wait for this full queue.
     fn is_awaited(&self, name: QueueName, limit: Limit, count: u64, broker: &mut Broker) -> bool {
-        let could_take = broker.could_take(name, self.load(count));
-        if broker.limits_of(name).when_full != WhenQueueFull::Keep {
+        let could_take = broker.ledger().could_take(name, self.load(count));
+        if broker.ledger().limits(name).when_full != WhenQueueFull::Keep {
             return could_take && broker.awaits(name);
         }
         // An empty queue takes one message that is larger than its limit. It would be refused for ever.
-        could_take
-            || limit == Limit::BacklogBudget
-            || broker.queue(name).is_some_and(|queue| !queue.is_empty())
+        could_take || limit == Limit::BacklogBudget || broker.ledger().size(name).messages > 0
     }
 
     /// The limit that keeps one of `copies` messages out of a session's queue. QoS 0 copies are not counted, since they may be dropped.

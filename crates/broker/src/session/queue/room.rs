@@ -2,13 +2,7 @@
 //! queue may give way (`backlog/giving_way.rs`).
 
 use crate::backlog::summary::Amount;
-use crate::backlog::weight;
-use crate::session::users::ANONYMOUS;
-use crate::stored::digest::length;
 use crate::{BACKLOG_SINCE, Broker, Effects, Limit, QueueName};
-
-/// A queue may grow while the budget has this part of the queue's size left. So one queue cannot take the room of all others.
-const LEFT_FOR_OTHERS: u64 = 8;
 
 /// Most times that queues give way for one message. If more is needed it is accepted, and later messages continue the work.
 const GIVING_WAY: u32 = 64;
@@ -34,7 +28,7 @@ impl QueueLoad {
         self.count.saturating_mul(self.size.into())
     }
 
-    fn excess(self, limit: Limit, waiting: Amount, (messages, bytes): (u64, u64)) -> Option<Excess> {
+    pub(crate) fn over(self, limit: Limit, waiting: Amount, (messages, bytes): (u64, u64)) -> Option<Excess> {
         let most = |most: u64| if self.takes_reserve { most.saturating_add(most / 4) } else { most };
         let by = Amount {
             messages: waiting.messages.saturating_add(self.count).saturating_sub(most(messages)),
@@ -56,7 +50,7 @@ impl Broker {
     ) -> Option<Limit> {
         let (mut steps, mut given_way) = (load.count, 0);
         loop {
-            let excess = self.excess(name, load, others)?;
+            let excess = self.ledger().excess(name, load, others)?;
             // For a limit of many queues, an expired message may be in another one.
             let expires = |broker: &mut Self, effects: &mut Effects| match (name, excess.limit) {
                 (QueueName::Session(slot), Limit::SessionQueue) => broker.expire_of_session(slot, effects),
@@ -67,7 +61,7 @@ impl Broker {
                 continue;
             }
             if self.behaviour < BACKLOG_SINCE
-                || !self.could_take(name, load)
+                || !self.ledger().could_take(name, load)
                 || !self.give_way(name, excess, effects)
             {
                 return Some(excess.limit);
@@ -99,52 +93,5 @@ impl Broker {
             QueueName::Session(slot) => self.sessions.change(slot, |session| session.overflowed += count),
             QueueName::Group(id) => self.groups.change(id, |group| group.overflowed += count),
         };
-    }
-
-    /// Whether an empty queue would have room for these. If not, neither waiting nor dropping others would help.
-    pub(crate) fn could_take(&self, name: QueueName, load: QueueLoad) -> bool {
-        let (own, settings) = (self.limits_of(name), &self.settings);
-        let user = match name {
-            QueueName::Session(slot) if let Some(session) = self.sessions.get(slot) => {
-                self.user_limits(session)
-            }
-            QueueName::Session(_) | QueueName::Group(_) => {
-                (settings.maximum_user_queued_messages.into(), settings.maximum_user_queued_bytes)
-            }
-        };
-        let budget = (u64::MAX, self.backlog_use().budget.unwrap_or(u64::MAX));
-        let fits = |most| load.excess(Limit::SessionQueue, Amount::default(), most).is_none();
-        [(own.messages, own.bytes), user, budget].into_iter().all(fits)
-    }
-
-    fn excess(&self, name: QueueName, load: QueueLoad, others: u64) -> Option<Excess> {
-        let (limits, size) = (self.limits_of(name), self.queue(name)?.size());
-        let most = (limits.messages, limits.bytes);
-        let own = match name {
-            QueueName::Session(slot) => {
-                let session = self.sessions.get(slot)?;
-                // Each replay counts as an item too.
-                let waiting =
-                    Amount { messages: size.messages + length(session.outbound.replays().len()), ..size };
-                load.excess(Limit::SessionQueue, waiting, most).or_else(|| {
-                    let usage = (session.user != ANONYMOUS)
-                        .then(|| self.sessions.indexes().users().of(session.user))?;
-                    // Sessions that were left behind do not fill the quota of one that is in use.
-                    let is_in_use = session.connection.is_some() && self.behaviour >= BACKLOG_SINCE;
-                    let waiting = if is_in_use { usage.queued_connected } else { usage.queued };
-                    QueueLoad { count: load.count + others, ..load }.excess(
-                        Limit::UserQueue,
-                        waiting,
-                        self.user_limits(session),
-                    )
-                })
-            }
-            QueueName::Group(_) => load.excess(Limit::SharedQueue, size, most),
-        };
-        own.or_else(|| {
-            let all = self.backlog_use();
-            let bytes = all.used + size.weight() / LEFT_FOR_OTHERS + weight(load.count, 0);
-            load.excess(Limit::BacklogBudget, Amount { messages: 0, bytes }, (u64::MAX, all.budget?))
-        })
     }
 }

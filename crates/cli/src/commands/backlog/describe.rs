@@ -10,8 +10,9 @@ use crate::commands::table::{Align, Cell, Table};
 /// One line for the status, while messages wait on disk or the room ends.
 pub(crate) fn summary(backlog: &Backlog) -> Option<String> {
     let longest = backlog
-        .queues
-        .first()
+        .owners()
+        .into_iter()
+        .next()
         .filter(|_| backlog.messages_on_disk > 0 || backlog.lasts_milliseconds.is_some())?;
     let of = backlog.budget_bytes.map(|budget| format!(" of {}", words::size(budget))).unwrap_or_default();
     Some(format!(
@@ -41,7 +42,7 @@ pub(super) fn details(backlog: &Backlog) -> String {
         words::size(backlog.used_bytes),
         outlook(backlog)
     );
-    if backlog.queues.is_empty() { facts } else { format!("{facts}\n{}", table(backlog)) }
+    if backlog.owners().is_empty() { facts } else { format!("{facts}\n{}", table(backlog)) }
 }
 
 fn outlook(backlog: &Backlog) -> String {
@@ -68,7 +69,7 @@ fn table(backlog: &Backlog) -> Table {
         ("limits", Align::Left),
     ])
     .dropping(&["on disk", "limits", "of", "growth", "when full"]);
-    for queue in &backlog.queues {
+    for queue in backlog.owners() {
         let sign = if queue.bytes_per_second < 0 { "-" } else { "" };
         table.row(vec![
             Cell::plain(&queue.name),
@@ -129,6 +130,7 @@ mod tests {
             lasts_milliseconds: Some(7_500_000),
         };
         Backlog {
+            others: Vec::new(),
             used_bytes: 3 << 29,
             budget_bytes: Some(10 << 30),
             budget_disk: Some(BudgetDisk { node: "node-2".into(), room_bytes: 20 << 30, percent: 50 }),

@@ -42,7 +42,7 @@ impl ReplayedState {
         let members = replay.members();
         let session = client.map(|client| {
             let view = broker.session(client);
-            let queue = view.as_ref().and_then(|view| broker.long_queue(QueueName::Session(view.slot)));
+            let queue = view.as_ref().and_then(|view| broker.ledger().holding(QueueName::Session(view.slot)));
             (
                 client.to_owned(),
                 view.map(|view| admin::session(&view, queue.as_ref(), broker.time(), &members)),

@@ -37,7 +37,7 @@ impl Perform<ListDelayed> for Service {
         let (replica, most, clock) = (self.replica().clone(), page_size(limit), self.clock());
         in_turn(move || {
             let rows =
-                |broker: &Broker| Vec::from_iter(broker.delayed().after(place).take(AT_ONCE + 1).copied());
+                |broker: &Broker| Vec::from_iter(broker.delayed().after(place).take(AT_ONCE + 1).cloned());
             let ((total, rows), began) =
                 (replica.read(|broker| (broker.delayed().len() as u64, rows(broker))), Instant::now());
             let mut page = DelayedMessages { total, messages: Vec::new(), next: None };
@@ -70,7 +70,7 @@ impl Perform<CancelDelayed> for Service {
         numbers.sort_unstable();
         numbers.dedup();
         let waiting: Vec<_> = replica.read(|broker| {
-            numbers.iter().filter_map(|number| broker.delayed().get(*number)).copied().collect()
+            numbers.iter().filter_map(|number| broker.delayed().get(*number)).cloned().collect()
         });
         if !waiting.is_empty() {
             let command = ClusterCommand::CancelDelayed(quartet_broker::CancelDelayed {

@@ -94,7 +94,7 @@ fn list(handle: &Handle) -> Vec<Link> {
         };
         let progress = progress.unwrap_or_default();
         let (last_error, at) = progress.last_error.unzip();
-        let queue = handle.replica.read(|broker| broker.long_queue(QueueName::Session(view.slot)));
+        let queue = handle.replica.read(|broker| broker.ledger().holding(QueueName::Session(view.slot)));
         Link {
             messages_on_disk: queue.as_ref().map_or(0, |queue| queue.on_disk),
             limits: queue.map(|queue| backlog::limits(queue.limits)),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use quartet_admin::sessions::{Connection, Handshake, Queue, SessionState, Share, Step, Subscription, Will};
 use quartet_broker::{
-    GroupView, Inflight, LongQueue, Principal, ReceiverKind, SessionView, Timestamp, UndeliveredCounts,
+    GroupView, Holding, Inflight, Principal, ReceiverKind, SessionView, Timestamp, UndeliveredCounts,
 };
 use quartet_packet::TopicFilter;
 use quartet_replica::MemberStatus;
@@ -18,7 +18,7 @@ const MAXIMUM_LISTED: usize = 10_000;
 /// A session for operators. `queue` is its queue with the limits, and `now` the replicated time.
 pub fn session(
     view: &SessionView,
-    queue: Option<&LongQueue>,
+    queue: Option<&Holding>,
     now: Timestamp,
     members: &[MemberStatus],
 ) -> SessionState {

@@ -77,7 +77,7 @@ impl Perform<FindSession> for Service {
     async fn perform(&self, request: FindSession) -> Result<FoundSession, Status> {
         let read = move |broker: &Broker| {
             let view = broker.session(&request.client_id);
-            let queue = view.as_ref().and_then(|view| broker.long_queue(QueueName::Session(view.slot)));
+            let queue = view.as_ref().and_then(|view| broker.ledger().holding(QueueName::Session(view.slot)));
             (broker.index(), broker.time(), view, queue)
         };
         let (index, time, view, queue) = self.replica().inspect(read).await;

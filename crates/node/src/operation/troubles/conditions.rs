@@ -99,7 +99,7 @@ pub(super) fn of_room(backlog: &Backlog) -> Option<Trouble> {
         _ => format!("lasts {} more at the present rate", words::span(left)),
     };
     let longest = backlog
-        .queues
+        .owners()
         .first()
         .map(|queue| format!(", and {} has {}", receiver(queue), words::size(queue.bytes)));
     let cause = format!("the budget of {budget} for waiting messages {when}{}", longest.unwrap_or_default());

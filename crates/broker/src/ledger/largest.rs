@@ -1,0 +1,80 @@
+//! Which owner gives way when there is no room: the largest, whatever its kind. So a forgotten subscriber costs nobody else a message.
+
+use super::Ledger;
+use crate::session::queue::Queue;
+use crate::{Limit, QueueName, ReceiverKind, Weakness, WhenQueueFull, WorkQueue};
+
+/// Most of the longest queues that are asked to give way for one message. Only those that keep say no, and links are fewer.
+pub(super) const ASKED: usize = 256;
+
+/// For a queue that keeps, any receiver above this part of the budget gives way too, even if it is shorter.
+const LARGE_PART: u64 = 4;
+
+/// A loser must be larger than this, or owners of one size would take turns in dropping runs.
+pub(crate) fn clearly_above(weight: u64) -> u64 {
+    weight + weight / 4
+}
+
+impl Ledger<'_> {
+    /// Sessions and groups with the longest queues, about the longest first.
+    pub(crate) fn longest(&self) -> impl Iterator<Item = QueueName> {
+        let mut sessions = self.sessions.indexes().by_size().iter().rev().peekable();
+        let mut groups = self.groups.by_size().iter().rev().peekable();
+        core::iter::from_fn(move || match (sessions.peek(), groups.peek()) {
+            (Some((one, _)), Some((other, _))) if one < other => {
+                groups.next().map(|(_, id)| QueueName::Group(*id))
+            }
+            (Some(_), _) => sessions.next().map(|(_, slot)| QueueName::Session(*slot)),
+            (None, _) => groups.next().map(|(_, id)| QueueName::Group(*id)),
+        })
+    }
+
+    /// The receiver that gives way for the receiver `name` at this limit.
+    pub(crate) fn loser(&self, name: QueueName, limit: Limit) -> Option<QueueName> {
+        let weight = |name| self.size(name).weight();
+        let (least, rule) = (clearly_above(weight(name)), |name| self.limits(name).when_full);
+        if limit == Limit::BacklogBudget {
+            let large =
+                if rule(name) == WhenQueueFull::Keep { self.usage().budget? / LARGE_PART } else { least };
+            return self.largest_above(least.min(large));
+        }
+        let session = self.session(name).filter(|_| limit == Limit::UserQueue)?;
+        // Absent sessions do not count for a connected one, so their messages would make no room.
+        let kinds: &[bool] = if session.connection.is_some() { &[true] } else { &[false, true] };
+        let longest_of = |is_connected: &bool| {
+            let of_user =
+                self.sessions.indexes().of_user_by_size(session.user, *is_connected).map(QueueName::Session);
+            let mut longer = of_user.take(ASKED).take_while(|other| weight(*other) > least);
+            longer.find(|other| matches!(rule(*other), WhenQueueFull::Drop | WhenQueueFull::DropOldest))
+        };
+        kinds.iter().filter_map(longest_of).max_by_key(|other| weight(*other))
+    }
+
+    /// The largest receiver above so many bytes that may lose messages.
+    pub(crate) fn largest_above(&self, least: u64) -> Option<QueueName> {
+        let weight = |name: &QueueName| self.size(*name).weight();
+        let queue = self
+            .longest()
+            .take(ASKED)
+            .take_while(|name| weight(name) > least)
+            .find(|name| self.may_lose(*name));
+        let collectors = self.collector_names().filter(|_| self.mends(Weakness::SmallerStreamGivesWay));
+        collectors.filter(|name| weight(name) > least && self.may_lose(*name)).chain(queue).max_by_key(weight)
+    }
+
+    /// The streams and work queues. They are few, and the index of sizes knows only their queues.
+    pub(super) fn collector_names(&self) -> impl Iterator<Item = QueueName> {
+        self.collectors.iter().map(|(slot, _)| QueueName::Session(slot))
+    }
+
+    fn may_lose(&self, name: QueueName) -> bool {
+        let has_any = match (self.kind(name), name) {
+            (ReceiverKind::WorkQueue, QueueName::Session(slot)) => {
+                !self.queue(name).is_none_or(Queue::is_empty)
+                    || self.collectors.queue(slot).and_then(WorkQueue::longest_line).is_some()
+            }
+            _ => true,
+        };
+        has_any && self.limits(name).when_full != WhenQueueFull::Keep
+    }
+}

@@ -1,0 +1,160 @@
+//! Whether an owner has room: by its own limits, by those of its user, and by the budget.
+
+use quartet_packet::Utf8String;
+
+use super::Ledger;
+use crate::backlog::summary::Amount;
+use crate::backlog::weight;
+use crate::session::NEVER;
+use crate::session::queue::room::{Excess, QueueLoad};
+use crate::session::users::ANONYMOUS;
+use crate::stored::digest::length;
+use crate::{
+    BACKLOG_SINCE, Limit, MAXIMUM_DELAYED, QueueLimits, QueueName, RECEIVERS_SINCE, ReceiverKind, RuleHolder,
+    WhenLinkQueueFull, WhenQueueFull,
+};
+
+/// An owner may grow while the budget has this part (an eighth) of the owner's size left. So no owner takes the room of the others.
+pub const LEFT_FOR_OTHERS: u64 = 8;
+
+impl Ledger<'_> {
+    /// The limits in force for a receiver.
+    pub(crate) fn limits(&self, name: QueueName) -> QueueLimits {
+        let settings = self.settings;
+        let cluster = QueueLimits {
+            messages: unlimited_at_most(settings.maximum_queued_messages),
+            bytes: settings.maximum_queued_bytes,
+            age: settings.maximum_queued_age,
+            when_full: settings.when_queue_full,
+        };
+        let (QueueName::Session(slot), Some(session)) = (name, self.session(name)) else { return cluster };
+        let of_links = match settings.when_link_queue_full {
+            WhenLinkQueueFull::Same => None,
+            WhenLinkQueueFull::Keep => Some(WhenQueueFull::Keep),
+            WhenLinkQueueFull::DropNewest => Some(WhenQueueFull::Drop),
+            WhenLinkQueueFull::DropOldest => Some(WhenQueueFull::DropOldest),
+        };
+        let of_kind = match session.kind() {
+            ReceiverKind::Client | ReceiverKind::SharedGroup => None,
+            ReceiverKind::Link | ReceiverKind::DeadLetters => of_links,
+            // A cluster from before 0.4.0 has `Same` without anybody's choice, and only an operator may have jobs dropped.
+            ReceiverKind::WorkQueue => {
+                of_links.or((self.behaviour >= RECEIVERS_SINCE).then_some(WhenQueueFull::Keep))
+            }
+            ReceiverKind::Stream => {
+                let (bytes, age) = self
+                    .collectors
+                    .stream(slot)
+                    .map_or((u64::MAX, NEVER), |stream| (stream.rules.maximum, stream.rules.keep));
+                return QueueLimits { messages: u64::MAX, bytes, age, when_full: WhenQueueFull::DropOldest };
+            }
+        };
+        let own = self.queue_rules.of(RuleHolder::Session, &session.client_id);
+        let user = self.queue_rules.of(RuleHolder::User, &session.principal.0);
+        QueueLimits {
+            messages: own.messages.unwrap_or(cluster.messages),
+            bytes: own.bytes.unwrap_or(cluster.bytes),
+            age: own.age.or(user.age).unwrap_or(cluster.age),
+            when_full: own.when_full.or(user.when_full).or(of_kind).unwrap_or(cluster.when_full),
+        }
+    }
+
+    /// Most messages and bytes for all sessions of a user.
+    fn user_limits(&self, user: &Utf8String) -> (u64, u64) {
+        let rule = self.queue_rules.of(RuleHolder::User, user);
+        (
+            rule.messages.unwrap_or(unlimited_at_most(self.settings.maximum_user_queued_messages)),
+            rule.bytes.unwrap_or(self.settings.maximum_user_queued_bytes),
+        )
+    }
+
+    /// A user's limits hold for its delayed messages apart from its sessions, so that its timers make none of its queues drop.
+    pub(super) fn delayed_limits(&self, user: &str) -> QueueLimits {
+        let user = Utf8String::try_from(user).ok().filter(|user| !user.is_empty());
+        let (messages, bytes) = user.map_or((u64::MAX, u64::MAX), |user| self.user_limits(&user));
+        QueueLimits {
+            messages: messages.min(length(MAXIMUM_DELAYED)),
+            bytes,
+            age: NEVER,
+            when_full: WhenQueueFull::Keep,
+        }
+    }
+
+    /// Whether an empty queue would have room for these. If not, neither waiting nor dropping others would help.
+    pub(crate) fn could_take(&self, name: QueueName, load: QueueLoad) -> bool {
+        let (own, settings) = (self.limits(name), self.settings);
+        let user = match self.session(name) {
+            Some(session) => self.user_limits(&session.principal.0),
+            None => (settings.maximum_user_queued_messages.into(), settings.maximum_user_queued_bytes),
+        };
+        let budget = (u64::MAX, self.usage().budget.unwrap_or(u64::MAX));
+        let fits = |most| load.over(Limit::SessionQueue, Amount::default(), most).is_none();
+        [(own.messages, own.bytes), user, budget].into_iter().all(fits)
+    }
+
+    /// The first limit that a receiver would pass. `others` counts messages that other sessions of its user are about to get.
+    pub(crate) fn excess(&self, name: QueueName, load: QueueLoad, others: u64) -> Option<Excess> {
+        self.queue(name)?;
+        let (limits, size) = (self.limits(name), self.size(name));
+        let most = (limits.messages, limits.bytes);
+        let own = match self.session(name) {
+            Some(session) => {
+                // Each replay counts as an item too.
+                let waiting =
+                    Amount { messages: size.messages + length(session.outbound.replays().len()), ..size };
+                load.over(Limit::SessionQueue, waiting, most).or_else(|| {
+                    let usage = (session.user != ANONYMOUS)
+                        .then(|| self.sessions.indexes().users().of(session.user))?;
+                    // Sessions that were left behind do not fill the quota of one that is in use.
+                    let is_in_use = session.connection.is_some() && self.behaviour >= BACKLOG_SINCE;
+                    let waiting = if is_in_use { usage.queued_connected } else { usage.queued };
+                    QueueLoad { count: load.count + others, ..load }.over(
+                        Limit::UserQueue,
+                        waiting,
+                        self.user_limits(&session.principal.0),
+                    )
+                })
+            }
+            None => load.over(Limit::SharedQueue, size, most),
+        };
+        own.or_else(|| self.over_budget(load, size.weight() / LEFT_FOR_OTHERS))
+    }
+
+    /// The first limit that a user's delayed message of this size would pass. It may replace one of the size `replaced`.
+    pub(crate) fn delayed_excess(&self, user: &str, size: u32, replaced: Option<u32>) -> Option<Excess> {
+        let (limits, own) = (self.delayed_limits(user), self.delayed.of_user(user));
+        let left = own.weight() / LEFT_FOR_OTHERS;
+        if let Some(replaced) = replaced {
+            // A watchdog whose reset is refused raises a false alarm. So only growth counts, and it has a reserve.
+            let load = QueueLoad {
+                count: 1,
+                size: size.checked_sub(replaced).filter(|more| *more > 0)?,
+                takes_reserve: false,
+            };
+            let of_user = QueueLoad { takes_reserve: true, ..load }.over(
+                Limit::UserQueue,
+                own,
+                (u64::MAX, limits.bytes),
+            );
+            return of_user.or_else(|| self.over_budget(load, left / 2));
+        }
+        let load = QueueLoad { count: 1, size, takes_reserve: false };
+        // The rows in memory are shared like the budget.
+        let rows = Amount { messages: length(self.delayed.len()) + own.messages / LEFT_FOR_OTHERS, bytes: 0 };
+        let most_rows = length(MAXIMUM_DELAYED) + length(MAXIMUM_DELAYED) / LEFT_FOR_OTHERS;
+        load.over(Limit::UserQueue, own, (limits.messages, limits.bytes))
+            .or_else(|| load.over(Limit::UserQueue, rows, (most_rows, u64::MAX)))
+            .or_else(|| self.over_budget(load, left))
+    }
+
+    /// By how much a load would pass the budget, of which `left` bytes have to stay free.
+    fn over_budget(&self, load: QueueLoad, left: u64) -> Option<Excess> {
+        let all = self.usage();
+        let bytes = all.used + left + weight(load.count, 0);
+        load.over(Limit::BacklogBudget, Amount { messages: 0, bytes }, (u64::MAX, all.budget?))
+    }
+}
+
+fn unlimited_at_most(messages: u32) -> u64 {
+    if messages == NEVER { u64::MAX } else { messages.into() }
+}

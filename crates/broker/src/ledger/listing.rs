@@ -1,0 +1,102 @@
+//! The largest owners, for operators.
+
+use alloc::collections::BTreeSet;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::cmp::Reverse;
+
+use super::Ledger;
+use super::largest::ASKED;
+use crate::backlog::summary::Amount;
+use crate::backlog::weight;
+use crate::{Collector, LEFT_FOR_OTHERS, QueueLimits, QueueName, Receiver, WhenQueueFull};
+
+/// Whom stored bytes belong to.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Owner {
+    /// They wait for this receiver.
+    Receiver(Receiver),
+    /// They are the delayed messages of this user. The name is empty for all publishers without one.
+    Delayed(Arc<str>),
+}
+
+/// What one owner has, and may have.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Holding {
+    /// The owner.
+    pub owner: Owner,
+    /// The number of its messages.
+    pub messages: u64,
+    /// The bytes of their topics, properties and payloads.
+    pub bytes: u64,
+    /// The number of its messages that are not in memory.
+    pub on_disk: u64,
+    /// Its limits.
+    pub limits: QueueLimits,
+}
+
+impl Holding {
+    /// Its bytes as the budget counts them.
+    #[must_use]
+    pub fn weight(&self) -> u64 {
+        weight(self.messages, self.bytes)
+    }
+}
+
+impl Ledger<'_> {
+    /// Up to `most` owners, the largest first. Short queues that are being read are left out.
+    #[must_use]
+    pub fn largest(&self, most: usize) -> Vec<Holding> {
+        // The index is coarse, so some more are compared.
+        let receivers =
+            BTreeSet::from_iter(self.longest().take(most.saturating_mul(4)).chain(self.collector_names()));
+        let delayed = self.delayed.largest_users().take(most).map(|user| {
+            let Amount { messages, bytes } = self.delayed.of_user(user);
+            Holding {
+                owner: Owner::Delayed(Arc::clone(user)),
+                messages,
+                bytes,
+                on_disk: messages,
+                limits: self.delayed_limits(user),
+            }
+        });
+        let all = receivers.into_iter().filter_map(|name| self.holding(name)).chain(delayed);
+        let mut all = Vec::from_iter(all.filter(|holding| holding.messages > 0));
+        all.sort_by_key(|holding| Reverse(holding.bytes));
+        all.truncate(most);
+        all
+    }
+
+    /// What one receiver has.
+    #[must_use]
+    pub fn holding(&self, name: QueueName) -> Option<Holding> {
+        let (receiver, collector) = match name {
+            QueueName::Session(slot) => (self.sessions.get(slot)?.receiver(), self.collectors.get(slot)),
+            QueueName::Group(id) => (self.groups.get(id)?.receiver(), None),
+        };
+        let Amount { messages, bytes } = self.size(name);
+        let on_disk = self
+            .queue(name)?
+            .on_disk()
+            .plus(collector.map(Collector::on_disk).unwrap_or_default())
+            .messages
+            .min(messages);
+        Some(Holding {
+            owner: Owner::Receiver(receiver),
+            messages,
+            bytes,
+            on_disk,
+            limits: self.limits(name),
+        })
+    }
+
+    /// If the budget is too low for what is stored: the most bytes that would be deleted, and who would lose them, the largest first.
+    #[must_use]
+    pub fn at_risk(&self) -> Option<(u64, Vec<Holding>)> {
+        let (all, mut owners) = (self.usage(), self.largest(ASKED));
+        let needed = all.used + owners.first()?.weight() / LEFT_FOR_OTHERS;
+        let missing = needed.saturating_sub(all.budget?).min(all.used);
+        owners.retain(|owner| owner.limits.when_full != WhenQueueFull::Keep);
+        (missing > 0 && !owners.is_empty()).then_some((missing, owners))
+    }
+}
