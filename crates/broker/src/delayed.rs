@@ -11,6 +11,7 @@ use alloc::vec::Vec;
 use quartet_packet::Topic;
 
 use crate::backlog::ITEM_BYTES;
+use crate::gate::inbound::{Content, Publisher};
 use crate::routing::fan_out::FanOut;
 use crate::{
     Broker, COLLECTORS_SINCE, Delay, DelayedBy, DelayedMessage, Due, DueMessage, Effect, Effects, Limit,
@@ -69,6 +70,11 @@ impl Broker {
         }
         // A message from before the upgrade has no user.
         let replaced = replaced.filter(|old| old.user.is_none() || old.owner() == user).map(|old| old.size);
+        if replaced.is_none()
+            && let Some(limit) = FanOut::passed_limit(&delay.topic, self)
+        {
+            return Err(limit);
+        }
         for _ in 0..GIVING_WAY {
             let Some(excess) = self.ledger().delayed_excess(user, size, replaced) else { return Ok(()) };
             if excess.limit != Limit::BacklogBudget
@@ -114,14 +120,16 @@ impl Broker {
         due.map(|one| DueMessage { due: Due::Delayed, handle: one.handle(), size: one.size })
     }
 
-    /// Publishes a delayed message, unless that has happened. It has had its room, so queues that keep take it beyond their limits.
+    /// Publishes a delayed message, unless that has happened.
     pub(crate) fn publish_delayed(&mut self, handle: MessageHandle, message: Message, effects: &mut Effects) {
+        let added = self.delayed.get(handle.number()).and_then(|one| one.user.as_ref()?.added);
         if (self.forget_delayed(handle.number()) || self.weaknesses.has(Weakness::DelayedRepeated))
             && let Some(delay) = Delay::of(&message.topic)
         {
-            FanOut::of_message(self, Message { topic: delay.topic, ..message }, None)
-                .admitted()
-                .run(self, effects);
+            let content = Content::New(Message { topic: delay.topic, ..message });
+            if self.publish(Publisher::Delayed { added }, content, effects).is_err() {
+                self.count_publisher_denied();
+            }
         }
     }
 

@@ -45,6 +45,7 @@
 //! | `registry/` | who may connect: users and bans; also the tokens of operators, and the audit trail |
 //! | `session/` | who owns a session, the two halves of a QoS 2 handshake (`inbound.rs`, `outbound.rs`), queues, wills, links |
 //! | `receiver.rs` | the kinds of receivers |
+//! | `gate/` | whether a message may come in, and go out to a client |
 //! | `routing/` | who gets a message |
 //! | `shared/` | which consumer of a shared subscription gets it |
 //! | `backlog/` | the part of a queue that is on disk, its budget, and who gives way |
@@ -73,6 +74,7 @@ mod command;
 mod delayed;
 mod effect;
 mod faults;
+mod gate;
 mod inspect;
 pub mod invariants;
 mod ledger;
@@ -135,6 +137,8 @@ pub use delayed::topic::Delay;
 pub use delayed::{CancelDelayed, MAXIMUM_DELAYED};
 pub use effect::{CloseReason, Effect, Effects, RouteChange, ServerPacket, SessionSlot};
 pub use faults::{Fault, FaultKind, Faults};
+pub use gate::outbound::Cleared;
+pub use gate::rights::{ClientRights, queue_named_by};
 pub use inspect::events::ReportRefusal;
 pub use inspect::listing::{
     Page, RetainedSummary, SessionOrder, SessionQuery, SessionSearch, SessionSummary, SubscriptionSummary,

@@ -91,6 +91,10 @@ weaknesses! {
         27 DelayedUnowned,
         /// A stream gives way although a session is larger.
         27 SmallerStreamGivesWay,
+        /// A worker needs the right to only one topic of its queue.
+        28 WorkerRightsPartial,
+        /// A delayed message is published whatever has become of its user and its rights.
+        28 DelayedUnjudged,
     }
     connection {
         /// PUBREC is sent when the PUBLISH is proposed.

@@ -7,8 +7,8 @@ use core::time::Duration;
 
 use bytes::BytesMut;
 use quartet_broker::{
-    AckKind, ConnectionCommand, ConnectionId, FaultKind, Faults, LogIndex, Message, Publish, PublishVerdict,
-    ServerPacket, SessionSlot, Weakness,
+    AckKind, Cleared, ConnectionCommand, ConnectionId, FaultKind, Faults, LogIndex, Message, Publish,
+    PublishVerdict, ServerPacket, SessionSlot, Weakness,
 };
 use quartet_packet::{Decoder, DecoderRole, Packet, Utf8String};
 
@@ -391,7 +391,7 @@ impl Connection {
         &mut self,
         now: MonotonicTime,
         packet: ServerPacket,
-        message: Option<Arc<Message>>,
+        message: Option<Cleared>,
         outputs: &mut Vec<Output>,
     ) {
         match (&self.phase, packet) {
@@ -416,7 +416,7 @@ impl Connection {
             (Phase::Connected { .. }, packet) => {
                 self.deferred.follow(&packet, outputs);
                 let packet = self.hide_full_queue(now, packet);
-                self.send(packet, message, outputs);
+                self.send(packet, message.map(Cleared::into_message), outputs);
             }
             // Late packets of a connection that has ended. An orphaned one may have missed its CONNACK.
             (Phase::Orphaned | Phase::Closed, _) => {}

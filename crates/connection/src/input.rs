@@ -3,7 +3,8 @@
 use alloc::sync::Arc;
 
 use bytes::BytesMut;
-use quartet_broker::{CloseReason, LogIndex, Message, ServerPacket};
+use quartet_access::Subject;
+use quartet_broker::{AccessState, Cleared, CloseReason, LogIndex, Message, ServerPacket};
 use quartet_packet::Utf8String;
 
 use crate::AuthenticationResult;
@@ -29,7 +30,7 @@ pub enum Input<'a> {
         /// The packet.
         packet: ServerPacket,
         /// The message of a PUBLISH; `None` for other packets.
-        message: Option<Arc<Message>>,
+        message: Option<Cleared>,
     },
     /// The core sends this PUBLISH, but the client may no longer receive it.
     Withheld(ServerPacket),
@@ -104,4 +105,26 @@ pub enum StopReason {
     Administrative,
     /// Its certificate is revoked, or its user is gone from the password file: 0x87.
     Revoked,
+}
+
+impl Input<'_> {
+    /// A packet of the core, after the gate out has judged its message for this client.
+    #[must_use]
+    pub fn judged(
+        access: &AccessState,
+        subject: Subject<'_>,
+        packet: ServerPacket,
+        message: Option<Arc<Message>>,
+    ) -> Self {
+        match message.map(|message| access.let_out(&packet, message, || subject)) {
+            Some(None) => Self::Withheld(packet),
+            cleared => Self::Delivered { packet, message: cleared.flatten() },
+        }
+    }
+
+    /// The same for a cluster without an ACL.
+    #[must_use]
+    pub fn without_acl(packet: ServerPacket, message: Option<Arc<Message>>) -> Self {
+        Self::judged(&AccessState::default(), Subject::new("", ""), packet, message)
+    }
 }

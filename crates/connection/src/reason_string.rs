@@ -36,7 +36,7 @@ const OF_FILTER: [(ReasonCode, &str); 4] = [
     ),
     (
         ReasonCode::ImplementationSpecificError,
-        "no such stream, position or work queue, or a worker at QoS 0; or too many filters in one packet",
+        "no such stream, position or work queue, or a worker at QoS 0 ($queue/NAME needs `quartet queue add`; to share a topic, write $share/GROUP/TOPIC); or too many filters in one packet",
     ),
     (
         ReasonCode::QuotaExceeded,

@@ -257,7 +257,7 @@ impl JudgedConnection {
     }
 
     fn deliver(&mut self, packet: ServerPacket, message: Option<Arc<Message>>) {
-        self.input(Input::Delivered { packet, message });
+        self.input(Input::without_acl(packet, message));
     }
 
     fn publish(&mut self, choices: &mut Choices<'_>) {

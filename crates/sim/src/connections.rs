@@ -172,28 +172,20 @@ impl NodeProcess {
             }
             return Ok(());
         };
-        let is_withheld = match (&packet, &message) {
-            (ServerPacket::Publish { handle, dup, .. }, Some(message)) => {
-                self.withholds(client, *handle, message, *dup)?
-            }
-            _ => false,
-        };
+        let input = self.let_out(client, packet, message)?;
         let Some(connection) = self.connections.get_mut(&serial) else { return Ok(()) };
         let mut socket = sockets.get(connection.socket).filter(|socket| socket.node_open);
         let mut outputs = Vec::new();
-        connection.has_deferred |= matches!(packet, ServerPacket::Deferred { .. });
-        if let ServerPacket::ConnAck { .. } = &packet {
+        connection.has_deferred |=
+            matches!(input, Input::Delivered { packet: ServerPacket::Deferred { .. }, .. });
+        if let Input::Delivered { packet: ServerPacket::ConnAck { .. }, .. } = &input {
             connection.pending = None;
             // As the node's task does, it looks at the socket once more before CONNACK counts.
             if socket.as_deref_mut().is_some_and(|socket| connection.has_gone(socket)) {
                 outputs = connection.handle(Input::PeerClosed);
             }
         }
-        outputs.extend(connection.handle(if is_withheld {
-            Input::Withheld(packet)
-        } else {
-            Input::Delivered { packet, message }
-        }));
+        outputs.extend(connection.handle(input));
         self.carry_out(serial, socket, outputs)
     }
 

@@ -1,28 +1,34 @@
 //! What the access list denies between the log and a socket, as a node's task decides it.
 
+use std::sync::Arc;
+
 use quartet_access::{Action, Subject};
-use quartet_broker::{Message, MessageHandle};
+use quartet_broker::{Message, ServerPacket, is_notice};
+use quartet_connection::Input;
 
 use crate::finding::Finding;
 use crate::node::NodeProcess;
 use crate::wire::client_id;
 
 impl NodeProcess {
-    /// Whether the client may not receive a message that was queued for it under an earlier access list.
-    pub(crate) fn withholds(
+    /// Passes a packet through the gate out, and checks that no denied message gets through.
+    pub(crate) fn let_out(
         &self,
         client: usize,
-        handle: MessageHandle,
-        message: &Message,
-        dup: bool,
-    ) -> Result<bool, Finding> {
+        packet: ServerPacket,
+        message: Option<Arc<Message>>,
+    ) -> Result<Input<'static>, Finding> {
         let (access, client_id) = (self.broker.access(), client_id(client));
         let subject = Subject::new("", client_id.as_str());
-        let denied = !access.list.decide(subject, Action::Receive, &message.topic).allowed;
-        if denied && !access.needs_check(handle) {
-            let detail = format!("client {client} gets {handle:?} on {}, DUP: {dup}", message.topic);
-            return Err(Finding::new("no denied message is delivered", detail));
+        let is_denied = message.as_ref().is_some_and(|message| {
+            !is_notice(&message.topic)
+                && !access.list.decide(subject, Action::Receive, &message.topic).allowed
+        });
+        match Input::judged(access, subject, packet, message) {
+            input @ Input::Delivered { .. } if is_denied => {
+                Err(Finding::new("no denied message is delivered", format!("client {client} gets {input:?}")))
+            }
+            input => Ok(input),
         }
-        Ok(denied)
     }
 }

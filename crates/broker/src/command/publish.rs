@@ -13,13 +13,13 @@ use core::num::NonZeroU64;
 use quartet_packet::{PacketId, QoS, ReasonCode};
 
 use crate::effect::send;
-use crate::routing::fan_out::{FanOut, QueueAdmission};
-use crate::session::Session;
+use crate::gate::inbound::{self as gate, Publisher, Refusal};
+use crate::routing::fan_out::FanOut;
 use crate::session::inbound::{self, Arriving, Inbound, Recognised};
 use crate::session::repetitions::{self, Content};
 use crate::{
-    Broker, ConnectionId, DOUBTS_SINCE, Delay, Effects, KnownMessage, Limit, Message, POLICIES_SINCE,
-    ServerPacket, SessionSlot, Weakness, WhenPublishDenied,
+    Broker, ConnectionId, DOUBTS_SINCE, Effects, KnownMessage, Limit, Message, POLICIES_SINCE, ServerPacket,
+    SessionSlot, Weakness, WhenPublishDenied,
 };
 
 /// The verdict of the front end's rules (a token's claims, quotas) on a PUBLISH. The access list is checked here.
@@ -74,59 +74,44 @@ impl Publish {
             Arrival::Known => return effects.push(send(to, answer.with(ReasonCode::Success))),
             Arrival::New(memory) => memory,
         };
-        if let Some(reason) = self.refusal(broker) {
-            if !self.is_dropped_silently(broker, reason) {
-                return effects.push(send(to, answer.with(reason)));
+        let is_v5 = |broker: &Broker| {
+            broker.sessions.get(self.session).is_some_and(|session| session.version.is_v5())
+        };
+        let accepted = match self.verdict {
+            PublishVerdict::Refuse(reason) => Err(reason),
+            PublishVerdict::Admit => broker
+                .let_in(Publisher::Client(self.session), gate::Content::New(self.message), effects)
+                .map_err(|refusal| reason_code(refusal, is_v5(broker), broker)),
+        };
+        let accepted = match accepted {
+            Ok(accepted) => accepted,
+            // Before 5.0 the only refusal is to close the connection, and the client would reconnect and send it again for ever.
+            Err(ReasonCode::NotAuthorized | ReasonCode::TopicNameInvalid)
+                if self.packet_id.is_some()
+                    && broker.settings.when_publish_denied == WhenPublishDenied::Acknowledge
+                    && !is_v5(broker) =>
+            {
+                broker.count_publisher_denied();
+                answer.hold(broker, self.session, memory);
+                return effects.push(send(to, answer.with(ReasonCode::Success)));
             }
-            broker.count_publisher_denied();
-            answer.hold(broker, self.session, memory);
-            return effects.push(send(to, answer.with(ReasonCode::Success)));
-        }
-        if let Some(limit) = self.limit(broker, effects) {
-            broker.counters.retained_refused += u64::from(limit != Limit::DiskReserve);
-            broker.counters.reached.count(limit);
-            return effects.push(send(to, answer.with(ReasonCode::QuotaExceeded)));
-        }
-        if let Some(delay) = broker.delay_of(&self.message.topic) {
-            let session = self.session;
-            let reason = self.delay(&delay, broker, effects);
-            if !reason.is_error() {
-                answer.hold(broker, session, memory);
-            }
-            return effects.push(send(to, answer.with(reason)));
-        }
-        let mut fan_out = FanOut::of_message(broker, self.message, Some(self.session));
-        // The last check that can refuse it: from here on the state changes.
-        let reason = match fan_out.queue_admission(Some(self.session), broker, effects) {
-            QueueAdmission::Full(_) => return effects.push(send(to, answer.with(ReasonCode::QuotaExceeded))),
-            QueueAdmission::Reserve => ReasonCode::QuotaExceeded,
-            QueueAdmission::Free if fan_out.is_wanted() => ReasonCode::Success,
-            QueueAdmission::Free => ReasonCode::NoMatchingSubscribers,
+            Err(reason) => return effects.push(send(to, answer.with(reason))),
+        };
+        let reason = match (accepted.is_throttled, accepted.is_wanted()) {
+            (true, _) => ReasonCode::QuotaExceeded,
+            (false, true) => ReasonCode::Success,
+            (false, false) => ReasonCode::NoMatchingSubscribers,
         };
         answer.hold(broker, self.session, memory);
         let answer = send(to, answer.with(reason));
         if self.packet_id.is_some() {
             effects.push(answer);
-            return fan_out.run(broker, effects);
+            accepted.publish(broker, effects);
+            return;
         }
         // At QoS 0 the answer lets the next message bypass the log, which must not happen before this one is sent.
-        fan_out.run(broker, effects);
+        accepted.publish(broker, effects);
         effects.push(answer);
-    }
-
-    fn delay(self, delay: &Delay, broker: &mut Broker, effects: &mut Effects) -> ReasonCode {
-        let session = broker.sessions.get(self.session);
-        let (published_by, is_v5) =
-            (session.map(Session::as_publisher), session.is_some_and(|session| session.version.is_v5()));
-        match broker
-            .delay(delay, Message { published_by, ..self.message }, effects)
-            .map_err(|limit| broker.count_refused(limit))
-        {
-            Ok(()) => ReasonCode::Success,
-            Err(()) if is_v5 => ReasonCode::QuotaExceeded,
-            // Before 5.0 the other code would count as success. This one closes the connection.
-            Err(()) => ReasonCode::UnspecifiedError,
-        }
     }
 
     /// Whether it has to wait for a queue that keeps, or for room among the delayed messages. Before 5.0 a client cannot be refused, so it gets no answer, and its connection
@@ -238,55 +223,29 @@ impl Publish {
 
     /// Why the publisher may not publish it, if so.
     fn refusal(&self, broker: &Broker) -> Option<ReasonCode> {
-        let delay = broker.delay_of(&self.message.topic);
-        let topic = delay.as_ref().map_or(&self.message.topic, |delay| &delay.topic);
         match self.verdict {
             PublishVerdict::Refuse(reason) => Some(reason),
-            PublishVerdict::Admit if !broker.may_publish(self.session, topic) => {
+            PublishVerdict::Admit
+                if !broker.may_publish(Publisher::Client(self.session), &self.message.topic, None) =>
+            {
                 Some(ReasonCode::NotAuthorized)
             }
             PublishVerdict::Admit => None,
         }
     }
-
-    /// Whether a denied message is acknowledged and dropped. Before 5.0 the only refusal is to close the connection, and the client would
-    /// reconnect and send it again for ever.
-    fn is_dropped_silently(&self, broker: &Broker, reason: ReasonCode) -> bool {
-        let is_denied = matches!(reason, ReasonCode::NotAuthorized | ReasonCode::TopicNameInvalid);
-        let session = broker.sessions.get(self.session);
-        is_denied
-            && self.packet_id.is_some()
-            && broker.settings.when_publish_denied == WhenPublishDenied::Acknowledge
-            && session.is_some_and(|session| !session.version.is_v5())
-    }
-
-    /// The limit that refuses the message: it could not be retained, or a node is short of disk. Only for clients that can be told: before
-    /// 5.0 the only refusal is to close the connection, which would stop everything else that the client sends. (Such a client is not read
-    /// meanwhile; messages that were on their way are accepted.)
-    fn limit(&self, broker: &mut Broker, effects: &mut Effects) -> Option<Limit> {
-        let session = broker.sessions.get(self.session)?;
-        if self.packet_id.is_none() || !session.version.is_v5() {
-            return None;
-        }
-        broker.message_limit(&self.message, session.user, effects)
-    }
 }
 
-impl Broker {
-    /// The limit of the disk or of retained messages that a new message would exceed.
-    pub(crate) fn message_limit(
-        &mut self,
-        message: &Message,
-        user: u64,
-        effects: &mut Effects,
-    ) -> Option<Limit> {
-        if message.retain && message.payload.is_empty() {
-            return None;
+/// The answer to a refused PUBLISH. It also counts a retained message that a limit has refused.
+fn reason_code(refusal: Refusal, is_v5: bool, broker: &mut Broker) -> ReasonCode {
+    match refusal {
+        Refusal::Denied => ReasonCode::NotAuthorized,
+        Refusal::Limit(limit) => {
+            broker.counters.retained_refused += u64::from(limit != Limit::DiskReserve);
+            ReasonCode::QuotaExceeded
         }
-        if self.streams.short_of_disk() {
-            return Some(Limit::DiskReserve);
-        }
-        message.retain.then(|| self.retained_limit(&message.topic, message.size(), user, effects)).flatten()
+        // Before 5.0 the other code would count as success. This one closes the connection.
+        Refusal::CannotWait(_) if !is_v5 => ReasonCode::UnspecifiedError,
+        Refusal::QueueFull(_) | Refusal::CannotWait(_) => ReasonCode::QuotaExceeded,
     }
 }
 

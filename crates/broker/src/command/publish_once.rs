@@ -1,8 +1,7 @@
 //! A message of a program that has no session. Its idempotency key does the work of a packet identifier.
 
 use crate::effect::send;
-use crate::routing::fan_out::{FanOut, QueueAdmission};
-use crate::session::users::ANONYMOUS;
+use crate::gate::inbound::{Content, Publisher, Refusal};
 use crate::{
     Broker, ConnectionId, Effects, LINKS_SINCE, Limit, Message, PublishKey, ServerPacket, Timestamp, UsedKey,
 };
@@ -50,21 +49,9 @@ impl PublishOnce {
     }
 
     fn publish(self, broker: &mut Broker, effects: &mut Effects) -> PublishOutcome {
-        if let Some(limit) = broker.message_limit(&self.message, ANONYMOUS, effects) {
-            broker.counters.reached.count(limit);
+        let refusal = broker.publish(Publisher::Http, Content::New(self.message), effects).err();
+        if let Some(limit) = refusal.and_then(Refusal::limit) {
             return PublishOutcome::Refused(limit);
-        }
-        if let Some(delay) = broker.delay_of(&self.message.topic) {
-            if let Err(limit) = broker.delay(&delay, self.message, effects) {
-                broker.count_refused(limit);
-                return PublishOutcome::Refused(limit);
-            }
-        } else {
-            let mut fan_out = FanOut::of_message(broker, self.message, None);
-            if let QueueAdmission::Full(limit) = fan_out.queue_admission(None, broker, effects) {
-                return PublishOutcome::Refused(limit);
-            }
-            fan_out.run(broker, effects);
         }
         broker.publish_keys.insert(self.key, UsedKey { content: self.content, at: broker.time });
         PublishOutcome::Published

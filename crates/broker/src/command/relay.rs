@@ -15,9 +15,8 @@ use alloc::vec::Vec;
 use quartet_packet::{PacketId, ReasonCode};
 
 use crate::effect::send;
-use crate::routing::fan_out::{FanOut, QueueAdmission};
+use crate::gate::inbound::{Publisher, Refusal};
 
-use crate::session::users::ANONYMOUS;
 use crate::{
     Ack, AckKind, Acknowledge, Broker, ConnectionId, Effects, Limit, LinkMarks, MAXIMUM_PARTITIONS, Message,
     Partition, QueueName, ReceiverKind, ServerPacket, SessionSlot, Timestamp, Undelivered, Weakness,
@@ -201,28 +200,10 @@ impl RelaySink {
         if only.is_none() && self != Self::Subscribers {
             return Ok(());
         }
-        let fan_out = |broker: &Broker, message| match only {
-            Some((link, time)) => FanOut::for_link(broker, message, link, time),
-            None => FanOut::of_message(broker, message, Some(slot)),
-        };
-        for message in &messages {
-            // A link that cannot set a message aside could not empty its queue, and so free the disk.
-            if let Some(limit) =
-                only.is_none().then(|| broker.message_limit(message, ANONYMOUS, effects)).flatten()
-            {
-                broker.counters.reached.count(limit);
-                return Err(limit);
-            }
-            match fan_out(broker, message.clone()).queue_admission(None, broker, effects) {
-                QueueAdmission::Full(Limit::BacklogBudget)
-                    if only.is_some_and(|(queue, _)| self.passes_budget(queue, broker)) => {}
-                QueueAdmission::Full(limit) => return Err(limit),
-                QueueAdmission::Free | QueueAdmission::Reserve => {}
-            }
-        }
-        for message in messages {
-            fan_out(broker, message).admitted().run(broker, effects);
-        }
-        Ok(())
+        let publisher = only.map_or(Publisher::Link(slot), |(to, time)| Publisher::Moved { to, time });
+        let passes_budget =
+            |broker: &Broker| only.is_some_and(|(queue, _)| self.passes_budget(queue, broker));
+        let refusal = broker.publish_all(publisher, messages, passes_budget, effects).err();
+        refusal.and_then(Refusal::limit).map_or(Ok(()), Err)
     }
 }

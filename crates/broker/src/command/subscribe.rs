@@ -106,12 +106,8 @@ fn subscribe(
         Ok(collecting) => collecting,
         Err(refusal) => return refusal,
     };
-    if broker.refuses_worker(slot, filter) {
-        return ReasonCode::NotAuthorized;
-    }
-    if let Some(refusal) =
-        broker.refuses_filter(slot, collecting.as_ref().map_or(filter, |collecting| &collecting.topics))
-    {
+
+    if let Some(refusal) = broker.refuses_filter(slot, filter) {
         return refusal;
     }
     let (asked, filter) =

@@ -10,7 +10,7 @@ use alloc::string::String;
 
 use quartet_packet::Utf8String;
 
-use crate::routing::fan_out::FanOut;
+use crate::gate::inbound::{Content, Publisher};
 use crate::{Broker, CloseReason, Effects, Message, SessionSlot, Undelivered};
 pub(crate) use json::JsonObject;
 
@@ -153,10 +153,7 @@ impl Broker {
 
     pub(crate) fn publish_event(&mut self, message: Option<Message>, effects: &mut Effects) -> u32 {
         let Some(message) = message else { return 0 };
-        let fan_out = FanOut::of_message(self, message, None);
-        let work = fan_out.width();
-        fan_out.run(self, effects);
-        work
+        self.publish(Publisher::Event, Content::New(message), effects).unwrap_or(0)
     }
 }
 

@@ -26,7 +26,7 @@ use bytes::Bytes;
 use quartet_packet::{PublishProperties, QoS, Topic, Utf8String};
 
 use crate::faults::FaultKind;
-use crate::routing::fan_out::FanOut;
+use crate::gate::inbound::{Content, Publisher};
 use crate::stored::digest::{DigestHasher, DigestKind, length};
 use crate::{Boot, Broker, Effects, Message, NodeId, ReportNode, Timestamp};
 pub use load::LoadAverages;
@@ -279,9 +279,9 @@ impl Broker {
             } else {
                 self.system.published.insert(topic.clone(), payload.clone());
             }
-            let fan_out = FanOut::of_system(self, value(topic, payload));
-            *budget = budget.saturating_sub(fan_out.width().saturating_add(1));
-            fan_out.run(self, effects);
+            let work =
+                self.publish(Publisher::System, Content::New(value(topic, payload)), effects).unwrap_or(0);
+            *budget = budget.saturating_sub(work.saturating_add(1));
         }
     }
 }

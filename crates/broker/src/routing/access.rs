@@ -23,13 +23,14 @@
 //!
 //! Without a list everything is allowed.
 
-use quartet_access::{AccessList, Action, Subject, Substitution};
+use quartet_access::{AccessList, Subject, Substitution};
 use quartet_packet::{ReasonCode, Topic, TopicFilter, Utf8String};
 
+use crate::session::Session;
 use crate::stored::digest::{DigestHasher, DigestKind};
 use crate::{
-    Broker, GroupId, LogIndex, MessageHandle, Principal, ReceiverKind, SessionSlot, UserTable,
-    WhenSubscriptionDenied,
+    Broker, ClientRights, GroupId, LogIndex, MessageHandle, Principal, ReceiverKind, SessionSlot, UserTable,
+    Weakness, WhenSubscriptionDenied, WorkQueue,
 };
 
 /// Steps that the filters of one entry may cost together, about ten milliseconds. Further filters are granted unchecked, since each
@@ -91,24 +92,35 @@ impl AccessState {
 pub(crate) struct Rights<'a> {
     pub(crate) list: &'a AccessList,
     pub(crate) users: &'a UserTable,
+    pub(crate) behaviour: u16,
 }
 
 impl<'a> Rights<'a> {
     pub(crate) fn publishes(self, client: ClientIdentity<'a>, topic: &Topic) -> bool {
-        !self.list.is_loaded()
-            || !client.kind.is_of_clients()
-            || self.list.decide(self.subject(client), Action::Publish, topic).allowed
+        self.of(client).is_none_or(|rights| rights.publish(topic).allowed)
     }
 
     pub(crate) fn receives(self, client: ClientIdentity<'a>, topic: &Topic) -> bool {
-        !self.list.is_loaded()
-            || !client.kind.is_of_clients()
-            || self.list.decide(self.subject(client), Action::Receive, topic).allowed
+        self.of(client).is_none_or(|rights| rights.receive(topic).allowed)
+    }
+
+    /// Whether no rule denies a client the stream with this name.
+    pub(crate) fn reads(self, client: ClientIdentity<'a>, stream: &str) -> bool {
+        self.of(client).is_none_or(|rights| rights.rule_against_stream(stream).is_none())
     }
 
     /// Whether a client may take messages of this shared subscription in place of its other consumers.
     pub(crate) fn shares(self, client: ClientIdentity<'a>, filter: &TopicFilter) -> bool {
-        !self.list.is_loaded() || self.list.decide_filter(self.subject(client), filter).allowed
+        self.of(client).is_none_or(|rights| rights.share(filter).allowed)
+    }
+
+    /// `None` if no ACL applies.
+    fn of(self, client: ClientIdentity<'a>) -> Option<ClientRights<'a>> {
+        (self.list.is_loaded() && client.kind.is_of_clients()).then(|| ClientRights {
+            list: self.list,
+            subject: self.subject(client),
+            behaviour: self.behaviour,
+        })
     }
 
     fn subject(self, client: ClientIdentity<'a>) -> Subject<'a> {
@@ -133,7 +145,7 @@ impl Broker {
     }
 
     pub(crate) fn rights(&self) -> Rights<'_> {
-        Rights { list: &self.access.list, users: &self.registry.users }
+        Rights { list: &self.access.list, users: &self.registry.users, behaviour: self.behaviour }
     }
 
     /// Takes a list as it was stored or proposed. It decides as the behaviour in force says.
@@ -176,39 +188,28 @@ impl Broker {
             && self.access.list.is_loaded()
     }
 
-    /// Whether a session may publish to a topic.
-    pub(crate) fn may_publish(&self, slot: SessionSlot, topic: &Topic) -> bool {
-        let session = self.sessions.get(slot);
-        session.is_some_and(|session| self.rights().publishes(session.client(), topic))
-    }
-
-    /// Whether a session may take the jobs of a work queue with this filter.
-    pub(crate) fn may_work(&self, slot: SessionSlot, topics: &TopicFilter) -> bool {
-        let (rights, Some(session)) = (self.rights(), self.sessions.get(slot)) else { return false };
-        let decide = match self.behaviour >= WORKER_RIGHTS_SINCE {
-            true => AccessList::decide_whole_filter,
-            false => AccessList::decide_filter,
-        };
-        !rights.list.is_loaded() || decide(rights.list, rights.subject(session.client()), topics).allowed
-    }
-
-    /// Whether this filter names a work queue that the access list denies a session.
-    pub(crate) fn refuses_worker(&self, slot: SessionSlot, filter: &TopicFilter) -> bool {
-        self.behaviour >= WORKER_RIGHTS_SINCE
-            && !self.filters_only()
-            && self.job_topics(filter).is_some_and(|topics| !self.may_work(slot, &topics))
+    /// Whether a session may take the jobs of a work queue.
+    pub(crate) fn may_work(&self, session: &Session, queue: &WorkQueue) -> bool {
+        self.rights().of(session.client()).is_none_or(|rights| {
+            match self.mends(Weakness::WorkerRightsPartial) {
+                true => rights.work(&queue.name, &queue.rules.filter).allowed,
+                false => rights.subscribe(&queue.rules.filter, None).allowed,
+            }
+        })
     }
 
     /// The reason code, if the access list denies a session this filter.
     pub(crate) fn refuses_filter(&mut self, slot: SessionSlot, filter: &TopicFilter) -> Option<ReasonCode> {
         let session =
             self.sessions.get(slot).filter(|_| self.access.list.is_loaded() && !self.filters_only())?;
-        let rights = Rights { list: &self.access.list, users: &self.registry.users };
-        let decision = rights.list.decide_filter_within(
-            rights.subject(session.client()),
-            filter,
-            &mut self.filter_steps,
-        );
+        let rights =
+            Rights { list: &self.access.list, users: &self.registry.users, behaviour: self.behaviour };
+        let jobs = self.job_topics(filter);
+        let (filter, jobs) = match &jobs {
+            Some(jobs) if !self.mends(Weakness::WorkerRightsPartial) => (jobs, None),
+            jobs => (filter, jobs.as_ref()),
+        };
+        let decision = rights.of(session.client())?.subscribe_within(filter, jobs, &mut self.filter_steps);
         (!decision.allowed).then_some(ReasonCode::NotAuthorized)
     }
 

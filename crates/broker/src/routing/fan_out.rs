@@ -19,6 +19,7 @@ use smallvec::SmallVec;
 
 use crate::effect::send;
 use crate::faults::{FaultKind, Faults};
+use crate::gate::inbound::Permit;
 use crate::message::retained::{self, RetainedMessage};
 use crate::message::stored::StoredMessage;
 use crate::routing::routes::{MatchedSubscriptions, MessageCopy, merge};
@@ -178,6 +179,14 @@ impl FanOut {
         }
     }
 
+    /// Counts its retained message towards the limits of this user.
+    pub(crate) fn retained_for(mut self, owner: u64) -> Self {
+        if let Retention::Set { user, .. } = &mut self.retention {
+            *user = owner;
+        }
+        self
+    }
+
     /// Whether any session receives it. Run it even if none does.
     pub(crate) fn is_wanted(&self) -> bool {
         self.width() > 0
@@ -190,8 +199,9 @@ impl FanOut {
             .unwrap_or(u32::MAX)
     }
 
-    /// Sends it to connected receivers, queues it for the others, and retains it if requested.
-    pub(crate) fn run(self, broker: &mut Broker, effects: &mut Effects) {
+    /// Sends it to connected receivers, queues it for the others, and retains it if requested. Returns whether a receiver keeps it, or
+    /// has to acknowledge it.
+    pub(crate) fn run(self, _: Permit, broker: &mut Broker, effects: &mut Effects) -> bool {
         let expires_at = self.message_expiry.map(|seconds| broker.time.plus_seconds(seconds));
         let (handle, unstored, is_new) = match self.bytes {
             MessageBytes::Brought(message) => (broker.messages.next(), Some(message), true),
@@ -218,6 +228,7 @@ impl FanOut {
             in_backlogs: None,
             references: 0,
             holds_reference: !is_new,
+            is_taken: false,
         };
         for receiver in self.matched.denied.into_iter().filter(|_| !self.system) {
             run.broker.count_matched(1);
@@ -244,10 +255,12 @@ impl FanOut {
             run.share(group);
         }
         let replaced = run.retain(self.retention);
+        let is_taken = run.is_taken;
         run.finish();
         if let Some(replaced) = replaced {
             broker.messages.release(replaced, effects);
         }
+        is_taken
     }
 }
 
@@ -319,6 +332,8 @@ struct FanOutRun<'a> {
     references: u32,
     /// Whether the fan-out has one itself, which it gives up at its end.
     holds_reference: bool,
+    /// Whether a receiver keeps it, or has to acknowledge it.
+    is_taken: bool,
 }
 
 impl FanOutRun<'_> {
@@ -451,6 +466,7 @@ impl FanOutRun<'_> {
             return Some(self.refer(delivery));
         }
         let handle = self.store_for_backlogs();
+        self.is_taken |= delivery.qos > QoS::AtMostOnce;
         self.broker.spill(name, Delivery { handle, ..delivery }, self.effects);
         None
     }
@@ -458,6 +474,7 @@ impl FanOutRun<'_> {
     /// Stores the message for a copy in memory.
     fn refer(&mut self, delivery: Delivery) -> Delivery {
         self.store();
+        self.is_taken |= delivery.qos > QoS::AtMostOnce;
         self.references += 1;
         delivery
     }

@@ -162,8 +162,11 @@ impl Broker {
         let session = self.sessions.get(slot);
         let held_qos0 = session.is_some_and(|session| session.outbound.holds_qos0());
         let live = session.and_then(|session| self.live(session));
-        let (groups, seed, access) =
-            (&mut self.groups, self.seed, Rights { list: &self.access.list, users: &self.registry.users });
+        let (groups, seed, access) = (
+            &mut self.groups,
+            self.seed,
+            Rights { list: &self.access.list, users: &self.registry.users, behaviour: self.behaviour },
+        );
         let (now, retained, messages) = (self.time, &self.retained, &mut self.messages);
         let mut context = PumpContext { now, retained, messages, work: &mut work, effects };
         let holds_qos0 = self.sessions.change(slot, |session| {

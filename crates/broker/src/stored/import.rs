@@ -8,16 +8,16 @@ use alloc::vec::Vec;
 
 use quartet_packet::{PacketId, QoS, TopicFilter, Utf8String, Version};
 
+use crate::gate::inbound::{Content, Publisher};
 use crate::message::retained;
-use crate::routing::fan_out::FanOut;
 use crate::session::doubts::KnownMessage;
 use crate::session::inbound::content;
 use crate::session::users::ANONYMOUS;
 use crate::session::{NEVER, Session, UNCLAIMED};
 use crate::{
-    Broker, ChangeLink, ClusterCommand, Delivery, Effect, Effects, Inflight, LinkChange, LogIndex, Message,
-    MessageHandle, NEWEST_BEHAVIOUR, Principal, RegistryHead, RegistryRow, RetainedMessage, SessionSlot,
-    Settings, Subscription, Timestamp, UserEdit,
+    Broker, ChangeLink, ClusterCommand, Delivery, Effect, Effects, FaultKind, Inflight, LinkChange, LogIndex,
+    Message, MessageHandle, NEWEST_BEHAVIOUR, Principal, RegistryHead, RegistryRow, RetainedMessage,
+    SessionSlot, Settings, Subscription, Timestamp, UserEdit,
 };
 
 /// What another broker has stored. Messages are named by their index in `messages`.
@@ -234,7 +234,9 @@ impl Import {
         self.unrouted.sort_unstable();
         for (message, publisher) in self.unrouted {
             let message = self.messages[message].1.clone();
-            FanOut::of_message(&self.broker, message, Some(publisher)).run(&mut self.broker, &mut effects);
+            let published =
+                self.broker.publish(Publisher::Imported(publisher), Content::New(message), &mut effects);
+            self.broker.faults.require(published.is_ok(), FaultKind::Message);
         }
         for effect in effects.drain() {
             if let Effect::Store { handle, message } = effect {

@@ -159,7 +159,7 @@ impl Pair {
     }
 
     pub(crate) fn deliver_message(&mut self, packet: ServerPacket, message: &Arc<Message>) {
-        self.input(Input::Delivered { packet, message: Some(Arc::clone(message)) });
+        self.input(Input::without_acl(packet, Some(Arc::clone(message))));
     }
 
     /// Time passes, and every alarm that is due comes.

@@ -41,7 +41,7 @@ impl MemoryReplica {
                         .ok_or_else(|| format!("{to:?} is sent {handle:?}, which is not stored"))
                 };
                 let message = packet.handle().map(stored).transpose()?;
-                return Ok(Some((to, Input::Delivered { packet, message })));
+                return Ok(Some((to, Input::without_acl(packet, message))));
             }
             Effect::Close { connection, reason } => return Ok(Some((connection, Input::Closed(reason)))),
             Effect::Store { handle, message } => {

@@ -181,7 +181,7 @@ impl TwoNodes {
             }
         }
         for (to, packet, message) in routed {
-            self.input(to, Input::Delivered { packet, message: Some(message) });
+            self.input(to, Input::without_acl(packet, Some(message)));
         }
     }
 

@@ -206,7 +206,7 @@ impl HistoryRequest {
 
 impl History {
     pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
-        let Self { request: found, until, items } = self;
+        let Self { request: found, until, mut items } = self;
         let asked = HistoryRequest { unread: found.unread.start..until, ..found.clone() };
         let Some(wanted) = broker.history_request(found.session).filter(|wanted| wanted.continues(&asked))
         else {
@@ -217,6 +217,20 @@ impl History {
         let is_new = |item: &Delivery| {
             item.handle.is_in_backlog() && matches!(item.mark, Mark::Position(position) if position >= first)
         };
+        let stream = broker.collectors.streams().find(|(_, stream)| stream.items.id == found.backlog);
+        if stream
+            .zip(broker.sessions.get(found.session))
+            .is_some_and(|((_, stream), session)| !broker.rights().reads(session.client(), &stream.name))
+        {
+            let denied = length(items.drain(..).filter(is_new).count());
+            broker.count_matched(denied);
+            broker.count_undelivered(
+                QueueName::Session(found.session),
+                Undelivered::ReceiverDenied,
+                denied,
+                effects,
+            );
+        }
         let is_told = !broker.weaknesses.has(Weakness::MissedUntold);
         let missed = broker.sessions.change(found.session, |session| {
             session.outbound.change_reading(|reading| {

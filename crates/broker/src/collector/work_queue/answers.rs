@@ -13,7 +13,7 @@ use alloc::vec::Vec;
 
 use quartet_packet::{PacketId, PublishProperties, PublishProperty, QoS, Utf8String};
 
-use crate::routing::fan_out::FanOut;
+use crate::gate::inbound::{Content, Publisher};
 use crate::{
     Ack, AckKind, Broker, Due, DueMessage, Effects, JobFailure, Line, Message, MessageHandle, OpenJob,
     QueueName, SessionSlot, Stage, Undelivered, Weakness, WorkQueue,
@@ -197,7 +197,7 @@ impl Broker {
         self.messages.release(handle, effects);
         self.count_undelivered(QueueName::Session(slot), Undelivered::DeadLetter, 1, effects);
         if let Some(letter) = letter {
-            FanOut::of_message(self, letter, None).admitted().run(self, effects);
+            self.publish(Publisher::DeadLetter, Content::New(letter), effects).ok();
         }
     }
 

@@ -83,8 +83,7 @@ impl Broker {
                         .filters
                         .get(&filter)
                         .filter(|subscription| subscription.options.qos > QoS::AtMostOnce)?;
-                    let connection =
-                        self.live(session).filter(|_| self.may_work(slot, &queue.rules.filter))?;
+                    let connection = self.live(session).filter(|_| self.may_work(session, queue))?;
                     Some(Worker { slot, connection, subscription, is_shared })
                 };
                 workers.extend(worker());

@@ -47,7 +47,7 @@ impl Matched {
                     |_, _| {},
                 );
                 merge(&mut found, publisher, broker.settings.copy_for_each_identifier, |reader, copy| {
-                    readers.push((reader, copy, CopyKind::Read(*slot)))
+                    readers.push((reader, copy, CopyKind::Read(*slot), &*stream.name))
                 });
                 self.streams.push((*slot, TopicSignature::of(broker.seed, topic)));
                 false
@@ -57,12 +57,15 @@ impl Matched {
         if readers.is_empty() {
             return;
         }
-        for (slot, copy, kind) in readers {
+        for (slot, copy, kind, stream) in readers {
             let is_reader = |session: &&crate::session::Session| {
                 !session.ending && !session.expired(broker.time) && broker.collectors.get(slot).is_none()
             };
             match broker.sessions.get(slot).filter(is_reader) {
-                Some(session) if broker.rights().receives(session.client(), topic) => {
+                Some(session)
+                    if broker.rights().receives(session.client(), topic)
+                        && broker.rights().reads(session.client(), stream) =>
+                {
                     self.sessions.push((slot, copy, kind))
                 }
                 Some(_) => self.denied.push(QueueName::Session(slot)),
@@ -82,6 +85,7 @@ impl FanOutRun<'_> {
     pub(super) fn append(&mut self, slot: SessionSlot, signature: TopicSignature) {
         if self.is_kept() {
             let (handle, link_time) = (self.store_for_backlogs(), self.broker.time);
+            self.is_taken = true;
             self.broker.append(
                 slot,
                 Delivery { handle, link_time, mark: Mark::Topic(signature), ..self.as_published() },

@@ -2,9 +2,9 @@
 
 use alloc::collections::BTreeMap;
 
-use quartet_packet::QoS;
+use quartet_packet::{QoS, Topic};
 
-use super::FanOut;
+use super::{FanOut, matching};
 use crate::session::queue::full::QueueName;
 use crate::session::queue::room::QueueLoad;
 use crate::shared::consumers::ConsumerChoice;
@@ -58,6 +58,19 @@ impl FanOut {
     /// The same for a message that has passed [`queue_admission`](Self::queue_admission) together with others.
     pub(crate) fn admitted(self) -> Self {
         Self { admitted: (self.qos > QoS::AtMostOnce).then_some(Admitted { exempt: None }), ..self }
+    }
+
+    /// The limit that a keeping receiver of this topic has passed already. Due messages may pass it, so no further ones are delayed for it.
+    pub(crate) fn passed_limit(topic: &Topic, broker: &Broker) -> Option<Limit> {
+        let (ledger, matched) =
+            (broker.ledger(), broker.may_keep().then(|| matching(broker, topic, (None, None)))?);
+        let sessions = matched.sessions.iter().map(|(slot, ..)| QueueName::Session(*slot));
+        let all = sessions.chain(matched.groups.iter().copied().map(QueueName::Group));
+        let nothing = QueueLoad { count: 0, size: 0, takes_reserve: false };
+        all.filter(|name| ledger.limits(*name).when_full == WhenQueueFull::Keep).find_map(|name| {
+            let limit = ledger.excess(name, nothing, 0)?.limit;
+            ledger.loser(name, limit).is_none().then_some(limit)
+        })
     }
 
     /// The limit of a full queue that keeps, for a publisher before 5.0.

@@ -10,9 +10,9 @@ use alloc::boxed::Box;
 
 use crate::command::connect::Will;
 use crate::faults::FaultKind;
-use crate::routing::fan_out::FanOut;
+use crate::gate::inbound::{Content, Publisher};
 use crate::session::will::SessionWill;
-use crate::{Broker, Effect, Effects, SessionSlot, StoredMessage, Timestamp, Withdrawal};
+use crate::{Broker, Effect, Effects, SessionSlot, StoredMessage, Timestamp};
 
 impl Broker {
     /// A connection gets the session: its will replaces the previous one, which is dropped.
@@ -68,17 +68,13 @@ impl Broker {
             return 0;
         };
         // The access list may have changed since CONNECT, or was not asked then.
-        // After a change of its secret a device is still a user, and others want to know that it is gone.
-        let is_withdrawn = self.withdrawal(slot).is_some_and(|why| why != Withdrawal::SecretEnded);
-        if is_withdrawn || !self.may_publish(slot, &will.message.topic) {
+        let handle = will.message.handle;
+        let Ok(work) = self.publish(Publisher::Will(slot), Content::Stored(will.message), effects) else {
             self.counters.wills_denied += 1;
-            self.messages.release(will.message.handle, effects);
+            self.messages.release(handle, effects);
             return 0;
-        }
+        };
         self.counters.wills_published += 1;
-        let fan_out = FanOut::of_stored(self, will.message, Some(slot));
-        let work = fan_out.width();
-        fan_out.run(self, effects);
         work
     }
 

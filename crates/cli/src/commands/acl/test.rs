@@ -6,9 +6,11 @@ use std::process::ExitCode;
 
 use anyhow::{Context, bail};
 use clap::{Args, ValueEnum};
-use quartet_access::{AccessList, Action, Decision, Subject};
+use quartet_access::{Decision, Subject};
 use quartet_admin::Error;
 use quartet_admin::users::GetUser;
+use quartet_admin::work_queues::GetWorkQueue;
+use quartet_broker::{ClientRights, NEWEST_BEHAVIOUR, QUEUE_PREFIX, queue_named_by};
 use quartet_packet::{Topic, TopicFilter};
 
 use crate::commands::style::{BAD, GOOD};
@@ -37,7 +39,7 @@ pub(crate) struct Arguments {
     #[arg(value_name = "ACTION")]
     action: ClientAction,
 
-    /// Topic; for subscribe a topic filter, also `$share/group/filter`
+    /// Topic; for subscribe a topic filter, also with `$share/`, `$stream/` or `$queue/`
     #[arg(value_name = "TOPIC")]
     topic: String,
 
@@ -62,6 +64,7 @@ enum ClientAction {
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let mut groups: Vec<Box<str>> = arguments.groups.iter().map(|group| group.as_str().into()).collect();
+    let (mut jobs, mut behaviour) = (None, NEWEST_BEHAVIOUR);
     let list = match &arguments.file {
         Some(file) => super::read(file)?,
         None => {
@@ -71,27 +74,49 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
                 Ok(_) | Err(Error::Absent(_) | Error::Older) => {}
                 Err(error) => bail!("{} {error}", member.name),
             }
+            if let Ok(filter) = TopicFilter::try_from(arguments.topic.as_str())
+                && let Some(name) = queue_named_by(&filter)
+            {
+                match member.address.ask(GetWorkQueue { name: name.to_owned() }).await {
+                    Ok(queue) if !filter.is_shared() || filter.pattern() == queue.filter => {
+                        jobs = queue.filter.as_str().try_into().ok()
+                    }
+                    Ok(_) | Err(Error::Absent(_) | Error::Older) => {}
+                    Err(error) => bail!("{} {error}", member.name),
+                }
+            }
+            behaviour =
+                member.status.iter().find_map(|status| status.behaviour.try_into().ok()).unwrap_or(behaviour);
             list
         }
     };
-    let decision = arguments.ask(&list, &groups)?;
+    let user = if arguments.user == "-" { "" } else { &arguments.user };
+    let subject = Subject::new(user, &arguments.client_id).in_groups(&groups);
+    let decision = arguments.ask(ClientRights { list: &list, subject, behaviour }, jobs)?;
     let (word, style) = if decision.allowed { ("allowed", GOOD) } else { ("denied", BAD) };
     writeln!(anstream::stdout(), "{style}{word}{style:#} {}", list.reason(decision))?;
     Ok(if decision.allowed { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 impl Arguments {
-    fn ask(&self, list: &AccessList, groups: &[Box<str>]) -> anyhow::Result<Decision> {
-        let user = if self.user == "-" { "" } else { &self.user };
-        let subject = Subject::new(user, &self.client_id).in_groups(groups);
+    /// `jobs` is the filter of the cluster's work queue that the topic names.
+    fn ask(&self, rights: ClientRights<'_>, jobs: Option<TopicFilter>) -> anyhow::Result<Decision> {
         let topic =
             || Topic::try_from(self.topic.as_str()).with_context(|| format!("topic {:?}", self.topic));
         Ok(match self.action {
-            ClientAction::Publish => list.decide(subject, Action::Publish, &topic()?),
-            ClientAction::Receive => list.decide(subject, Action::Receive, &topic()?),
+            ClientAction::Publish => rights.publish(&topic()?),
+            ClientAction::Receive => rights.receive(&topic()?),
             ClientAction::Subscribe => {
-                let filter = TopicFilter::try_from(self.topic.as_str());
-                list.decide_filter(subject, &filter.with_context(|| format!("filter {:?}", self.topic))?)
+                let filter = TopicFilter::try_from(self.topic.as_str())
+                    .with_context(|| format!("filter {:?}", self.topic))?;
+                let queue = self.topic.strip_prefix(QUEUE_PREFIX);
+                let jobs = jobs.or_else(|| queue?.split_once('/')?.1.try_into().ok());
+                if let (Some(name), None) = (queue, &jobs) {
+                    bail!(
+                        "the topics of the work queue {name:?} decide, and are not known; write $queue/NAME/FILTER"
+                    );
+                }
+                rights.subscribe(&filter, jobs.as_ref())
             }
         })
     }

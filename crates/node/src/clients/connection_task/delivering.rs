@@ -1,6 +1,6 @@
 //! Handles the items of the mailbox: packets for the client, and the end of the connection.
 
-use quartet_broker::{CloseReason, ServerPacket};
+use quartet_broker::{Cleared, CloseReason, ServerPacket};
 use quartet_connection::{Input, MonotonicTime, Reading, StopReason};
 use tokio::time::Instant;
 
@@ -43,15 +43,14 @@ impl Task {
                     self.session = Some(*session);
                 }
                 self.send_window.sent(&packet);
-                if let (ServerPacket::Publish { handle, label, .. }, Some(message)) = (&packet, &message)
-                    && self.withholds(*handle, *label, &message.topic)
-                {
-                    return self.input(Input::Withheld(packet));
-                }
+                let message = match message.map(|message| self.let_out(&packet, message)) {
+                    Some(None) => return self.input(Input::Withheld(packet)),
+                    cleared => cleared.flatten(),
+                };
                 self.count_denied(&packet);
                 self.report_answer(&packet);
                 self.handshake_clock.answered(&packet, &self.context.metrics.handshakes);
-                self.trace(|| packet_text::of_packet(&packet, message.as_deref()));
+                self.trace(|| packet_text::of_packet(&packet, message.as_ref().map(Cleared::message)));
                 self.connection.deliver(now, packet, message, &mut self.outputs);
                 if !self.outputs.is_empty() || self.counted != CountedAs::Client {
                     self.carry_out(None);

@@ -11,11 +11,12 @@
 //! ```
 //! Without a list this costs one comparison for each message.
 
-use quartet_access::{AccessList, Action, Decision, Subject};
+use std::sync::Arc;
+
+use quartet_access::{AccessList, Decision, Subject};
 use quartet_broker::{
-    AccessState, Broker, CloseReason, Connect, Delay, FilterRequest, Label, Message, MessageHandle,
-    Principal, Publish, PublishVerdict, QUEUE_PREFIX, ServerPacket, Subscribe, UserGroups,
-    WORKER_RIGHTS_SINCE, is_notice,
+    AccessState, Broker, Cleared, ClientRights, CloseReason, Connect, FilterRequest, Message, Principal,
+    Publish, PublishVerdict, QUEUE_PREFIX, ServerPacket, Subscribe, UserGroups, WORKER_RIGHTS_SINCE,
 };
 use quartet_packet::{PublishProperties, ReasonCode, Topic, TopicFilter, Utf8String};
 use quartet_replica::Replica;
@@ -30,61 +31,73 @@ use crate::metrics::DeniedAction;
 pub(super) struct Rights {
     source: watch::Receiver<AccessState>,
     access: AccessState,
-    /// Known from CONNECT on.
-    client: Option<(Principal, Utf8String)>,
-    /// The groups of its user, once they were needed.
-    groups: Option<UserGroups>,
+    client: Client,
     /// The client is an operator who may publish nothing, whatever the list says.
     reads_only: bool,
+}
+
+#[derive(Default)]
+struct Client {
+    /// Its user and its client id, known from CONNECT on.
+    names: Option<(Principal, Utf8String)>,
+    /// The groups of its user, once they were needed.
+    groups: Option<UserGroups>,
+}
+
+impl Client {
+    fn subject(&mut self, list: &AccessList, replica: &Replica) -> Subject<'_> {
+        let Some((principal, client_id)) = &self.names else { return Subject::new("", "") };
+        let subject = Subject::new(principal.0.as_str(), client_id.as_str());
+        if self.groups.is_none() && list.has_groups() {
+            let groups =
+                |broker: &Broker| broker.registry().users().get(subject.user).map(|user| user.groups.clone());
+            self.groups = Some(replica.read(groups).unwrap_or_default());
+        }
+        subject.in_groups(self.groups.as_ref().map_or(&[][..], UserGroups::names))
+    }
 }
 
 impl Rights {
     pub(super) fn new(replica: &Replica, reads_only: bool) -> Self {
         let mut source = replica.access();
         let access = source.borrow_and_update().clone();
-        Self { source, access, client: None, groups: None, reads_only }
+        Self { source, access, client: Client::default(), reads_only }
     }
 
     /// Notes the identity of the client.
     pub(super) fn know(&mut self, connect: &Connect) {
-        self.client = Some((connect.principal.clone(), connect.client_id.clone()));
+        self.client.names = Some((connect.principal.clone(), connect.client_id.clone()));
     }
 
     /// The user that the client has proved.
     pub(super) fn user(&self) -> Option<&Utf8String> {
-        self.client.as_ref().map(|(principal, _)| &principal.0)
+        self.client.names.as_ref().map(|(principal, _)| &principal.0)
     }
 
     fn now(&mut self) -> &AccessState {
         if self.source.has_changed().unwrap_or(false) {
             self.access = self.source.borrow_and_update().clone();
-            self.groups = None;
+            self.client.groups = None;
         }
         &self.access
     }
 
-    /// Whether the client may perform this action on a topic.
-    fn allow(&mut self, replica: &Replica, action: Action, topic: &Topic) -> bool {
-        if self.reads_only && action == Action::Publish {
-            return false;
-        }
-        self.ask(replica, |list, subject| list.decide(subject, action, topic))
+    fn may_publish(&mut self, replica: &Replica, topic: &Topic) -> bool {
+        !self.reads_only && self.ask(replica, |rights| rights.publish(topic))
     }
 
     /// Asks the list about this client.
-    fn ask(&mut self, replica: &Replica, decide: impl FnOnce(&AccessList, Subject<'_>) -> Decision) -> bool {
+    fn ask(&mut self, replica: &Replica, decide: impl FnOnce(ClientRights<'_>) -> Decision) -> bool {
         if !self.now().list.is_loaded() {
             return true;
         }
-        let Some((principal, client_id)) = &self.client else { return true };
-        let subject = Subject::new(principal.0.as_str(), client_id.as_str());
-        if self.groups.is_none() && self.access.list.has_groups() {
-            let groups =
-                |broker: &Broker| broker.registry().users().get(subject.user).map(|user| user.groups.clone());
-            self.groups = Some(replica.read(groups).unwrap_or_default());
-        }
-        let groups = self.groups.as_ref().map_or(&[][..], UserGroups::names);
-        decide(&self.access.list, subject.in_groups(groups)).allowed
+        let list = &self.access.list;
+        decide(ClientRights {
+            list,
+            subject: self.client.subject(list, replica),
+            behaviour: replica.behaviour(),
+        })
+        .allowed
     }
 }
 
@@ -93,17 +106,17 @@ impl Task {
     pub(super) fn check_will(&mut self, connect: &Connect) {
         if let Some(will) = &connect.will
             && self.context.replica.drops_denied_wills()
-            && !self.rights.allow(&self.context.replica, Action::Publish, &will.message.topic)
+            && !self.rights.may_publish(&self.context.replica, &will.message.topic)
         {
             self.report_refused(RefusedRequest::Will, Some(will.message.topic.as_str()));
         }
         // A change of groups is announced only once the user has a session.
-        self.rights.groups = None;
+        self.rights.client.groups = None;
     }
 
     /// Whether the client may publish a QoS 0 message beside the log. Counts a denial.
     pub(super) fn may_publish(&mut self, message: &Message) -> bool {
-        let may = self.rights.allow(&self.context.replica, Action::Publish, &message.topic);
+        let may = self.rights.may_publish(&self.context.replica, &message.topic);
         if !may {
             self.trace(|| packet_text::DENIED.to_owned());
             self.context.metrics.denied(DeniedAction::Publish, 1);
@@ -115,11 +128,8 @@ impl Task {
 
     /// Removes the content of a PUBLISH that the state will refuse, so that the log does not carry it.
     pub(super) fn judge(&mut self, publish: &mut Publish) {
-        let delay = Delay::of(&publish.message.topic);
-        let topic = delay.as_ref().map_or(&publish.message.topic, |delay| &delay.topic);
-        if publish.verdict != PublishVerdict::Admit
-            || self.rights.allow(&self.context.replica, Action::Publish, topic)
-        {
+        let topic = &publish.message.topic;
+        if publish.verdict != PublishVerdict::Admit || self.rights.may_publish(&self.context.replica, topic) {
             return;
         }
         publish.verdict = PublishVerdict::Refuse(ReasonCode::NotAuthorized);
@@ -157,20 +167,18 @@ impl Task {
         }
         let Some(topics) = replica.read(|broker| broker.job_topics(filter)) else { return false };
         !self.connection.is_whole_filter_granted(&topics)
-            || asks_list
-                && !self.rights.ask(replica, |list, subject| list.decide_whole_filter(subject, &topics))
+            || asks_list && !self.rights.ask(replica, |rights| rights.subscribe(filter, Some(&topics)))
     }
 
-    /// Whether a delivered message must not be sent to the client, because the list has changed. The topic of a job, or of a message from
-    /// the past of a stream, has not been checked for this client at all.
-    pub(super) fn withholds(&mut self, handle: MessageHandle, label: Label, topic: &Topic) -> bool {
-        let withholds = (self.rights.now().needs_check(handle) || label != Label::None)
-            && !is_notice(topic)
-            && !self.rights.allow(&self.context.replica, Action::Receive, topic);
-        if withholds {
+    /// Passes a message through the gate out, and counts a denial.
+    pub(super) fn let_out(&mut self, packet: &ServerPacket, message: Arc<Message>) -> Option<Cleared> {
+        self.rights.now();
+        let Rights { access, client, .. } = &mut self.rights;
+        let cleared = access.let_out(packet, message, || client.subject(&access.list, &self.context.replica));
+        if cleared.is_none() {
             self.context.metrics.denied(DeniedAction::Receive, 1);
         }
-        withholds
+        cleared
     }
 
     /// Counts the denials in an answer of the state.

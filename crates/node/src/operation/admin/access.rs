@@ -8,7 +8,7 @@ use quartet_admin::access::{
     AccessChanges, AccessList, Action, Decision, GetAccessList, LoadAccessList, NewAccessList,
     ReplaceAccessList, TestAccess,
 };
-use quartet_broker::{AccessState, LogIndex, UserGroups};
+use quartet_broker::{AccessState, ClientRights, LogIndex, UserGroups};
 use quartet_replica::AccessLoad;
 use tonic::Status;
 
@@ -39,10 +39,14 @@ impl Service {
         let TestAccess { user, client_id, action, topic } = request;
         let groups = self.replica().read(|broker| broker.registry().users().groups_of(user).to_vec());
         let (list, subject) = (in_force(self).list, Subject::new(user, client_id).in_groups(&groups));
+        let rights = ClientRights { list: &list, subject, behaviour: self.replica().behaviour() };
         let decision = match action {
-            Action::Publish => list.decide(subject, quartet_access::Action::Publish, &topic_name(topic)?),
-            Action::Receive => list.decide(subject, quartet_access::Action::Receive, &topic_name(topic)?),
-            Action::Subscribe => list.decide_filter(subject, &topic_filter(topic)?),
+            Action::Publish => rights.publish(&topic_name(topic)?),
+            Action::Receive => rights.receive(&topic_name(topic)?),
+            Action::Subscribe => {
+                let filter = topic_filter(topic)?;
+                rights.subscribe(&filter, self.replica().read(|broker| broker.job_topics(&filter)).as_ref())
+            }
         };
         Ok(Decision { allowed: decision.allowed, reason: list.reason(decision) })
     }

@@ -1,6 +1,6 @@
 //! Lists sessions and subscriptions a page at a time, and finds and ends one session.
 
-use quartet_access::{AccessList, Action, Subject};
+use quartet_access::{AccessList, Subject};
 use quartet_admin::Perform;
 use quartet_admin::access::Decision;
 use quartet_admin::sessions::{
@@ -8,7 +8,7 @@ use quartet_admin::sessions::{
     Order, Session, SessionSummary, Sessions, SubscriptionOfClient, Subscriptions, page_size,
 };
 use quartet_broker::{
-    Broker, QueueName, Receiver, ReceiverKind, SessionOrder, SessionQuery, SessionSearch,
+    Broker, ClientRights, QueueName, Receiver, ReceiverKind, SessionOrder, SessionQuery, SessionSearch,
     SubscriptionSummary, Timestamp,
 };
 use quartet_packet::Topic;
@@ -156,10 +156,9 @@ fn may_receive(
     };
     let groups = replica.read(|broker| broker.registry().users().groups_of(principal.0.as_str()).to_vec());
     let subject = Subject::new(principal.0.as_str(), one.client_id.as_str()).in_groups(&groups);
+    let rights = ClientRights { list, subject, behaviour: replica.behaviour() };
     // A member of a group needs the right to its whole filter.
-    let as_member = one.filter.is_shared().then(|| list.decide_filter(subject, &one.filter));
-    let decision = as_member
-        .filter(|decision| !decision.allowed)
-        .unwrap_or_else(|| list.decide(subject, Action::Receive, topic));
+    let as_member = one.filter.is_shared().then(|| rights.subscribe(&one.filter, None));
+    let decision = as_member.filter(|decision| !decision.allowed).unwrap_or_else(|| rights.receive(topic));
     Decision { allowed: decision.allowed, reason: list.reason(decision) }
 }

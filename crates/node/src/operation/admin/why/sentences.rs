@@ -280,7 +280,7 @@ impl ClientFacts<'_> {
         let Some(topic) = self.topic.map(Topic::as_str) else {
             let filters =
                 self.session.iter().flat_map(|session| &session.subscriptions).map(|one| one.filter.as_str());
-            let denied = filters.filter(|filter| !filter.starts_with('$')).take(NAMED).filter_map(|filter| {
+            let denied = filters.take(NAMED).filter_map(|filter| {
                 let Decision { reason, .. } =
                     decide(Action::Subscribe, filter).filter(|decision| !decision.allowed)?;
                 Some(finding(Problem, format!("It gets nothing of {filter:?}: that is denied {reason}.")))

@@ -1,0 +1,12 @@
+//! The two gates (invariant 28).
+//!
+//! ```text
+//!   client, will, delayed, dead letter, link, HTTP ─► Broker::let_in ─► Permit ─► FanOut::run
+//!   live, retained, shared, replayed, job ─► AccessState::let_out ─► Cleared ─► the client's connection
+//! ```
+//! Only a gate can make a `Permit` or a `Cleared`, and no message moves without one. Both gates ask [`rights::ClientRights`], and so do
+//! `quartet acl test` and `quartet why`.
+
+pub(crate) mod inbound;
+pub(crate) mod outbound;
+pub(crate) mod rights;

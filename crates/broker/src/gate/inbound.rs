@@ -1,0 +1,318 @@
+//! The gate in: judges the user, bans, the ACL and the limits for every message that passes the log.
+
+use alloc::vec::Vec;
+
+use quartet_packet::{QoS, Topic};
+
+use crate::routing::access::ClientIdentity;
+use crate::routing::fan_out::{FanOut, QueueAdmission};
+use crate::session::Session;
+use crate::session::users::{ANONYMOUS, user};
+use crate::{
+    Broker, Delay, Effects, Limit, Login, Message, Principal, PublishedBy, ReceiverKind, SessionSlot,
+    StoredMessage, Timestamp, Weakness, Withdrawal,
+};
+
+/// Shows that a message has passed the gate.
+pub(crate) struct Permit(());
+
+/// Where a message comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Publisher {
+    /// A PUBLISH of this session.
+    Client(SessionSlot),
+    /// The will of this session.
+    Will(SessionSlot),
+    /// A delayed message that is due. `added` is that of its [`DelayedBy`](crate::DelayedBy).
+    Delayed { added: Option<u32> },
+    /// A job that has failed for good.
+    DeadLetter,
+    /// This link republishes, or reads Kafka.
+    Link(SessionSlot),
+    /// A link sets a message aside or retries it. Only the receiver `to` gets it, as published at `time`.
+    Moved { to: SessionSlot, time: Timestamp },
+    /// A request over HTTP. Its operator was checked by the node.
+    Http,
+    /// A message of `$events`.
+    Event,
+    /// A value of `$SYS`.
+    System,
+    /// A message of this session that another broker has acknowledged.
+    Imported(SessionSlot),
+}
+
+/// A message at the gate.
+pub(crate) enum Content {
+    /// It comes with its command.
+    New(Message),
+    /// It is stored already. Its reference passes to [`Accepted`].
+    Stored(StoredMessage),
+}
+
+/// Why a message does not come in.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Refusal {
+    /// The ACL, a ban or the state of its user forbids it.
+    Denied,
+    /// A node is short of disk, or the message cannot be retained.
+    Limit(Limit),
+    /// A receiver that keeps its messages is full.
+    QueueFull(Limit),
+    /// There is no room to keep it until it is due.
+    CannotWait(Limit),
+}
+
+/// A message that has come in. Nothing may change its receivers before it is [published](Self::publish).
+#[must_use]
+pub(crate) struct Accepted {
+    /// `None` for a message that now waits until it is due.
+    fan_out: Option<FanOut>,
+    /// A full queue takes it into its reserve, and its publisher has to slow down.
+    pub(crate) is_throttled: bool,
+}
+
+/// What a full queue that keeps does with the message of a publisher.
+enum AtFullQueue {
+    Refuse,
+    Exceed,
+    UseReserve,
+}
+
+impl Refusal {
+    pub(crate) fn limit(self) -> Option<Limit> {
+        match self {
+            Self::Denied => None,
+            Self::Limit(limit) | Self::QueueFull(limit) | Self::CannotWait(limit) => Some(limit),
+        }
+    }
+}
+
+impl Accepted {
+    /// Whether it has a receiver, or may have one when it is due.
+    pub(crate) fn is_wanted(&self) -> bool {
+        self.fan_out.as_ref().is_none_or(FanOut::is_wanted)
+    }
+
+    /// The work that publishing costs.
+    pub(crate) fn width(&self) -> u32 {
+        self.fan_out.as_ref().map_or(0, FanOut::width)
+    }
+
+    /// Gives it to its receivers. Returns whether one of them keeps it, or has to acknowledge it.
+    pub(crate) fn publish(self, broker: &mut Broker, effects: &mut Effects) -> bool {
+        self.fan_out.is_none_or(|fan_out| fan_out.run(Permit(()), broker, effects))
+    }
+}
+
+impl Publisher {
+    /// Its session, for No Local and for the keys of jobs.
+    fn session(self) -> Option<SessionSlot> {
+        match self {
+            Self::Client(slot) | Self::Will(slot) | Self::Link(slot) | Self::Imported(slot) => Some(slot),
+            Self::Delayed { .. }
+            | Self::DeadLetter
+            | Self::Moved { .. }
+            | Self::Http
+            | Self::Event
+            | Self::System => None,
+        }
+    }
+
+    fn at_full_queue(self) -> AtFullQueue {
+        match self {
+            Self::Client(_) | Self::Link(_) | Self::Moved { .. } | Self::Http => AtFullQueue::Refuse,
+            // It was acknowledged, and has had its room.
+            Self::Delayed { .. } | Self::DeadLetter => AtFullQueue::Exceed,
+            // Nobody could be told of a refusal.
+            Self::Will(_) | Self::Event | Self::System | Self::Imported(_) => AtFullQueue::UseReserve,
+        }
+    }
+}
+
+impl Broker {
+    /// Lets a message in, or counts the limit that refuses it.
+    pub(crate) fn let_in(
+        &mut self,
+        publisher: Publisher,
+        content: Content,
+        effects: &mut Effects,
+    ) -> Result<Accepted, Refusal> {
+        let mut fan_out = match content {
+            Content::Stored(stored) if self.may_publish(publisher, &stored.topic, None) => {
+                FanOut::of_stored(self, stored, publisher.session())
+            }
+            Content::New(message)
+                if self.may_publish(publisher, &message.topic, message.published_by.as_deref()) =>
+            {
+                if let Some(limit) = self
+                    .limited_user(publisher, message.qos)
+                    .and_then(|user| self.message_limit(&message, user, effects))
+                {
+                    self.counters.reached.count(limit);
+                    return Err(Refusal::Limit(limit));
+                }
+                if matches!(publisher, Publisher::Client(_) | Publisher::Http)
+                    && let Some(delay) = self.delay_of(&message.topic)
+                {
+                    return self.let_wait(publisher, &delay, message, effects);
+                }
+                self.route(publisher, message)
+            }
+            Content::Stored(_) | Content::New(_) => return Err(Refusal::Denied),
+        };
+        let mut is_throttled = false;
+        match publisher.at_full_queue() {
+            AtFullQueue::Refuse => match fan_out.queue_admission(
+                publisher.session().filter(|slot| publisher == Publisher::Client(*slot)),
+                self,
+                effects,
+            ) {
+                QueueAdmission::Full(limit) => return Err(Refusal::QueueFull(limit)),
+                QueueAdmission::Reserve => is_throttled = true,
+                QueueAdmission::Free => {}
+            },
+            AtFullQueue::Exceed => fan_out = fan_out.admitted(),
+            AtFullQueue::UseReserve => {}
+        }
+        Ok(Accepted { fan_out: Some(fan_out), is_throttled })
+    }
+
+    /// Lets a message in and publishes it. Returns the work that this cost.
+    pub(crate) fn publish(
+        &mut self,
+        publisher: Publisher,
+        content: Content,
+        effects: &mut Effects,
+    ) -> Result<u32, Refusal> {
+        let accepted = self.let_in(publisher, content, effects)?;
+        let work = accepted.width();
+        accepted.publish(self, effects);
+        Ok(work)
+    }
+
+    /// Publishes all of a link's messages, or none. `passes_budget` may let them in although the budget is used up.
+    pub(crate) fn publish_all(
+        &mut self,
+        publisher: Publisher,
+        messages: Vec<Message>,
+        passes_budget: impl Fn(&Self) -> bool,
+        effects: &mut Effects,
+    ) -> Result<(), Refusal> {
+        for message in &messages {
+            match self.let_in(publisher, Content::New(message.clone()), effects) {
+                Err(Refusal::QueueFull(Limit::BacklogBudget)) if passes_budget(self) => {}
+                other => drop(other?),
+            }
+        }
+        for message in messages {
+            self.route(publisher, message).admitted().run(Permit(()), self, effects);
+        }
+        Ok(())
+    }
+
+    /// Whether users, bans and the ACL allow it.
+    pub(crate) fn may_publish(&self, publisher: Publisher, topic: &Topic, by: Option<&PublishedBy>) -> bool {
+        let by_acl = |slot| {
+            self.sessions.get(slot).is_some_and(|session| self.rights().publishes(session.client(), topic))
+        };
+        match publisher {
+            // A withdrawn client is closed before its command gets here (invariant 23).
+            Publisher::Client(slot) => by_acl(slot),
+            // After a change of its secret a device is still a user, and others want to know that it is gone.
+            Publisher::Will(slot) => {
+                self.withdrawal(slot).is_none_or(|why| why == Withdrawal::SecretEnded) && by_acl(slot)
+            }
+            Publisher::Delayed { added } => {
+                self.delaying_client(by).is_none_or(|by| self.may_still_publish(by, added, topic))
+            }
+            Publisher::DeadLetter
+            | Publisher::Link(_)
+            | Publisher::Moved { .. }
+            | Publisher::Http
+            | Publisher::Event
+            | Publisher::System
+            | Publisher::Imported(_) => true,
+        }
+    }
+
+    /// The client that has handed over a delayed message. A request over HTTP has none.
+    fn delaying_client<'a>(&self, by: Option<&'a PublishedBy>) -> Option<&'a PublishedBy> {
+        by.filter(|by| !by.client_id.is_empty() && self.mends(Weakness::DelayedUnjudged))
+    }
+
+    fn may_still_publish(&self, by: &PublishedBy, added: Option<u32>, topic: &Topic) -> bool {
+        let (client_id, name) = (&by.client_id, by.user.as_str());
+        let is_removed = added.is_some() && added != self.registry.users.get(name).map(|user| user.added);
+        let refusal = self.registry.refusal(client_id.as_str(), name, Login::default(), self.time);
+        let kind = self.receiver(client_id.as_str()).map_or(ReceiverKind::Client, |receiver| receiver.kind);
+        let client = ClientIdentity { principal: &Principal(by.user.clone()), client_id, kind };
+        // The user keeps its timers when its client id goes to another.
+        !is_removed
+            && refusal.is_none_or(|why| why == Withdrawal::ClientId)
+            && self.rights().publishes(client, topic)
+    }
+
+    /// The user for [`message_limit`](Self::message_limit), if these limits refuse this publisher.
+    fn limited_user(&self, publisher: Publisher, qos: QoS) -> Option<u64> {
+        match publisher {
+            // Before 5.0 the only refusal is to close the connection. Such a client is not read meanwhile, and what was on its way is accepted.
+            Publisher::Client(slot) => self
+                .sessions
+                .get(slot)
+                .filter(|session| qos > QoS::AtMostOnce && session.version.is_v5())
+                .map(|session| session.user),
+            Publisher::Link(_) | Publisher::Http => Some(ANONYMOUS),
+            // These free as much disk as they take.
+            Publisher::Moved { .. } | Publisher::Delayed { .. } | Publisher::DeadLetter => None,
+            Publisher::Will(_) | Publisher::Event | Publisher::System | Publisher::Imported(_) => None,
+        }
+    }
+
+    /// The limit of the disk or of retained messages that a new message would exceed.
+    fn message_limit(&mut self, message: &Message, user: u64, effects: &mut Effects) -> Option<Limit> {
+        if message.retain && message.payload.is_empty() {
+            return None;
+        }
+        if self.streams.short_of_disk() {
+            return Some(Limit::DiskReserve);
+        }
+        message.retain.then(|| self.retained_limit(&message.topic, message.size(), user, effects)).flatten()
+    }
+
+    /// Keeps a delayed message. It comes to the gate again when it is due.
+    fn let_wait(
+        &mut self,
+        publisher: Publisher,
+        delay: &Delay,
+        mut message: Message,
+        effects: &mut Effects,
+    ) -> Result<Accepted, Refusal> {
+        if let Some(slot) = publisher.session() {
+            message.published_by = self.sessions.get(slot).map(Session::as_publisher);
+        }
+        self.delay(delay, message, effects)
+            .inspect_err(|limit| self.count_refused(*limit))
+            .map_err(Refusal::CannotWait)?;
+        Ok(Accepted { fan_out: None, is_throttled: false })
+    }
+
+    /// Finds the receivers.
+    fn route(&self, publisher: Publisher, message: Message) -> FanOut {
+        match publisher {
+            Publisher::Moved { to, time } => FanOut::for_link(self, message, to, time),
+            Publisher::System => FanOut::of_system(self, message),
+            Publisher::Delayed { .. } => {
+                let by = self.delaying_client(message.published_by.as_deref());
+                let user = by.map_or(ANONYMOUS, |by| user(self.seed, by.user.as_bytes()));
+                FanOut::of_message(self, message, None).retained_for(user)
+            }
+            Publisher::Client(_)
+            | Publisher::Will(_)
+            | Publisher::DeadLetter
+            | Publisher::Link(_)
+            | Publisher::Http
+            | Publisher::Event
+            | Publisher::Imported(_) => FanOut::of_message(self, message, publisher.session()),
+        }
+    }
+}

@@ -1,0 +1,108 @@
+//! [`ClientRights`]: what the ACL allows one client.
+//!
+//! `$delayed/…`, `$stream/…` and `$queue/…` stand for other topics, and these real topics decide. A rule that denies the name itself
+//! denies too; a rule that allows it opens nothing.
+
+use alloc::format;
+
+use quartet_access::{AccessList, Action, Decision, Subject};
+use quartet_packet::{Topic, TopicFilter};
+
+use crate::{COLLECTORS_SINCE, Delay, QUEUE_PREFIX, RECEIVERS_SINCE, STREAM_PREFIX, Start, StreamRequest};
+
+/// An ACL and the client that it is asked about.
+#[derive(Clone, Copy, Debug)]
+pub struct ClientRights<'a> {
+    /// The ACL.
+    pub list: &'a AccessList,
+    /// The client, with the groups of its user.
+    pub subject: Subject<'a>,
+    /// The behaviour in force.
+    pub behaviour: u16,
+}
+
+/// The name of the work queue that a filter asks for, if a queue has that name.
+#[must_use]
+pub fn queue_named_by(filter: &TopicFilter) -> Option<&str> {
+    filter
+        .share()
+        .map(|(name, _)| name)
+        .or_else(|| filter.as_str().strip_prefix(QUEUE_PREFIX)?.split('/').next())
+}
+
+impl ClientRights<'_> {
+    /// Whether the client may publish to a topic.
+    #[must_use]
+    pub fn publish(self, topic: &Topic) -> Decision {
+        let decide = |topic| self.list.decide(self.subject, Action::Publish, topic);
+        match &Delay::of(topic).filter(|_| self.behaviour >= COLLECTORS_SINCE) {
+            Some(delay) => self.denying_rule(Action::Publish, topic).unwrap_or_else(|| decide(&delay.topic)),
+            None => decide(topic),
+        }
+    }
+
+    /// Whether the client may receive a message with this topic, in whatever way.
+    #[must_use]
+    pub fn receive(self, topic: &Topic) -> Decision {
+        self.list.decide(self.subject, Action::Receive, topic)
+    }
+
+    /// Whether the client may subscribe. `jobs` is the filter of the work queue that `filter` asks for, if it asks for one.
+    #[must_use]
+    pub fn subscribe(self, filter: &TopicFilter, jobs: Option<&TopicFilter>) -> Decision {
+        let mut steps = usize::MAX;
+        self.subscribe_within(filter, jobs, &mut steps)
+    }
+
+    /// The same within a budget of steps, as [`AccessList::decide_filter_within`].
+    pub(crate) fn subscribe_within(
+        self,
+        filter: &TopicFilter,
+        jobs: Option<&TopicFilter>,
+        steps: &mut usize,
+    ) -> Decision {
+        if let Some((name, jobs)) = queue_named_by(filter).zip(jobs) {
+            return self.work(name, jobs);
+        }
+        // A connection rewrites this spelling, but an operator may ask about it.
+        let respelt = filter
+            .as_str()
+            .strip_prefix("$share/$stream:")
+            .filter(|_| self.behaviour >= RECEIVERS_SINCE)
+            .map(|rest| format!("{STREAM_PREFIX}{rest}"));
+        let stream =
+            StreamRequest::parse_with(respelt.as_deref().unwrap_or(filter.as_str()), |_| Some(Start::Latest))
+                .filter(|_| self.behaviour >= COLLECTORS_SINCE);
+        let topics = stream.as_ref().and_then(|stream| TopicFilter::try_from(stream.filter).ok());
+        let denial = stream.and_then(|stream| self.rule_against_stream(stream.name));
+        denial.unwrap_or_else(|| {
+            self.list.decide_filter_within(self.subject, topics.as_ref().unwrap_or(filter), steps)
+        })
+    }
+
+    /// Whether the client may take the messages of a shared subscription.
+    pub(crate) fn share(self, filter: &TopicFilter) -> Decision {
+        self.list.decide_filter(self.subject, filter)
+    }
+
+    /// Whether the client may be a worker. It takes jobs in place of others, so it needs all topics of the queue.
+    pub(crate) fn work(self, queue: &str, jobs: &TopicFilter) -> Decision {
+        self.rule_against(QUEUE_PREFIX, queue)
+            .unwrap_or_else(|| self.list.decide_whole_filter(self.subject, jobs))
+    }
+
+    pub(crate) fn rule_against_stream(self, name: &str) -> Option<Decision> {
+        self.rule_against(STREAM_PREFIX, name)
+    }
+
+    fn rule_against(self, prefix: &str, name: &str) -> Option<Decision> {
+        self.denying_rule(Action::Receive, &format!("{prefix}{name}").as_str().try_into().ok()?)
+    }
+
+    /// The default of a list does not count here. It would close these features to all lists that name only real topics.
+    fn denying_rule(self, action: Action, topic: &Topic) -> Option<Decision> {
+        let decision =
+            (self.behaviour >= RECEIVERS_SINCE).then(|| self.list.decide(self.subject, action, topic))?;
+        (!decision.allowed && decision.rule.is_some()).then_some(decision)
+    }
+}
