@@ -197,6 +197,8 @@ pub enum CloseReason {
     Withdrawn(Withdrawal),
     /// A replicated limit has been reached: 0x97.
     QuotaExceeded(Limit),
+    /// The window of this worker is full of jobs that have timed out: 0x83.
+    JobsUnanswered,
     /// A command of this connection made `apply` panic and was skipped: 0x83.
     Poisoned,
     /// The client broke a rule that only the replicated state can check, such as a PUBACK for a QoS 2 message: 0x82.

@@ -112,7 +112,7 @@ pub use collector::history::request::{STARTS, STREAM_PREFIX, Start, StreamReques
 pub use collector::history::signature::{SignatureFilter, TopicSignature};
 pub use collector::history::stream::{MessageStream, StreamRules};
 pub use collector::mark::{Label, Mark};
-pub use collector::work_queue::line::{JobFailure, Line, OpenJob, Stage};
+pub use collector::work_queue::line::{Handling, JobFailure, Line, OpenJob, Stage};
 pub use collector::work_queue::rules::{JobKey, WorkRules};
 pub use collector::work_queue::view::WorkView;
 pub use collector::work_queue::{QUEUE_PREFIX, WorkProgress, WorkQueue};

@@ -95,6 +95,16 @@ weaknesses! {
         28 WorkerRightsPartial,
         /// A delayed message is published whatever has become of its user and its rights.
         28 DelayedUnjudged,
+        /// The time-out of a job runs while its worker answers earlier ones.
+        29 TimeoutWhileAnswering,
+        /// An acknowledgement after the time-out does not count.
+        29 LateAnswerIgnored,
+        /// A worker whose window is full of timed-out jobs stays connected.
+        29 StuckWorkerKept,
+        /// A job that its worker may not get has failed.
+        29 DeniedJobFails,
+        /// The jobs of one queue fill a worker's window for all queues.
+        29 SecondQueueStarves,
     }
     connection {
         /// PUBREC is sent when the PUBLISH is proposed.

@@ -265,7 +265,7 @@ fn code_of_close(reason: CloseReason) -> Option<ReasonCode> {
             ReasonCode::NotAuthorized
         }
         CloseReason::QuotaExceeded(_) => ReasonCode::QuotaExceeded,
-        CloseReason::Poisoned => ReasonCode::ImplementationSpecificError,
+        CloseReason::JobsUnanswered | CloseReason::Poisoned => ReasonCode::ImplementationSpecificError,
         CloseReason::ProtocolError => ReasonCode::ProtocolError,
     })
 }
@@ -336,6 +336,9 @@ impl fmt::Display for Ending {
                 | Limit::Retained
                 | Limit::UserRetained => "the cluster has reached its limit of sessions",
             },
+            Self::Closed(CloseReason::JobsUnanswered) => {
+                "this worker's window is full of jobs that it did not acknowledge in time; acknowledge each job, or raise the queue's timeout"
+            }
             Self::Closed(CloseReason::Poisoned) => {
                 "a command of this connection could not be applied and was skipped"
             }

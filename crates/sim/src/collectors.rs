@@ -147,6 +147,7 @@ impl RunOptions {
             filter: filter("t/#"),
             key: JobKey::Topic,
             window: random.between(1, 4) as u16,
+            one_in_doubt: false,
             attempts: ATTEMPTS,
             pause: random.below(2) as u32,
             timeout: if random.chance(30) { 3 } else { u32::MAX },

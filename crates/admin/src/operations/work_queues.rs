@@ -31,6 +31,9 @@ pub struct WorkQueue {
     pub key: String,
     /// Most jobs at one worker
     pub window: u16,
+    /// A worker at QoS 2 without a persistent session has only one
+    #[serde(default)]
+    pub one_in_doubt: bool,
     /// null: unlimited
     pub attempts: Option<u32>,
     pub pause_seconds: u32,
@@ -84,7 +87,7 @@ pub struct WorkValues {
     /// Jobs with one key keep their order: `none` (the default), `all`, `publisher`, `topic`, or a level as in `topic.2`
     #[serde(skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
-    /// Most jobs at one worker, by default 20
+    /// Most jobs at one worker, by default 20; and then only one for a worker at QoS 2 without a persistent session
     #[serde(deserialize_with = "text", skip_serializing_if = "Option::is_none")]
     pub window: Option<String>,
     /// A number, or `unlimited`. By default 5 with dead letters, and otherwise unlimited

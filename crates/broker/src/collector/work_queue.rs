@@ -10,20 +10,25 @@
 
 pub(crate) mod answers;
 pub(crate) mod dispatch;
+mod indexes;
 pub(crate) mod line;
 pub(crate) mod rules;
+mod timeouts;
 pub(crate) mod view;
+mod workers;
 
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeMap;
 use alloc::format;
+use core::ops::RangeInclusive;
 
 use quartet_packet::{PacketId, TopicFilter};
 
 use crate::backlog::summary::Amount;
+use crate::collector::work_queue::indexes::Indexes;
 use crate::session::slab::indexes::replace;
 use crate::stored::digest::{DigestHasher, length};
-use crate::{BacklogId, Delivery, Line, MessageHandle, SessionSlot, Stage, Timestamp, WorkRules};
+use crate::{Delivery, Line, OpenJob, SessionSlot, Stage, Timestamp, WorkRules};
 
 /// The beginning of the filters of workers.
 pub const QUEUE_PREFIX: &str = "$queue/";
@@ -34,6 +39,11 @@ pub(crate) const IN_MEMORY: u64 = 32_768;
 /// The bounds of what one line keeps in memory.
 const SHORTEST_LINE: u64 = 2;
 const LONGEST_LINE: u64 = 256;
+
+const ALL_IDS: RangeInclusive<PacketId> = PacketId::MIN..=PacketId::MAX;
+
+/// A line: the slot of its queue, and its key.
+type LineName = (SessionSlot, u64);
 
 /// A work queue.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -59,22 +69,8 @@ pub struct WorkProgress {
     pub is_behind: bool,
     /// The worker that got the last job. Among equals the next one is chosen.
     pub last_worker: u32,
-}
-
-/// What follows from the lines.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Indexes {
-    /// The oldest job first.
-    ready: BTreeSet<(MessageHandle, u64)>,
-    open: BTreeMap<(SessionSlot, PacketId), u64>,
-    deadlines: BTreeSet<(Timestamp, u64)>,
-    dead: BTreeSet<(MessageHandle, u64)>,
-    /// Lines that need items from their backlogs.
-    hungry: BTreeMap<BacklogId, u64>,
-    /// Lines by their [`Line::size_class`].
-    by_size: BTreeSet<(u32, u64)>,
-    in_memory: Amount,
-    on_disk: Amount,
+    /// The entry in which it last handed out a job; 0 before behaviour 5. Queues that share workers take turns by it.
+    pub served_at: u64,
 }
 
 /// The filter under which a session is a worker.
@@ -138,8 +134,24 @@ impl WorkQueue {
         Some(self.change(self.longest_line()?, |line| line.shed(is_oldest, wanted)))
     }
 
+    pub(crate) fn has_jobs_at(&self, worker: SessionSlot) -> bool {
+        self.indexes.open_counts(worker) != [0, 0]
+    }
+
     pub(crate) fn next_deadline(&self) -> Option<Timestamp> {
         self.indexes.deadlines.first().map(|(at, _)| *at)
+    }
+
+    /// The jobs at a worker, by their packet identifiers.
+    fn open_at(
+        &self,
+        worker: SessionSlot,
+        ids: RangeInclusive<PacketId>,
+    ) -> impl Iterator<Item = (u64, OpenJob)> {
+        let keys = self.indexes.open.range((worker, *ids.start())..=(worker, *ids.end()));
+        keys.filter_map(|(_, key)| {
+            if let Stage::Open(open) = self.lines.get(key)?.stage { Some((*key, open)) } else { None }
+        })
     }
 
     /// The jobs that one line keeps in memory: the more lines, the fewer.
@@ -162,7 +174,7 @@ impl WorkQueue {
     }
 
     pub(crate) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
-        let WorkProgress { done, failed, is_behind, last_worker } = self.progress;
+        let WorkProgress { done, failed, is_behind, last_worker, served_at } = self.progress;
         let mixer = self
             .rules
             .mix(mixer.bytes(self.name.as_bytes()))
@@ -170,37 +182,7 @@ impl WorkQueue {
             .word(failed)
             .flag(is_behind)
             .word(last_worker.into());
+        let mixer = if served_at > 0 { mixer.word(served_at) } else { mixer };
         self.lines().fold(mixer, |mixer, (key, line)| line.mix(mixer.word(key)))
-    }
-}
-
-impl Indexes {
-    /// Adds a line, or takes it out.
-    fn follow(&mut self, key: u64, line: &Line, is_there: bool) {
-        fn set<K: Ord>(index: &mut BTreeSet<K>, entry: Option<K>, is_there: bool) {
-            entry
-                .into_iter()
-                .for_each(|entry| _ = if is_there { index.insert(entry) } else { index.remove(&entry) });
-        }
-        fn map<K: Ord>(index: &mut BTreeMap<K, u64>, entry: Option<K>, key: Option<u64>) {
-            entry.into_iter().for_each(|entry| {
-                _ = if let Some(key) = key { index.insert(entry, key) } else { index.remove(&entry) }
-            });
-        }
-        let first = line.jobs.front().map(|job| (job.handle, key));
-        match line.stage {
-            Stage::Ready => set(&mut self.ready, first, is_there),
-            Stage::Dead(_) => set(&mut self.dead, first, is_there),
-            Stage::Paused(until) => set(&mut self.deadlines, Some((until, key)), is_there),
-            Stage::Open(open) => {
-                set(&mut self.deadlines, open.deadline.map(|at| (at, key)), is_there);
-                map(&mut self.open, Some((open.worker, open.packet_id)), is_there.then_some(key));
-            }
-        }
-        let hungry = line.backlog.as_ref().filter(|_| length(line.jobs.len()) <= SHORTEST_LINE);
-        map(&mut self.hungry, hungry.map(|backlog| backlog.id), is_there.then_some(key));
-        for (sum, part) in [(&mut self.in_memory, line.in_memory()), (&mut self.on_disk, line.on_disk())] {
-            if is_there { sum.follow(Amount::default(), part) } else { sum.follow(part, Amount::default()) }
-        }
     }
 }

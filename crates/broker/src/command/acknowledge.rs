@@ -67,6 +67,11 @@ impl Acknowledge {
         }
         let to = self.connection;
         let (weaknesses, passes_on) = (broker.weaknesses, broker.behaviour >= PASSING_ON_SINCE);
+        let worker = broker
+            .sessions
+            .get(self.session)
+            .filter(|_| broker.collectors.queues().any(|(_, queue)| queue.has_jobs_at(self.session)));
+        let earliest = worker.and_then(|session| self.earliest(session));
         let (messages, groups) = (&mut broker.messages, &mut broker.groups);
         let mut ends = MessageEnds::default();
         let freed = broker.sessions.change(self.session, |session| {
@@ -105,7 +110,7 @@ impl Acknowledge {
         });
         broker.count_delivered(ends.delivered);
         if !broker.collectors.is_empty() {
-            broker.jobs_answered(self.session, &self.acks, effects);
+            broker.jobs_answered(self.session, &self.acks, earliest, effects);
         }
         for reason in ends.undelivered {
             broker.count_undelivered(QueueName::Session(self.session), reason, 1, effects);
@@ -118,6 +123,14 @@ impl Acknowledge {
             Some(Ok(false)) | None => {}
             Some(Err(WrongType)) => _ = broker.close(to, CloseReason::ProtocolError, effects),
         }
+    }
+
+    /// The identifier and the sequence of the message that was sent first, among those that are answered here.
+    fn earliest(&self, session: &Session) -> Option<(PacketId, u64)> {
+        let answers = self.acks.iter().filter(|ack| !matches!(ack.kind, AckKind::PubRel | AckKind::Replayed));
+        answers
+            .filter_map(|ack| Some((ack.packet_id, session.outbound.sequence_of(ack.packet_id)?)))
+            .min_by_key(|(_, sequence)| *sequence)
     }
 }
 

@@ -64,6 +64,7 @@ impl CloseReason {
             Self::NotAuthorized | Self::WillNotAuthorized => "not-authorized",
             Self::Withdrawn(why) => why.name(),
             Self::QuotaExceeded(_) => "limit",
+            Self::JobsUnanswered => "jobs-unanswered",
             Self::Poisoned => "server-error",
             Self::ProtocolError => "protocol-error",
         }

@@ -59,12 +59,14 @@ pub(crate) struct HeldMessages {
     pub(crate) returnable: u64,
     /// Jobs of work queues. They are not among `messages`, since their queues account for them.
     pub(crate) jobs: u64,
+    pub(crate) jobs_at_qos1: u64,
 }
 
 impl HeldMessages {
     pub(crate) fn add(&mut self, message: &InflightMessage) {
         self.messages += u64::from(message.step.delivery().is_some_and(|delivery| !delivery.is_job()));
         self.jobs += u64::from(message.is_job());
+        self.jobs_at_qos1 += u64::from(message.is_job_at_qos1());
         self.bytes += message.step.size();
         self.returnable += u64::from(message.is_returnable());
     }
@@ -72,6 +74,7 @@ impl HeldMessages {
     pub(crate) fn remove(&mut self, message: &InflightMessage) {
         self.messages -= u64::from(message.step.delivery().is_some_and(|delivery| !delivery.is_job()));
         self.jobs -= u64::from(message.is_job());
+        self.jobs_at_qos1 -= u64::from(message.is_job_at_qos1());
         self.bytes -= message.step.size();
         self.returnable -= u64::from(message.is_returnable());
     }
@@ -80,6 +83,10 @@ impl HeldMessages {
 impl InflightMessage {
     pub(crate) fn is_job(&self) -> bool {
         self.step.delivery().is_some_and(Delivery::is_job)
+    }
+
+    pub(crate) fn is_job_at_qos1(&self) -> bool {
+        matches!(&self.step, Inflight::AwaitingPubAck(delivery) if delivery.is_job())
     }
 
     /// Whether it is a QoS 1 message of a group.

@@ -364,6 +364,11 @@ impl Outbound {
         &self.inflight
     }
 
+    /// The number of a message in flight among the first sends of this session.
+    pub(crate) fn sequence_of(&self, packet_id: PacketId) -> Option<u64> {
+        self.inflight.get(&packet_id).map(|message| message.sequence)
+    }
+
     pub(crate) fn owed(&self) -> &BTreeMap<u64, PacketId> {
         &self.owed
     }

@@ -24,6 +24,7 @@ impl Stage {
                 filter,
                 key: JobKey::parse(line.text("key").unwrap_or("none")).ok_or("no such key")?,
                 window: small("window", 20)? as u16,
+                one_in_doubt: line.has("one_in_doubt"),
                 attempts: small("attempts", u32::MAX)?,
                 pause: small("pause", 1)?,
                 timeout: small("timeout", u32::MAX)?,

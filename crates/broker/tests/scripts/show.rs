@@ -198,6 +198,7 @@ fn close(reason: CloseReason) -> String {
         CloseReason::WillNotAuthorized => "will not authorized",
         CloseReason::QuotaExceeded(limit) => return format!("quota exceeded: {}", limit.name()),
         CloseReason::Withdrawn(why) => why.name(),
+        CloseReason::JobsUnanswered => "jobs unanswered",
         CloseReason::Poisoned => "poisoned",
         CloseReason::ProtocolError => "protocol error",
     };

@@ -51,7 +51,7 @@ pub(crate) struct Values {
     /// Jobs with one key are worked on in order, one at a time: publisher, topic, a level as in topic.2, or all; a new queue has none
     #[arg(long)]
     key: Option<String>,
-    /// Most jobs at one worker: 1 for slow jobs, hundreds for quick ones; a new queue has 20
+    /// Most jobs at one worker: 1 for slow jobs, hundreds for quick ones; a new queue has 20, but 1 at QoS 2 with a clean session
     #[arg(long, value_name = "COUNT")]
     window: Option<String>,
     /// How often a job is tried, or unlimited; a new queue has 5 with --dead-letters, and else unlimited
@@ -133,11 +133,12 @@ fn oldest(queue: &WorkQueue) -> String {
 fn details(queue: &WorkQueue) -> String {
     let span = |seconds: u32| words::span(u64::from(seconds) * 1000);
     let attempts = queue.attempts.map_or("unlimited".to_owned(), |count| count.to_string());
+    let at_qos2 = if queue.one_in_doubt { "; 1 at QoS 2 with a clean session" } else { "" };
     let text = facts(&[
         ("queue", queue.name.clone()),
         ("filter", queue.filter.clone()),
         ("key", queue.key.clone()),
-        ("window", format!("{} at a worker", words::count(queue.window.into(), "job"))),
+        ("window", format!("{} at a worker{at_qos2}", words::count(queue.window.into(), "job"))),
         ("attempts", format!("{attempts}, the second after {}", span(queue.pause_seconds))),
         ("timeout", queue.timeout_seconds.map_or("never".to_owned(), span)),
         (

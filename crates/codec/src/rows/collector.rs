@@ -2,8 +2,8 @@
 //!
 //! ```text
 //!   collector   name rules, then for a stream: backlog last-time given-way
-//!                           for a queue: done failed is-behind last-worker count line*
-//!   line        key(8) attempts stage count job* [backlog]
+//!                           for a queue: done failed is-behind last-worker count line* addition*
+//!   line        key(8) attempts [handling] stage count job* [backlog]
 //!   delayed     due size [key(16)] [user [added]]
 //! ```
 
@@ -11,8 +11,9 @@ use alloc::boxed::Box;
 
 use bytes::{Bytes, BytesMut};
 use quartet_broker::{
-    BacklogId, Collector, CollectorRules, DelayedBy, DelayedMessage, JobFailure, JobKey, Line, MessageStream,
-    OpenJob, Past, Reading, SessionSlot, Stage, StreamRules, Timestamp, WorkProgress, WorkQueue, WorkRules,
+    BacklogId, Boot, Collector, CollectorRules, ConnectionId, DelayedBy, DelayedMessage, Handling,
+    JobFailure, JobKey, Line, MessageStream, NodeId, OpenJob, Past, Reading, SessionSlot, Stage, StreamRules,
+    Timestamp, WorkProgress, WorkQueue, WorkRules,
 };
 
 use super::backlog::{backlog, put_backlog};
@@ -22,11 +23,20 @@ use crate::{Malformed, Reader, Writer};
 
 const STREAM: u8 = 1;
 const QUEUE: u8 = 2;
+/// A queue with [`WorkRules::one_in_doubt`].
+const QUEUE_WITH_ONE_IN_DOUBT: u8 = 3;
 
 const READY: u8 = 1;
 const OPEN: u8 = 2;
 const PAUSED: u8 = 3;
 const DEAD: u8 = 4;
+const WITHHELD: u8 = 5;
+
+/// In place of a stage: a [`Handling`] follows, and then the stage.
+const HANDLING: u8 = 6;
+
+/// The additions at the end of a queue's row. Each is left out while it is empty.
+const SERVED_AT: u8 = 1;
 
 const MESSAGE: u8 = 1;
 const MISSED: u8 = 2;
@@ -41,8 +51,17 @@ pub(crate) fn put_rules(out: &mut Writer<'_>, rules: &CollectorRules) {
             out.u32(*keep);
             out.u64(*maximum);
         }
-        CollectorRules::Queue(WorkRules { filter, key, window, attempts, pause, timeout, dead_letters }) => {
-            out.u8(QUEUE);
+        CollectorRules::Queue(WorkRules {
+            filter,
+            key,
+            window,
+            one_in_doubt,
+            attempts,
+            pause,
+            timeout,
+            dead_letters,
+        }) => {
+            out.u8(if *one_in_doubt { QUEUE_WITH_ONE_IN_DOUBT } else { QUEUE });
             out.bytes(filter.as_bytes());
             out.u16(key.number());
             out.u16(*window);
@@ -59,7 +78,8 @@ pub(crate) fn rules(reader: &mut Reader) -> Result<CollectorRules, Malformed> {
             keep: reader.u32()?,
             maximum: reader.u64()?,
         }),
-        QUEUE => CollectorRules::Queue(WorkRules {
+        kind @ (QUEUE | QUEUE_WITH_ONE_IN_DOUBT) => CollectorRules::Queue(WorkRules {
+            one_in_doubt: kind == QUEUE_WITH_ONE_IN_DOUBT,
             filter: filter(reader)?.detach(),
             key: JobKey::of_number(reader.u16()?).ok_or_else(|| reader.malformed("no such key of jobs"))?,
             window: reader.u16()?,
@@ -83,13 +103,17 @@ pub(super) fn put_collector(collector: &Collector, out: &mut BytesMut) {
             out.u64(*given_way);
         }
         Collector::Queue(queue) => {
-            let WorkProgress { done, failed, is_behind, last_worker } = queue.progress;
+            let WorkProgress { done, failed, is_behind, last_worker, served_at } = queue.progress;
             out.u64(done);
             out.u64(failed);
             out.bool(is_behind);
             out.u32(last_worker);
             out.length(queue.lines().len());
             queue.lines().for_each(|(key, line)| put_line(out, key, line));
+            if served_at > 0 {
+                out.u8(SERVED_AT);
+                out.u64(served_at);
+            }
         }
     }
 }
@@ -108,17 +132,37 @@ pub(super) fn collector(bytes: Bytes) -> Result<Collector, Malformed> {
                 failed: reader.u64()?,
                 is_behind: reader.bool()?,
                 last_worker: reader.u32()?,
+                served_at: 0,
             };
-            Collector::Queue(WorkQueue::restored(name, rules, progress, reader.list(12, line)?))
+            let mut queue = WorkQueue::restored(name, rules, progress, reader.list(12, line)?);
+            while let Some(number) = reader.trailing(Reader::u8)? {
+                match number {
+                    SERVED_AT => queue.progress.served_at = reader.u64()?,
+                    _ => return Err(reader.malformed("unknown addition; run a newer release")),
+                }
+            }
+            Collector::Queue(queue)
         }
     };
     reader.end().map(|()| collector)
 }
 
-fn put_line(out: &mut Writer<'_>, key: u64, Line { jobs, backlog, stage, attempts, .. }: &Line) {
+fn put_line(
+    out: &mut Writer<'_>,
+    key: u64,
+    Line { jobs, backlog, stage, attempts, handling, bytes: _ }: &Line,
+) {
     out.raw(&key.to_be_bytes());
     out.u32(*attempts);
+    if *handling != Handling::default() {
+        out.u8(HANDLING);
+        put_handling(out, handling);
+    }
     match *stage {
+        Stage::Withheld(until) => {
+            out.u8(WITHHELD);
+            out.u64(until.0);
+        }
         Stage::Ready => out.u8(READY),
         Stage::Open(OpenJob { worker, packet_id, qos, is_shared, deadline }) => {
             out.u8(OPEN);
@@ -144,7 +188,12 @@ fn put_line(out: &mut Writer<'_>, key: u64, Line { jobs, backlog, stage, attempt
 
 fn line(reader: &mut Reader) -> Result<(u64, Line), Malformed> {
     let (key, attempts) = (reader.fixed_u64()?, reader.u32()?);
-    let stage = match reader.u8()? {
+    let (handling, stage) = match reader.u8()? {
+        HANDLING => (handling(reader)?, reader.u8()?),
+        stage => (Handling::default(), stage),
+    };
+    let stage = match stage {
+        WITHHELD => Stage::Withheld(Timestamp(reader.u64()?)),
         READY => Stage::Ready,
         OPEN => Stage::Open(OpenJob {
             worker: SessionSlot(reader.u32()?),
@@ -164,9 +213,33 @@ fn line(reader: &mut Reader) -> Result<(u64, Line), Malformed> {
             attempts,
             jobs: reader.list(6, delivery)?.into(),
             backlog: reader.option(backlog)?,
-            ..Line::default()
+            handling,
+            bytes: 0,
         },
     ))
+}
+
+fn put_handling(out: &mut Writer<'_>, Handling { since, late, is_done, denied }: &Handling) {
+    out.option(*since, |out, at| out.u64(at.0));
+    out.length(late.len());
+    for (worker, packet_id) in late {
+        out.u32(worker.0);
+        out.packet_id(*packet_id);
+    }
+    out.bool(*is_done);
+    out.length(denied.len());
+    denied.iter().flat_map(|id| [id.node.0, id.boot.0, id.serial]).for_each(|number| out.u64(number));
+}
+
+fn handling(reader: &mut Reader) -> Result<Handling, Malformed> {
+    Ok(Handling {
+        since: reader.option(Reader::u64)?.map(Timestamp),
+        late: reader.list(3, |reader| Ok((SessionSlot(reader.u32()?), reader.packet_id()?)))?,
+        is_done: reader.bool()?,
+        denied: reader.list(3, |reader| {
+            Ok(ConnectionId { node: NodeId(reader.u64()?), boot: Boot(reader.u64()?), serial: reader.u64()? })
+        })?,
+    })
 }
 
 pub(super) fn put_reading(out: &mut Writer<'_>, reading: &Reading) {
@@ -260,6 +333,7 @@ mod tests {
             filter,
             key: JobKey::Level(2),
             window: 9,
+            one_in_doubt: false,
             attempts: 3,
             pause: 4,
             timeout: 5,
@@ -287,7 +361,7 @@ mod tests {
         let queue = WorkQueue::restored(
             "q".into(),
             rules,
-            WorkProgress { done: 6, failed: 7, is_behind: true, last_worker: 8 },
+            WorkProgress { done: 6, failed: 7, is_behind: true, last_worker: 8, served_at: 0 },
             lines,
         );
         let stages: [&[u8]; 4] = [b"\x01", b"\x02\x01\0\x01\x02\x01\x01\x02", b"\x03\x07", b"\x04\x02"];

@@ -4,45 +4,59 @@
 //! | --- | --- | --- |
 //! | done | PUBACK | PUBCOMP |
 //! | refused | tried again; dead for `$share` [MQTT-4.8.2-6] | the same |
-//! | no answer in time | tried again | it waits |
+//! | the worker may not get it | it waits for another | the same |
+//! | no answer in time | tried again; a late answer counts | it waits |
 //! | the connection ends | tried again at once | it waits for that session [MQTT-4.8.2-4] |
 //! | the session ends | | dead: no other worker may get it [MQTT-4.8.2-5] |
 
 use alloc::string::ToString;
 use alloc::vec::Vec;
+use core::ops::RangeInclusive;
 
 use quartet_packet::{PacketId, PublishProperties, PublishProperty, QoS, Utf8String};
 
+use super::{ALL_IDS, LineName};
 use crate::gate::inbound::{Content, Publisher};
 use crate::{
     Ack, AckKind, Broker, Due, DueMessage, Effects, JobFailure, Line, Message, MessageHandle, OpenJob,
     QueueName, SessionSlot, Stage, Undelivered, Weakness, WorkQueue,
 };
 
-/// A line: the slot of its queue, and its key.
-type LineName = (SessionSlot, u64);
+/// Seconds after which the workers that may not get a job are asked again. Their rights may have changed.
+const ASK_AGAIN: u32 = 30;
 
 /// What follows a failure, unless it was the last attempt.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Retry {
+pub(super) enum Retry {
     AfterPause,
     AtOnce,
     Never,
 }
 
 impl Broker {
-    /// Ends the jobs that these acknowledgements have ended in a worker's session.
-    pub(crate) fn jobs_answered(&mut self, worker: SessionSlot, acks: &[Ack], effects: &mut Effects) {
+    /// Ends the jobs that these acknowledgements have ended in a worker's session. `earliest` is the identifier and the
+    /// sequence of the answered message that was sent first.
+    pub(crate) fn jobs_answered(
+        &mut self,
+        worker: SessionSlot,
+        acks: &[Ack],
+        earliest: Option<(PacketId, u64)>,
+        effects: &mut Effects,
+    ) {
         for ack in acks.iter().filter(|ack| !matches!(ack.kind, AckKind::PubRel | AckKind::Replayed)) {
-            let Some((name, open)) = self.open_jobs(worker, ack.packet_id, ack.packet_id).next() else {
-                continue;
-            };
             let is_over = self
                 .sessions
                 .get(worker)
                 .is_none_or(|session| !session.outbound.inflight().contains_key(&ack.packet_id));
+            let Some((name, open)) = self.open_jobs(worker, ack.packet_id..=ack.packet_id).next() else {
+                if is_over {
+                    let is_done = ack.kind == AckKind::PubAck && ack.undelivered().is_none();
+                    self.end_late_attempts(worker, ack.packet_id..=ack.packet_id, is_done, effects);
+                }
+                continue;
+            };
             match (ack.kind, ack.undelivered()) {
-                (AckKind::LeftOut, _) => self.fail(name, JobFailure::NotSent, Retry::Never),
+                (AckKind::LeftOut, _) => self.fail(name, JobFailure::NotSent, Retry::Never, effects),
                 _ if !is_over => {}
                 (AckKind::PubAck | AckKind::PubComp, None) => self.finish_job(name, effects),
                 (AckKind::PubAck | AckKind::PubRec, Some(_)) => {
@@ -50,18 +64,80 @@ impl Broker {
                         name,
                         JobFailure::Refused,
                         if open.is_shared { Retry::Never } else { Retry::AfterPause },
+                        effects,
                     );
                 }
                 // An earlier connection may have got it.
                 (AckKind::Discard, _) if ack.reason == Undelivered::TOO_LARGE_AFTER_A_SEND => {
-                    self.fail(name, JobFailure::NotSent, Retry::Never)
+                    self.fail(name, JobFailure::NotSent, Retry::Never, effects)
+                }
+                (_, Some(Undelivered::ReceiverDenied)) if self.mends(Weakness::DeniedJobFails) => {
+                    self.withhold(name, worker, effects)
                 }
                 (AckKind::Discard | AckKind::Withheld, _) => {
-                    self.fail(name, JobFailure::NotSent, Retry::AfterPause)
+                    self.fail(name, JobFailure::NotSent, Retry::AfterPause, effects)
                 }
                 _ => {}
             }
         }
+        if let Some(earliest) = earliest.filter(|_| self.mends(Weakness::TimeoutWhileAnswering)) {
+            self.restart_next_clock(worker, earliest);
+        }
+    }
+
+    /// Timed-out attempts have left the window of their worker, which may have done them after all.
+    fn end_late_attempts(
+        &mut self,
+        worker: SessionSlot,
+        ids: RangeInclusive<PacketId>,
+        is_done: bool,
+        effects: &mut Effects,
+    ) {
+        let late = self.collectors.queues().flat_map(|(slot, queue)| {
+            let late = queue.indexes.late.range((worker, *ids.start())..=(worker, *ids.end()));
+            late.map(move |(attempt, key)| ((slot, *key), *attempt))
+        });
+        for (name, attempt) in Vec::from_iter(late) {
+            let stage = self.change_line(name, |line| {
+                line.handling.late.retain(|other| *other != attempt);
+                line.handling.is_done |= is_done;
+                line.stage
+            });
+            if is_done && !matches!(stage, Some(Stage::Open(_))) {
+                self.finish_job(name, effects);
+            }
+        }
+    }
+
+    /// The gate out has kept a job from its worker. That costs no attempt.
+    fn withhold(&mut self, name: LineName, worker: SessionSlot, effects: &mut Effects) {
+        let mut denied =
+            self.change_line(name, |line| core::mem::take(&mut line.handling.denied)).unwrap_or_default();
+        denied.retain(|connection| self.sessions.indexes().owned_by(*connection).is_some());
+        denied.extend(self.sessions.get(worker).and_then(|session| session.connection));
+        denied.sort_unstable();
+        denied.dedup();
+        self.change_line(name, |line| line.handling.denied = denied);
+        self.end_attempt(name, Stage::Withheld(self.time.plus_seconds(ASK_AGAIN)), effects);
+    }
+
+    /// An open job goes on to this stage, unless an earlier attempt has done it.
+    pub(super) fn end_attempt(&mut self, name: LineName, stage: Stage, effects: &mut Effects) {
+        let is_done = self.change_line(name, |line| {
+            line.stage = stage;
+            line.handling.is_done
+        });
+        if is_done == Some(true) {
+            self.finish_job(name, effects);
+        }
+    }
+
+    pub(super) fn change_line<R>(
+        &mut self,
+        (slot, key): LineName,
+        change: impl FnOnce(&mut Line) -> R,
+    ) -> Option<R> {
+        Some(self.collectors.queue_mut(slot)?.change(key, change))
     }
 
     /// A worker's connection has ended, or with `for_good` its session. Returns the work that this cost.
@@ -69,29 +145,23 @@ impl Broker {
         let has_jobs = self.sessions.get(worker).is_some_and(|session| session.outbound.held().jobs > 0);
         let moves_all = for_good || self.weaknesses.has(Weakness::OpenJobMoved);
         let mut lost = Vec::from_iter(
-            self.open_jobs(worker, PacketId::MIN, PacketId::MAX)
-                .filter(|(_, open)| moves_all || open.qos == QoS::AtLeastOnce),
+            self.open_jobs(worker, ALL_IDS).filter(|(_, open)| moves_all || open.qos == QoS::AtLeastOnce),
         );
         let sent = |open: &OpenJob| {
-            self.sessions
-                .get(worker)
-                .and_then(|session| Some(session.outbound.inflight().get(&open.packet_id)?.sequence))
+            self.sessions.get(worker).and_then(|session| session.outbound.sequence_of(open.packet_id))
         };
         lost.sort_by_key(|(_, open)| sent(open));
         for (place, ((slot, key), open)) in lost.iter().enumerate() {
             match place {
                 _ if open.qos == QoS::ExactlyOnce && for_good => {
-                    self.fail((*slot, *key), JobFailure::WorkerLost, Retry::Never)
+                    self.fail((*slot, *key), JobFailure::WorkerLost, Retry::Never, effects)
                 }
                 // It was at work on the first one, which may have killed it. The others only waited there.
-                0 => self.fail((*slot, *key), JobFailure::WorkerLost, Retry::AtOnce),
-                _ => self
-                    .collectors
-                    .queue_mut(*slot)
-                    .into_iter()
-                    .for_each(|queue| queue.change(*key, |line| line.stage = Stage::Ready)),
+                0 => self.fail((*slot, *key), JobFailure::WorkerLost, Retry::AtOnce, effects),
+                _ => self.end_attempt((*slot, *key), Stage::Ready, effects),
             }
         }
+        self.end_late_attempts(worker, ALL_IDS, false, effects);
         if has_jobs && !self.weaknesses.has(Weakness::LostJobSentAgain) {
             let dropped = self.sessions.change(worker, |session| session.outbound.drop_jobs_at_qos1());
             dropped.into_iter().flatten().for_each(|handle| self.messages.release(handle, effects));
@@ -99,39 +169,15 @@ impl Broker {
         u32::try_from(lost.len()).unwrap_or(u32::MAX)
     }
 
-    /// The jobs of a worker with identifiers from `first` to `last`.
+    /// The jobs of a worker with these identifiers, of all queues.
     fn open_jobs(
         &self,
         worker: SessionSlot,
-        first: PacketId,
-        last: PacketId,
+        ids: RangeInclusive<PacketId>,
     ) -> impl Iterator<Item = (LineName, OpenJob)> {
         self.collectors.queues().flat_map(move |(slot, queue)| {
-            queue.indexes.open.range((worker, first)..=(worker, last)).filter_map(move |(_, key)| match queue
-                .lines
-                .get(key)?
-                .stage
-            {
-                Stage::Open(open) => Some(((slot, *key), open)),
-                Stage::Ready | Stage::Paused(_) | Stage::Dead(_) => None,
-            })
+            queue.open_at(worker, ids.clone()).map(move |(key, open)| ((slot, key), open))
         })
-    }
-
-    /// Ends pauses, and attempts without an answer. The worker keeps such a job in its window, and its answer counts no more.
-    pub(super) fn follow_job_deadlines(&mut self, slot: SessionSlot, steps: &mut u32) {
-        while *steps > 0
-            && let Some(queue) = self.collectors.queue(slot)
-            && let Some((_, key)) =
-                queue.indexes.deadlines.first().copied().filter(|(at, _)| *at <= self.time)
-        {
-            *steps -= 1;
-            if queue.lines.get(&key).is_some_and(|line| matches!(line.stage, Stage::Open(_))) {
-                self.fail((slot, key), JobFailure::Timeout, Retry::AfterPause);
-            } else if let Some(queue) = self.collectors.queue_mut(slot) {
-                queue.change(key, |line| line.stage = Stage::Ready);
-            }
-        }
     }
 
     fn finish_job(&mut self, (slot, key): LineName, effects: &mut Effects) {
@@ -144,7 +190,13 @@ impl Broker {
         self.count_delivered(1);
     }
 
-    fn fail(&mut self, (slot, key): LineName, failure: JobFailure, retry: Retry) {
+    pub(super) fn fail(
+        &mut self,
+        (slot, key): LineName,
+        failure: JobFailure,
+        retry: Retry,
+        effects: &mut Effects,
+    ) {
         let (now, Some(queue)) = (self.time, self.collectors.queue_mut(slot)) else { return };
         let attempts =
             queue.lines.get(&key).map_or(0, |line| line.attempts).saturating_add(1).min(u32::MAX - 1);
@@ -155,7 +207,8 @@ impl Broker {
             Retry::AfterPause => Stage::Paused(queue.rules.next_attempt(attempts, now)),
         };
         queue.progress.failed += 1;
-        queue.change(key, |line| (line.stage, line.attempts) = (stage, attempts));
+        queue.change(key, |line| line.attempts = attempts);
+        self.end_attempt((slot, key), stage, effects);
     }
 
     /// The jobs whose messages the leader has to read.

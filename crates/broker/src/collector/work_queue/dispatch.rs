@@ -5,14 +5,14 @@ use alloc::vec::Vec;
 
 use quartet_packet::QoS;
 
-use super::{IN_MEMORY, worker_filter};
+use super::IN_MEMORY;
+use super::workers::Worker;
 use crate::backlog::ITEM_BYTES;
 use crate::backlog::summary::Amount;
-use crate::session::Session;
 use crate::stored::digest::length;
 use crate::{
-    Backlog, BacklogId, Broker, ConnectionId, Delivery, Effect, Effects, JobKey, Mark, OpenJob, QueueItem,
-    QueueName, RefillRequest, SessionSlot, Stage, Subscription, Weakness, WorkQueue,
+    Backlog, BacklogId, Broker, Delivery, Effect, Effects, JobKey, Mark, MessageHandle, OpenJob, QueueItem,
+    QueueName, RECEIVERS_SINCE, RefillRequest, SessionSlot, Stage, Weakness, WorkQueue,
 };
 
 /// Jobs that are moved for one unit of an entry's work. Each costs about as much as a PUBLISH, of which an entry has thousands.
@@ -21,22 +21,19 @@ const JOBS_IN_A_UNIT: u32 = 16;
 /// A run of a line's backlog is not closed below this.
 const SHORTEST_RUN: Amount = Amount { messages: 256, bytes: 64 << 10 };
 
-/// A connected session that may take jobs.
-#[derive(Clone, Copy)]
-pub(crate) struct Worker {
-    pub(crate) slot: SessionSlot,
-    connection: ConnectionId,
-    subscription: Subscription,
-    is_shared: bool,
-}
+/// Most sets of denied workers whose jobs one entry offers to the others. Further jobs wait until all workers are asked again.
+const DENIED_SETS: usize = 64;
 
 impl Broker {
     /// Left-over work: jobs whose time has come, and those for which workers have room.
     pub(crate) fn dispatch_jobs(&mut self, effects: &mut Effects) {
-        for slot in Vec::from_iter(self.collectors.queues().map(|(slot, _)| slot)) {
+        let mut queues =
+            Vec::from_iter(self.collectors.queues().map(|(slot, queue)| (queue.progress.served_at, slot)));
+        queues.sort_unstable();
+        for (_, slot) in queues {
             // Each queue has its own share, so that a busy one starves neither the others nor other work.
             let mut steps = self.settings.work_per_entry.max(1).saturating_mul(JOBS_IN_A_UNIT);
-            self.follow_job_deadlines(slot, &mut steps);
+            self.follow_job_deadlines(slot, &mut steps, effects);
             self.dispatch(slot, &mut steps, effects);
             if self.collectors.queue(slot).is_some_and(|queue| queue.progress.is_behind != (steps == 0))
                 && let Some(queue) = self.collectors.queue_mut(slot)
@@ -48,14 +45,19 @@ impl Broker {
 
     fn dispatch(&mut self, slot: SessionSlot, steps: &mut u32, effects: &mut Effects) {
         let has_new = self.queue(QueueName::Session(slot)).is_some_and(|queue| !queue.is_empty());
-        let Some(queue) =
-            self.collectors.queue(slot).filter(|queue| has_new || !queue.indexes.ready.is_empty())
+        let Some(queue) = self
+            .collectors
+            .queue(slot)
+            .filter(|queue| has_new || !queue.indexes.ready.is_empty() || !queue.indexes.withheld.is_empty())
         else {
             return;
         };
-        let workers = self.workers(queue);
+        let mut workers = self.workers(queue);
+        self.close_stuck(&mut workers, queue.rules.window, steps, effects);
+        self.offer_withheld(slot, &workers, steps, effects);
         while *steps > 0
-            && let Some(worker) = self.choose_worker(slot, &workers)
+            && let Some(worker) =
+                self.collectors.queue(slot).and_then(|queue| queue.choose_worker(&workers, &self.sessions))
         {
             loop {
                 *steps -= 1;
@@ -68,54 +70,34 @@ impl Broker {
         }
     }
 
-    /// The connected workers of a queue that may read all of its topics, ascending.
-    pub(crate) fn workers(&self, queue: &WorkQueue) -> Vec<Worker> {
-        let mut workers = Vec::new();
-        for (is_shared, filter) in [false, true]
-            .into_iter()
-            .filter_map(|is_shared| Some((is_shared, worker_filter(&queue.name, is_shared)?)))
+    /// Hands the jobs that some workers may not get to the others.
+    fn offer_withheld(
+        &mut self,
+        slot: SessionSlot,
+        workers: &[Worker],
+        steps: &mut u32,
+        effects: &mut Effects,
+    ) {
+        let (mut from, mut sets) = Default::default();
+        while *steps > 0
+            && DENIED_SETS > sets
+            && let Some(queue) = self.collectors.queue(slot)
+            && let Some((denied, _, key)) = queue.indexes.withheld.range::<(_, _, _), _>(&from..).next()
         {
-            let add = |slot, _: &Subscription| {
-                let worker = || {
-                    let session = self.sessions.get(slot).filter(|session| session.kind().is_of_clients())?;
-                    // An older release has let clients subscribe to anything under `$queue`.
-                    let subscription = *session
-                        .filters
-                        .get(&filter)
-                        .filter(|subscription| subscription.options.qos > QoS::AtMostOnce)?;
-                    let connection = self.live(session).filter(|_| self.may_work(session, queue))?;
-                    Some(Worker { slot, connection, subscription, is_shared })
-                };
-                workers.extend(worker());
-            };
-            self.subscriptions.matching_levels(filter.as_bytes().split(|byte| *byte == b'/'), add, |_, _| {});
+            let others = workers.iter().filter(|worker| denied.binary_search(&worker.connection).is_err());
+            if let Some(worker) = queue.choose_worker(others, &self.sessions) {
+                *steps -= 1;
+                self.hand_out((slot, *key), worker, effects);
+            } else {
+                (from, sets) = ((denied.clone(), MessageHandle(u64::MAX), u64::MAX), sets + 1);
+            }
         }
-        workers.sort_by_key(|worker| worker.slot);
-        workers
-    }
-
-    /// The worker for the next job: the least loaded one that has room.
-    fn choose_worker(&self, slot: SessionSlot, workers: &[Worker]) -> Option<Worker> {
-        let queue = self.collectors.queue(slot)?;
-        let with_sessions =
-            workers.iter().filter_map(|worker| Some((*worker, self.sessions.get(worker.slot)?)));
-        let load = |session: &Session| {
-            session
-                .outbound
-                .load()
-                .filter(|_| session.outbound.inflight().len() < usize::from(queue.rules.window))
-        };
-        if queue.rules.key == JobKey::All {
-            let (active, session) = with_sessions.min_by_key(|(_, session)| session.last_connect)?;
-            return load(session).map(|_| active);
-        }
-        let turn = |worker: &Worker| worker.slot.0.wrapping_sub(queue.progress.last_worker).wrapping_sub(1);
-        let loaded = with_sessions.filter_map(|(worker, session)| Some((worker, load(session)?)));
-        loaded.min_by_key(|(worker, load)| (*load, turn(worker))).map(|(worker, _)| worker)
     }
 
     /// Sends the first job of a line to a worker.
     fn hand_out(&mut self, (slot, key): (SessionSlot, u64), worker: Worker, effects: &mut Effects) {
+        let served_at = if self.mends(Weakness::SecondQueueStarves) { self.index.0 } else { 0 };
+        let since = (self.behaviour >= RECEIVERS_SINCE).then_some(self.time);
         let (now, Some(queue)) = (self.time, self.collectors.queue_mut(slot)) else { return };
         let Some((job, attempts)) =
             queue.lines.get(&key).and_then(|line| Some((line.jobs.front()?.clone(), line.attempts)))
@@ -143,7 +125,9 @@ impl Broker {
         });
         if let Some(packet_id) = begun {
             queue.progress.last_worker = worker.slot.0;
+            queue.progress.served_at = served_at;
             queue.change(key, |line| {
+                line.handling.since = line.handling.since.or(since);
                 line.stage = Stage::Open(OpenJob { worker: worker.slot, packet_id, qos, is_shared, deadline })
             });
         }

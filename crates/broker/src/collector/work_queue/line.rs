@@ -2,12 +2,13 @@
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
+use alloc::vec::Vec;
 
 use quartet_packet::{PacketId, QoS};
 
 use crate::backlog::summary::Amount;
 use crate::stored::digest::{DigestHasher, length};
-use crate::{Backlog, Delivery, SessionSlot, Timestamp};
+use crate::{Backlog, ConnectionId, Delivery, SessionSlot, Timestamp};
 
 /// The jobs of one key, in order. It holds a reference to each that is in memory, also while a worker has it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -22,6 +23,34 @@ pub struct Line {
     pub attempts: u32,
     /// The bytes of `jobs`. [`WorkQueue::restored`](crate::WorkQueue::restored) derives them.
     pub bytes: u64,
+    /// What workers have done with the first one.
+    pub handling: Handling,
+}
+
+/// What workers have done with a job. It is empty before behaviour 5.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Handling {
+    /// Since when it has been a worker's turn to do it.
+    pub since: Option<Timestamp>,
+    /// The attempts that have timed out, and that their workers may still acknowledge. The workers' windows bound them.
+    pub late: Vec<(SessionSlot, PacketId)>,
+    /// One of those was acknowledged while a newer attempt was open. The job ends with that attempt, so that its key has one at a time.
+    pub is_done: bool,
+    /// The connected workers that may not get it, ascending.
+    pub denied: Vec<ConnectionId>,
+}
+
+impl Handling {
+    /// Adds nothing while it is empty, so that older releases get the same digest.
+    fn mix(&self, mixer: DigestHasher) -> DigestHasher {
+        if *self == Self::default() {
+            return mixer;
+        }
+        let late = self.late.iter().flat_map(|(worker, id)| [worker.0.into(), id.get().into()]);
+        let denied = self.denied.iter().flat_map(|id| [id.node.0, id.boot.0, id.serial]);
+        late.chain(denied)
+            .fold(mixer.optional(self.since.map(|at| at.0)).flag(self.is_done), DigestHasher::word)
+    }
 }
 
 /// Where a job is.
@@ -34,6 +63,8 @@ pub enum Stage {
     Open(OpenJob),
     /// It has failed, and waits until this time.
     Paused(Timestamp),
+    /// It waits for a worker that may get it. At this time all workers are asked again.
+    Withheld(Timestamp),
     /// It has failed for good. The leader reads its message, for the dead letter.
     Dead(JobFailure),
 }
@@ -62,7 +93,7 @@ pub enum JobFailure {
     Timeout,
     /// Its connection has ended, or at QoS 2 its session.
     WorkerLost,
-    /// The job could not be sent to it: it is too large, or not allowed.
+    /// The job could not be sent to it: it is too large, or has characters that clients reject.
     NotSent,
 }
 
@@ -85,7 +116,7 @@ impl JobFailure {
 impl Line {
     /// Ends the first job.
     pub(super) fn finish(&mut self) -> Option<Delivery> {
-        (self.stage, self.attempts) = (Stage::Ready, 0);
+        (self.stage, self.attempts, self.handling) = Default::default();
         self.remove(0)
     }
 
@@ -135,8 +166,9 @@ impl Line {
                 mixer.flag(is_shared).optional(deadline.map(|at| at.0))
             }
             Stage::Paused(until) => mixer.word(2).word(until.0),
+            Stage::Withheld(until) => mixer.word(4).word(until.0),
             Stage::Dead(failure) => mixer.word(3).bytes(failure.name().as_bytes()),
         };
-        self.jobs.iter().fold(mixer, |mixer, job| job.mix(mixer))
+        self.jobs.iter().fold(self.handling.mix(mixer), |mixer, job| job.mix(mixer))
     }
 }

@@ -18,8 +18,10 @@ pub struct WorkRules {
     pub filter: TopicFilter,
     /// Which jobs keep their order.
     pub key: JobKey,
-    /// A worker with so many messages in flight gets no further job. Before 5.0 a client cannot say that itself.
+    /// A worker with so many jobs gets no further one. Before 5.0 a client cannot say that itself.
     pub window: u16,
+    /// A worker whose session ends with its connection has one QoS 2 job at a time, since its end leaves all of them in doubt.
+    pub one_in_doubt: bool,
     /// After so many attempts a job is dead; `u32::MAX`: never.
     pub attempts: u32,
     /// Seconds after the first attempt that fails.
@@ -122,6 +124,8 @@ impl WorkRules {
         let mixer = mixer
             .bytes(self.filter.as_bytes())
             .bytes(self.dead_letters.as_ref().map_or(&[], Topic::as_bytes));
+        // Left out while it is off, so that older releases get the same digest.
+        let mixer = if self.one_in_doubt { mixer.flag(true) } else { mixer };
         [self.key.number().into(), self.window.into(), self.attempts, self.pause, self.timeout]
             .map(u64::from)
             .into_iter()

@@ -119,10 +119,7 @@ impl Outbound {
 
     /// Takes the QoS 1 jobs out of the window, since they go to other workers. Returns their references.
     pub(crate) fn drop_jobs_at_qos1(&mut self) -> Vec<MessageHandle> {
-        let jobs = self
-            .inflight
-            .iter()
-            .filter(|(_, message)| message.is_job() && matches!(message.step, Inflight::AwaitingPubAck(_)));
+        let jobs = self.inflight.iter().filter(|(_, message)| message.is_job_at_qos1());
         let jobs = Vec::from_iter(jobs.map(|(packet_id, _)| *packet_id));
         jobs.into_iter().filter_map(|packet_id| self.take(packet_id)?.step.handle()).collect()
     }

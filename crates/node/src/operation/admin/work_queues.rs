@@ -5,7 +5,7 @@ use quartet_admin::work_queues::{
     AddWorkQueue, ChangeWorkQueue, GetWorkQueue, ListWorkQueues, RemoveWorkQueue, WorkQueue, WorkQueues,
     WorkValues, Worker,
 };
-use quartet_broker::{Broker, CollectorKind, CollectorRules, JobKey, LinkChange, WorkRules};
+use quartet_broker::{Broker, CollectorKind, CollectorRules, JobKey, LinkChange, RECEIVERS_SINCE, WorkRules};
 use quartet_packet::{Topic, matches};
 use tonic::Status;
 
@@ -18,7 +18,7 @@ const KIND: CollectorKind = CollectorKind::Queue;
 /// With dead letters. Without them a job is tried for ever: nothing is dropped that nobody has asked to drop.
 const USUAL_ATTEMPTS: u32 = 5;
 
-/// As in Mosquitto. The time-out of a job runs while it waits at its worker, so a slow one must not get many.
+/// As in Mosquitto.
 const USUAL_WINDOW: u16 = 20;
 
 /// In seconds.
@@ -45,7 +45,14 @@ impl Perform<AddWorkQueue> for Service {
         let filter = body.filter.as_deref().ok_or_else(|| {
             Status::invalid_argument("a queue needs a filter; name its topics with --filter")
         })?;
+        // A request that is repeated after an upgrade must find the rules that it has made.
+        let one_in_doubt = self.replica().read(|broker| {
+            broker
+                .work_queue(&name)
+                .map_or(broker.behaviour() >= RECEIVERS_SINCE, |queue| queue.rules.one_in_doubt)
+        });
         let usual = WorkRules {
+            one_in_doubt,
             filter: collected_filter(filter)?,
             key: JobKey::None,
             window: USUAL_WINDOW,
@@ -101,6 +108,7 @@ fn changed(mut rules: WorkRules, values: &WorkValues) -> Result<CollectorRules, 
             .ok_or_else(|| wrong("key", text, "none, all, publisher, topic, or a level from topic.1 on"))?;
     }
     if let Some(text) = window {
+        rules.one_in_doubt = false;
         rules.window = text
             .parse()
             .ok()
@@ -146,6 +154,7 @@ fn shown(broker: &Broker, name: &str) -> Result<WorkQueue, Status> {
         filter: rules.filter.as_str().to_owned(),
         key: rules.key.to_string(),
         window: rules.window,
+        one_in_doubt: rules.one_in_doubt,
         attempts: limited(rules.attempts),
         pause_seconds: rules.pause,
         timeout_seconds: limited(rules.timeout),

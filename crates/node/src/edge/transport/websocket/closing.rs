@@ -31,6 +31,7 @@ fn code(ending: Ending) -> CloseCode {
             | CloseReason::QuotaExceeded(_) => CloseCode::Policy,
             // A live client should try again.
             CloseReason::Superseded => CloseCode::Again,
+            CloseReason::JobsUnanswered => CloseCode::Policy,
             CloseReason::Poisoned => CloseCode::Error,
             CloseReason::ProtocolError => CloseCode::Protocol,
         },

@@ -1,0 +1,84 @@
+//! The indexes and sums of a work queue. All of them follow from its lines, and name a line by its key.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+
+use quartet_packet::{PacketId, QoS};
+
+use super::SHORTEST_LINE;
+use crate::backlog::summary::Amount;
+use crate::stored::digest::length;
+use crate::{BacklogId, ConnectionId, Line, MessageHandle, SessionSlot, Stage, Timestamp};
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Indexes {
+    /// The oldest job first.
+    pub(super) ready: BTreeSet<(MessageHandle, u64)>,
+    /// By the workers that may not get the job, and then by its age.
+    pub(super) withheld: BTreeSet<(Vec<ConnectionId>, MessageHandle, u64)>,
+    pub(super) open: BTreeMap<(SessionSlot, PacketId), u64>,
+    /// The number of open jobs of each worker at each QoS.
+    counts: BTreeMap<(SessionSlot, QoS), u64>,
+    /// Attempts that have timed out.
+    pub(super) late: BTreeMap<(SessionSlot, PacketId), u64>,
+    pub(super) deadlines: BTreeSet<(Timestamp, u64)>,
+    pub(super) dead: BTreeSet<(MessageHandle, u64)>,
+    /// Lines that need items from their backlogs.
+    pub(super) hungry: BTreeMap<BacklogId, u64>,
+    /// Lines by their [`Line::size_class`].
+    pub(super) by_size: BTreeSet<(u32, u64)>,
+    pub(super) in_memory: Amount,
+    pub(super) on_disk: Amount,
+}
+
+impl Indexes {
+    /// The numbers of a worker's open jobs at QoS 1 and at QoS 2.
+    pub(super) fn open_counts(&self, worker: SessionSlot) -> [u64; 2] {
+        [QoS::AtLeastOnce, QoS::ExactlyOnce].map(|qos| self.counts.get(&(worker, qos)).copied().unwrap_or(0))
+    }
+
+    /// Adds a line, or takes it out.
+    pub(super) fn follow(&mut self, key: u64, line: &Line, is_there: bool) {
+        let (first, value) = (line.jobs.front().map(|job| (job.handle, key)), is_there.then_some(key));
+        match line.stage {
+            Stage::Ready => set(&mut self.ready, first, is_there),
+            Stage::Dead(_) => set(&mut self.dead, first, is_there),
+            Stage::Paused(until) => set(&mut self.deadlines, Some((until, key)), is_there),
+            Stage::Withheld(until) => {
+                set(&mut self.deadlines, Some((until, key)), is_there);
+                set(
+                    &mut self.withheld,
+                    first.map(|(handle, _)| (line.handling.denied.clone(), handle, key)),
+                    is_there,
+                );
+            }
+            Stage::Open(open) => {
+                set(&mut self.deadlines, open.deadline.map(|at| (at, key)), is_there);
+                map(&mut self.open, [(open.worker, open.packet_id)], value);
+                let count = self.counts.entry((open.worker, open.qos)).or_default();
+                *count = if is_there { *count + 1 } else { *count - 1 };
+                if *count == 0 {
+                    self.counts.remove(&(open.worker, open.qos));
+                }
+            }
+        }
+        map(&mut self.late, line.handling.late.iter().copied(), value);
+        let hungry = line.backlog.as_ref().filter(|_| length(line.jobs.len()) <= SHORTEST_LINE);
+        map(&mut self.hungry, hungry.map(|backlog| backlog.id), value);
+        for (sum, part) in [(&mut self.in_memory, line.in_memory()), (&mut self.on_disk, line.on_disk())] {
+            if is_there { sum.follow(Amount::default(), part) } else { sum.follow(part, Amount::default()) }
+        }
+    }
+}
+
+fn set<K: Ord>(index: &mut BTreeSet<K>, entry: Option<K>, is_there: bool) {
+    if let Some(entry) = entry {
+        _ = if is_there { index.insert(entry) } else { index.remove(&entry) };
+    }
+}
+
+fn map<K: Ord>(index: &mut BTreeMap<K, u64>, entries: impl IntoIterator<Item = K>, key: Option<u64>) {
+    for entry in entries {
+        _ = if let Some(key) = key { index.insert(entry, key) } else { index.remove(&entry) };
+    }
+}

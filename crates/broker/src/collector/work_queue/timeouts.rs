@@ -1,0 +1,112 @@
+//! When an attempt has had its time, and when a pause ends.
+//!
+//! A worker does its jobs one after the other, so a job's time does not run while the worker answers earlier ones. An answer restarts
+//! only the clock of the next job, which costs the same for every window. The jobs behind that one catch up when their deadline comes.
+
+use alloc::vec::Vec;
+
+use quartet_packet::{PacketId, QoS};
+
+use super::answers::Retry;
+use super::{ALL_IDS, LineName};
+use crate::{Broker, Effects, JobFailure, Line, OpenJob, SessionSlot, Stage, Timestamp, Weakness};
+
+impl Line {
+    fn set_deadline(&mut self, at: Option<Timestamp>) {
+        if let Stage::Open(open @ OpenJob { deadline: Some(_), .. }) = &mut self.stage {
+            open.deadline = at;
+        }
+    }
+}
+
+impl Broker {
+    /// A worker has answered the message with this identifier and this number among its first sends.
+    pub(super) fn restart_next_clock(&mut self, worker: SessionSlot, (id, sequence): (PacketId, u64)) {
+        let (now, Some(session)) = (self.time, self.sessions.get(worker)) else { return };
+        // Jobs at QoS 2 have no deadline to hand on, so each QoS has its own next job.
+        let lanes = self.collectors.queues().flat_map(|(slot, queue)| {
+            let counts =
+                [QoS::AtLeastOnce, QoS::ExactlyOnce].into_iter().zip(queue.indexes.open_counts(worker));
+            counts.filter(|(_, count)| *count > 0).map(move |(qos, _)| (slot, queue, qos))
+        });
+        let next = lanes.filter_map(|(slot, queue, qos)| {
+            // Identifiers are chosen in a circle.
+            let mut jobs =
+                queue.open_at(worker, id..=PacketId::MAX).chain(queue.open_at(worker, PacketId::MIN..=id));
+            Some((
+                slot,
+                jobs.find(|(_, open)| {
+                    open.qos == qos && session.outbound.sequence_of(open.packet_id) > Some(sequence)
+                })?
+                .0,
+            ))
+        });
+        for (slot, key) in Vec::from_iter(next) {
+            let Some(queue) = self.collectors.queue_mut(slot) else { continue };
+            let deadline = queue.rules.deadline(now);
+            queue.change(key, |line| {
+                line.set_deadline(deadline);
+                if line.attempts == 0 {
+                    line.handling.since = Some(now);
+                }
+            });
+        }
+    }
+
+    /// Ends pauses, and attempts without an answer.
+    pub(super) fn follow_job_deadlines(&mut self, slot: SessionSlot, steps: &mut u32, effects: &mut Effects) {
+        while *steps > 0
+            && let Some(queue) = self.collectors.queue(slot)
+            && let Some((_, key)) =
+                queue.indexes.deadlines.first().copied().filter(|(at, _)| *at <= self.time)
+        {
+            *steps -= 1;
+            match queue.lines.get(&key).map(|line| line.stage) {
+                Some(Stage::Open(open)) if self.mends(Weakness::TimeoutWhileAnswering) => {
+                    self.judge_clocks(slot, open.worker, steps, effects)
+                }
+                Some(Stage::Open(open)) => self.time_out((slot, key), open, effects),
+                _ => {
+                    _ = self.change_line((slot, key), |line| {
+                        line.stage = Stage::Ready;
+                        line.handling.denied.clear();
+                    })
+                }
+            }
+        }
+    }
+
+    /// Gives each job of a worker at least the deadline of the one before it, and ends the attempts that are late even so.
+    fn judge_clocks(
+        &mut self,
+        slot: SessionSlot,
+        worker: SessionSlot,
+        steps: &mut u32,
+        effects: &mut Effects,
+    ) {
+        let Some((queue, session)) = self.collectors.queue(slot).zip(self.sessions.get(worker)) else {
+            return;
+        };
+        let mut jobs =
+            Vec::from_iter(queue.open_at(worker, ALL_IDS).filter(|(_, open)| open.deadline.is_some()));
+        jobs.sort_by_key(|(_, open)| session.outbound.sequence_of(open.packet_id));
+        let mut deadline = None;
+        for (key, open) in jobs {
+            *steps = steps.saturating_sub(1);
+            deadline = deadline.max(open.deadline);
+            if deadline <= Some(self.time) {
+                self.time_out((slot, key), open, effects);
+            } else if deadline != open.deadline {
+                self.change_line((slot, key), |line| line.set_deadline(deadline));
+            }
+        }
+    }
+
+    /// The worker keeps such a job in its window, and may still acknowledge it.
+    fn time_out(&mut self, name: LineName, open: OpenJob, effects: &mut Effects) {
+        if self.mends(Weakness::LateAnswerIgnored) {
+            self.change_line(name, |line| line.handling.late.push((open.worker, open.packet_id)));
+        }
+        self.fail(name, JobFailure::Timeout, Retry::AfterPause, effects);
+    }
+}

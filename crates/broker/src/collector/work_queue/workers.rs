@@ -1,0 +1,127 @@
+//! The workers of a queue, and which of them gets the next job.
+
+use alloc::vec::Vec;
+
+use quartet_packet::{QoS, TopicFilter};
+
+use super::worker_filter;
+use crate::session::Session;
+use crate::session::slab::Sessions;
+use crate::stored::digest::length;
+use crate::{
+    Broker, CloseReason, ConnectionId, Effects, JobKey, SessionSlot, Subscription, Weakness, WorkQueue,
+};
+
+/// A connected session that may take jobs.
+#[derive(Clone, Copy)]
+pub(super) struct Worker {
+    pub(super) slot: SessionSlot,
+    pub(super) connection: ConnectionId,
+    pub(super) subscription: Subscription,
+    pub(super) is_shared: bool,
+    /// Its open jobs of other queues. They do not count towards the window of this one.
+    elsewhere: u64,
+    /// The jobs in its window that have timed out. Only its answer or a new connection frees their places.
+    pub(super) timed_out: u64,
+}
+
+impl WorkQueue {
+    /// The worker for the next job: the least loaded one that has room.
+    pub(super) fn choose_worker<'a>(
+        &self,
+        workers: impl IntoIterator<Item = &'a Worker>,
+        sessions: &Sessions,
+    ) -> Option<Worker> {
+        let with_sessions =
+            workers.into_iter().filter_map(|worker| Some((*worker, sessions.get(worker.slot)?)));
+        if self.rules.key == JobKey::All {
+            let (active, session) =
+                with_sessions.min_by_key(|(worker, session)| (worker.timed_out, session.last_connect))?;
+            return self.load(active, session).map(|_| active);
+        }
+        let turn = |worker: &Worker| worker.slot.0.wrapping_sub(self.progress.last_worker).wrapping_sub(1);
+        let loaded =
+            with_sessions.filter_map(|(worker, session)| Some((worker, self.load(worker, session)?)));
+        loaded.min_by_key(|(worker, load)| (*load, turn(worker))).map(|(worker, _)| worker)
+    }
+
+    /// The messages that a worker has in flight, if it has room for another job.
+    fn load(&self, worker: Worker, session: &Session) -> Option<u64> {
+        let has_its_one = || {
+            self.rules.one_in_doubt
+                && session.session_expiry == 0
+                && matches!(self.indexes.open_counts(worker.slot), [_, at_qos2] if at_qos2 > 0)
+        };
+        session
+            .outbound
+            .load()
+            .filter(|load| *load < u64::from(self.rules.window) + worker.elsewhere && !has_its_one())
+    }
+}
+
+impl Broker {
+    /// The connected workers of a queue that may read all of its topics, ascending.
+    pub(super) fn workers(&self, queue: &WorkQueue) -> Vec<Worker> {
+        let mut workers = Vec::new();
+        for is_shared in [false, true] {
+            let Some(filter) = worker_filter(&queue.name, is_shared) else { continue };
+            let add = |slot, _: &Subscription| workers.extend(self.worker(queue, slot, &filter, is_shared));
+            self.subscriptions.matching_levels(filter.as_bytes().split(|byte| *byte == b'/'), add, |_, _| {});
+        }
+        workers.sort_by_key(|worker| worker.slot);
+        workers
+    }
+
+    fn worker(
+        &self,
+        queue: &WorkQueue,
+        slot: SessionSlot,
+        filter: &TopicFilter,
+        is_shared: bool,
+    ) -> Option<Worker> {
+        let session = self.sessions.get(slot).filter(|session| session.kind().is_of_clients())?;
+        // An older release has let clients subscribe to anything under `$queue`.
+        let subscription =
+            *session.filters.get(filter).filter(|subscription| subscription.options.qos > QoS::AtMostOnce)?;
+        let connection = self.live(session).filter(|_| self.may_work(session, queue))?;
+        let mut worker = Worker { slot, connection, subscription, is_shared, elsewhere: 0, timed_out: 0 };
+        let here = queue.indexes.open_counts(slot).iter().sum();
+        if length(session.outbound.inflight().len()) > here {
+            let counts = self.collectors.queues().map(|(_, queue)| queue.indexes.open_counts(slot));
+            let [at_qos1, at_qos2] =
+                counts.fold([0, 0], |sums, counts| [sums[0] + counts[0], sums[1] + counts[1]]);
+            if self.mends(Weakness::SecondQueueStarves) {
+                worker.elsewhere = at_qos1 + at_qos2 - here;
+            }
+            if self.mends(Weakness::StuckWorkerKept) {
+                worker.timed_out = session.outbound.held().jobs_at_qos1.saturating_sub(at_qos1);
+            }
+        }
+        Some(worker)
+    }
+
+    /// Disconnects the workers whose windows are full of timed-out jobs, and takes them out of the list.
+    pub(super) fn close_stuck(
+        &mut self,
+        workers: &mut Vec<Worker>,
+        window: u16,
+        steps: &mut u32,
+        effects: &mut Effects,
+    ) {
+        let is_stuck = |worker: &mut Worker| {
+            worker.timed_out > 0
+                && self
+                    .sessions
+                    .get(worker.slot)
+                    .is_some_and(|session| worker.timed_out >= window.min(session.outbound.window()).into())
+        };
+        let mut stuck = Vec::from_iter(workers.extract_if(.., is_stuck).map(|worker| worker.connection));
+        // A session may be a worker by two filters.
+        stuck.dedup();
+        while *steps > 0
+            && let Some(connection) = stuck.pop()
+        {
+            *steps = steps.saturating_sub(1 + self.close(connection, CloseReason::JobsUnanswered, effects));
+        }
+    }
+}
