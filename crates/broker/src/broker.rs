@@ -280,6 +280,7 @@ impl Broker {
             .chain(self.next_expiry())
             .chain(self.registry.next_deadline())
             .chain(self.collectors.next_deadline())
+            .chain(self.next_job_expiry())
             // One that is due waits for the leader to read it, and for no entry.
             .chain(self.delayed.after(None).next().map(|first| first.due).filter(|due| *due > self.time))
             .min()

@@ -125,7 +125,10 @@ impl Collector {
 
     /// What it has on disk beside the queue of its link.
     pub fn backlogs(&self) -> impl Iterator<Item = &Backlog> {
-        let items = if let Self::Stream(stream) = self { Some(&stream.items) } else { None };
+        let items = match self {
+            Self::Stream(stream) => Some(&stream.items),
+            Self::Queue(queue) => queue.failed.as_deref(),
+        };
         items.into_iter().chain(self.lines().filter_map(|line| line.backlog.as_deref()))
     }
 
@@ -242,7 +245,7 @@ impl Collectors {
 
     /// The jobs that have left the queues of their links, and are not finished.
     pub(crate) fn jobs(&self) -> u64 {
-        self.queues().map(|(_, queue)| queue.jobs()).sum()
+        self.queues().map(|(_, queue)| queue.size().messages).sum()
     }
 
     pub(crate) fn next_deadline(&self) -> Option<Timestamp> {

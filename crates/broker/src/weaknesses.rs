@@ -105,6 +105,10 @@ weaknesses! {
         29 DeniedJobFails,
         /// The jobs of one queue fill a worker's window for all queues.
         29 SecondQueueStarves,
+        /// A failed job is dropped if nobody takes its dead letter.
+        29 FailedJobDropped,
+        /// An expired job has no dead letter, and is tried again.
+        29 JobExpiryUnseen,
     }
     connection {
         /// PUBREC is sent when the PUBLISH is proposed.

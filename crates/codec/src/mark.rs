@@ -1,6 +1,6 @@
 //! The mark of a message in a stream or a work queue: a kind, and its value.
 
-use quartet_broker::{Mark, TopicSignature};
+use quartet_broker::{JobFailure, Mark, TopicSignature};
 
 use crate::{Malformed, Reader, Writer};
 
@@ -8,6 +8,8 @@ const TOPIC: u8 = 1;
 const POSITION: u8 = 2;
 const KEY: u8 = 3;
 const ATTEMPT: u8 = 4;
+const EXPIRING: u8 = 5;
+const FAILED: u8 = 6;
 
 /// Writes nothing for `Mark::None`: a flag before it has to say that.
 pub(crate) fn put_mark(out: &mut Writer<'_>, mark: Mark) {
@@ -26,6 +28,17 @@ pub(crate) fn put_mark(out: &mut Writer<'_>, mark: Mark) {
             out.u8(KEY);
             out.raw(&key.to_be_bytes());
         }
+        Mark::Expiring(key, seconds) => {
+            out.u8(EXPIRING);
+            out.raw(&key.to_be_bytes());
+            out.u32(seconds);
+        }
+        Mark::Failed(key, attempts, failure) => {
+            out.u8(FAILED);
+            out.raw(&key.to_be_bytes());
+            out.u32(attempts);
+            put_failure(out, failure);
+        }
         Mark::Attempt(attempt) => {
             out.u8(ATTEMPT);
             out.u32(attempt);
@@ -38,7 +51,20 @@ pub(crate) fn mark(reader: &mut Reader) -> Result<Mark, Malformed> {
         TOPIC => Mark::Topic(TopicSignature::new(reader.fixed_u64()?, u32::from_be_bytes(reader.array()?))),
         POSITION => Mark::Position(reader.u64()?),
         KEY => Mark::Key(reader.fixed_u64()?),
+        EXPIRING => Mark::Expiring(reader.fixed_u64()?, reader.u32()?),
+        FAILED => Mark::Failed(reader.fixed_u64()?, reader.u32()?, failure(reader)?),
         ATTEMPT => Mark::Attempt(reader.u32()?),
         _ => return Err(reader.malformed("unknown mark; run a newer release")),
     })
+}
+
+pub(crate) fn put_failure(out: &mut Writer<'_>, failure: JobFailure) {
+    out.length(JobFailure::ALL.iter().take_while(|other| **other != failure).count());
+}
+
+pub(crate) fn failure(reader: &mut Reader) -> Result<JobFailure, Malformed> {
+    JobFailure::ALL
+        .get(usize::from(reader.u8()?))
+        .copied()
+        .ok_or_else(|| reader.malformed("no such failure of a job"))
 }

@@ -52,9 +52,12 @@ pub struct WorkQueue {
     pub failed_attempts: u64,
     /// Jobs whose last attempt has failed
     pub dead: u64,
+    /// Failed jobs that the queue keeps, since nobody took their dead letters
+    #[serde(default)]
+    pub kept: u64,
     /// Jobs that a limit has dropped
     pub dropped: u64,
-    /// Jobs that expired before their first attempt
+    /// Jobs that expired before a worker did them
     pub expired: u64,
     /// Connected workers
     pub worker_count: u64,
@@ -99,7 +102,7 @@ pub struct WorkValues {
     /// The span in which a worker at QoS 1 has to answer, by default `5min`, or `never`
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timeout: Option<String>,
-    /// The topic of jobs whose last attempt has failed. Empty: they are dropped and counted
+    /// The topic of jobs whose last attempt has failed. Empty: the queue keeps them
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dead_letters: Option<String>,
 }

@@ -1,7 +1,7 @@
 //! What collectors note on a copy of a message, and what its receiver is told of that.
 
 use crate::stored::digest::DigestHasher;
-use crate::{Delivery, Timestamp, TopicSignature};
+use crate::{Delivery, JobFailure, Timestamp, TopicSignature};
 
 /// The note of a [`Delivery`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -15,6 +15,11 @@ pub enum Mark {
     Position(u64),
     /// In a work queue: the hash of its key.
     Key(u64),
+    /// In a work queue with dead letters: the hash of its key, and the seconds from its arrival until it expires. The queue's own expiry
+    /// would drop it unread.
+    Expiring(u64, u32),
+    /// Among the failed jobs of a work queue: the hash of its key, its attempts, and why the last one failed.
+    Failed(u64, u32, JobFailure),
     /// For a worker: the number of this attempt, from 1.
     Attempt(u32),
 }
@@ -38,6 +43,10 @@ impl Mark {
             Self::None => mixer,
             Self::Topic(signature) => mixer.word(1).word(signature.levels()).word(signature.whole.into()),
             Self::Position(position) => mixer.word(2).word(position),
+            Self::Expiring(key, seconds) => mixer.word(5).word(key).word(seconds.into()),
+            Self::Failed(key, attempts, failure) => {
+                mixer.word(6).word(key).word(attempts.into()).bytes(failure.name().as_bytes())
+            }
             Self::Key(key) => mixer.word(3).word(key),
             Self::Attempt(attempt) => mixer.word(4).word(attempt.into()),
         }
@@ -49,7 +58,7 @@ impl Delivery {
         match self.mark {
             Mark::Position(position) => Label::Position(position, self.link_time),
             Mark::Attempt(attempt) => Label::Attempt(attempt),
-            Mark::None | Mark::Topic(_) | Mark::Key(_) => Label::None,
+            Mark::None | Mark::Topic(_) | Mark::Key(_) | Mark::Expiring(..) | Mark::Failed(..) => Label::None,
         }
     }
 

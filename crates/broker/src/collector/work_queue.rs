@@ -3,13 +3,15 @@
 //! ```text
 //!   the link's queue ─► the line of its key ─► Ready ─► Open at a worker ─► done
 //!                                                ▲        │ refused, unanswered, its worker lost
-//!                                                └ Paused ◄┴─► Dead: the last attempt ─► a dead letter
+//!                                                └ Paused ◄┴─► Dead: the last attempt ─► a dead letter, or kept as failed
 //! ```
 //! Only the first job of a line is worked on. A long line continues in a backlog of its own, so a slow key holds up no other. A key
 //! without jobs has no line, and costs nothing.
 
 pub(crate) mod answers;
 pub(crate) mod dispatch;
+mod expiry;
+mod failed;
 mod indexes;
 pub(crate) mod line;
 pub(crate) mod rules;
@@ -28,7 +30,7 @@ use crate::backlog::summary::Amount;
 use crate::collector::work_queue::indexes::Indexes;
 use crate::session::slab::indexes::replace;
 use crate::stored::digest::{DigestHasher, length};
-use crate::{Delivery, Line, OpenJob, SessionSlot, Stage, Timestamp, WorkRules};
+use crate::{Backlog, Delivery, Line, OpenJob, SessionSlot, Stage, Timestamp, WorkRules};
 
 /// The beginning of the filters of workers.
 pub const QUEUE_PREFIX: &str = "$queue/";
@@ -54,6 +56,8 @@ pub struct WorkQueue {
     pub rules: WorkRules,
     /// What it has done.
     pub progress: WorkProgress,
+    /// The jobs that have failed for good, and whose dead letter nobody took. It stays when it is empty, so no place is used twice.
+    pub failed: Option<Box<Backlog>>,
     lines: BTreeMap<u64, Line>,
     indexes: Indexes,
 }
@@ -86,7 +90,8 @@ impl WorkQueue {
         progress: WorkProgress,
         lines: impl IntoIterator<Item = (u64, Line)>,
     ) -> Self {
-        let mut queue = Self { name, rules, progress, lines: BTreeMap::new(), indexes: Indexes::default() };
+        let mut queue =
+            Self { name, rules, progress, failed: None, lines: BTreeMap::new(), indexes: Indexes::default() };
         for (key, line) in lines {
             let bytes = line.jobs.iter().map(|job| u64::from(job.size)).sum();
             queue.change(key, |empty| *empty = Line { bytes, ..line });
@@ -112,7 +117,18 @@ impl WorkQueue {
     }
 
     pub(crate) fn on_disk(&self) -> Amount {
-        self.indexes.on_disk
+        self.indexes.on_disk.plus(self.failed.as_deref().map(Backlog::size).unwrap_or_default())
+    }
+
+    /// The number of failed jobs that it keeps.
+    #[must_use]
+    pub fn kept(&self) -> u64 {
+        self.failed.as_deref().map_or(0, Backlog::messages)
+    }
+
+    /// Whether another job can go into a line.
+    fn has_room(&self) -> bool {
+        self.indexes.in_memory.messages.max(length(self.lines.len())) < IN_MEMORY
     }
 
     pub(crate) fn in_memory(&self) -> Amount {
@@ -183,6 +199,7 @@ impl WorkQueue {
             .flag(is_behind)
             .word(last_worker.into());
         let mixer = if served_at > 0 { mixer.word(served_at) } else { mixer };
+        let mixer = self.failed.iter().fold(mixer, |mixer, failed| mixer.word(failed.digest()));
         self.lines().fold(mixer, |mixer, (key, line)| line.mix(mixer.word(key)))
     }
 }

@@ -118,9 +118,10 @@ impl Publisher {
         }
     }
 
-    fn at_full_queue(self) -> AtFullQueue {
+    fn at_full_queue(self, keeps_failed_jobs: bool) -> AtFullQueue {
         match self {
             Self::Client(_) | Self::Link(_) | Self::Moved { .. } | Self::Http => AtFullQueue::Refuse,
+            Self::DeadLetter if keeps_failed_jobs => AtFullQueue::Refuse,
             // It was acknowledged, and has had its room.
             Self::Delayed { .. } | Self::DeadLetter => AtFullQueue::Exceed,
             // Nobody could be told of a refusal.
@@ -161,7 +162,7 @@ impl Broker {
             Content::Stored(_) | Content::New(_) => return Err(Refusal::Denied),
         };
         let mut is_throttled = false;
-        match publisher.at_full_queue() {
+        match publisher.at_full_queue(self.mends(Weakness::FailedJobDropped)) {
             AtFullQueue::Refuse => match fan_out.queue_admission(
                 publisher.session().filter(|slot| publisher == Publisher::Client(*slot)),
                 self,

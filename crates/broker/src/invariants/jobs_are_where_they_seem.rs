@@ -15,9 +15,19 @@ fn check(broker: &Broker) -> Result<(), Violation> {
     }
     for (_, queue) in broker.collectors.queues() {
         let lines = queue.lines().map(|(key, line)| (key, line.clone()));
-        let fresh = WorkQueue::restored(queue.name.clone(), queue.rules.clone(), queue.progress, lines);
+        let mut fresh = WorkQueue::restored(queue.name.clone(), queue.rules.clone(), queue.progress, lines);
+        fresh.failed.clone_from(&queue.failed);
         require(fresh == *queue, INVARIANT.id, || format!("the indexes differ from the lines: {queue:?}"))?;
         for (_, line) in queue.lines() {
+            for (worker, packet_id) in &line.handling.late {
+                let sent = broker
+                    .sessions
+                    .get(*worker)
+                    .and_then(|session| session.outbound.inflight().get(packet_id)?.step.handle());
+                require(sent == line.jobs.front().map(|job| job.handle), INVARIANT.id, || {
+                    format!("{line:?} awaits a late answer to {sent:?}")
+                })?;
+            }
             let Stage::Open(open) = line.stage else { continue };
             let sent = broker
                 .sessions

@@ -462,6 +462,7 @@ impl FanOutRun<'_> {
     /// Lets a copy wait. It goes to the queue's backlog, or is returned to be queued in memory.
     fn queue(&mut self, name: QueueName, delivery: Delivery) -> Option<Delivery> {
         let delivery = delivery.with_age_limit(self.broker.time, self.broker.ledger().limits(name).age);
+        let delivery = self.broker.as_waiting(name, delivery);
         if !self.broker.spills(name) {
             return Some(self.refer(delivery));
         }

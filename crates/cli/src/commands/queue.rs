@@ -63,7 +63,7 @@ pub(crate) struct Values {
     /// The time in which a worker at QoS 1 has to answer, or never; a new queue has 5min
     #[arg(long, value_name = "SPAN")]
     timeout: Option<String>,
-    /// Where a job is published after its last attempt; without one it is dropped and counted
+    /// Where a job is published after its last attempt; if nobody takes it there, the queue keeps it
     #[arg(long, value_name = "TOPIC")]
     dead_letters: Option<String>,
     #[command(flatten)]
@@ -95,7 +95,11 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
         }
         Command::Remove { force, queue: Named { name, shown } } => {
             shown.print(&shown.target.ask(RemoveWorkQueue { name, force }).await?, |queue| {
-                format!("the queue {} is removed, with {}", queue.name, words::count(queue.waiting, "job"))
+                format!(
+                    "the queue {} is removed, with {}",
+                    queue.name,
+                    words::count(queue.waiting + queue.kept, "job")
+                )
             })
         }
     }
@@ -143,7 +147,7 @@ fn details(queue: &WorkQueue) -> String {
         ("timeout", queue.timeout_seconds.map_or("never".to_owned(), span)),
         (
             "dead letters",
-            queue.dead_letters.clone().unwrap_or("none: a dead job is dropped and counted".to_owned()),
+            queue.dead_letters.clone().unwrap_or("none: the queue keeps failed jobs".to_owned()),
         ),
         (
             "waiting",
@@ -158,6 +162,7 @@ fn details(queue: &WorkQueue) -> String {
         ("done", queue.done.to_string()),
         ("failed", words::count(queue.failed_attempts, "attempt")),
         ("dead", queue.dead.to_string()),
+        ("kept", words::count(queue.kept, "failed job")),
         ("dropped", format!("{} at a limit, {} expired", queue.dropped, queue.expired)),
         ("workers", queue.worker_count.to_string()),
     ]);

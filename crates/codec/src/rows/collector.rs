@@ -11,14 +11,15 @@ use alloc::boxed::Box;
 
 use bytes::{Bytes, BytesMut};
 use quartet_broker::{
-    BacklogId, Boot, Collector, CollectorRules, ConnectionId, DelayedBy, DelayedMessage, Handling,
-    JobFailure, JobKey, Line, MessageStream, NodeId, OpenJob, Past, Reading, SessionSlot, Stage, StreamRules,
-    Timestamp, WorkProgress, WorkQueue, WorkRules,
+    BacklogId, Boot, Collector, CollectorRules, ConnectionId, DelayedBy, DelayedMessage, Handling, JobKey,
+    Line, MessageStream, NodeId, OpenJob, Past, Reading, SessionSlot, Stage, StreamRules, Timestamp,
+    WorkProgress, WorkQueue, WorkRules,
 };
 
 use super::backlog::{backlog, put_backlog};
 use super::session::{delivery, put_delivery, qos};
 use crate::command::{filter, text};
+use crate::mark::{failure, put_failure};
 use crate::{Malformed, Reader, Writer};
 
 const STREAM: u8 = 1;
@@ -37,6 +38,7 @@ const HANDLING: u8 = 6;
 
 /// The additions at the end of a queue's row. Each is left out while it is empty.
 const SERVED_AT: u8 = 1;
+const FAILED_JOBS: u8 = 2;
 
 const MESSAGE: u8 = 1;
 const MISSED: u8 = 2;
@@ -114,6 +116,10 @@ pub(super) fn put_collector(collector: &Collector, out: &mut BytesMut) {
                 out.u8(SERVED_AT);
                 out.u64(served_at);
             }
+            if let Some(failed) = &queue.failed {
+                out.u8(FAILED_JOBS);
+                put_backlog(out, failed);
+            }
         }
     }
 }
@@ -137,6 +143,7 @@ pub(super) fn collector(bytes: Bytes) -> Result<Collector, Malformed> {
             let mut queue = WorkQueue::restored(name, rules, progress, reader.list(12, line)?);
             while let Some(number) = reader.trailing(Reader::u8)? {
                 match number {
+                    FAILED_JOBS => queue.failed = Some(backlog(reader)?),
                     SERVED_AT => queue.progress.served_at = reader.u64()?,
                     _ => return Err(reader.malformed("unknown addition; run a newer release")),
                 }
@@ -178,7 +185,7 @@ fn put_line(
         }
         Stage::Dead(failure) => {
             out.u8(DEAD);
-            out.length(JobFailure::ALL.iter().take_while(|other| **other != failure).count());
+            put_failure(out, failure);
         }
     }
     out.length(jobs.len());
@@ -203,7 +210,7 @@ fn line(reader: &mut Reader) -> Result<(u64, Line), Malformed> {
             deadline: reader.option(Reader::u64)?.map(Timestamp),
         }),
         PAUSED => Stage::Paused(Timestamp(reader.u64()?)),
-        DEAD if let Some(failure) = JobFailure::ALL.get(usize::from(reader.u8()?)) => Stage::Dead(*failure),
+        DEAD => Stage::Dead(failure(reader)?),
         _ => return Err(reader.malformed("no such stage of a job")),
     };
     Ok((
@@ -350,7 +357,7 @@ mod tests {
             Stage::Ready,
             Stage::Open(open),
             Stage::Paused(Timestamp(7)),
-            Stage::Dead(JobFailure::WorkerLost),
+            Stage::Dead(quartet_broker::JobFailure::WorkerLost),
         ];
         let lines = (0..).zip(stages.map(|stage| Line {
             jobs: [job()].into(),

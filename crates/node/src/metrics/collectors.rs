@@ -60,6 +60,7 @@ impl CollectorReport {
         queues.gauge("waiting_jobs", "Jobs of a work queue that are not finished", |queue| queue.waiting);
         queues.gauge("open_jobs", "Jobs of a work queue that are at a worker", |queue| queue.open);
         queues.gauge("oldest_seconds", "Age of a work queue's oldest job", |queue| age(queue.oldest));
+        queues.gauge("failed_jobs", "Failed jobs that a work queue keeps", |queue| queue.kept);
         queues.gauge("workers", "Connected workers of a work queue", |queue| queue.worker_count);
         queues.counter("done", "Jobs that workers have finished", |queue| queue.progress.done);
         queues.counter("failed_attempts", "Attempts at jobs that have failed", |queue| queue.progress.failed);

@@ -9,17 +9,14 @@
 //! | the connection ends | tried again at once | it waits for that session [MQTT-4.8.2-4] |
 //! | the session ends | | dead: no other worker may get it [MQTT-4.8.2-5] |
 
-use alloc::string::ToString;
 use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 
-use quartet_packet::{PacketId, PublishProperties, PublishProperty, QoS, Utf8String};
+use quartet_packet::{PacketId, QoS};
 
 use super::{ALL_IDS, LineName};
-use crate::gate::inbound::{Content, Publisher};
 use crate::{
-    Ack, AckKind, Broker, Due, DueMessage, Effects, JobFailure, Line, Message, MessageHandle, OpenJob,
-    QueueName, SessionSlot, Stage, Undelivered, Weakness, WorkQueue,
+    Ack, AckKind, Broker, Effects, JobFailure, Line, OpenJob, SessionSlot, Stage, Undelivered, Weakness,
 };
 
 /// Seconds after which the workers that may not get a job are asked again. Their rights may have changed.
@@ -210,78 +207,4 @@ impl Broker {
         queue.change(key, |line| line.attempts = attempts);
         self.end_attempt((slot, key), stage, effects);
     }
-
-    /// The jobs whose messages the leader has to read.
-    pub(crate) fn dead_jobs(&self) -> impl Iterator<Item = DueMessage> {
-        self.collectors.queues().flat_map(|(slot, queue)| {
-            let dead = queue
-                .indexes
-                .dead
-                .iter()
-                .filter_map(|(_, key)| Some((*key, queue.lines.get(key)?.jobs.front()?)));
-            dead.map(move |(key, job)| DueMessage {
-                due: Due::DeadLetter { queue: slot, key },
-                handle: job.handle,
-                size: job.size,
-            })
-        })
-    }
-
-    /// Ends a dead job and publishes its dead letter, unless that has happened.
-    pub(crate) fn bury(
-        &mut self,
-        (slot, key): LineName,
-        handle: MessageHandle,
-        message: Message,
-        effects: &mut Effects,
-    ) {
-        let Some((queue, line)) =
-            self.collectors.queue(slot).and_then(|queue| Some((queue, queue.lines.get(&key)?)))
-        else {
-            return;
-        };
-        let Some(Stage::Dead(failure)) =
-            line.jobs.front().filter(|job| job.handle == handle).map(|_| line.stage)
-        else {
-            return;
-        };
-        let letter = dead_letter(queue, message, failure, line.attempts);
-        self.collectors.queue_mut(slot).into_iter().for_each(|queue| drop(queue.change(key, Line::finish)));
-        self.messages.release(handle, effects);
-        self.count_undelivered(QueueName::Session(slot), Undelivered::DeadLetter, 1, effects);
-        if let Some(letter) = letter {
-            self.publish(Publisher::DeadLetter, Content::New(letter), effects).ok();
-        }
-    }
-
-    /// Drops the jobs of a queue that is removed.
-    pub(crate) fn drop_jobs(&mut self, slot: SessionSlot, queue: &WorkQueue, effects: &mut Effects) {
-        queue
-            .lines()
-            .flat_map(|(_, line)| &line.jobs)
-            .for_each(|job| self.messages.release(job.handle, effects));
-        self.room.free(queue.on_disk());
-        self.count_undelivered(QueueName::Session(slot), Undelivered::Removed, queue.jobs(), effects);
-    }
-}
-
-/// The job on the topic of dead letters, with its story in user properties.
-fn dead_letter(queue: &WorkQueue, job: Message, failure: JobFailure, attempts: u32) -> Option<Message> {
-    let (topic, attempts) = (queue.rules.dead_letters.clone()?, attempts.to_string());
-    let story = [
-        ("dead-queue", &*queue.name),
-        ("dead-topic", job.topic.as_str()),
-        ("dead-reason", failure.name()),
-        ("dead-attempts", &attempts),
-    ];
-    let story = story.map(|(name, value)| {
-        Some(PublishProperty::UserProperty(
-            Utf8String::try_from(name).ok()?,
-            Utf8String::try_from(value).ok()?,
-        ))
-    });
-    // A job with all the properties that a packet may have keeps its own.
-    let properties = PublishProperties::new(job.properties.iter().chain(story.into_iter().flatten()))
-        .unwrap_or_else(|_| job.properties.clone());
-    Some(Message { topic, qos: QoS::ExactlyOnce, retain: false, message_expiry: None, properties, ..job })
 }

@@ -5,7 +5,6 @@ use alloc::vec::Vec;
 
 use quartet_packet::QoS;
 
-use super::IN_MEMORY;
 use super::workers::Worker;
 use crate::backlog::ITEM_BYTES;
 use crate::backlog::summary::Amount;
@@ -19,7 +18,7 @@ use crate::{
 const JOBS_IN_A_UNIT: u32 = 16;
 
 /// A run of a line's backlog is not closed below this.
-const SHORTEST_RUN: Amount = Amount { messages: 256, bytes: 64 << 10 };
+pub(super) const SHORTEST_RUN: Amount = Amount { messages: 256, bytes: 64 << 10 };
 
 /// Most sets of denied workers whose jobs one entry offers to the others. Further jobs wait until all workers are asked again.
 const DENIED_SETS: usize = 64;
@@ -34,6 +33,7 @@ impl Broker {
             // Each queue has its own share, so that a busy one starves neither the others nor other work.
             let mut steps = self.settings.work_per_entry.max(1).saturating_mul(JOBS_IN_A_UNIT);
             self.follow_job_deadlines(slot, &mut steps, effects);
+            self.expire_jobs(slot, &mut steps, effects);
             self.dispatch(slot, &mut steps, effects);
             if self.collectors.queue(slot).is_some_and(|queue| queue.progress.is_behind != (steps == 0))
                 && let Some(queue) = self.collectors.queue_mut(slot)
@@ -97,6 +97,7 @@ impl Broker {
     /// Sends the first job of a line to a worker.
     fn hand_out(&mut self, (slot, key): (SessionSlot, u64), worker: Worker, effects: &mut Effects) {
         let served_at = if self.mends(Weakness::SecondQueueStarves) { self.index.0 } else { 0 };
+        let retries_expire = self.mends(Weakness::JobExpiryUnseen);
         let since = (self.behaviour >= RECEIVERS_SINCE).then_some(self.time);
         let (now, Some(queue)) = (self.time, self.collectors.queue_mut(slot)) else { return };
         let Some((job, attempts)) =
@@ -104,10 +105,8 @@ impl Broker {
         else {
             return;
         };
-        if attempts == 0 && job.expired(now) {
-            queue.change(key, crate::Line::finish);
-            self.messages.release(job.handle, effects);
-            return self.count_expired(QueueName::Session(slot), 1, effects);
+        if (attempts == 0 || retries_expire) && job.expired(now) {
+            return self.expire_job((slot, key), effects);
         }
         let (Worker { connection, subscription, is_shared, .. }, mark) =
             (worker, Mark::Attempt(attempts.saturating_add(1)));
@@ -134,13 +133,11 @@ impl Broker {
     }
 
     /// Moves the next job of the link's queue to the end of its line. False if there is none in memory, or no room.
-    fn line_up(&mut self, slot: SessionSlot, effects: &mut Effects) -> bool {
-        let has_room =
-            |queue: &WorkQueue| queue.indexes.in_memory.messages.max(length(queue.lines.len())) < IN_MEMORY;
+    pub(super) fn line_up(&mut self, slot: SessionSlot, effects: &mut Effects) -> bool {
         let is_there = self.queue(QueueName::Session(slot)).is_some_and(|queue| {
             queue.front().is_some() || queue.backlog().is_some_and(|backlog| !backlog.is_pulled)
         });
-        if !is_there || !self.collectors.queue(slot).is_some_and(has_room) {
+        if !is_there || !self.collectors.queue(slot).is_some_and(WorkQueue::has_room) {
             return false;
         }
         let popped = self.change_queue(QueueName::Session(slot), |queue| {
@@ -151,11 +148,13 @@ impl Broker {
         else {
             return false;
         };
-        let key = match job.mark {
-            Mark::Key(key) if !self.weaknesses.has(Weakness::KeyIgnored) => key,
-            Mark::None | Mark::Topic(_) | Mark::Position(_) | Mark::Key(_) | Mark::Attempt(_) => {
-                JobKey::own(job.handle)
-            }
+        let job = job.show_expiry();
+        let key = if let Mark::Key(key) = job.mark
+            && !self.weaknesses.has(Weakness::KeyIgnored)
+        {
+            key
+        } else {
+            JobKey::own(job.handle)
         };
         let most = queue.line_length().min(u64::from(self.settings.queued_in_memory).max(1));
         if queue.lines.get(&key).is_some_and(|line| line.backlog.is_some() || length(line.jobs.len()) >= most)
@@ -169,13 +168,7 @@ impl Broker {
 
     /// Adds a job to the backlog of its line, and gives up its reference.
     fn spill_job(&mut self, (slot, key): (SessionSlot, u64), job: Delivery, effects: &mut Effects) {
-        let handle = if job.handle.is_in_backlog() {
-            job.handle
-        } else {
-            self.copy_for_backlogs(job.handle, job.size, effects)
-        };
-        self.messages.release(job.handle, effects);
-        let (delivery, now, room) = (Delivery { handle, ..job }, self.time, &mut self.room);
+        let (delivery, now, room) = (self.move_to_disk(job, effects), self.time, &mut self.room);
         let Some(queue) = self.collectors.queue_mut(slot) else { return };
         let (backlog, place) = queue.change(key, |line| {
             let backlog = line.backlog.get_or_insert_with(|| Box::new(Backlog::new(room.name_backlog(), 0)));
@@ -183,6 +176,17 @@ impl Broker {
         });
         room.add(ITEM_BYTES);
         effects.push(Effect::Spill { backlog, place, delivery });
+    }
+
+    /// The same job for a backlog. It gives up its reference.
+    pub(super) fn move_to_disk(&mut self, job: Delivery, effects: &mut Effects) -> Delivery {
+        let handle = if job.handle.is_in_backlog() {
+            job.handle
+        } else {
+            self.copy_for_backlogs(job.handle, job.size, effects)
+        };
+        self.messages.release(job.handle, effects);
+        Delivery { handle, ..job }
     }
 
     /// The lines of a queue that need items from disk.

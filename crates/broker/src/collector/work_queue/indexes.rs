@@ -22,6 +22,8 @@ pub(super) struct Indexes {
     /// Attempts that have timed out.
     pub(super) late: BTreeMap<(SessionSlot, PacketId), u64>,
     pub(super) deadlines: BTreeSet<(Timestamp, u64)>,
+    /// First jobs that can expire, and that no worker has.
+    pub(super) expiries: BTreeSet<(Timestamp, u64)>,
     pub(super) dead: BTreeSet<(MessageHandle, u64)>,
     /// Lines that need items from their backlogs.
     pub(super) hungry: BTreeMap<BacklogId, u64>,
@@ -62,6 +64,8 @@ impl Indexes {
                 }
             }
         }
+        let waiting = line.jobs.front().filter(|_| !matches!(line.stage, Stage::Open(_) | Stage::Dead(_)));
+        set(&mut self.expiries, waiting.and_then(|job| Some((job.expires_at?, key))), is_there);
         map(&mut self.late, line.handling.late.iter().copied(), value);
         let hungry = line.backlog.as_ref().filter(|_| length(line.jobs.len()) <= SHORTEST_LINE);
         map(&mut self.hungry, hungry.map(|backlog| backlog.id), value);

@@ -85,7 +85,7 @@ pub struct OpenJob {
 }
 
 /// Why an attempt has failed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum JobFailure {
     /// The worker has answered with an error.
     Refused,
@@ -95,11 +95,13 @@ pub enum JobFailure {
     WorkerLost,
     /// The job could not be sent to it: it is too large, or has characters that clients reject.
     NotSent,
+    /// It has expired before a worker has done it.
+    Expired,
 }
 
 impl JobFailure {
     /// All of them, in the order of their numbers on disk.
-    pub const ALL: [Self; 4] = [Self::Refused, Self::Timeout, Self::WorkerLost, Self::NotSent];
+    pub const ALL: [Self; 5] = [Self::Refused, Self::Timeout, Self::WorkerLost, Self::NotSent, Self::Expired];
 
     /// The reason in a dead letter.
     #[must_use]
@@ -109,6 +111,7 @@ impl JobFailure {
             Self::Timeout => "timeout",
             Self::WorkerLost => "worker-lost",
             Self::NotSent => "not-sent",
+            Self::Expired => "expired",
         }
     }
 }
@@ -125,7 +128,7 @@ impl Line {
         self.jobs.push_back(job);
     }
 
-    fn remove(&mut self, at: usize) -> Option<Delivery> {
+    pub(super) fn remove(&mut self, at: usize) -> Option<Delivery> {
         self.jobs.remove(at).inspect(|job| self.bytes -= u64::from(job.size))
     }
 

@@ -27,9 +27,11 @@ pub struct WorkView {
     pub oldest: Option<Timestamp>,
     /// Jobs whose last attempt has failed.
     pub dead: u64,
+    /// Those of them that it keeps now.
+    pub kept: u64,
     /// Jobs that its limits have dropped.
     pub dropped: u64,
-    /// Jobs that expired before their first attempt.
+    /// Jobs that expired before a worker did them.
     pub expired: u64,
     /// The number of connected workers.
     pub worker_count: u64,
@@ -58,7 +60,9 @@ impl Broker {
                 .filter_map(|line| Some(line.jobs.front()?.link_time))
                 .chain(self.oldest_of_link(&link))
                 .min(),
-            dead: undelivered.map_or(0, |counts| counts.of(Undelivered::DeadLetter)),
+            dead: undelivered.map_or(0, |counts| counts.of(Undelivered::DeadLetter))
+                + queue.failed.as_ref().map_or(0, |failed| failed.end - 1),
+            kept: queue.kept(),
             dropped: link.overflowed,
             expired: link.expired,
             worker_count: length(workers.len()),

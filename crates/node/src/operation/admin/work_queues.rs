@@ -15,7 +15,7 @@ use crate::words;
 
 const KIND: CollectorKind = CollectorKind::Queue;
 
-/// With dead letters. Without them a job is tried for ever: nothing is dropped that nobody has asked to drop.
+/// With dead letters. Without them a job is tried for ever, so that its key keeps its order.
 const USUAL_ATTEMPTS: u32 = 5;
 
 /// As in Mosquitto.
@@ -84,8 +84,11 @@ impl Perform<ChangeWorkQueue> for Service {
 impl Perform<RemoveWorkQueue> for Service {
     async fn perform(&self, RemoveWorkQueue { name, force }: RemoveWorkQueue) -> Result<WorkQueue, Status> {
         let last_seen = self.perform(GetWorkQueue { name: name.clone() }).await?;
-        if last_seen.waiting > 0 && !force {
-            let jobs = words::count(last_seen.waiting, "waiting job");
+        if last_seen.waiting + last_seen.kept > 0 && !force {
+            let jobs = [(last_seen.waiting, "waiting job"), (last_seen.kept, "failed job")]
+                .into_iter()
+                .filter(|(count, _)| *count > 0);
+            let jobs = Vec::from_iter(jobs.map(|(count, what)| words::count(count, what))).join(" and ");
             return Err(refused(format!(
                 "the queue has {jobs}; to drop them, add --force (over HTTP: ?force=true)"
             )));
@@ -166,6 +169,7 @@ fn shown(broker: &Broker, name: &str) -> Result<WorkQueue, Status> {
         done: view.progress.done,
         failed_attempts: view.progress.failed,
         dead: view.dead,
+        kept: view.kept,
         dropped: view.dropped,
         expired: view.expired,
         worker_count: view.worker_count,

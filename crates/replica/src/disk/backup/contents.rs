@@ -210,7 +210,8 @@ impl BackupExaminer {
                     contents.stream_messages = contents.stream_messages.saturating_add(on_disk)
                 }
                 Collector::Queue(queue) => {
-                    contents.queued_messages = contents.queued_messages.saturating_add(queue.jobs())
+                    contents.queued_messages =
+                        contents.queued_messages.saturating_add(queue.jobs()).saturating_add(queue.kept())
                 }
             },
             Row::Delayed(message) => {

@@ -1,0 +1,87 @@
+//! A job expires while no worker has it. In a queue with dead letters that happens when it is the first of its line, since the leader has
+//! to read its message.
+
+use super::LineName;
+use crate::{
+    Broker, Delivery, Effects, JobFailure, JobKey, Line, Mark, QueueName, SessionSlot, Stage, Timestamp,
+    Weakness,
+};
+
+impl Delivery {
+    /// The same job with its expiry in its mark, where the queue of the link does not see it.
+    fn hide_expiry(self) -> Self {
+        let Some(at) = self.expires_at else { return self };
+        let key = if let Mark::Key(key) = self.mark { key } else { JobKey::own(self.handle) };
+        let seconds = u32::try_from(at.0.saturating_sub(self.link_time.0) / 1000).unwrap_or(u32::MAX);
+        Self { mark: Mark::Expiring(key, seconds), expires_at: None, ..self }
+    }
+
+    /// The inverse of [`hide_expiry`](Self::hide_expiry).
+    pub(super) fn show_expiry(self) -> Self {
+        let Mark::Expiring(key, _) = self.mark else { return self };
+        Self { mark: Mark::Key(key), expires_at: self.hidden_expiry(), ..self }
+    }
+
+    fn hidden_expiry(&self) -> Option<Timestamp> {
+        if let Mark::Expiring(_, seconds) = self.mark {
+            Some(self.link_time.plus_seconds(seconds))
+        } else {
+            None
+        }
+    }
+}
+
+impl Broker {
+    /// A new message as it waits in this queue.
+    pub(crate) fn as_waiting(&self, name: QueueName, delivery: Delivery) -> Delivery {
+        match name {
+            QueueName::Session(slot) if self.buries_expired(slot) => delivery.hide_expiry(),
+            QueueName::Session(_) | QueueName::Group(_) => delivery,
+        }
+    }
+
+    fn buries_expired(&self, slot: SessionSlot) -> bool {
+        self.collectors.queue(slot).is_some_and(|queue| queue.rules.dead_letters.is_some())
+            && self.mends(Weakness::JobExpiryUnseen)
+    }
+
+    /// When [`expire_jobs`](Self::expire_jobs) has work next.
+    pub(crate) fn next_job_expiry(&self) -> Option<Timestamp> {
+        self.collectors.queues().filter_map(|(slot, _)| self.first_to_expire(slot)).map(|(at, _)| at).min()
+    }
+
+    /// The time, with the key of a line. Without a key it is the first job that is in no line yet.
+    fn first_to_expire(&self, slot: SessionSlot) -> Option<(Timestamp, Option<u64>)> {
+        let queue = self.collectors.queue(slot).filter(|_| self.mends(Weakness::JobExpiryUnseen))?;
+        let front = self.queue(QueueName::Session(slot))?.front().filter(|_| queue.has_room());
+        let front = front.and_then(|item| Some((item.delivery()?.hidden_expiry()?, None)));
+        queue.indexes.expiries.first().map(|(at, key)| (*at, Some(*key))).into_iter().chain(front).min()
+    }
+
+    pub(super) fn expire_jobs(&mut self, slot: SessionSlot, steps: &mut u32, effects: &mut Effects) {
+        while *steps > 0
+            && let Some((_, key)) = self.first_to_expire(slot).filter(|(at, _)| *at <= self.time)
+        {
+            *steps -= 1;
+            match key {
+                Some(key) => self.expire_job((slot, key), effects),
+                None => _ = self.line_up(slot, effects),
+            }
+        }
+        // With no job in memory this only asks for a refill, so that the next expiry is known without a worker.
+        if self.buries_expired(slot)
+            && self.queue(QueueName::Session(slot)).is_some_and(|queue| queue.front().is_none())
+        {
+            self.line_up(slot, effects);
+        }
+    }
+
+    pub(super) fn expire_job(&mut self, name @ (slot, _): LineName, effects: &mut Effects) {
+        if self.buries_expired(slot) {
+            self.change_line(name, |line| line.stage = Stage::Dead(JobFailure::Expired));
+        } else if let Some(job) = self.change_line(name, Line::finish).flatten() {
+            self.messages.release(job.handle, effects);
+            self.count_expired(QueueName::Session(slot), 1, effects);
+        }
+    }
+}
