@@ -9,5 +9,6 @@ pub mod logging;
 pub(crate) mod probes;
 pub(crate) mod rates;
 pub mod reload;
+mod stalls;
 pub(crate) mod sys_report;
 pub(crate) mod troubles;

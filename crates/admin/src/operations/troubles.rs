@@ -53,6 +53,8 @@ pub enum TroubleKind {
     BacklogDamaged = 18,
     PublishersSlowed = 19,
     DiskBelowBudget = 20,
+    QueueStalled = 21,
+    JobsFailed = 22,
 }
 
 /// The version in force of a file that decides who gets in. Nodes are compared by it
@@ -116,6 +118,8 @@ impl TroubleKind {
             Self::DiskBelowBudget => "the disk cannot hold the budget for waiting messages",
             Self::BacklogDamaged => "waiting messages are damaged",
             Self::PublishersSlowed => "publishers are slowed for lack of memory",
+            Self::QueueStalled => "a work queue makes no progress",
+            Self::JobsFailed => "jobs have failed",
             Self::Stopping => "a stop has begun",
         }
     }

@@ -11,6 +11,11 @@ operations! {
         .audited(|it| Some(("queue change", format!("{} {}", it.name, serde_json::json!(it.body)))));
     RemoveWorkQueue => WorkQueue: route(DELETE, "/queues/{name}", Writer).refuses(404).refuses(409)
         .audited(|it| Some(("queue remove", it.name.clone())));
+    ListJobs => Jobs: route(GET, "/queues/{name}/jobs", Reader).refuses(404);
+    RetryJobs => ChangedJobs: route(POST, "/queues/{name}/retry", Writer).refuses(404).refuses(409)
+        .audited(|it| Some(("queue retry", format!("{} {}", it.name, serde_json::json!(it.body)))));
+    PurgeJobs => ChangedJobs: route(POST, "/queues/{name}/purge", Writer).refuses(404).refuses(409)
+        .audited(|it| Some(("queue purge", format!("{} {}", it.name, serde_json::json!(it.body)))));
 }
 
 /// All work queues
@@ -63,6 +68,9 @@ pub struct WorkQueue {
     pub worker_count: u64,
     /// The first 100 of them
     pub workers: Vec<Worker>,
+    /// Why it makes no progress, with the key and its holder; null: it does
+    #[serde(default)]
+    pub stalled: Option<String>,
 }
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
@@ -71,6 +79,9 @@ pub struct Worker {
     pub client_id: String,
     /// Its jobs
     pub open: u64,
+    /// Jobs that it has not acknowledged in time. They keep their places in its window
+    #[serde(default)]
+    pub timed_out: u64,
 }
 
 /// One work queue
@@ -128,4 +139,85 @@ pub struct RemoveWorkQueue {
     /// Also if it has jobs
     #[serde(default)]
     pub force: bool,
+}
+
+/// The jobs of a work queue: the current job of each key, and then the failed jobs that it keeps
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ListJobs {
+    pub name: String,
+    /// Only the failed ones
+    #[serde(default)]
+    pub failed: bool,
+    /// `next` of the page before
+    #[serde(default)]
+    pub from: String,
+    /// Most jobs of the page
+    #[serde(default)]
+    pub limit: u32,
+}
+
+/// A page of jobs
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct Jobs {
+    pub jobs: Vec<Job>,
+    /// null on the last page
+    pub next: Option<String>,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+pub struct Job {
+    /// `job-N`, or `failed-N` once it is kept as failed
+    pub id: String,
+    /// ready, open, paused, denied (it waits for a worker that may get it), or failed
+    pub state: String,
+    /// Why it has failed: refused, timeout, not-sent, expired, or worker-lost. At QoS 2 a lost worker may have done it
+    pub reason: Option<String>,
+    pub failed_attempts: u32,
+    pub topic: String,
+    pub key: Option<String>,
+    /// The worker that has it, or that let it time out
+    pub worker: Option<String>,
+    pub worker_connected: bool,
+    /// Jobs of its key that are lined up behind it
+    pub behind: u64,
+    pub age_milliseconds: u64,
+    pub payload_bytes: u64,
+    /// The first 256 bytes of its payload; null if that is no text
+    pub payload: Option<String>,
+}
+
+/// Give exactly one of these
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+#[schemars(inline)]
+pub struct JobChoice {
+    /// These jobs, 100 at most
+    pub ids: Vec<String>,
+    /// All failed jobs
+    pub failed: bool,
+    /// Only to purge: all jobs but those at connected workers
+    pub all: bool,
+}
+
+/// Repeat jobs. A failed one goes to the end of the queue. A paused one, or one at an absent worker, is handed out at once
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct RetryJobs {
+    pub name: String,
+    pub body: JobChoice,
+}
+
+/// Delete jobs
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct PurgeJobs {
+    pub name: String,
+    pub body: JobChoice,
+}
+
+/// What was repeated or deleted
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ChangedJobs {
+    pub jobs: u64,
+    /// Chosen failed jobs that this request did not get to
+    pub left: u64,
 }

@@ -14,6 +14,9 @@ use crate::{Delivery, Timestamp};
 /// by runs is off by this part at most.
 const PARTS: u64 = 64;
 
+/// Items are taken from the middle of a run only below so many runs. Each checkpoint writes all runs.
+const MOST_RUNS: usize = 4096;
+
 /// The name of a backlog, from its first item until it is empty. It is never used again, and neither is a place in it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BacklogId(pub u64);
@@ -214,6 +217,41 @@ impl Backlog {
         let average = run.bytes.div_ceil(run.count);
         let messages = wanted.messages.max(wanted.bytes.div_ceil(average.max(1))).clamp(1, run.count);
         self.shorten_first(Amount { messages, bytes: average.saturating_mul(messages) })
+    }
+
+    /// Whether it has an item at this place.
+    #[must_use]
+    pub fn has(&self, place: u64) -> bool {
+        self.run_with(place).is_some()
+    }
+
+    fn run_with(&self, place: u64) -> Option<usize> {
+        let at = self.runs.partition_point(|run| run.places().end <= place);
+        self.runs.get(at).filter(|run| run.first <= place).map(|_| at)
+    }
+
+    /// Removes the item at a place, if it is there and [`MOST_RUNS`] allows it.
+    pub(crate) fn remove(&mut self, place: u64, size: u32) -> Option<Amount> {
+        let (at, before) = (self.run_with(place)?, self.size);
+        let run = self.runs[at];
+        let (ahead, behind, bytes) =
+            (place - run.first, run.places().end - place - 1, run.bytes.saturating_sub(size.into()));
+        if ahead > 0 && behind > 0 && self.runs.len() >= MOST_RUNS {
+            return None;
+        }
+        let bytes_ahead = if behind == 0 { bytes } else { bytes / (ahead + behind) * ahead };
+        if behind > 0 {
+            let rest = BacklogRun { first: place + 1, count: behind, bytes: bytes - bytes_ahead, ..run };
+            self.runs.insert(at + 1, rest);
+            self.count_in(&rest);
+        }
+        self.replace(at, (ahead > 0).then_some(BacklogRun { count: ahead, bytes: bytes_ahead, ..run }));
+        Some(Amount { messages: 1, bytes: before.bytes - self.size.bytes })
+    }
+
+    /// Drops all items. Their places are not used again.
+    pub(crate) fn clear(&mut self) -> Amount {
+        core::mem::replace(self, Self::new(self.id, self.end)).size
     }
 
     /// Drops the last run. To drop a part would leave ever more short runs, since the next item begins a new one.

@@ -14,6 +14,7 @@ mod expiry;
 mod failed;
 mod indexes;
 pub(crate) mod line;
+pub(crate) mod operator;
 pub(crate) mod rules;
 mod timeouts;
 pub(crate) mod view;
@@ -75,6 +76,8 @@ pub struct WorkProgress {
     pub last_worker: u32,
     /// The entry in which it last handed out a job; 0 before behaviour 5. Queues that share workers take turns by it.
     pub served_at: u64,
+    /// The number of the last [`LinkChange::Jobs`](crate::LinkChange::Jobs); 0 if there was none.
+    pub last_request: u64,
 }
 
 /// The filter under which a session is a worker.
@@ -190,7 +193,7 @@ impl WorkQueue {
     }
 
     pub(crate) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
-        let WorkProgress { done, failed, is_behind, last_worker, served_at } = self.progress;
+        let WorkProgress { done, failed, is_behind, last_worker, served_at, last_request } = self.progress;
         let mixer = self
             .rules
             .mix(mixer.bytes(self.name.as_bytes()))
@@ -198,7 +201,8 @@ impl WorkQueue {
             .word(failed)
             .flag(is_behind)
             .word(last_worker.into());
-        let mixer = if served_at > 0 { mixer.word(served_at) } else { mixer };
+        let mixer =
+            [served_at, last_request].into_iter().filter(|word| *word > 0).fold(mixer, DigestHasher::word);
         let mixer = self.failed.iter().fold(mixer, |mixer, failed| mixer.word(failed.digest()));
         self.lines().fold(mixer, |mixer, (key, line)| line.mix(mixer.word(key)))
     }

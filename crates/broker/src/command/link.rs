@@ -11,9 +11,10 @@ use crate::inspect::events::SessionEnd;
 use crate::session::link::link_client_id;
 use crate::session::{NEVER, Session};
 use crate::{
-    Broker, COLLECTORS_SINCE, CloseReason, CollectorRules, ConnectionId, Effect, Effects, LINKS_SINCE, Link,
-    LogIndex, MAXIMUM_COLLECTORS, MAXIMUM_LINKS, Principal, QueueRule, RouteChange, RuleHolder, ServerPacket,
-    SessionSlot, StreamRequest, Subscription, collector, refused_queue_name,
+    Broker, COLLECTORS_SINCE, CloseReason, CollectorRules, ConnectionId, Effect, Effects, JobChange,
+    LINKS_SINCE, Link, LogIndex, MAXIMUM_COLLECTORS, MAXIMUM_LINKS, Principal, QueueRule, RECEIVERS_SINCE,
+    RouteChange, RuleHolder, ServerPacket, SessionSlot, StreamRequest, Subscription, collector,
+    refused_queue_name,
 };
 
 /// An operator adds, changes or removes a link.
@@ -49,6 +50,8 @@ pub enum LinkChange {
     Skip(u64),
     /// Adds the link of a stream or a work queue, or replaces its rules. It must have the name that [`link`](crate::CollectorKind::link) gives.
     Collect(CollectorRules),
+    /// Repeats or removes jobs of a work queue, from behaviour 5 on. The number tells its proposer that it was applied.
+    Jobs(u64, JobChange),
 }
 
 impl LinkChange {
@@ -61,6 +64,7 @@ impl LinkChange {
             Self::Resume => "resume",
             Self::Remove => "remove",
             Self::Skip(_) => "skip",
+            Self::Jobs(..) => "jobs",
         }
     }
 }
@@ -82,7 +86,7 @@ impl ChangeLink {
                 LinkChange::Pause => link.paused = true,
                 LinkChange::Resume => link.paused = false,
                 LinkChange::Skip(until) => Arc::make_mut(&mut link.marks).skipped = *until,
-                LinkChange::Remove | LinkChange::Collect(_) => {}
+                LinkChange::Remove | LinkChange::Collect(_) | LinkChange::Jobs(..) => {}
             }
         });
         match self.change {
@@ -98,7 +102,15 @@ impl ChangeLink {
                 set_filters(broker, slot, rules.filters(), collector::OPTIONS, effects);
                 broker.define_collector(slot, receiver.name.as_str(), rules);
             }
-            LinkChange::Pause | LinkChange::Resume | LinkChange::Skip(_) => {}
+            LinkChange::Jobs(request, change) if broker.behaviour >= RECEIVERS_SINCE => {
+                broker
+                    .collectors
+                    .queue_mut(slot)
+                    .into_iter()
+                    .for_each(|queue| queue.progress.last_request = request);
+                change.apply(slot, broker, effects)
+            }
+            LinkChange::Pause | LinkChange::Resume | LinkChange::Skip(_) | LinkChange::Jobs(..) => {}
             LinkChange::Remove => {
                 broker.remove_link(self.name.as_str(), effects);
                 broker.remove_link(&refused_queue_name(self.name.as_str()), effects);
@@ -116,7 +128,11 @@ impl ChangeLink {
                 "{}".into(),
                 broker.behaviour >= COLLECTORS_SINCE && broker.collectors.len() < MAXIMUM_COLLECTORS,
             ),
-            LinkChange::Pause | LinkChange::Resume | LinkChange::Remove | LinkChange::Skip(_) => return None,
+            LinkChange::Pause
+            | LinkChange::Resume
+            | LinkChange::Remove
+            | LinkChange::Skip(_)
+            | LinkChange::Jobs(..) => return None,
         };
         let client_id = link_client_id(self.name.as_str())?;
         if broker.behaviour < LINKS_SINCE

@@ -44,7 +44,7 @@ reasons! {
         "let the client ask for a longer Session Expiry Interval, and see maximum_session_expiry";
     CleanStart "clean_start", "the client connected with Clean Start while they waited", "let it connect without Clean Start or Clean Session";
     ConnectionEnded "connection_ended", "the session ended with its connection while they waited", "let the client ask for a session that lasts";
-    Removed "removed", "an operator ended the session or removed the link while they waited", "wait for an empty queue first";
+    Removed "removed", "an operator ended the session, removed the link or purged the jobs while they waited", "wait for an empty queue first";
     TooLarge "too_large", "they were larger than the Maximum Packet Size of the client", "raise that limit in the client";
     AwayAtQos0 "away_at_qos_0", "they were for QoS 0, and the receiver was away", "publish and subscribe at QoS 1 or 2, or set queue_qos0_messages";
     NoMember "no_member", "the last member left the shared subscription while they waited", "keep one member with a session that lasts";

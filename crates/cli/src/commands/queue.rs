@@ -1,5 +1,7 @@
 //! `quartet queue …`.
 
+mod jobs;
+
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
@@ -33,6 +35,9 @@ pub(crate) enum Command {
     ///   quartet queue change jobs --timeout 30s
     #[command(verbatim_doc_comment)]
     Change(Values),
+    Jobs(jobs::List),
+    Retry(jobs::Retry),
+    Purge(jobs::Purge),
     /// Remove a work queue
     Remove {
         /// Also if it has jobs
@@ -87,6 +92,9 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
             let (Named { name, shown }, body) = values.parts();
             shown.print(&shown.target.ask(ChangeWorkQueue { name, body }).await?, details)
         }
+        Command::Jobs(list) => list.run().await,
+        Command::Retry(retry) => retry.run().await,
+        Command::Purge(purge) => purge.run().await,
         Command::List(shown) => {
             shown.print(&shown.target.newest().await?.ask(ListWorkQueues {}).await?, |all| list(&all.queues))
         }
@@ -159,6 +167,7 @@ fn details(queue: &WorkQueue) -> String {
             ),
         ),
         ("oldest", oldest(queue)),
+        ("stalled", queue.stalled.clone().unwrap_or("no".to_owned())),
         ("done", queue.done.to_string()),
         ("failed", words::count(queue.failed_attempts, "attempt")),
         ("dead", queue.dead.to_string()),
@@ -166,10 +175,14 @@ fn details(queue: &WorkQueue) -> String {
         ("dropped", format!("{} at a limit, {} expired", queue.dropped, queue.expired)),
         ("workers", queue.worker_count.to_string()),
     ]);
-    let mut workers = Table::new(&[("worker", Align::Left), ("open jobs", Align::Right)]);
-    queue
-        .workers
-        .iter()
-        .for_each(|worker| workers.row(vec![Cell::plain(&worker.client_id), Cell::plain(worker.open)]));
+    let mut workers =
+        Table::new(&[("worker", Align::Left), ("open jobs", Align::Right), ("timed out", Align::Right)]);
+    queue.workers.iter().for_each(|worker| {
+        workers.row(vec![
+            Cell::plain(&worker.client_id),
+            Cell::plain(worker.open),
+            Cell::plain(worker.timed_out),
+        ])
+    });
     if workers.is_empty() { text } else { format!("{text}\n{workers}") }
 }

@@ -4,16 +4,25 @@
 //!   History         session backlog from to since last filter count until items
 //!   PublishDue      count (is-dead [queue key(8)] handle message)*
 //!   CancelDelayed   count number*
+//!   jobs            1 is-purge items place* | 2 is-purge count number* | 3 (purge failed) | 4 (purge all)
 //! ```
 
+use alloc::vec::Vec;
+
 use quartet_broker::{
-    BacklogId, CancelDelayed, Due, History, HistoryRequest, MessageHandle, PublishDue, SessionSlot, Timestamp,
+    BacklogId, CancelDelayed, Due, History, HistoryRequest, JobAction, JobChange, MessageHandle, PublishDue,
+    SessionSlot, Timestamp,
 };
 
 use super::{filter, kind};
 use crate::backlog::{items, put_items};
 use crate::message::{message, put_message};
 use crate::{Malformed, Reader, Writer};
+
+const FAILED: u8 = 1;
+const CURRENT: u8 = 2;
+const PURGE_FAILED: u8 = 3;
+const PURGE_ALL: u8 = 4;
 
 pub(super) fn put_history(out: &mut Writer<'_>, History { request, until, items }: &History) {
     let HistoryRequest { session, backlog, unread, since, last, filter, count } = request;
@@ -72,4 +81,40 @@ pub(super) fn put_cancel_delayed(out: &mut Writer<'_>, CancelDelayed { numbers }
 
 pub(super) fn cancel_delayed(reader: &mut Reader) -> Result<CancelDelayed, Malformed> {
     Ok(CancelDelayed { numbers: reader.list(1, Reader::u64)? })
+}
+
+pub(super) fn put_job_change(out: &mut Writer<'_>, change: &JobChange) {
+    match change {
+        JobChange::Failed(action, jobs) => {
+            out.u8(FAILED);
+            out.bool(*action == JobAction::Purge);
+            put_items(out, &Vec::from_iter(jobs.iter().map(|(_, job)| job.clone())));
+            jobs.iter().for_each(|(place, _)| out.u64(*place));
+        }
+        JobChange::Current(action, numbers) => {
+            out.u8(CURRENT);
+            out.bool(*action == JobAction::Purge);
+            out.length(numbers.len());
+            numbers.iter().for_each(|number| out.u64(*number));
+        }
+        JobChange::PurgeFailed => out.u8(PURGE_FAILED),
+        JobChange::PurgeAll => out.u8(PURGE_ALL),
+    }
+}
+
+pub(super) fn job_change(reader: &mut Reader) -> Result<JobChange, Malformed> {
+    let action = |is_purge| if is_purge { JobAction::Purge } else { JobAction::Retry };
+    Ok(match reader.u8()? {
+        FAILED => JobChange::Failed(
+            action(reader.bool()?),
+            items(reader)?
+                .into_iter()
+                .map(|job| reader.u64().map(|place| (place, job)))
+                .collect::<Result<_, _>>()?,
+        ),
+        CURRENT => JobChange::Current(action(reader.bool()?), reader.list(1, Reader::u64)?),
+        PURGE_FAILED => JobChange::PurgeFailed,
+        PURGE_ALL => JobChange::PurgeAll,
+        _ => return Err(reader.malformed("no such change of jobs")),
+    })
 }

@@ -7,11 +7,12 @@ use proptest::prelude::*;
 use quartet_broker::{
     Ack, AckKind, Acknowledge, AdvanceTime, BacklogId, BacklogMeasure, Boot, BudgetBasis, ChangeLink,
     ClusterCommand, Command, Configure, Connect, ConnectionCommand, ConnectionId, Delivery, Disconnect,
-    EndSession, FilterRequest, LinkChange, LoadAccess, LogIndex, Message, MessageHandle, NodeCounts,
-    NodeDown, NodeGauges, NodeId, NodeUp, Origin, Principal, Publish, PublishKey, PublishOnce, PublishSystem,
-    PublishVerdict, QueueName, QueueRule, RaiseBudget, Refill, RefillPart, RemoveRetained, ReportDisk,
-    ReportNode, ReportRefusal, ReportRoom, RuleHolder, SessionSlot, SetQueueRule, Settings, Subscribe,
-    TakeLink, Timestamp, Unsubscribe, Upgrade, VoteDigest, WhenPublishDenied, WhenQueueFull, Will,
+    EndSession, FilterRequest, JobAction, JobChange, JobFailure, LinkChange, LoadAccess, LogIndex, Mark,
+    Message, MessageHandle, NodeCounts, NodeDown, NodeGauges, NodeId, NodeUp, Origin, Principal, Publish,
+    PublishKey, PublishOnce, PublishSystem, PublishVerdict, QueueName, QueueRule, RaiseBudget, Refill,
+    RefillPart, RemoveRetained, ReportDisk, ReportNode, ReportRefusal, ReportRoom, RuleHolder, SessionSlot,
+    SetQueueRule, Settings, Subscribe, TakeLink, Timestamp, Unsubscribe, Upgrade, VoteDigest,
+    WhenPublishDenied, WhenQueueFull, Will,
 };
 use quartet_packet::{
     PacketId, PublishProperties, PublishProperty, QoS, ReasonCode, RetainHandling, SubscriptionOptions,
@@ -331,6 +332,18 @@ fn commands_of_links() {
     golden(change(LinkChange::Pause), b"\x1c\x02db\x05\x02");
     golden(change(LinkChange::Resume), b"\x1c\x02db\x05\x03");
     golden(change(LinkChange::Remove), b"\x1c\x02db\x05\x04");
+    let jobs = |jobs| change(LinkChange::Jobs(9, jobs));
+    let failed = Delivery {
+        mark: Mark::Failed(1, 2, JobFailure::Timeout),
+        ..Delivery::new(MessageHandle(3).in_backlog(), QoS::AtLeastOnce, 4)
+    };
+    golden(
+        jobs(JobChange::Failed(JobAction::Retry, vec![(8, failed)])),
+        b"\x1c\x02db\x05\x07\x09\x01\0\x01\x03\x01\x06\0\0\0\0\0\0\0\x01\x02\x01\x06\x04\x08",
+    );
+    golden(jobs(JobChange::Current(JobAction::Purge, vec![8])), b"\x1c\x02db\x05\x07\x09\x02\x01\x01\x08");
+    golden(jobs(JobChange::PurgeFailed), b"\x1c\x02db\x05\x07\x09\x03");
+    golden(jobs(JobChange::PurgeAll), b"\x1c\x02db\x05\x07\x09\x04");
     golden(change(LinkChange::Skip(9)), b"\x1c\x02db\x05\x05\x09");
     let runner = ConnectionId { node: NodeId(1), boot: Boot(2), serial: 3 };
     golden(

@@ -1,8 +1,8 @@
 //! Commands that link the cluster with other programs.
 //!
 //! ```text
-//!   ChangeLink      name read-at change(1: 1 define, 2 pause, 3 resume, 4 remove, 5 skip, 6 collect)
-//!                   [definition options(1) count filter* | position | rules]
+//!   ChangeLink      name read-at change(1: 1 define, 2 pause, 3 resume, 4 remove, 5 skip, 6 collect, 7 jobs)
+//!                   [definition options(1) count filter* | position | rules | request jobs]
 //!   TakeLink        name node boot serial read-at window
 //!   PublishOnce     node boot serial key(16) content(8) valid-until message
 //!   ReportRefusal   client-id user address action reason
@@ -14,6 +14,7 @@ use quartet_broker::{
 };
 
 use super::cluster::{origin, put_origin_fields};
+use super::collector::{job_change, put_job_change};
 use super::{filter, kind, pack_options, text, unpack_options};
 use crate::message::{message, put_message};
 use crate::rows::collector::{put_rules, rules};
@@ -25,6 +26,7 @@ const RESUME: u8 = 3;
 const REMOVE: u8 = 4;
 const SKIP: u8 = 5;
 const COLLECT: u8 = 6;
+const JOBS: u8 = 7;
 
 pub(super) fn put_change_link(out: &mut Writer<'_>, command: &ChangeLink) {
     let ChangeLink { name, read_at, change } = command;
@@ -42,6 +44,11 @@ pub(super) fn put_change_link(out: &mut Writer<'_>, command: &ChangeLink) {
         LinkChange::Collect(rules) => {
             out.u8(COLLECT);
             put_rules(out, rules);
+        }
+        LinkChange::Jobs(request, change) => {
+            out.u8(JOBS);
+            out.u64(*request);
+            put_job_change(out, change);
         }
         LinkChange::Pause => out.u8(PAUSE),
         LinkChange::Resume => out.u8(RESUME),
@@ -63,6 +70,7 @@ pub(super) fn change_link(reader: &mut Reader) -> Result<ChangeLink, Malformed> 
             filters: reader.list(2, filter)?,
         },
         COLLECT => LinkChange::Collect(rules(reader)?),
+        JOBS => LinkChange::Jobs(reader.u64()?, job_change(reader)?),
         PAUSE => LinkChange::Pause,
         RESUME => LinkChange::Resume,
         REMOVE => LinkChange::Remove,

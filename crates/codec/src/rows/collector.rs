@@ -39,6 +39,7 @@ const HANDLING: u8 = 6;
 /// The additions at the end of a queue's row. Each is left out while it is empty.
 const SERVED_AT: u8 = 1;
 const FAILED_JOBS: u8 = 2;
+const LAST_REQUEST: u8 = 3;
 
 const MESSAGE: u8 = 1;
 const MISSED: u8 = 2;
@@ -105,7 +106,8 @@ pub(super) fn put_collector(collector: &Collector, out: &mut BytesMut) {
             out.u64(*given_way);
         }
         Collector::Queue(queue) => {
-            let WorkProgress { done, failed, is_behind, last_worker, served_at } = queue.progress;
+            let WorkProgress { done, failed, is_behind, last_worker, served_at, last_request } =
+                queue.progress;
             out.u64(done);
             out.u64(failed);
             out.bool(is_behind);
@@ -119,6 +121,10 @@ pub(super) fn put_collector(collector: &Collector, out: &mut BytesMut) {
             if let Some(failed) = &queue.failed {
                 out.u8(FAILED_JOBS);
                 put_backlog(out, failed);
+            }
+            if last_request > 0 {
+                out.u8(LAST_REQUEST);
+                out.u64(last_request);
             }
         }
     }
@@ -139,11 +145,13 @@ pub(super) fn collector(bytes: Bytes) -> Result<Collector, Malformed> {
                 is_behind: reader.bool()?,
                 last_worker: reader.u32()?,
                 served_at: 0,
+                last_request: 0,
             };
             let mut queue = WorkQueue::restored(name, rules, progress, reader.list(12, line)?);
             while let Some(number) = reader.trailing(Reader::u8)? {
                 match number {
                     FAILED_JOBS => queue.failed = Some(backlog(reader)?),
+                    LAST_REQUEST => queue.progress.last_request = reader.u64()?,
                     SERVED_AT => queue.progress.served_at = reader.u64()?,
                     _ => return Err(reader.malformed("unknown addition; run a newer release")),
                 }
@@ -368,7 +376,14 @@ mod tests {
         let queue = WorkQueue::restored(
             "q".into(),
             rules,
-            WorkProgress { done: 6, failed: 7, is_behind: true, last_worker: 8, served_at: 0 },
+            WorkProgress {
+                done: 6,
+                failed: 7,
+                is_behind: true,
+                last_worker: 8,
+                served_at: 0,
+                last_request: 0,
+            },
             lines,
         );
         let stages: [&[u8]; 4] = [b"\x01", b"\x02\x01\0\x01\x02\x01\x01\x02", b"\x03\x07", b"\x04\x02"];

@@ -6,7 +6,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::registry::Registry;
-use quartet_broker::{Broker, CollectorKind, MessageStream, Timestamp, WorkView};
+use quartet_broker::{Broker, CollectorKind, MessageStream, Stall, Timestamp, WorkView};
 
 use super::label::Always;
 
@@ -61,6 +61,13 @@ impl CollectorReport {
         queues.gauge("open_jobs", "Jobs of a work queue that are at a worker", |queue| queue.open);
         queues.gauge("oldest_seconds", "Age of a work queue's oldest job", |queue| age(queue.oldest));
         queues.gauge("failed_jobs", "Failed jobs that a work queue keeps", |queue| queue.kept);
+        queues.gauge("stalled_jobs", "Jobs of a work queue that make no progress", |queue| {
+            match queue.stall {
+                Some(Stall::Job(_, count)) => count,
+                Some(Stall::NoWorker) => queue.waiting,
+                None => 0,
+            }
+        });
         queues.gauge("workers", "Connected workers of a work queue", |queue| queue.worker_count);
         queues.counter("done", "Jobs that workers have finished", |queue| queue.progress.done);
         queues.counter("failed_attempts", "Attempts at jobs that have failed", |queue| queue.progress.failed);

@@ -13,6 +13,7 @@ mod collectors;
 mod connections;
 mod delayed;
 mod grpc;
+mod jobs;
 mod link_test;
 mod links;
 mod members;

@@ -50,7 +50,13 @@ pub enum JobKey {
 impl JobKey {
     /// The hash of a job's key. Two keys with one hash would only share their order.
     pub(crate) fn of(self, seed: u64, topic: &Topic, publisher: &[u8]) -> Option<u64> {
-        let text = match self {
+        Some(DigestHasher::new(DigestKind::Collector).word(seed).bytes(self.text(topic, publisher)?).finish())
+    }
+
+    /// The key of a job with this topic and this publisher's client id.
+    #[must_use]
+    pub fn text<'a>(self, topic: &'a Topic, publisher: &'a [u8]) -> Option<&'a [u8]> {
+        Some(match self {
             Self::None => return None,
             Self::All => &[],
             Self::Publisher => publisher,
@@ -58,8 +64,7 @@ impl JobKey {
             Self::Level(level) => {
                 topic.levels().nth(usize::from(level).saturating_sub(1)).unwrap_or_default().as_bytes()
             }
-        };
-        Some(DigestHasher::new(DigestKind::Collector).word(seed).bytes(text).finish())
+        })
     }
 
     /// The inverse of its `Display`.

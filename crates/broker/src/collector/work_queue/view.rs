@@ -1,11 +1,15 @@
 //! A work queue for operators.
 
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use quartet_packet::{PacketId, Utf8String};
 
 use crate::stored::digest::length;
-use crate::{Broker, CollectorKind, Stage, Timestamp, Undelivered, WorkProgress, WorkRules};
+use crate::{
+    Broker, CollectorKind, Delivery, Line, QueueName, RefillRequest, Stage, Timestamp, Undelivered,
+    WorkProgress, WorkQueue, WorkRules,
+};
 
 /// Most workers that a view names.
 const NAMED: usize = 100;
@@ -35,8 +39,35 @@ pub struct WorkView {
     pub expired: u64,
     /// The number of connected workers.
     pub worker_count: u64,
-    /// The first of them, each with its number of open jobs.
-    pub workers: Vec<(Utf8String, u64)>,
+    /// The first of them, each with its numbers of open and of timed-out jobs.
+    pub workers: Vec<(Utf8String, u64, u64)>,
+    /// Why it makes no progress, if so.
+    pub stall: Option<Stall>,
+}
+
+/// The first job of a line.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct JobView {
+    /// Its message.
+    pub job: Delivery,
+    /// Where it is.
+    pub stage: Stage,
+    /// Its attempts that have failed.
+    pub attempts: u32,
+    /// The worker that has it, or that let it time out last, and whether that one is connected.
+    pub holder: Option<(Utf8String, bool)>,
+    /// The jobs of its key that are lined up behind it.
+    pub behind: u64,
+}
+
+/// Why a work queue makes no progress.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Stall {
+    /// The oldest job that is at an absent worker, or not done although workers have had the queue's time-out for it. With the number of
+    /// such jobs.
+    Job(JobView, u64),
+    /// Jobs have waited for longer than the time-out, and no worker is connected that may take them.
+    NoWorker,
 }
 
 impl Broker {
@@ -47,19 +78,23 @@ impl Broker {
         let (workers, lines) = (self.workers(queue), || queue.lines.values());
         let named = workers.iter().take(NAMED).filter_map(|worker| {
             let open = queue.indexes.open.range((worker.slot, PacketId::MIN)..=(worker.slot, PacketId::MAX));
-            Some((self.sessions.get(worker.slot)?.client_id.clone(), length(open.count())))
+            Some((self.sessions.get(worker.slot)?.client_id.clone(), length(open.count()), worker.timed_out))
         });
         let undelivered = self.sessions.get(link.slot)?.undelivered.as_deref();
+        let oldest = lines()
+            .filter_map(|line| Some(line.jobs.front()?.link_time))
+            .chain(self.oldest_of_link(&link))
+            .min();
         Some(WorkView {
             rules: queue.rules.clone(),
             progress: queue.progress,
             waiting: link.queued + queue.jobs(),
             open: queue.open(),
             paused: length(lines().filter(|line| matches!(line.stage, Stage::Paused(_))).count()),
-            oldest: lines()
-                .filter_map(|line| Some(line.jobs.front()?.link_time))
-                .chain(self.oldest_of_link(&link))
-                .min(),
+            oldest,
+            stall: self
+                .stalled_job(queue)
+                .or((workers.is_empty() && self.is_overdue(queue, oldest)).then_some(Stall::NoWorker)),
             dead: undelivered.map_or(0, |counts| counts.of(Undelivered::DeadLetter))
                 + queue.failed.as_ref().map_or(0, |failed| failed.end - 1),
             kept: queue.kept(),
@@ -67,6 +102,80 @@ impl Broker {
             expired: link.expired,
             worker_count: length(workers.len()),
             workers: named.collect(),
+        })
+    }
+
+    fn is_overdue(&self, queue: &WorkQueue, since: Option<Timestamp>) -> bool {
+        since.and_then(|since| queue.rules.deadline(since)).is_some_and(|at| at <= self.time)
+    }
+
+    fn stalled_job(&self, queue: &WorkQueue) -> Option<Stall> {
+        // A worker's later jobs only wait for its first one.
+        let (mut stalled, mut firsts) = (Vec::new(), BTreeMap::new());
+        for line in queue.lines.values() {
+            match line.stage {
+                Stage::Open(open) => {
+                    let session = self.sessions.get(open.worker)?;
+                    let sent = session.outbound.sequence_of(open.packet_id);
+                    if self.live(session).is_none() {
+                        stalled.push(line);
+                    } else if firsts.get(&open.worker).is_none_or(|(first, _)| sent < *first) {
+                        firsts.insert(open.worker, (sent, line));
+                    }
+                }
+                Stage::Paused(_) | Stage::Withheld(_) if self.is_overdue(queue, line.handling.since) => {
+                    stalled.push(line)
+                }
+                Stage::Ready | Stage::Paused(_) | Stage::Withheld(_) | Stage::Dead(_) => {}
+            }
+        }
+        stalled.extend(
+            firsts
+                .into_values()
+                .map(|(_, line)| line)
+                .filter(|line| self.is_overdue(queue, line.handling.since)),
+        );
+        let oldest = stalled.iter().min_by_key(|line| line.jobs.front().map(|job| job.handle))?;
+        Some(Stall::Job(self.job_view(oldest)?, length(stalled.len())))
+    }
+
+    fn job_view(&self, line: &Line) -> Option<JobView> {
+        let holder = if let Stage::Open(open) = line.stage {
+            Some(open.worker)
+        } else {
+            line.handling.late.last().map(|(worker, _)| *worker)
+        };
+        let holder = holder.and_then(|slot| self.sessions.get(slot));
+        Some(JobView {
+            job: line.jobs.front()?.clone(),
+            stage: line.stage,
+            attempts: line.attempts,
+            holder: holder.map(|session| (session.client_id.clone(), self.live(session).is_some())),
+            behind: line.in_memory().plus(line.on_disk()).messages - 1,
+        })
+    }
+
+    /// Up to `most` first jobs of lines whose message numbers are `wanted`, the oldest first.
+    pub fn current_jobs(&self, name: &str, wanted: impl Fn(u64) -> bool, most: usize) -> Vec<JobView> {
+        let lines = self.work_queue(name).into_iter().flat_map(|queue| queue.lines.values());
+        let numbered = lines.filter_map(|line| Some((line.jobs.front()?.handle.number(), line)));
+        let mut numbered = Vec::from_iter(numbered.filter(|(number, _)| wanted(*number)));
+        numbered.sort_unstable_by_key(|(number, _)| *number);
+        numbered.into_iter().take(most).filter_map(|(_, line)| self.job_view(line)).collect()
+    }
+
+    /// Where the next failed jobs are on disk: up to `most`, from a place on.
+    #[must_use]
+    pub fn failed_jobs(&self, name: &str, from: u64, most: u64) -> Option<RefillRequest> {
+        let slot = self.collector_slot(CollectorKind::Queue, name)?;
+        let failed = self.collectors.queue(slot)?.failed.as_ref()?;
+        let places = failed.runs().iter().map(|run| run.places()).find(|places| places.end > from)?;
+        let from = from.max(places.start);
+        Some(RefillRequest {
+            queue: QueueName::Session(slot),
+            backlog: failed.id,
+            from,
+            count: most.min(places.end - from),
         })
     }
 }

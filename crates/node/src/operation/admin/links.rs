@@ -220,6 +220,9 @@ fn is_done(change: &LinkChange, broker: &Broker, name: &str) -> bool {
         LinkChange::Pause => view.is_some_and(|view| view.link.paused),
         LinkChange::Resume => view.is_some_and(|view| !view.link.paused),
         LinkChange::Remove => view.is_none(),
+        LinkChange::Jobs(request, _) => broker
+            .work_queue(Receiver::of_link(name).name.as_str())
+            .is_some_and(|queue| queue.progress.last_request == *request),
         LinkChange::Skip(until) => view.is_some_and(|view| view.link.marks.skipped == *until),
     }
 }

@@ -7,10 +7,13 @@ use quartet_admin::work_queues::{
 };
 use quartet_broker::{Broker, CollectorKind, CollectorRules, JobKey, LinkChange, RECEIVERS_SINCE, WorkRules};
 use quartet_packet::{Topic, matches};
+use quartet_replica::Replica;
 use tonic::Status;
 
 use super::collectors::{LONGEST_TOPIC, collected_filter, not_found, seconds};
+use super::scan::in_turn;
 use super::service::{Service, refused, topic_name};
+use crate::operation::stalls;
 use crate::words;
 
 const KIND: CollectorKind = CollectorKind::Queue;
@@ -27,16 +30,20 @@ const USUAL_TIMEOUT: u32 = 300;
 
 impl Perform<ListWorkQueues> for Service {
     async fn perform(&self, _: ListWorkQueues) -> Result<WorkQueues, Status> {
-        let all = |broker: &Broker| {
-            broker.collector_names(KIND).map(|name| shown(broker, name)).collect::<Result<_, _>>()
-        };
-        Ok(WorkQueues { queues: self.replica().read(all)? })
+        let replica = self.replica().clone();
+        let names = replica.read(|broker| Vec::from_iter(broker.collector_names(KIND).map(str::to_owned)));
+        // A queue that was removed meanwhile is left out.
+        in_turn(move || WorkQueues {
+            queues: names.iter().filter_map(|name| shown(&replica, name).ok()).collect(),
+        })
+        .await
     }
 }
 
 impl Perform<GetWorkQueue> for Service {
     async fn perform(&self, GetWorkQueue { name }: GetWorkQueue) -> Result<WorkQueue, Status> {
-        self.replica().read(|broker| shown(broker, &name))
+        let replica = self.replica().clone();
+        in_turn(move || shown(&replica, &name)).await?
     }
 }
 
@@ -149,8 +156,9 @@ fn changed(mut rules: WorkRules, values: &WorkValues) -> Result<CollectorRules, 
     Ok(CollectorRules::Queue(rules))
 }
 
-fn shown(broker: &Broker, name: &str) -> Result<WorkQueue, Status> {
-    let view = broker.work_view(name).ok_or_else(|| not_found(KIND, name))?;
+fn shown(replica: &Replica, name: &str) -> Result<WorkQueue, Status> {
+    let (view, now) = replica.read(|broker| (broker.work_view(name), broker.time()));
+    let view = view.ok_or_else(|| not_found(KIND, name))?;
     let (rules, limited) = (&view.rules, |number: u32| Some(number).filter(|number| *number < u32::MAX));
     Ok(WorkQueue {
         name: name.to_owned(),
@@ -165,7 +173,7 @@ fn shown(broker: &Broker, name: &str) -> Result<WorkQueue, Status> {
         waiting: view.waiting,
         open: view.open,
         paused: view.paused,
-        oldest_milliseconds: view.oldest.map(|at| broker.time().0.saturating_sub(at.0)),
+        oldest_milliseconds: view.oldest.map(|at| now.0.saturating_sub(at.0)),
         done: view.progress.done,
         failed_attempts: view.progress.failed,
         dead: view.dead,
@@ -173,10 +181,15 @@ fn shown(broker: &Broker, name: &str) -> Result<WorkQueue, Status> {
         dropped: view.dropped,
         expired: view.expired,
         worker_count: view.worker_count,
+        stalled: stalls::in_words(replica, name, &view).map(|(cause, remedy)| format!("{cause}; {remedy}")),
         workers: view
             .workers
             .iter()
-            .map(|(id, open)| Worker { client_id: id.as_str().to_owned(), open: *open })
+            .map(|(id, open, timed_out)| Worker {
+                client_id: id.as_str().to_owned(),
+                open: *open,
+                timed_out: *timed_out,
+            })
             .collect(),
     })
 }

@@ -4,12 +4,14 @@ use quartet_admin::troubles::TroubleKind::{
     ClientsRefused, LinkStuck, LoginServerDown, LoginsBusy, MessagesDropped, MessagesRefused,
 };
 use quartet_admin::troubles::{Trouble, TroubleKind};
-use quartet_broker::{Broker, CollectorKind, Limit, MessageStream, Statistics, Undelivered};
+use quartet_broker::{Broker, CollectorKind, Limit, MessageStream, Stall, Statistics, Undelivered};
+use quartet_replica::Replica;
 
 use super::recent::{Reading, STUCK_AFTER};
 use crate::clients::kept_out::Obstacle;
 use crate::metrics::links::LinkReport;
 use crate::operation::handle::Handle;
+use crate::operation::stalls;
 
 /// A kind, a subject, what is counted, and the remedy.
 type Words = (TroubleKind, &'static str, &'static str, &'static str);
@@ -30,7 +32,42 @@ pub(super) fn of(handle: &Handle, node: &str) -> Vec<Reading> {
     readings.extend(of_node.map(|(words, total)| Reading::Count(trouble(words).on(node), total)));
     readings.extend(handle.links.reports(&handle.replica).iter().flat_map(|link| of_link(link, node)));
     readings.extend(handle.replica.read(streams_giving_way));
+    let queues = handle
+        .replica
+        .read(|broker| Vec::from_iter(broker.collector_names(CollectorKind::Queue).map(str::to_owned)));
+    readings.extend(
+        queues
+            .iter()
+            .flat_map(|name| [stalled(&handle.replica, name), failed_jobs(&handle.replica, name)])
+            .flatten(),
+    );
     readings
+}
+
+/// It is a position, so that a worker which reconnects soon causes no trouble.
+fn stalled(replica: &Replica, name: &str) -> Option<Reading> {
+    let queue = replica.read(|broker| broker.work_view(name))?;
+    let (cause, remedy) = stalls::in_words(replica, name, &queue)?;
+    let position = match queue.stall? {
+        Stall::Job(view, _) => view.job.handle.number(),
+        Stall::NoWorker => queue.progress.done,
+    };
+    let cause = format!("the work queue {name} makes no progress: {cause}");
+    Some(Reading::Position(Trouble::new(TroubleKind::QueueStalled, name, cause, remedy), position))
+}
+
+fn failed_jobs(replica: &Replica, name: &str) -> Option<Reading> {
+    let total = replica.read(|broker| Some(broker.work_queue(name)?.failed.as_ref()?.end - 1))?;
+    let cause = format!("jobs whose last attempt has failed, and that the work queue {name} keeps");
+    Some(Reading::Count(
+        Trouble::new(
+            TroubleKind::JobsFailed,
+            name,
+            cause,
+            format!("quartet queue jobs {name} --failed lists them"),
+        ),
+        total,
+    ))
 }
 
 fn streams_giving_way(broker: &Broker) -> Vec<Reading> {

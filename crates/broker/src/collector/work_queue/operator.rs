@@ -1,0 +1,153 @@
+//! An operator repeats or removes jobs. A job at a connected worker is never touched.
+
+use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
+
+use quartet_packet::ReasonCode;
+
+use super::LineName;
+use crate::backlog::summary::Amount;
+use crate::session::outbound::AckOutcome;
+use crate::session::queue::Queue;
+use crate::stored::digest::length;
+use crate::{Broker, Delivery, Effects, Line, Mark, QueueName, SessionSlot, Stage, Undelivered};
+
+/// What an operator does with jobs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum JobAction {
+    /// A failed job goes to the end of the queue, with all its attempts. A current one is handed out at once.
+    Retry,
+    /// They are deleted.
+    Purge,
+}
+
+/// A change of the jobs of one work queue. The proposer keeps the lists short.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum JobChange {
+    /// Failed jobs at their places, as the proposer has read them from disk.
+    Failed(JobAction, Vec<(u64, Delivery)>),
+    /// The first jobs of lines, by the numbers of their messages.
+    Current(JobAction, Vec<u64>),
+    /// Deletes all failed jobs.
+    PurgeFailed,
+    /// Deletes all jobs, failed or not. What a queue has in memory bounds the work.
+    PurgeAll,
+}
+
+impl JobChange {
+    pub(crate) fn apply(self, slot: SessionSlot, broker: &mut Broker, effects: &mut Effects) {
+        let Some(queue) = broker.collectors.queue(slot) else { return };
+        let purged = match self {
+            Self::Failed(action, jobs) => length(
+                jobs.into_iter()
+                    .filter_map(|(place, job)| change_failed(broker, (slot, place), job, action, effects))
+                    .count(),
+            ),
+            Self::Current(action, numbers) => {
+                let numbers = BTreeSet::from_iter(numbers);
+                let named = queue.lines().filter(|(_, line)| {
+                    line.jobs.front().is_some_and(|job| numbers.contains(&job.handle.number()))
+                });
+                let keys = Vec::from_iter(named.map(|(key, _)| key));
+                length(
+                    keys.into_iter()
+                        .filter_map(|key| change_current(broker, (slot, key), action, effects))
+                        .count(),
+                )
+            }
+            Self::PurgeFailed => purge_failed(broker, slot),
+            Self::PurgeAll => {
+                let keys = Vec::from_iter(queue.lines.keys().copied());
+                let in_lines: u64 =
+                    keys.into_iter().map(|key| purge_line(broker, (slot, key), effects)).sum();
+                in_lines + purge_new(broker, slot, effects) + purge_failed(broker, slot)
+            }
+        };
+        broker.count_undelivered(QueueName::Session(slot), Undelivered::Removed, purged, effects);
+    }
+}
+
+/// Returns the job if it has deleted it.
+fn change_failed(
+    broker: &mut Broker,
+    (slot, place): (SessionSlot, u64),
+    job: Delivery,
+    action: JobAction,
+    effects: &mut Effects,
+) -> Option<Delivery> {
+    let Mark::Failed(key, ..) = job.mark else { return None };
+    let removed = broker.collectors.queue_mut(slot)?.failed.as_mut()?.remove(place, job.size)?;
+    if action == JobAction::Purge {
+        broker.room.free(removed);
+        return Some(job);
+    }
+    broker.room.free(Amount { bytes: 0, ..removed });
+    broker.spill(
+        QueueName::Session(slot),
+        Delivery { mark: Mark::Key(key), link_time: broker.time, ..job },
+        effects,
+    );
+    None
+}
+
+/// Returns the first job of the line if it has deleted it.
+fn change_current(
+    broker: &mut Broker,
+    name: LineName,
+    action: JobAction,
+    effects: &mut Effects,
+) -> Option<Delivery> {
+    if let Stage::Open(open) = broker.change_line(name, |line| line.stage)? {
+        broker.sessions.get(open.worker).filter(|session| broker.live(session).is_none())?;
+        // If the worker returns, it gets PUBREL in place of the job, which frees the identifier on both sides.
+        let outcome = broker
+            .sessions
+            .change(open.worker, |session| session.outbound.pubrec(open.packet_id, ReasonCode::Success));
+        if let Some(AckOutcome::Received(handle)) = outcome {
+            broker.messages.release(handle, effects);
+        }
+    }
+    if action == JobAction::Purge {
+        return broker
+            .change_line(name, Line::finish)?
+            .inspect(|job| broker.messages.release(job.handle, effects));
+    }
+    broker.change_line(name, |line| line.handling.since = None);
+    broker.end_attempt(name, Stage::Ready, effects);
+    None
+}
+
+fn purge_line(broker: &mut Broker, name: LineName, effects: &mut Effects) -> u64 {
+    let behind = |line: &mut Line| {
+        (
+            Vec::from_iter(core::iter::from_fn(|| line.remove(1))),
+            line.backlog.take().map(|backlog| backlog.size()).unwrap_or_default(),
+        )
+    };
+    let (jobs, on_disk) = broker.change_line(name, behind).unwrap_or_default();
+    jobs.iter().for_each(|job| broker.messages.release(job.handle, effects));
+    broker.room.free(on_disk);
+    length(jobs.len())
+        + on_disk.messages
+        + u64::from(change_current(broker, name, JobAction::Purge, effects).is_some())
+}
+
+/// Deletes the jobs that are in no line yet.
+fn purge_new(broker: &mut Broker, slot: SessionSlot, effects: &mut Effects) -> u64 {
+    let name = QueueName::Session(slot);
+    let jobs = broker
+        .change_queue(name, |queue| Vec::from_iter(core::iter::from_fn(|| queue.pop())))
+        .unwrap_or_default();
+    jobs.iter().for_each(|job| broker.messages.release(job.handle(), effects));
+    length(jobs.len()) + broker.drop_from_backlog(name, Queue::drop_backlog)
+}
+
+fn purge_failed(broker: &mut Broker, slot: SessionSlot) -> u64 {
+    let dropped = broker
+        .collectors
+        .queue_mut(slot)
+        .and_then(|queue| Some(queue.failed.as_mut()?.clear()))
+        .unwrap_or_default();
+    broker.room.free(dropped);
+    dropped.messages
+}

@@ -1,0 +1,141 @@
+//! `quartet queue jobs`, `retry` and `purge`.
+
+use std::process::ExitCode;
+
+use clap::{ArgGroup, Args};
+use quartet_admin::work_queues::{ChangedJobs, JobChoice, Jobs, ListJobs, PurgeJobs, RetryJobs};
+use quartet_node::words;
+
+use crate::commands::stream::Named;
+use crate::commands::table::{Align, Cell, Table};
+
+/// List the current job of each key with its worker, and the failed jobs with their reasons
+///
+/// Examples:
+///   quartet queue jobs orders --failed
+#[derive(Args, Debug)]
+#[command(verbatim_doc_comment)]
+pub(crate) struct List {
+    #[command(flatten)]
+    queue: Named,
+    /// Only the failed jobs
+    #[arg(long)]
+    failed: bool,
+    /// Begin with this job
+    #[arg(long, value_name = "ID")]
+    from: Option<String>,
+    /// Most jobs to list
+    #[arg(long, value_name = "COUNT", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=1000))]
+    limit: u32,
+}
+
+/// Repeat jobs
+///
+/// A failed job goes to the end of the queue. A paused job, or one that an absent worker holds, is
+/// handed out at once. At QoS 2 the first worker may have done it already.
+///
+/// Examples:
+///   quartet queue retry orders --failed
+///   quartet queue retry orders job-1042
+#[derive(Args, Debug)]
+#[command(verbatim_doc_comment, group(ArgGroup::new("which").required(true)))]
+pub(crate) struct Retry {
+    #[command(flatten)]
+    queue: Named,
+    /// Jobs as `quartet queue jobs` names them
+    #[arg(value_name = "ID", group = "which")]
+    ids: Vec<String>,
+    /// All failed jobs
+    #[arg(long, group = "which")]
+    failed: bool,
+}
+
+/// Delete jobs
+///
+/// Examples:
+///   quartet queue purge orders failed-7
+#[derive(Args, Debug)]
+#[command(verbatim_doc_comment, group(ArgGroup::new("which").required(true)))]
+pub(crate) struct Purge {
+    #[command(flatten)]
+    queue: Named,
+    /// Jobs as `quartet queue jobs` names them
+    #[arg(value_name = "ID", group = "which")]
+    ids: Vec<String>,
+    /// All failed jobs
+    #[arg(long, group = "which")]
+    failed: bool,
+    /// All jobs, failed or waiting, but those at connected workers
+    #[arg(long, group = "which")]
+    all: bool,
+}
+
+impl List {
+    pub(super) async fn run(self) -> anyhow::Result<ExitCode> {
+        let Self { queue: Named { name, shown }, failed, from, limit } = self;
+        let request = ListJobs { name, failed, from: from.unwrap_or_default(), limit };
+        shown.print(&shown.target.newest().await?.ask(request).await?, |page| table(page, failed))
+    }
+}
+
+impl Retry {
+    pub(super) async fn run(self) -> anyhow::Result<ExitCode> {
+        let Self { queue: Named { name, shown }, ids, failed } = self;
+        let request = RetryJobs { name, body: JobChoice { ids, failed, all: false } };
+        shown.print(&shown.target.ask(request).await?, |changed| outcome("repeated", changed))
+    }
+}
+
+impl Purge {
+    pub(super) async fn run(self) -> anyhow::Result<ExitCode> {
+        let Self { queue: Named { name, shown }, ids, failed, all } = self;
+        let request = PurgeJobs { name, body: JobChoice { ids, failed, all } };
+        shown.print(&shown.target.ask(request).await?, |changed| outcome("deleted", changed))
+    }
+}
+
+fn outcome(verb: &str, ChangedJobs { jobs, left }: &ChangedJobs) -> String {
+    let rest =
+        if *left > 0 { format!("; run it again with --failed for the other {left}") } else { String::new() };
+    format!("{verb} {}{rest}", words::count(*jobs, "job"))
+}
+
+fn table(page: &Jobs, only_failed: bool) -> String {
+    if page.jobs.is_empty() && page.next.is_none() {
+        return if only_failed {
+            "no failed job is kept"
+        } else {
+            "no job is being worked on, and no failed one is kept"
+        }
+        .to_owned();
+    }
+    let mut table = Table::new(&[
+        ("job", Align::Left),
+        ("state", Align::Left),
+        ("attempts", Align::Right),
+        ("age", Align::Right),
+        ("worker", Align::Left),
+        ("key", Align::Left),
+        ("behind", Align::Right),
+        ("topic", Align::Left),
+    ])
+    .dropping(&["behind", "age", "attempts"]);
+    for job in &page.jobs {
+        let away = if job.worker_connected { "" } else { " (away)" };
+        table.row(vec![
+            Cell::plain(&job.id),
+            Cell::plain(
+                job.reason.as_ref().map_or(job.state.clone(), |reason| format!("{}: {reason}", job.state)),
+            ),
+            Cell::plain(job.failed_attempts),
+            Cell::plain(words::span(job.age_milliseconds)),
+            Cell::plain(job.worker.as_ref().map_or("-".to_owned(), |worker| format!("{worker}{away}"))),
+            Cell::plain(job.key.as_deref().unwrap_or("-")),
+            Cell::plain(job.behind),
+            Cell::plain(&job.topic),
+        ]);
+    }
+    let more =
+        page.next.as_ref().map(|next| format!("more follow; go on with --from {next}")).unwrap_or_default();
+    format!("{table}{more}")
+}
