@@ -24,7 +24,7 @@ use crate::backlog::summary::Amount;
 use crate::stored::digest::{DigestHasher, DigestKind};
 use crate::{
     Backlog, Broker, Delivery, Effects, Line, MessageStream, ReceiverKind, SessionSlot, StreamRules,
-    Timestamp, WorkQueue, WorkRules,
+    Timestamp, Weakness, WorkQueue, WorkRules,
 };
 
 /// The first behaviour with collectors and delayed messages.
@@ -304,10 +304,22 @@ impl Broker {
     }
 
     /// Gives the link in this slot its collector, or changes the rules of that. What it has stays.
-    pub(crate) fn define_collector(&mut self, slot: SessionSlot, name: &str, rules: CollectorRules) {
+    pub(crate) fn define_collector(
+        &mut self,
+        slot: SessionSlot,
+        name: &str,
+        rules: CollectorRules,
+        effects: &mut Effects,
+    ) {
+        let knows_shares = self.mends(Weakness::ShareBesideQueue);
         match (self.collectors.get_mut(slot), rules) {
             (Some(Collector::Stream(stream)), CollectorRules::Stream(rules)) => stream.rules = rules,
-            (Some(Collector::Queue(queue)), CollectorRules::Queue(rules)) => queue.rules = rules,
+            (Some(Collector::Queue(queue)), CollectorRules::Queue(rules)) => {
+                if knows_shares {
+                    queue.remember_filter(&rules.filter);
+                }
+                queue.rules = rules;
+            }
             (_, rules) => {
                 let collector = match rules {
                     CollectorRules::Stream(rules) => {
@@ -319,6 +331,9 @@ impl Broker {
                 };
                 self.collectors.restore(slot, Arc::new(collector));
                 self.collectors.changed.insert(slot);
+                if knows_shares {
+                    self.inherit_backlog(slot, effects);
+                }
             }
         }
     }
@@ -329,7 +344,12 @@ impl Broker {
         self.collectors.changed.insert(slot);
         match &*collector {
             Collector::Stream(stream) => self.room.free(stream.size()),
-            Collector::Queue(queue) => self.drop_jobs(slot, queue, effects),
+            Collector::Queue(queue) => {
+                self.drop_jobs(slot, queue, effects);
+                if self.mends(Weakness::ShareBesideQueue) {
+                    self.restore_members(queue, effects);
+                }
+            }
         }
     }
 }

@@ -109,6 +109,8 @@ weaknesses! {
         29 FailedJobDropped,
         /// An expired job has no dead letter, and is tried again.
         29 JobExpiryUnseen,
+        /// A shared subscription and the work queue of its name know nothing of each other.
+        29 ShareBesideQueue,
     }
     connection {
         /// PUBREC is sent when the PUBLISH is proposed.

@@ -4,7 +4,9 @@ use alloc::vec::Vec;
 
 use crate::faults::FaultKind;
 use crate::session::queue::QueueItem;
-use crate::{BacklogId, Broker, Delivery, Effects, QueueName, Weakness};
+use crate::{
+    BacklogId, Broker, Delivery, Effects, QueueName, RECEIVERS_SINCE, ReceiverKind, Timestamp, Weakness,
+};
 
 /// A reader gets this many windows at once, and the next refill is read when two are left.
 const WINDOWS: u64 = 4;
@@ -79,6 +81,16 @@ impl RefillPart {
             && broker.line_refill(slot, backlog).is_some()
         {
             return broker.refill_line(slot, backlog, items);
+        }
+        // The messages that a work queue has inherited from a shared subscription have no time of their own.
+        if broker.behaviour >= RECEIVERS_SINCE
+            && broker.ledger().kind(queue) == ReceiverKind::WorkQueue
+            && let Some(run) = broker.queue(queue).and_then(|queue| queue.backlog()?.runs().first())
+        {
+            items
+                .iter_mut()
+                .filter(|job| job.link_time == Timestamp(0))
+                .for_each(|job| job.link_time = run.since);
         }
         broker.change_queue(queue, |queue| queue.refill(items.into_iter().map(QueueItem::Message)));
         match queue {

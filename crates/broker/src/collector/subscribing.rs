@@ -4,7 +4,7 @@
 //! | --- | --- |
 //! | `$stream/NAME@START/FILTER` | `$stream/NAME/FILTER` |
 //! | `$queue/NAME`, `$queue/NAME/FILTER` | `$queue/NAME` |
-//! | `$share/NAME/FILTER`, if a queue has this name and filter | `$queue/NAME/share`: the standard's rules hold for it |
+//! | `$share/NAME/FILTER`, if a queue has this name and filter | the same; `$queue/NAME/share` before behaviour 5 |
 //!
 //! No client can publish to these, so only their collectors find them.
 
@@ -41,7 +41,7 @@ impl Broker {
         }
         if let Some((name, pattern)) = filter.share() {
             let is_of_collector = pattern.starts_with(STREAM_PREFIX) || pattern.starts_with(QUEUE_PREFIX);
-            let is_queue = self.work_queue(name).is_some_and(|queue| queue.rules.filter.as_str() == pattern);
+            let is_queue = self.work_queue(name).is_some_and(|queue| queue.stands_in_for(filter));
             return is_of_collector
                 .then_some(Err(ReasonCode::TopicFilterInvalid))
                 .or_else(|| is_queue.then(|| self.working(name, true, qos)));

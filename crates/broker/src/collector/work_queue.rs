@@ -16,6 +16,7 @@ mod indexes;
 pub(crate) mod line;
 pub(crate) mod operator;
 pub(crate) mod rules;
+mod shares;
 mod timeouts;
 pub(crate) mod view;
 mod workers;
@@ -23,6 +24,7 @@ mod workers;
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::format;
+use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 
 use quartet_packet::{PacketId, TopicFilter};
@@ -59,6 +61,8 @@ pub struct WorkQueue {
     pub progress: WorkProgress,
     /// The jobs that have failed for good, and whose dead letter nobody took. It stays when it is empty, so no place is used twice.
     pub failed: Option<Box<Backlog>>,
+    /// The filters that it had before, the oldest first. Workers with `$share` may still name them.
+    pub former_filters: Vec<TopicFilter>,
     lines: BTreeMap<u64, Line>,
     indexes: Indexes,
 }
@@ -93,8 +97,15 @@ impl WorkQueue {
         progress: WorkProgress,
         lines: impl IntoIterator<Item = (u64, Line)>,
     ) -> Self {
-        let mut queue =
-            Self { name, rules, progress, failed: None, lines: BTreeMap::new(), indexes: Indexes::default() };
+        let mut queue = Self {
+            name,
+            rules,
+            progress,
+            failed: None,
+            former_filters: Vec::new(),
+            lines: BTreeMap::new(),
+            indexes: Indexes::default(),
+        };
         for (key, line) in lines {
             let bytes = line.jobs.iter().map(|job| u64::from(job.size)).sum();
             queue.change(key, |empty| *empty = Line { bytes, ..line });
@@ -204,6 +215,7 @@ impl WorkQueue {
         let mixer =
             [served_at, last_request].into_iter().filter(|word| *word > 0).fold(mixer, DigestHasher::word);
         let mixer = self.failed.iter().fold(mixer, |mixer, failed| mixer.word(failed.digest()));
+        let mixer = self.former_filters.iter().fold(mixer, |mixer, filter| mixer.bytes(filter.as_bytes()));
         self.lines().fold(mixer, |mixer, (key, line)| line.mix(mixer.word(key)))
     }
 }

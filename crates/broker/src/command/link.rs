@@ -100,7 +100,7 @@ impl ChangeLink {
                     return;
                 };
                 set_filters(broker, slot, rules.filters(), collector::OPTIONS, effects);
-                broker.define_collector(slot, receiver.name.as_str(), rules);
+                broker.define_collector(slot, receiver.name.as_str(), rules, effects);
             }
             LinkChange::Jobs(request, change) if broker.behaviour >= RECEIVERS_SINCE => {
                 broker

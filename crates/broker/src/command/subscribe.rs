@@ -15,7 +15,7 @@ use crate::session::filters::cost;
 use crate::stored::digest::length;
 use crate::{
     Broker, COLLECTORS_SINCE, ConnectionId, Effect, Effects, Limit, RouteChange, ServerPacket, SessionSlot,
-    Subscription,
+    Subscription, Weakness,
 };
 
 /// One filter of a SUBSCRIBE.
@@ -102,7 +102,7 @@ fn subscribe(
     subscription: Subscription,
     effects: &mut Effects,
 ) -> ReasonCode {
-    let collecting = match broker.collecting(filter, subscription.options.qos).transpose() {
+    let mut collecting = match broker.collecting(filter, subscription.options.qos).transpose() {
         Ok(collecting) => collecting,
         Err(refusal) => return refusal,
     };
@@ -110,12 +110,16 @@ fn subscribe(
     if let Some(refusal) = broker.refuses_filter(slot, filter) {
         return refusal;
     }
+    let older_form = collecting.take_if(|_| filter.is_shared() && broker.mends(Weakness::ShareBesideQueue));
     let (asked, filter) =
         (filter, collecting.as_ref().map_or_else(|| filter.detach(), |collecting| collecting.filter.clone()));
     let session = broker.sessions.get(slot);
     if let Some(limit) = session.and_then(|session| limit(broker, session, &filter)) {
         broker.counters.reached.count(limit);
         return ReasonCode::QuotaExceeded;
+    }
+    if let Some(older_form) = older_form {
+        broker.remove_subscription(slot, older_form.filter.as_bytes(), effects);
     }
     if let Some(collecting) = collecting {
         // It was a member of the shared subscription before the queue was added.

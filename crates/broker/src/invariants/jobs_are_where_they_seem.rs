@@ -17,6 +17,7 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         let lines = queue.lines().map(|(key, line)| (key, line.clone()));
         let mut fresh = WorkQueue::restored(queue.name.clone(), queue.rules.clone(), queue.progress, lines);
         fresh.failed.clone_from(&queue.failed);
+        fresh.former_filters.clone_from(&queue.former_filters);
         require(fresh == *queue, INVARIANT.id, || format!("the indexes differ from the lines: {queue:?}"))?;
         for (_, line) in queue.lines() {
             for (worker, packet_id) in &line.handling.late {

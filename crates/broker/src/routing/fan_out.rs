@@ -276,6 +276,7 @@ fn matching(
         topic,
         |slot, subscription| found.push((slot, *subscription)),
         |filter, share| match filtered_share::receiver(broker, filter, share, topic) {
+            ShareReceiver::WorkQueue => {}
             // A share whose consumers have all ended is in the trie until they are removed, but has no group any more.
             ShareReceiver::Group => matched.groups.extend(broker.groups.find(filter)),
             ShareReceiver::Consumer(slot, copy) => consumers.push((slot, filter.clone(), copy)),

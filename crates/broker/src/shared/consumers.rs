@@ -80,6 +80,11 @@ impl GroupConsumers {
         self.boots.iter().any(|(boot, attached)| !attached.keeping.is_empty() && alive(*boot))
     }
 
+    /// The consumers with an owner that were granted QoS 1 or 2.
+    pub(crate) fn attached(&self) -> impl Iterator<Item = SessionSlot> {
+        self.boots.values().flat_map(|attached| &attached.keeping).copied()
+    }
+
     /// The consumer that gets a message at QoS 1 or 2, after `last` was chosen. `may` says whether the access list allows a consumer to take
     /// it, and is asked until one may.
     pub(crate) fn choose(

@@ -40,6 +40,7 @@ const HANDLING: u8 = 6;
 const SERVED_AT: u8 = 1;
 const FAILED_JOBS: u8 = 2;
 const LAST_REQUEST: u8 = 3;
+const FORMER_FILTER: u8 = 4;
 
 const MESSAGE: u8 = 1;
 const MISSED: u8 = 2;
@@ -126,6 +127,10 @@ pub(super) fn put_collector(collector: &Collector, out: &mut BytesMut) {
                 out.u8(LAST_REQUEST);
                 out.u64(last_request);
             }
+            for filter in &queue.former_filters {
+                out.u8(FORMER_FILTER);
+                out.bytes(filter.as_bytes());
+            }
         }
     }
 }
@@ -152,6 +157,7 @@ pub(super) fn collector(bytes: Bytes) -> Result<Collector, Malformed> {
                 match number {
                     FAILED_JOBS => queue.failed = Some(backlog(reader)?),
                     LAST_REQUEST => queue.progress.last_request = reader.u64()?,
+                    FORMER_FILTER => queue.former_filters.push(filter(reader)?.detach()),
                     SERVED_AT => queue.progress.served_at = reader.u64()?,
                     _ => return Err(reader.malformed("unknown addition; run a newer release")),
                 }

@@ -144,15 +144,19 @@ impl Broker {
             queue.change_backlog(|backlog| backlog.is_pulled = true);
             queue.pop()
         });
-        let (Some(Some(QueueItem::Message(job))), Some(queue)) = (popped, self.collectors.queue_mut(slot))
-        else {
-            return false;
-        };
-        let job = job.show_expiry();
+        let Some(Some(QueueItem::Message(job))) = popped else { return false };
+        self.put_in_line(slot, job.show_expiry(), effects);
+        true
+    }
+
+    pub(super) fn put_in_line(&mut self, slot: SessionSlot, job: Delivery, effects: &mut Effects) {
+        let Some(queue) = self.collectors.queue_mut(slot) else { return };
         let key = if let Mark::Key(key) = job.mark
             && !self.weaknesses.has(Weakness::KeyIgnored)
         {
             key
+        } else if queue.rules.key == JobKey::All && self.behaviour >= RECEIVERS_SINCE {
+            JobKey::hash(self.seed, &[])
         } else {
             JobKey::own(job.handle)
         };
@@ -163,7 +167,6 @@ impl Broker {
         } else {
             queue.change(key, |line| line.push(job));
         }
-        true
     }
 
     /// Adds a job to the backlog of its line, and gives up its reference.

@@ -50,7 +50,11 @@ pub enum JobKey {
 impl JobKey {
     /// The hash of a job's key. Two keys with one hash would only share their order.
     pub(crate) fn of(self, seed: u64, topic: &Topic, publisher: &[u8]) -> Option<u64> {
-        Some(DigestHasher::new(DigestKind::Collector).word(seed).bytes(self.text(topic, publisher)?).finish())
+        Some(Self::hash(seed, self.text(topic, publisher)?))
+    }
+
+    pub(super) fn hash(seed: u64, text: &[u8]) -> u64 {
+        DigestHasher::new(DigestKind::Collector).word(seed).bytes(text).finish()
     }
 
     /// The key of a job with this topic and this publisher's client id.

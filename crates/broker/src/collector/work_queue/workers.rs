@@ -68,6 +68,13 @@ impl Broker {
             let add = |slot, _: &Subscription| workers.extend(self.worker(queue, slot, &filter, is_shared));
             self.subscriptions.matching_levels(filter.as_bytes().split(|byte| *byte == b'/'), add, |_, _| {});
         }
+        if self.groups.len() > 0 && self.mends(Weakness::ShareBesideQueue) {
+            for share in queue.shares() {
+                let members =
+                    self.sessions.consumers().of(&share).into_iter().flat_map(|members| members.attached());
+                workers.extend(members.filter_map(|slot| self.worker(queue, slot, &share, true)));
+            }
+        }
         workers.sort_by_key(|worker| worker.slot);
         workers
     }

@@ -19,11 +19,16 @@ pub(super) enum ShareReceiver {
     Group,
     /// This consumer, like a message of a subscription of its own.
     Consumer(SessionSlot, MessageCopy),
+    /// The work queue that stands in for the group. It has a subscription of its own.
+    WorkQueue,
     /// No consumer may receive it.
     Nobody,
 }
 
 pub(super) fn receiver(broker: &Broker, filter: &TopicFilter, share: &Share, topic: &Topic) -> ShareReceiver {
+    if broker.is_taken_by_queue(filter, topic) {
+        return ShareReceiver::WorkQueue;
+    }
     if !broker.filters_only() {
         return ShareReceiver::Group;
     }

@@ -74,9 +74,17 @@ impl Queue {
 
     /// Forgets all items on disk.
     pub(crate) fn drop_backlog(&mut self) -> Option<Amount> {
-        let backlog = self.backlog.take()?;
-        self.follow_backlog_expiry(backlog.expires_at(), None);
-        Some(backlog.size())
+        self.take_backlog().map(|backlog| backlog.size())
+    }
+
+    pub(crate) fn take_backlog(&mut self) -> Option<Box<Backlog>> {
+        self.backlog.take().inspect(|backlog| self.follow_backlog_expiry(backlog.expires_at(), None))
+    }
+
+    /// Continues with the backlog of another queue. This one must have none, and end before its first place.
+    pub(crate) fn adopt_backlog(&mut self, backlog: Box<Backlog>) {
+        self.follow_backlog_expiry(None, backlog.expires_at());
+        self.backlog = Some(backlog);
     }
 
     /// Changes the backlog, if there is one. It ends when it is empty.
