@@ -107,6 +107,7 @@ pub use cluster::settings::{
 pub use cluster::stream::{Admission, CommandNumber, CommandStream};
 pub use cluster::timestamp::{LogIndex, Timestamp};
 pub use cluster::votes::DigestVerdict;
+pub use collector::history::cursor::{Cursor, Loss};
 pub use collector::history::reading::{History, HistoryRequest, Past, Reading, is_notice};
 pub use collector::history::request::{STARTS, STREAM_PREFIX, Start, StreamRequest};
 pub use collector::history::signature::{SignatureFilter, TopicSignature};

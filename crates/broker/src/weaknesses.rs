@@ -111,6 +111,8 @@ weaknesses! {
         29 JobExpiryUnseen,
         /// A shared subscription and the work queue of its name know nothing of each other.
         29 ShareBesideQueue,
+        /// A reader's full queue drops messages that its stream has.
+        30 ReaderQueueDrops,
     }
     connection {
         /// PUBREC is sent when the PUBLISH is proposed.

@@ -10,6 +10,7 @@ const KEY: u8 = 3;
 const ATTEMPT: u8 = 4;
 const EXPIRING: u8 = 5;
 const FAILED: u8 = 6;
+const LIVE: u8 = 7;
 
 /// Writes nothing for `Mark::None`: a flag before it has to say that.
 pub(crate) fn put_mark(out: &mut Writer<'_>, mark: Mark) {
@@ -23,6 +24,11 @@ pub(crate) fn put_mark(out: &mut Writer<'_>, mark: Mark) {
         Mark::Position(position) => {
             out.u8(POSITION);
             out.u64(position);
+        }
+        Mark::Live(position, tag) => {
+            out.u8(LIVE);
+            out.u64(position);
+            out.u32(tag);
         }
         Mark::Key(key) => {
             out.u8(KEY);
@@ -50,6 +56,7 @@ pub(crate) fn mark(reader: &mut Reader) -> Result<Mark, Malformed> {
     Ok(match reader.u8()? {
         TOPIC => Mark::Topic(TopicSignature::new(reader.fixed_u64()?, u32::from_be_bytes(reader.array()?))),
         POSITION => Mark::Position(reader.u64()?),
+        LIVE => Mark::Live(reader.u64()?, reader.u32()?),
         KEY => Mark::Key(reader.fixed_u64()?),
         EXPIRING => Mark::Expiring(reader.fixed_u64()?, reader.u32()?),
         FAILED => Mark::Failed(reader.fixed_u64()?, reader.u32()?, failure(reader)?),

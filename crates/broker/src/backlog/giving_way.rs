@@ -5,7 +5,7 @@ use crate::ledger::largest::clearly_above;
 use crate::session::queue::Queue;
 use crate::session::queue::room::Excess;
 use crate::{
-    Broker, Effect, Effects, Limit, MessageHandle, QueueName, ReceiverKind, RouteChange, SessionSlot,
+    Broker, Effect, Effects, Limit, Loss, MessageHandle, QueueName, ReceiverKind, RouteChange, SessionSlot,
     Undelivered, Weakness, WhenQueueFull,
 };
 
@@ -91,6 +91,13 @@ impl Broker {
         excess: Excess,
         effects: &mut Effects,
     ) -> u64 {
+        if let QueueName::Session(slot) = loser
+            && self.sessions.get(slot).is_some_and(|session| !session.outbound.cursors.0.is_empty())
+        {
+            self.sessions.change(slot, |session| {
+                session.outbound.cursors.lose(if is_oldest { Loss::Oldest } else { Loss::Newest })
+            });
+        }
         let Some(queue) = self.queue(loser) else { return 0 };
         let (head, has_backlog) = (queue.places(), queue.backlog().is_some());
         let in_memory = match (head.is_empty(), is_oldest) {

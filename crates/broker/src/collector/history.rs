@@ -7,6 +7,7 @@
 //! ```
 //! So a reader passes into live messages with no gap and no repetition, and both parts are in its session.
 
+pub(crate) mod cursor;
 pub(crate) mod reading;
 pub(crate) mod request;
 pub(crate) mod signature;

@@ -13,6 +13,8 @@ pub enum Mark {
     Topic(TopicSignature),
     /// For a reader: its position in the stream.
     Position(u64),
+    /// In a reader's queue: its position, and the [`Cursor::tag`](crate::Cursor::tag) of its stream.
+    Live(u64, u32),
     /// In a work queue: the hash of its key.
     Key(u64),
     /// In a work queue with dead letters: the hash of its key, and the seconds from its arrival until it expires. The queue's own expiry
@@ -47,6 +49,7 @@ impl Mark {
             Self::Failed(key, attempts, failure) => {
                 mixer.word(6).word(key).word(attempts.into()).bytes(failure.name().as_bytes())
             }
+            Self::Live(position, tag) => mixer.word(7).word(position).word(tag.into()),
             Self::Key(key) => mixer.word(3).word(key),
             Self::Attempt(attempt) => mixer.word(4).word(attempt.into()),
         }
@@ -56,7 +59,7 @@ impl Mark {
 impl Delivery {
     pub(crate) fn label(&self) -> Label {
         match self.mark {
-            Mark::Position(position) => Label::Position(position, self.link_time),
+            Mark::Position(position) | Mark::Live(position, _) => Label::Position(position, self.link_time),
             Mark::Attempt(attempt) => Label::Attempt(attempt),
             Mark::None | Mark::Topic(_) | Mark::Key(_) | Mark::Expiring(..) | Mark::Failed(..) => Label::None,
         }

@@ -98,6 +98,12 @@ impl Broker {
         {
             self.sessions.change(slot, |session| session.outbound.read(filter.clone(), reading));
         }
+        let stream = StreamRequest::parse(filter.as_str())
+            .filter(|_| is_new)
+            .and_then(|request| self.stream(request.name));
+        if let Some((stream, position)) = stream.map(|stream| (stream.items.id, stream.positions().end)) {
+            self.sessions.change(slot, |session| session.outbound.cursors.join(stream, &filter, position));
+        }
         self.add_subscription(slot, filter, subscription, effects);
     }
 

@@ -416,7 +416,7 @@ impl FanOutRun<'_> {
         let Some(session) = broker.faults.expect(broker.sessions.get(slot), FaultKind::Session) else {
             return;
         };
-        let link_time = if let Mark::Position(_) = mark {
+        let link_time = if let Mark::Position(_) | Mark::Live(..) = mark {
             now
         } else {
             session.outbound.link_time(self.link_time.unwrap_or(now))
@@ -426,7 +426,11 @@ impl FanOutRun<'_> {
             return self.broker.count_expired(QueueName::Session(slot), 1, self.effects);
         }
         let name = QueueName::Session(slot);
-        if waits && let Some(limit) = self.limit(name) {
+        // `give_to_reader` has made room for a live message.
+        if waits
+            && !matches!(mark, Mark::Live(..))
+            && let Some(limit) = self.limit(name)
+        {
             return self.overflow(name, limit);
         }
         let delivery = Delivery {

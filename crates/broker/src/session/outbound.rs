@@ -38,6 +38,7 @@ use alloc::vec::Vec;
 
 use quartet_packet::{PacketId, QoS, ReasonCode, TopicFilter};
 
+use crate::collector::history::cursor::Cursors;
 use crate::effect::send;
 use crate::faults::{FaultKind, Faults};
 use crate::session::inflight::{HeldMessages, Inflight, InflightMessage};
@@ -62,6 +63,7 @@ pub(crate) struct Outbound {
     next_sequence: u64,
     queue: Queue,
     replays: Replays,
+    pub(crate) cursors: Cursors,
     inflight: PagedMap<PacketId, InflightMessage>,
     /// Messages that wait to be sent again, in the original order; derived from `inflight`.
     owed: BTreeMap<u64, PacketId>,
@@ -82,6 +84,7 @@ impl Outbound {
             next_sequence: 0,
             queue: Queue::default(),
             replays: Replays::default(),
+            cursors: Cursors::default(),
             inflight: PagedMap::default(),
             owed: BTreeMap::new(),
             held: HeldMessages::default(),
@@ -143,7 +146,7 @@ impl Outbound {
     }
 
     /// All items before this place have left the queue.
-    fn reached(&self) -> u64 {
+    pub(crate) fn reached(&self) -> u64 {
         self.queue.first_place().unwrap_or(u64::MAX)
     }
 
@@ -220,6 +223,7 @@ impl Outbound {
 
     /// Removes the replay of an unsubscribed filter; false if there was none.
     pub(crate) fn end_replay(&mut self, filter: &TopicFilter) -> bool {
+        self.cursors.leave(filter);
         self.replays.remove(filter, &mut self.faults)
     }
 
@@ -310,6 +314,17 @@ impl Outbound {
             } else if !once {
                 return false;
             }
+            if self.queue.front().and_then(QueueItem::delivery).is_some_and(|front| self.cursors.skips(front))
+            {
+                let Some(left) = context.work.left.checked_sub(1) else { return true };
+                context.work.left = left;
+                context.work.skipped += 1;
+                self.queue
+                    .pop()
+                    .into_iter()
+                    .for_each(|item| context.messages.release(item.handle(), context.effects));
+                continue;
+            }
             let (expired, size) = match self.queue.front() {
                 Some(QueueItem::Message(delivery)) => (delivery.expired(context.now), delivery.size),
                 // A backlog continues with its next refill.
@@ -321,7 +336,7 @@ impl Outbound {
             if once && !expired && (self.replays.is_writing() || !step.takes(size)) {
                 return false;
             }
-            match self.queue.pop() {
+            match self.queue.pop().inspect(|QueueItem::Message(delivery)| self.cursors.pass(delivery)) {
                 Some(QueueItem::Message(delivery)) if once && !expired => {
                     let handle = delivery.handle;
                     step.send(to, delivery, context);
@@ -396,7 +411,8 @@ impl Outbound {
     }
 
     fn seal(&self, inflight: u64, queue: u64, replays: u64) -> u64 {
-        DigestHasher::new(DigestKind::Inflight)
+        self.cursors
+            .mix(DigestHasher::new(DigestKind::Inflight))
             .word(u64::from(self.window))
             .word(u64::from(self.next_packet_id.get()))
             .word(self.next_sequence)

@@ -13,7 +13,7 @@ use crate::session::{NEVER, Session};
 use crate::shared::passing_on::PASSING_ON_SINCE;
 use crate::{
     Broker, CloseReason, ConnectionId, Effect, Effects, QueueName, RouteChange, SessionSlot, Timestamp,
-    Weakness,
+    Undelivered, Weakness,
 };
 
 impl Broker {
@@ -180,6 +180,7 @@ impl Broker {
                 let mut pulls = Pulls::new(slot, &subscriber, groups);
                 session.outbound.pump(to, &subscriber, &mut pulls, &mut context)
             });
+            session.settle_cursors(&self.collectors);
             session.outbound.holds_qos0()
         });
         if held_qos0 && holds_qos0 == Some(false) {
@@ -187,6 +188,7 @@ impl Broker {
         }
         self.count_matched(work.replayed);
         self.count_delivered(work.sent_once);
+        self.count_undelivered(QueueName::Session(slot), Undelivered::QueueFull, work.skipped, effects);
         self.count_expired(QueueName::Session(slot), work.expired, effects);
         for id in work.expired_in_groups {
             self.count_expired(QueueName::Group(id), 1, effects);

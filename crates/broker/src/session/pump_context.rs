@@ -30,6 +30,8 @@ pub(crate) struct WorkBudget {
     pub(crate) expired_in_groups: Vec<GroupId>,
     /// Retained messages that were sent.
     pub(crate) replayed: u64,
+    /// Queued messages that were dropped because their reader gets them from their stream.
+    pub(crate) skipped: u64,
     /// Messages that were sent at QoS 0.
     pub(crate) sent_once: u64,
 }

@@ -237,6 +237,7 @@ impl BrokerBuilder {
             Replays::restored(part.replays, part.replay_writing),
             part.inflight,
         );
+        session.outbound.cursors.0 = part.cursors;
         if let Some(link) = part.link {
             let name = link_name(session.client_id.as_str()).and_then(|name| Utf8String::try_from(name).ok());
             self.broker.links.extend(name.filter(|_| !session.ending).map(|name| (name, slot)));

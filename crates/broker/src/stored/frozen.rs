@@ -188,6 +188,7 @@ pub(crate) fn part(slot: SessionSlot, session: &Session) -> SessionPart {
         backlog: outbound.queue().backlog().cloned().map(Box::new),
         login: session.login,
         deferred: session.deferred,
+        cursors: outbound.cursors.0.clone(),
         replays: outbound.replays().iter().map(|(f, replay)| (f.clone(), replay.clone())).collect(),
         replay_writing: outbound.replays().is_writing(),
         subscriptions: subscriptions.map(|(f, s)| (f.clone(), *s)).collect(),

@@ -9,8 +9,8 @@ use alloc::vec::Vec;
 use quartet_packet::{PacketId, Topic, TopicFilter, Utf8String, Version};
 
 use crate::{
-    AccessState, Backlog, CommandStream, ConnectionId, Delivery, Doubts, EventCounters, FullQueue, GroupId,
-    InflightMessage, KnownMessage, Link, LogIndex, Login, MessageHandle, NodeId, Origin, Principal,
+    AccessState, Backlog, CommandStream, ConnectionId, Cursor, Delivery, Doubts, EventCounters, FullQueue,
+    GroupId, InflightMessage, KnownMessage, Link, LogIndex, Login, MessageHandle, NodeId, Origin, Principal,
     PublishKey, QueueItem, QueueName, QueueRules, RegistryRow, Repetitions, Replay, RetainedMessage, Room,
     SessionSlot, SessionWill, Settings, Subscription, SysState, Timestamp, UndeliveredCounts, UsedKey,
 };
@@ -166,6 +166,8 @@ pub struct SessionPart {
     pub backlog: Option<Box<Backlog>>,
     /// The first PUBLISH of its connection that waits for room in a queue.
     pub deferred: Option<PacketId>,
+    /// Its places among the live messages of streams.
+    pub cursors: Vec<Cursor>,
     /// Its replays, in order.
     pub replays: Vec<(TopicFilter, Replay)>,
     /// Its connection has not confirmed yet that it has written the last batch at QoS 0.

@@ -11,9 +11,9 @@ use alloc::boxed::Box;
 
 use bytes::{Bytes, BytesMut};
 use quartet_broker::{
-    BacklogId, Boot, Collector, CollectorRules, ConnectionId, DelayedBy, DelayedMessage, Handling, JobKey,
-    Line, MessageStream, NodeId, OpenJob, Past, Reading, SessionSlot, Stage, StreamRules, Timestamp,
-    WorkProgress, WorkQueue, WorkRules,
+    BacklogId, Boot, Collector, CollectorRules, ConnectionId, Cursor, DelayedBy, DelayedMessage, Handling,
+    JobKey, Line, Loss, MessageStream, NodeId, OpenJob, Past, Reading, SessionSlot, Stage, StreamRules,
+    Timestamp, WorkProgress, WorkQueue, WorkRules,
 };
 
 use super::backlog::{backlog, put_backlog};
@@ -300,6 +300,28 @@ pub(super) fn reading(reader: &mut Reader) -> Result<Box<Reading>, Malformed> {
         notifies: reader.bool()?,
         ahead: reader.list(2, past)?.into(),
     }))
+}
+
+pub(super) fn put_cursor(out: &mut Writer<'_>, Cursor { stream, next, queue_end, loss, joined }: &Cursor) {
+    [stream.0, *next, *queue_end].into_iter().for_each(|number| out.u64(number));
+    out.option(*loss, |out, loss| out.bool(loss == Loss::Oldest));
+    out.length(joined.len());
+    for (filter, position) in joined {
+        out.bytes(filter.as_bytes());
+        out.u64(*position);
+    }
+}
+
+pub(super) fn cursor(reader: &mut Reader) -> Result<Cursor, Malformed> {
+    Ok(Cursor {
+        stream: BacklogId(reader.u64()?),
+        next: reader.u64()?,
+        queue_end: reader.u64()?,
+        loss: reader
+            .option(Reader::bool)?
+            .map(|is_oldest| if is_oldest { Loss::Oldest } else { Loss::Newest }),
+        joined: reader.list(3, |reader| Ok((filter(reader)?.detach(), reader.u64()?)))?,
+    })
 }
 
 pub(super) fn put_delayed(

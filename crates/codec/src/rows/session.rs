@@ -60,6 +60,7 @@ pub(crate) fn put_session(session: &SessionPart, out: &mut BytesMut) {
         backlog: _,
         login: _,
         deferred: _,
+        cursors: _,
         undelivered: _,
         maximum_packet_size: _,
         left_at,
@@ -178,6 +179,7 @@ pub(crate) fn session(bytes: Bytes) -> Result<SessionPart, Malformed> {
         login: Login::default(),
         backlog: None,
         deferred: None,
+        cursors: Vec::new(),
     };
     additions(&mut reader, &mut session)?;
     Ok(session)

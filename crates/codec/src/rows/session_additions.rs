@@ -9,7 +9,7 @@ use bytes::BytesMut;
 use quartet_broker::{DoubtTimes, Doubts, IdCount, KnownMessage, LinkMarks, Login, RecentIds, SessionPart};
 
 use super::backlog::{backlog, put_backlog};
-use super::collector::{put_reading, reading};
+use super::collector::{cursor, put_cursor, put_reading, reading};
 use super::undelivered::{put_undelivered, undelivered};
 use crate::command::{partition, put_partition};
 use crate::registry::{login, put_login};
@@ -26,6 +26,8 @@ const LINK_MARKS: u8 = 7;
 const LOGIN: u8 = 8;
 /// For each replay, in their order: its way through a stream, if it has one.
 const READINGS: u8 = 9;
+/// Once for each cursor.
+const CURSOR: u8 = 10;
 
 pub(super) fn put_additions(session: &SessionPart) -> BytesMut {
     let mut bytes = BytesMut::new();
@@ -66,6 +68,10 @@ pub(super) fn put_additions(session: &SessionPart) -> BytesMut {
         out.u8(READINGS);
         session.replays.iter().for_each(|(_, replay)| out.option(replay.reading.as_deref(), put_reading));
     }
+    for cursor in &session.cursors {
+        out.u8(CURSOR);
+        put_cursor(out, cursor);
+    }
     bytes
 }
 
@@ -83,6 +89,7 @@ pub(super) fn additions(reader: &mut Reader, session: &mut SessionPart) -> Resul
             MAXIMUM_PACKET_SIZE => session.maximum_packet_size = Some(reader.u32()?),
             BACKLOG => session.backlog = Some(backlog(reader)?),
             DEFERRED => session.deferred = Some(reader.packet_id()?),
+            CURSOR => session.cursors.push(cursor(reader)?),
             LOGIN => session.login = login(reader)?,
             READINGS => {
                 for (_, replay) in &mut session.replays {

@@ -7,8 +7,8 @@ use quartet_packet::{QoS, Topic};
 use super::{FanOutRun, Matched};
 use crate::routing::routes::{MatchedSubscriptions, MessageCopy, merge};
 use crate::{
-    Broker, Collector, Delivery, Effect, Label, Mark, PublishedBy, QueueName, RouteChange, SessionSlot,
-    TopicSignature, Undelivered,
+    BacklogId, Broker, Collector, Cursor, Delivery, Effect, Label, Limit, Loss, Mark, PublishedBy, QueueName,
+    RouteChange, SessionSlot, TopicSignature, Undelivered, Weakness, WhenQueueFull,
 };
 
 /// Why a session gets a copy.
@@ -99,13 +99,17 @@ impl FanOutRun<'_> {
 
     /// A reader gets it at the QoS of its subscription, and in its order even at QoS 0.
     pub(super) fn give_to_reader(&mut self, slot: SessionSlot, merged: MessageCopy, stream: SessionSlot) {
-        let position = self
-            .broker
-            .collectors
-            .stream(stream)
-            .filter(|_| self.is_kept())
-            .map(|stream| stream.positions().end - 1);
-        let Some((position, session)) = position.zip(self.broker.sessions.get(slot)) else { return };
+        let stream = self.broker.collectors.stream(stream).filter(|_| self.is_kept());
+        let Some((stream, position)) = stream.map(|stream| (stream.items.id, stream.positions().end - 1))
+        else {
+            return;
+        };
+        let Some((mark, session)) = self
+            .make_room_for_reader(slot, merged.qos, (stream, position))
+            .zip(self.broker.sessions.get(slot))
+        else {
+            return;
+        };
         let (to, outbound, maximum_packet_size) =
             (self.broker.live(session), &session.outbound, session.maximum_packet_size);
         let (qos, held_qos0) = (outbound.qos(QoS::ExactlyOnce, merged.qos), outbound.holds_qos0());
@@ -114,7 +118,7 @@ impl FanOutRun<'_> {
         if let Some(to) = to.filter(|_| qos == QoS::AtMostOnce && is_first) {
             return self.send_once(to, merged, Label::Position(position, self.broker.time));
         }
-        self.deliver(slot, to, (qos, Mark::Position(position)), merged);
+        self.deliver(slot, to, (qos, mark), merged);
         let holds_qos0 = self.broker.sessions.get(slot).is_some_and(|session| session.outbound.holds_qos0());
         if let Some(connection) = to.filter(|_| holds_qos0 && !held_qos0) {
             self.effects.push(Effect::Route(RouteChange::Attached {
@@ -124,5 +128,50 @@ impl FanOutRun<'_> {
                 maximum_packet_size,
             }));
         }
+    }
+
+    /// The mark of a reader's copy; `None` if its queue has no room, so that it reads this position from the stream later.
+    fn make_room_for_reader(
+        &mut self,
+        slot: SessionSlot,
+        granted: QoS,
+        (stream, position): (BacklogId, u64),
+    ) -> Option<Mark> {
+        let (name, session) = (QueueName::Session(slot), self.broker.sessions.get(slot)?);
+        let outbound = Some(&session.outbound).filter(|outbound| !outbound.cursors.is_behind(stream))?;
+        let needs_no_place = outbound.qos(QoS::ExactlyOnce, granted) == QoS::AtMostOnce
+            && outbound.queue().is_empty()
+            && outbound.replays().is_empty();
+        let is_sent = self.broker.live(session).is_some() && (outbound.sends_at_once() || needs_no_place);
+        if !self.broker.mends(Weakness::ReaderQueueDrops) || is_sent && outbound.cursors.0.is_empty() {
+            return Some(Mark::Position(position));
+        }
+        let ledger = self.broker.ledger();
+        // To drop its own messages would gain nothing.
+        let drops_own = |limit: Limit| {
+            ledger.limits(name).when_full == WhenQueueFull::DropOldest && ledger.loser(name, limit).is_none()
+        };
+        let is_full = !is_sent
+            && (ledger.excess(name, self.load(), 0).is_some_and(|excess| drops_own(excess.limit))
+                || self.limit(name).is_some());
+        let is_live =
+            self.broker.sessions.get(slot).is_some_and(|session| self.broker.live(session).is_some());
+        let follow = |session: &mut crate::session::Session| {
+            let place = session.outbound.next_place();
+            let is_sent = is_sent || is_live && session.outbound.sends_at_once();
+            let cursor = session.outbound.cursors.of(stream, position);
+            if is_full || cursor.loss.is_some() {
+                cursor.loss = cursor.loss.or(Some(Loss::Newest));
+                session.unpumped |= is_live;
+                return None;
+            }
+            if is_sent {
+                cursor.next = position + 1;
+            } else {
+                cursor.queue_end = place + 1;
+            }
+            Some(Mark::Live(position, Cursor::tag(stream)))
+        };
+        self.broker.sessions.change(slot, follow)?
     }
 }
