@@ -23,8 +23,8 @@ use quartet_packet::{QoS, RetainHandling, SubscriptionOptions, TopicFilter};
 use crate::backlog::summary::Amount;
 use crate::stored::digest::{DigestHasher, DigestKind};
 use crate::{
-    Backlog, Broker, Delivery, Effects, Line, MessageStream, ReceiverKind, SessionSlot, StreamRules,
-    Timestamp, Weakness, WorkQueue, WorkRules,
+    Backlog, BacklogId, Broker, Delivery, Effects, Line, MessageStream, ReceiverKind, SessionSlot,
+    StreamRules, Timestamp, Weakness, WorkQueue, WorkRules,
 };
 
 /// The first behaviour with collectors and delayed messages.
@@ -201,6 +201,11 @@ impl Collectors {
 
     pub(crate) fn stream(&self, slot: SessionSlot) -> Option<&MessageStream> {
         if let Collector::Stream(stream) = self.get(slot)? { Some(stream) } else { None }
+    }
+
+    /// The stream that has these items.
+    pub(crate) fn stream_with(&self, items: BacklogId) -> Option<&MessageStream> {
+        self.streams().map(|(_, stream)| stream).find(|stream| stream.items.id == items)
     }
 
     pub(crate) fn queue(&self, slot: SessionSlot) -> Option<&WorkQueue> {

@@ -113,6 +113,8 @@ weaknesses! {
         29 ShareBesideQueue,
         /// A reader's full queue drops messages that its stream has.
         30 ReaderQueueDrops,
+        /// A restored stream uses positions again that its lost cluster has used.
+        30 PositionsReused,
     }
     connection {
         /// PUBREC is sent when the PUBLISH is proposed.

@@ -8,7 +8,7 @@
 use alloc::vec::Vec;
 
 use crate::session::NEVER;
-use crate::{Broker, Effects, NodeId, SessionSlot, Timestamp};
+use crate::{Broker, Effects, NodeId, SessionSlot, Timestamp, Weakness};
 
 impl Broker {
     /// Continues at the time `now`, or at the state's own time if that is later, and removes all of `nodes`.
@@ -18,6 +18,14 @@ impl Broker {
             session.connection.is_none() && !session.ending && !session.expired(self.time)
         });
         let away: Vec<SessionSlot> = away.map(|(slot, _)| slot).collect();
+        // A reader may have saved a position that the backup does not have. It would skip new messages up to that one.
+        let streams = self.collectors.streams().filter(|_| self.mends(Weakness::PositionsReused));
+        for slot in Vec::from_iter(streams.map(|(slot, _)| slot)) {
+            self.collectors
+                .stream_mut(slot)
+                .into_iter()
+                .for_each(|stream| stream.leave_gap(now.0.saturating_sub(self.time.0)));
+        }
         self.begin_entry(self.index, now);
         let now = self.time;
         for ended in self.ended_boots.values_mut() {

@@ -1,7 +1,7 @@
 //! The rows of streams, work queues and delayed messages, and a reader's way through a stream.
 //!
 //! ```text
-//!   collector   name rules, then for a stream: backlog last-time given-way
+//!   collector   name rules, then for a stream: backlog last-time given-way gap*
 //!                           for a queue: done failed is-behind last-worker count line* addition*
 //!   line        key(8) attempts [handling] stage count job* [backlog]
 //!   delayed     due size [key(16)] [user [added]]
@@ -101,10 +101,11 @@ pub(super) fn put_collector(collector: &Collector, out: &mut BytesMut) {
     out.bytes(collector.name().as_bytes());
     put_rules(out, &collector.rules());
     match collector {
-        Collector::Stream(MessageStream { name: _, rules: _, items, last_time, given_way }) => {
+        Collector::Stream(MessageStream { name: _, rules: _, items, last_time, given_way, gaps }) => {
             put_backlog(out, items);
             out.u64(last_time.0);
             out.u64(*given_way);
+            gaps.iter().flat_map(|gap| [gap.start, gap.end]).for_each(|position| out.u64(position));
         }
         Collector::Queue(queue) => {
             let WorkProgress { done, failed, is_behind, last_worker, served_at, last_request } =
@@ -141,7 +142,9 @@ pub(super) fn collector(bytes: Bytes) -> Result<Collector, Malformed> {
     let collector = match rules(reader)? {
         CollectorRules::Stream(rules) => {
             let (items, last_time, given_way) = (*backlog(reader)?, Timestamp(reader.u64()?), reader.u64()?);
-            Collector::Stream(MessageStream { name, rules, items, last_time, given_way })
+            let gaps = core::iter::from_fn(|| reader.trailing(Reader::range).transpose())
+                .collect::<Result<_, _>>()?;
+            Collector::Stream(MessageStream { name, rules, items, last_time, given_way, gaps })
         }
         CollectorRules::Queue(rules) => {
             let progress = WorkProgress {
@@ -370,6 +373,7 @@ mod tests {
             items: Backlog::of_runs(BacklogId(9), vec![]),
             last_time: Timestamp(5),
             given_way: 6,
+            gaps: vec![],
         };
         let (filter, dead_letters) = ("j".try_into().expect("valid"), "d".try_into().ok());
         let rules = WorkRules {

@@ -7,6 +7,7 @@ use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::mem;
+use core::ops::Range;
 
 use quartet_broker::{
     Broker, Delivery, History, HistoryRequest, Mark, SessionSlot, SignatureFilter, TopicSignature,
@@ -36,6 +37,8 @@ const ALL_TOPICS: usize = 4 << 20;
 pub struct Search {
     request: HistoryRequest,
     signatures: SignatureFilter,
+    /// Positions without items, ascending.
+    gaps: Vec<Range<u64>>,
     findings: Findings,
     /// The work that is left for this step.
     work: u64,
@@ -70,7 +73,7 @@ impl Search {
         source: &mut S,
         found: &mut Vec<Delivery>,
     ) -> Result<u64, S::Error> {
-        let (mut place, end) = (self.skip_earlier(source)?, self.request.unread.end);
+        let (mut place, end) = (self.past_gaps(self.skip_earlier(source)?), self.request.unread.end);
         let count = self.request.count;
         while place < end
             && self.work > 0
@@ -90,15 +93,30 @@ impl Search {
                 }
             }
             self.work = self.work.saturating_sub(places.end - places.start);
-            place = places.end;
+            place = self.past_gaps(places.end);
         }
         Ok(place)
+    }
+
+    /// The first position from this one on that is in no gap, or the end of the request.
+    fn past_gaps(&self, position: u64) -> u64 {
+        self.gaps
+            .iter()
+            .fold(position, |at, gap| if gap.contains(&at) { gap.end } else { at })
+            .min(self.request.unread.end)
+    }
+
+    /// The end of a range without the gaps that it ends with.
+    fn before_gaps(&self, end: u64) -> u64 {
+        self.gaps
+            .iter()
+            .rfold(end, |end, gap| if gap.start < end && end <= gap.end { gap.start } else { end })
     }
 
     /// A position before which all messages are too early. Times ascend, so it halves the range.
     fn skip_earlier<S: BacklogSource>(&self, source: &mut S) -> Result<u64, S::Error> {
         let HistoryRequest { backlog, since, ref unread, .. } = self.request;
-        let (mut low, mut high, mut probe) = (unread.start, unread.end, unread.start);
+        let (mut low, mut high, mut probe) = (unread.start, unread.end, self.past_gaps(unread.start));
         while since.0 > 0
             && low < high
             && let Some((first, items)) = items_around(source, backlog, probe)?
@@ -107,7 +125,8 @@ impl Search {
                 true => low = high.min(first + items.len() as u64),
                 false => high = first,
             }
-            probe = low.midpoint(high);
+            (low, high) = (self.past_gaps(low), self.before_gaps(high));
+            probe = self.past_gaps(low.midpoint(high));
         }
         Ok(low)
     }
@@ -115,7 +134,7 @@ impl Search {
     /// Chooses the last ones of each topic, from the end. Returns whether that is complete.
     fn look_back<S: BacklogSource>(&mut self, source: &mut S) -> Result<bool, S::Error> {
         let HistoryRequest { backlog, last, unread, .. } = self.request.clone();
-        while let end = unread.end - self.findings.looked_back
+        while let end = self.before_gaps(unread.end - self.findings.looked_back)
             && end > unread.start
         {
             let Some((first, items)) = items_around(source, backlog, end - 1)? else { return Ok(false) };
@@ -137,7 +156,7 @@ impl Search {
                 {
                     self.findings.chosen.insert(place);
                 }
-                self.findings.looked_back += 1;
+                self.findings.looked_back = unread.end - place;
             }
         }
         Ok(true)
@@ -235,7 +254,13 @@ impl Searches {
             let before =
                 self.done.remove(&request.session).filter(|before| request.continues(&before.request));
             let findings = before.map(|before| before.findings).unwrap_or_default();
-            Search { signatures: broker.signature_filter(&request.filter), request, findings, work: STEP }
+            Search {
+                signatures: broker.signature_filter(&request.filter),
+                gaps: broker.stream_gaps(request.backlog).to_vec(),
+                request,
+                findings,
+                work: STEP,
+            }
         };
         wanted.into_iter().map(search).collect()
     }

@@ -52,7 +52,9 @@ impl CollectorReport {
             "Age of a stream's oldest message",
             |stream| age(stream.first_time()),
         );
-        streams.counter("appended", "Messages that a stream has taken", |stream| stream.positions().end - 1);
+        streams.counter("appended", "Messages that a stream has taken", |stream| {
+            stream.count(1..stream.positions().end)
+        });
         streams.counter("given_way", "Messages that a stream deleted early, for the budget", |stream| {
             stream.given_way
         });

@@ -146,8 +146,7 @@ impl Session {
         let behind = Vec::from_iter(cursors.extract_if(.., is_passed).filter(|cursor| cursor.loss.is_some()));
         self.outbound.cursors.0 = cursors;
         for cursor in behind {
-            let Some((_, stream)) = collectors.streams().find(|(_, stream)| stream.items.id == cursor.stream)
-            else {
+            let Some(stream) = collectors.stream_with(cursor.stream) else {
                 continue;
             };
             let prefix = format!("{STREAM_PREFIX}{}/", stream.name);

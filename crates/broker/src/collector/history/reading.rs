@@ -102,6 +102,11 @@ impl Reading {
         let (from, has_missed) = match start {
             Start::Latest => (kept.end, false),
             Start::Earliest | Start::Last(_) => (kept.start, false),
+            Start::Position(position)
+                if let Some(gap) = stream.gaps.iter().find(|gap| gap.contains(&position)) =>
+            {
+                (gap.end.max(kept.start), true)
+            }
             Start::Position(position) => (position.max(kept.start), position < kept.start),
             Start::Time(_) | Start::Ago(_) => (stream.position_before(since), stream.has_lost_since(since)),
         };
@@ -112,7 +117,10 @@ impl Reading {
             last: if let Start::Last(count) = start { count } else { 0 },
             takes_oldest: matches!(start, Start::Earliest | Start::Last(_)),
             notifies: request.notifies,
-            ahead: has_missed.then_some(Past::Missed(kept.start)).into_iter().collect(),
+            ahead: has_missed
+                .then_some(Past::Missed(if let Start::Position(_) = start { from } else { kept.start }))
+                .into_iter()
+                .collect(),
         };
         reading.notify_at_end();
         (!reading.is_over()).then(|| Box::new(reading))
@@ -217,10 +225,10 @@ impl History {
         let is_new = |item: &Delivery| {
             item.handle.is_in_backlog() && matches!(item.mark, Mark::Position(position) if position >= first)
         };
-        let stream = broker.collectors.streams().find(|(_, stream)| stream.items.id == found.backlog);
+        let stream = broker.collectors.stream_with(found.backlog);
         if stream
             .zip(broker.sessions.get(found.session))
-            .is_some_and(|((_, stream), session)| !broker.rights().reads(session.client(), &stream.name))
+            .is_some_and(|(stream, session)| !broker.rights().reads(session.client(), &stream.name))
         {
             let denied = length(items.drain(..).filter(is_new).count());
             broker.count_matched(denied);
@@ -232,12 +240,16 @@ impl History {
             );
         }
         let is_told = !broker.weaknesses.has(Weakness::MissedUntold);
+        let stream = broker.collectors.stream_with(found.backlog);
+        let count = |positions: Range<u64>| {
+            stream.map_or(positions.end - positions.start, |stream| stream.count(positions))
+        };
         let missed = broker.sessions.change(found.session, |session| {
             session.outbound.change_reading(|reading| {
                 let missed = if core::mem::take(&mut reading.takes_oldest) {
                     0
                 } else {
-                    wanted.unread.start - reading.unread.start
+                    count(reading.unread.start..wanted.unread.start)
                 };
                 reading.ahead.extend((missed > 0 && is_told).then_some(Past::Missed(wanted.unread.start)));
                 reading.ahead.extend(items.into_iter().filter(is_new).map(Past::Message));
@@ -263,6 +275,12 @@ impl Broker {
             .filter_map(|slot| self.history_request(slot))
     }
 
+    /// The [`MessageStream::gaps`] of the stream that has these items.
+    #[must_use]
+    pub fn stream_gaps(&self, items: BacklogId) -> &[Range<u64>] {
+        self.collectors.stream_with(items).map_or(&[], |stream| &stream.gaps)
+    }
+
     /// What tells the items of the messages that a filter may match.
     #[must_use]
     pub fn signature_filter(&self, filter: &TopicFilter) -> SignatureFilter {
@@ -274,12 +292,12 @@ impl Broker {
     pub fn history_request(&self, slot: SessionSlot) -> Option<HistoryRequest> {
         let session = self.sessions.get(slot)?;
         let (filter, reading) = session.hungry_reading()?;
-        let stream = self.collectors.streams().find(|(_, stream)| stream.items.id == reading.backlog);
+        let stream = self.collectors.stream_with(reading.backlog);
         let Range { start, end } = reading.unread;
         Some(HistoryRequest {
             session: slot,
             backlog: reading.backlog,
-            unread: stream.map_or(end, |(_, stream)| stream.positions().start.clamp(start, end))..end,
+            unread: stream.map_or(end, |stream| stream.positions().start.clamp(start, end))..end,
             since: reading.since,
             last: reading.last,
             filter: StreamRequest::parse(filter.as_str())?.filter.try_into().ok()?,

@@ -25,6 +25,15 @@ const OWN_PART: u64 = 16;
 /// Most times that streams are shortened for one message. Later messages continue that.
 const SHORTENINGS: usize = 8;
 
+/// No stream takes more messages in a millisecond.
+const FASTEST: u64 = 1000;
+
+/// A restore leaves out so many more positions, in case a clock is wrong.
+const SHORTEST_GAP: u64 = 1_000_000_000;
+
+/// No gap ends behind this position. Stored places and JavaScript's numbers are exact below twice as much.
+const LAST_GAP_END: u64 = 1 << 52;
+
 /// What an operator says about a stream.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct StreamRules {
@@ -49,17 +58,47 @@ pub struct MessageStream {
     pub last_time: Timestamp,
     /// Messages that went before their time, because the budget was used up.
     pub given_way: u64,
+    /// The positions that restores have left out, ascending: one range for each restore.
+    pub gaps: Vec<Range<u64>>,
 }
 
 impl MessageStream {
     pub(crate) fn new(name: &str, rules: StreamRules, id: BacklogId) -> Self {
-        Self { name: name.into(), rules, items: Backlog::new(id, 1), last_time: Timestamp(0), given_way: 0 }
+        Self {
+            name: name.into(),
+            rules,
+            items: Backlog::new(id, 1),
+            last_time: Timestamp(0),
+            given_way: 0,
+            gaps: Vec::new(),
+        }
     }
 
     /// The positions that it has.
     #[must_use]
     pub fn positions(&self) -> Range<u64> {
         self.items.first()..self.items.end
+    }
+
+    /// The number of messages that it ever had at these positions.
+    #[must_use]
+    pub fn count(&self, positions: Range<u64>) -> u64 {
+        let left_out = self
+            .gaps
+            .iter()
+            .map(|gap| gap.end.min(positions.end).saturating_sub(gap.start.max(positions.start)));
+        positions.end.saturating_sub(positions.start).saturating_sub(left_out.sum())
+    }
+
+    /// Leaves out all positions that the cluster of a backup can have used in so many milliseconds after it.
+    pub(crate) fn leave_gap(&mut self, milliseconds: u64) {
+        let start = self.items.end;
+        self.items.end = milliseconds
+            .saturating_mul(FASTEST)
+            .saturating_add(start + SHORTEST_GAP)
+            .min(LAST_GAP_END)
+            .max(start);
+        self.gaps.push(start..self.items.end);
     }
 
     /// Bytes as its maximum and the budget count them.
@@ -134,7 +173,10 @@ impl MessageStream {
             self.last_time.0,
             self.given_way,
         ];
-        words.into_iter().fold(mixer, DigestHasher::word)
+        words
+            .into_iter()
+            .chain(self.gaps.iter().flat_map(|gap| [gap.start, gap.end]))
+            .fold(mixer, DigestHasher::word)
     }
 }
 

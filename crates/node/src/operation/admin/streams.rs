@@ -129,7 +129,7 @@ fn shown(stream: &MessageStream, clock: Clock) -> Stream {
         filters: rules.filters.iter().map(|filter| filter.as_str().to_owned()).collect(),
         keep_seconds: Some(rules.keep).filter(|keep| *keep < u32::MAX),
         maximum_bytes: Some(rules.maximum).filter(|most| *most < u64::MAX),
-        messages: positions.end - positions.start,
+        messages: stream.items.messages(),
         bytes: stream.bytes(),
         first_position: positions.start,
         next_position: positions.end,
