@@ -43,6 +43,7 @@ pub(crate) const OPTIONS: SubscriptionOptions = SubscriptionOptions {
 
 /// A stream or a work queue.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(clippy::large_enum_variant, reason = "there are few, and each is behind an Arc")]
 pub enum Collector {
     /// It keeps messages for a time.
     Stream(MessageStream),

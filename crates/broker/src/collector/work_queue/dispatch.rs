@@ -10,8 +10,8 @@ use crate::backlog::ITEM_BYTES;
 use crate::backlog::summary::Amount;
 use crate::stored::digest::length;
 use crate::{
-    Backlog, BacklogId, Broker, Delivery, Effect, Effects, JobKey, Mark, MessageHandle, OpenJob, QueueItem,
-    QueueName, RECEIVERS_SINCE, RefillRequest, SessionSlot, Stage, Weakness, WorkQueue,
+    Backlog, BacklogId, Broker, CloseReason, Delivery, Effect, Effects, JobKey, Mark, MessageHandle, OpenJob,
+    QueueItem, QueueName, RECEIVERS_SINCE, RefillRequest, SessionSlot, Stage, Weakness, WorkQueue,
 };
 
 /// Jobs that are moved for one unit of an entry's work. Each costs about as much as a PUBLISH, of which an entry has thousands.
@@ -26,14 +26,18 @@ const DENIED_SETS: usize = 64;
 impl Broker {
     /// Left-over work: jobs whose time has come, and those for which workers have room.
     pub(crate) fn dispatch_jobs(&mut self, effects: &mut Effects) {
-        let mut queues =
-            Vec::from_iter(self.collectors.queues().map(|(slot, queue)| (queue.progress.served_at, slot)));
+        // Each queue has its own share, so that a busy one starves neither the others nor other work.
+        let share = self.settings.work_per_entry.max(1).saturating_mul(JOBS_IN_A_UNIT);
+        let mut queues = Vec::from_iter(
+            self.collectors.queues().map(|(slot, queue)| (queue.progress.served_at, slot, share)),
+        );
         queues.sort_unstable();
-        for (_, slot) in queues {
-            // Each queue has its own share, so that a busy one starves neither the others nor other work.
-            let mut steps = self.settings.work_per_entry.max(1).saturating_mul(JOBS_IN_A_UNIT);
-            self.follow_job_deadlines(slot, &mut steps, effects);
-            self.expire_jobs(slot, &mut steps, effects);
+        // A time-out in one queue changes the room that its worker has for the others.
+        for (_, slot, steps) in &mut queues {
+            self.follow_job_deadlines(*slot, steps, effects);
+            self.expire_jobs(*slot, steps, effects);
+        }
+        for (_, slot, mut steps) in queues {
             self.dispatch(slot, &mut steps, effects);
             if self.collectors.queue(slot).is_some_and(|queue| queue.progress.is_behind != (steps == 0))
                 && let Some(queue) = self.collectors.queue_mut(slot)
@@ -52,8 +56,12 @@ impl Broker {
         else {
             return;
         };
-        let mut workers = self.workers(queue);
-        self.close_stuck(&mut workers, queue.rules.window, steps, effects);
+        let workers = self.workers(queue);
+        if let Some(stuck) = workers.iter().find(|worker| queue.is_stuck(worker, &self.sessions)) {
+            self.close(stuck.connection, CloseReason::JobsUnanswered, effects);
+            // Its other jobs and its will may be for queues that have had their turn, so another entry has to follow.
+            *steps = 0;
+        }
         self.offer_withheld(slot, &workers, steps, effects);
         while *steps > 0
             && let Some(worker) =

@@ -8,9 +8,7 @@ use super::worker_filter;
 use crate::session::Session;
 use crate::session::slab::Sessions;
 use crate::stored::digest::length;
-use crate::{
-    Broker, CloseReason, ConnectionId, Effects, JobKey, SessionSlot, Subscription, Weakness, WorkQueue,
-};
+use crate::{Broker, ConnectionId, JobKey, SessionSlot, Subscription, Weakness, WorkQueue};
 
 /// A connected session that may take jobs.
 #[derive(Clone, Copy)]
@@ -43,6 +41,14 @@ impl WorkQueue {
         let loaded =
             with_sessions.filter_map(|(worker, session)| Some((worker, self.load(worker, session)?)));
         loaded.min_by_key(|(worker, load)| (*load, turn(worker))).map(|(worker, _)| worker)
+    }
+
+    /// Whether timed-out jobs fill a worker's window.
+    pub(super) fn is_stuck(&self, worker: &Worker, sessions: &Sessions) -> bool {
+        worker.timed_out > 0
+            && sessions.get(worker.slot).is_some_and(|session| {
+                worker.timed_out >= self.rules.window.min(session.outbound.window()).into()
+            })
     }
 
     /// The messages that a worker has in flight, if it has room for another job.
@@ -105,30 +111,5 @@ impl Broker {
             }
         }
         Some(worker)
-    }
-
-    /// Disconnects the workers whose windows are full of timed-out jobs, and takes them out of the list.
-    pub(super) fn close_stuck(
-        &mut self,
-        workers: &mut Vec<Worker>,
-        window: u16,
-        steps: &mut u32,
-        effects: &mut Effects,
-    ) {
-        let is_stuck = |worker: &mut Worker| {
-            worker.timed_out > 0
-                && self
-                    .sessions
-                    .get(worker.slot)
-                    .is_some_and(|session| worker.timed_out >= window.min(session.outbound.window()).into())
-        };
-        let mut stuck = Vec::from_iter(workers.extract_if(.., is_stuck).map(|worker| worker.connection));
-        // A session may be a worker by two filters.
-        stuck.dedup();
-        while *steps > 0
-            && let Some(connection) = stuck.pop()
-        {
-            *steps = steps.saturating_sub(1 + self.close(connection, CloseReason::JobsUnanswered, effects));
-        }
     }
 }
