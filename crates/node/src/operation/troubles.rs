@@ -19,7 +19,7 @@ use quartet_admin::troubles::Trouble;
 use quartet_replica::{Status, tick};
 
 use crate::operation::handle::Handle;
-use recent::Recent;
+use recent::{Reading, Recent};
 
 /// Pause between two looks at the counters: the time of a refusal or a drop is known this exactly.
 const LOOK: Duration = Duration::from_secs(1);
@@ -28,12 +28,14 @@ const LOOK: Duration = Duration::from_secs(1);
 pub(crate) struct Troubles {
     node: String,
     recent: Mutex<Recent>,
+    /// The stalled work queues, each with a position. Naming a key reads the disk, which a status must not wait for.
+    stalls: Mutex<Vec<(Trouble, u64)>>,
 }
 
 impl Troubles {
     /// For the node of this name.
     pub(crate) fn new(node: String) -> Self {
-        Self { node, recent: Mutex::default() }
+        Self { node, recent: Mutex::default(), stalls: Mutex::default() }
     }
 
     /// All troubles that this node has or sees now.
@@ -50,15 +52,42 @@ impl Troubles {
         // Locked first, so that readings are handled in the order in which they were taken.
         let mut recent = self.recent.lock();
         let serves = handle.context.serves();
-        recent.look(readings::of(handle, &self.node), serves, Instant::now())
+        let mut readings = readings::of(handle, &self.node);
+        readings.extend(
+            self.stalls
+                .lock()
+                .iter()
+                .map(|(trouble, position)| Reading::Position(trouble.clone(), *position)),
+        );
+        recent.look(readings, serves, Instant::now())
     }
 }
 
-/// Looks at the counters until dropped.
+/// Looks at the counters and the work queues until dropped.
 pub(crate) async fn watch(handle: Handle) {
+    tokio::join!(watch_counters(&handle), watch_queues(&handle));
+}
+
+async fn watch_queues(handle: &Handle) {
+    loop {
+        tick(LOOK).await;
+        let (replica, names) = (handle.replica.clone(), readings::queue_names(&handle.replica));
+        let stalls = match names.is_empty() {
+            true => Vec::new(),
+            false => tokio::task::spawn_blocking(move || {
+                names.iter().filter_map(|name| readings::stalled(&replica, name)).collect()
+            })
+            .await
+            .unwrap_or_default(),
+        };
+        *handle.troubles.stalls.lock() = stalls;
+    }
+}
+
+async fn watch_counters(handle: &Handle) {
     let mut serving = handle.replica.serving();
     loop {
-        handle.troubles.look(&handle);
+        handle.troubles.look(handle);
         tokio::select! {
             () = tick(LOOK) => {}
             // What is counted from the first client on is news.

@@ -32,20 +32,17 @@ pub(super) fn of(handle: &Handle, node: &str) -> Vec<Reading> {
     readings.extend(of_node.map(|(words, total)| Reading::Count(trouble(words).on(node), total)));
     readings.extend(handle.links.reports(&handle.replica).iter().flat_map(|link| of_link(link, node)));
     readings.extend(handle.replica.read(streams_giving_way));
-    let queues = handle
-        .replica
-        .read(|broker| Vec::from_iter(broker.collector_names(CollectorKind::Queue).map(str::to_owned)));
-    readings.extend(
-        queues
-            .iter()
-            .flat_map(|name| [stalled(&handle.replica, name), failed_jobs(&handle.replica, name)])
-            .flatten(),
-    );
+    readings
+        .extend(queue_names(&handle.replica).iter().filter_map(|name| failed_jobs(&handle.replica, name)));
     readings
 }
 
-/// It is a position, so that a worker which reconnects soon causes no trouble.
-fn stalled(replica: &Replica, name: &str) -> Option<Reading> {
+pub(super) fn queue_names(replica: &Replica) -> Vec<String> {
+    replica.read(|broker| broker.collector_names(CollectorKind::Queue).map(str::to_owned).collect())
+}
+
+/// A stall has a position, so that a worker which reconnects soon causes no trouble. This may read the disk.
+pub(super) fn stalled(replica: &Replica, name: &str) -> Option<(Trouble, u64)> {
     let queue = replica.read(|broker| broker.work_view(name))?;
     let (cause, remedy) = stalls::in_words(replica, name, &queue)?;
     let position = match queue.stall? {
@@ -53,7 +50,7 @@ fn stalled(replica: &Replica, name: &str) -> Option<Reading> {
         Stall::NoWorker => queue.progress.done,
     };
     let cause = format!("the work queue {name} makes no progress: {cause}");
-    Some(Reading::Position(Trouble::new(TroubleKind::QueueStalled, name, cause, remedy), position))
+    Some((Trouble::new(TroubleKind::QueueStalled, name, cause, remedy), position))
 }
 
 fn failed_jobs(replica: &Replica, name: &str) -> Option<Reading> {
