@@ -9,7 +9,7 @@ export PYTHONDONTWRITEBYTECODE=1
 
 # The test programs that `cargo test` leaves out, by `test = false` or by a feature. tests/tidy.rs checks that none is missing here.
 with_processes=(--test cluster --test guides --test judge --test emqx --test disk_full)
-with_planted_bugs=(--test model --test planted_bugs --test repetitions)
+with_planted_bugs=(--test model --test planted_bugs --test repetitions --test reference)
 
 # A test fails on a machine that lacks what it needs. So such tests are left out here, and are reported as not run.
 runnable="all()"
