@@ -477,4 +477,63 @@ mod tests {
         assert_eq!(bytes, [b"\x01\x02\x03\x04\x05\x01\0\x03\x02\x06\x01", JOB, b"\x03\x07"].concat());
         assert_eq!(reading(&mut Reader::new("reading", bytes.freeze())), Ok(Box::new(expected)));
     }
+
+    #[test]
+    fn golden_additions_of_behaviour_5() {
+        let stream = [&b"\x01s\x01\x01\x01#\x07\x08\x09"[..], &[0; 12], b"\x05\x06\x02\x07"].concat();
+        let line =
+            [&[0; 8][..], b"\x01\x06\x01\x02\x01\x03\0\x04\x01\x01\x05\x06\x07\x05\x08\x01", JOB, b"\0"]
+                .concat();
+        let queue = [
+            &b"\x01q\x03\x01j\0\x09\x03\x04\x05\0\x06\x07\x01\x08\x01"[..],
+            &line,
+            b"\x01\x0a\x02\x09",
+            &[0; 12],
+            b"\x03\x0b\x04\x01k",
+        ]
+        .concat();
+        let rows = [stream, queue].map(|bytes| {
+            let (read, mut written) = (collector(bytes.clone().into()).expect("a row"), BytesMut::new());
+            put_collector(&read, &mut written);
+            assert_eq!(written, bytes);
+            read
+        });
+        let [Collector::Stream(stream), Collector::Queue(queue)] = rows else { panic!("{rows:?}") };
+        assert_eq!(stream.gaps.first(), Some(&(2..7)));
+        let (late, denied) = (
+            vec![(SessionSlot(3), PacketId::new(4).expect("not 0"))],
+            vec![ConnectionId { node: NodeId(5), boot: Boot(6), serial: 7 }],
+        );
+        let (_, line) = queue.lines().next().expect("a line");
+        assert_eq!(
+            (line.stage, &line.handling),
+            (
+                Stage::Withheld(Timestamp(8)),
+                &Handling { since: Some(Timestamp(2)), late, is_done: true, denied }
+            )
+        );
+        assert!(
+            queue.rules.one_in_doubt && queue.failed.is_some() && queue.former_filters[0].as_str() == "k"
+        );
+        assert_eq!((queue.progress.served_at, queue.progress.last_request), (10, 11));
+
+        let (read, mut written) =
+            (delayed(1, Bytes::from_static(b"\x02\x03\0\x01u\x01\x04")).expect("a row"), BytesMut::new());
+        put_delayed(&read, &mut written);
+        assert_eq!(
+            (read.user, &written.split()[..]),
+            (Some(DelayedBy { name: "u".into(), added: Some(4) }), &b"\x02\x03\0\x01u\x01\x04"[..])
+        );
+
+        let place = Cursor {
+            stream: BacklogId(1),
+            next: 2,
+            queue_end: 3,
+            loss: Some(Loss::Oldest),
+            joined: vec![("f".try_into().expect("valid"), 4)],
+        };
+        put_cursor(&mut Writer::new(&mut written), &place);
+        assert_eq!(written[..], b"\x01\x02\x03\x01\x01\x01\x01f\x04"[..]);
+        assert_eq!(cursor(&mut Reader::new("cursor", written.freeze())).expect("a cursor"), place);
+    }
 }

@@ -90,8 +90,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
             list
         }
     };
-    let user = if arguments.user == "-" { "" } else { &arguments.user };
-    let subject = Subject::new(user, &arguments.client_id).in_groups(&groups);
+    let subject = arguments.subject().in_groups(&groups);
     let decision = arguments.ask(ClientRights { list: &list, subject, behaviour }, jobs)?;
     let (word, style) = if decision.allowed { ("allowed", GOOD) } else { ("denied", BAD) };
     writeln!(anstream::stdout(), "{style}{word}{style:#} {}", list.reason(decision))?;
@@ -99,6 +98,10 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
 }
 
 impl Arguments {
+    fn subject(&self) -> Subject<'_> {
+        Subject::new(if self.user == "-" { "" } else { &self.user }, &self.client_id)
+    }
+
     /// `jobs` is the filter of the cluster's work queue that the topic names.
     fn ask(&self, rights: ClientRights<'_>, jobs: Option<TopicFilter>) -> anyhow::Result<Decision> {
         let topic =
@@ -124,6 +127,8 @@ impl Arguments {
 
 #[cfg(test)]
 mod tests {
+    use quartet_access::AccessList;
+
     use super::*;
 
     #[test]
@@ -134,7 +139,9 @@ mod tests {
             let (user, client_id, topic) = (user.to_owned(), "c".to_owned(), topic.to_owned());
             let arguments =
                 Arguments { user, client_id, action, topic, file: None, groups: Vec::new(), target };
-            arguments.ask(&list, &[]).map(|decision| (decision.allowed, list.reason(decision)))
+            let rights =
+                ClientRights { list: &list, subject: arguments.subject(), behaviour: NEWEST_BEHAVIOUR };
+            arguments.ask(rights, None).map(|decision| (decision.allowed, list.reason(decision)))
         };
         let said = |allowed, why: &str| (allowed, why.to_owned());
         assert_eq!(

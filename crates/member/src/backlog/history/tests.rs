@@ -1,5 +1,7 @@
 //! The search against a plain look at the stream.
 
+use alloc::vec;
+
 use std::sync::Arc;
 
 use proptest::prelude::*;
@@ -15,6 +17,8 @@ use crate::backlog::Piece;
 struct Stream {
     topics: Vec<Topic>,
     piece: usize,
+    /// Positions that a restore has left out. They begin at the border of a piece.
+    gap: Range<u64>,
     pieces_read: usize,
     messages_read: usize,
 }
@@ -27,6 +31,9 @@ impl BacklogSource for Stream {
     }
 
     fn piece_on_disk(&mut self, _: BacklogId, place: u64) -> Result<Option<Piece>, Malformed> {
+        assert!(!self.gap.contains(&place), "{place} is in the gap");
+        let left_out = self.left_out_before(place);
+        let place = place - left_out;
         let (first, mut writer) = ((place as usize - 1) / self.piece * self.piece, PieceWriter::default());
         for (number, topic) in (0..).zip(&self.topics).skip(first).take(self.piece) {
             let item = Delivery::new(MessageHandle(number), QoS::AtLeastOnce, 1);
@@ -37,7 +44,7 @@ impl BacklogSource for Stream {
             });
         }
         self.pieces_read += 1;
-        Ok(Some(Piece { last: (first + writer.count() as usize) as u64, value: writer.value() }))
+        Ok(Some(Piece { last: (first + writer.count() as usize) as u64 + left_out, value: writer.value() }))
     }
 
     fn message(&mut self, handle: MessageHandle) -> Result<Option<Arc<Message>>, Malformed> {
@@ -61,12 +68,17 @@ impl Stream {
         Self {
             topics: topics.into_iter().map(|text| text.as_str().try_into().expect("valid")).collect(),
             piece,
+            gap: 1..1,
             pieces_read: 0,
             messages_read: 0,
         }
     }
 
-    /// The positions of a whole reading. A new leader takes over after the step `failover`.
+    fn left_out_before(&self, position: u64) -> u64 {
+        if position < self.gap.start { 0 } else { self.gap.end - self.gap.start }
+    }
+
+    /// The positions of a whole reading, as if there were no gap. A new leader takes over after the step `failover`.
     fn read(
         &mut self,
         filter: &str,
@@ -74,8 +86,10 @@ impl Stream {
         (count, work): (u64, u64),
         failover: usize,
     ) -> Vec<u64> {
-        let (filter, unread) =
-            (TopicFilter::try_from(filter).expect("valid"), 1..self.topics.len() as u64 + 1);
+        let (filter, unread) = (
+            TopicFilter::try_from(filter).expect("valid"),
+            1..self.topics.len() as u64 + 1 + self.left_out_before(u64::MAX),
+        );
         let signatures = SignatureFilter::new(1, &filter);
         let request = HistoryRequest {
             session: SessionSlot(0),
@@ -86,17 +100,20 @@ impl Stream {
             filter,
             count,
         };
-        let (mut search, mut found) =
-            (Search { request, signatures, findings: Findings::default(), work }, Vec::new());
+        let (mut search, mut found) = (
+            Search { request, signatures, gaps: vec![self.gap.clone()], findings: Findings::default(), work },
+            Vec::new(),
+        );
         for step in 0..10_000 {
             let history = search.run(self).expect("valid");
             assert!(history.items.len() as u64 <= count);
-            found.extend(
-                history
-                    .items
-                    .iter()
-                    .map(|item| if let Mark::Position(position) = item.mark { position } else { 0 }),
-            );
+            found.extend(history.items.iter().map(|item| {
+                if let Mark::Position(position) = item.mark {
+                    position - self.left_out_before(position)
+                } else {
+                    0
+                }
+            }));
             if history.request.unread.end == history.until {
                 return found;
             }
@@ -117,8 +134,11 @@ proptest! {
         start in prop_oneof![(0_u64..35, Just(0)), (Just(0), 1_u32..3)],
         sizes in (1_u64..9, 1_u64..300),
         (piece, failover) in (1_usize..9, 0_usize..9),
+        (pieces_before_gap, gap) in (0_usize..12, prop_oneof![Just(0), 1_u64..1000]),
     ) {
         let mut stream = Stream::new(topics, piece);
+        let gap_start = (pieces_before_gap * piece).min(stream.topics.len()) as u64 + 1;
+        stream.gap = gap_start..gap_start + gap;
         let (all, pattern) = (stream.topics.clone(), TopicFilter::try_from(filter.as_str()).expect("valid"));
         let is_last = |at: usize| start.1 == 0 || all[at..].iter().filter(|other| **other == all[at]).count() <= start.1 as usize;
         let wanted = (0..all.len()).filter(|at| matches(&pattern, &all[*at]) && *at as u64 / 2 + 1 >= start.0 && is_last(*at));
