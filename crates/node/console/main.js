@@ -25,8 +25,8 @@ const VIEWS = {
   audit: "Audit trail",
 };
 
-/** The pages of one client and one user: their titles, and the views that list them. */
-const PAGES = { client: ["Client", "clients"], user: ["User", "users"] };
+/** The pages of one client, one user and one work queue: their titles, and the views that list them. */
+const PAGES = { client: ["Client", "clients"], user: ["User", "users"], jobs: ["Jobs", "queues"] };
 
 const ROLES = { read: " (reads only)", users: " (manages users)" };
 

@@ -44,6 +44,18 @@ run({
     await tab.sees("the start is not valid");
   },
 
+  async "a budget below the stream needs Force"() {
+    await tab.go("settings");
+    await tab.press("Change backlog_budget");
+    await tab.fill({ "New value": "10KiB" });
+    await tab.button("Change for the cluster", tab.page.getByRole("dialog")).click();
+    await tab.sees("would delete");
+    await tab.page.getByLabel("Force").check();
+    await tab.confirm("Change for the cluster");
+    await tab.row("backlog_budget", "10 KiB");
+    await quartet("settings set backlog_budget=default");
+  },
+
   async "a queue shows its workers, and the console takes no job"() {
     await tab.go("queues");
     await tab.press("Add a work queue");
@@ -57,6 +69,23 @@ run({
     await (await connect("<b>worker</b>")).subscribeAsync("$queue/jobs", { qos: 1 });
     await tab.go("queues");
     await tab.row("<b>worker</b>");
+  },
+
+  async "failed jobs are repeated and deleted"() {
+    await quartet("queue add hard --filter hard --attempts 1");
+    const worker = await connect("small", 1, { properties: { maximumPacketSize: 100 } });
+    await worker.subscribeAsync("$queue/hard", { qos: 1 });
+    await device.publishAsync("hard", "<b>too large</b>".padEnd(120, "."), { qos: 1 });
+    await tab.go("jobs", { queue: "hard" });
+    await tab.row("failed-1", "not-sent", "<b>too large</b>");
+    await tab.isUsable();
+    await tab.press("Repeat each failed job");
+    await tab.confirm("Repeat");
+    await tab.press("Delete failed-2");
+    await tab.confirm("Delete");
+    await tab.sees("no failed one is kept");
+    await quartet("queue remove hard");
+    await tab.go("queues");
   },
 
   async "a delayed message is cancelled, and all is removed"() {

@@ -3,15 +3,15 @@
 import { change, operator, read } from "../api.js";
 import { h } from "../dom.js";
 import { live, paged } from "../live.js";
-import { ask, button, card, clientLink, empty, facts, field, filledIn, nothingOn, state, table } from "../parts.js";
+import { ask, button, card, clientLink, empty, facts, field, filledIn, link, nothingOn, state, table } from "../parts.js";
 import { bytes, count, date, name, number, span } from "../words.js";
 
 /**
- * @typedef {{ client_id: string, open: number }} Worker
+ * @typedef {{ client_id: string, open: number, timed_out?: number }} Worker
  * @typedef {{ name: string, filter: string, key: string, window: number,
  *   attempts: number | null, pause_seconds: number, timeout_seconds: number | null,
  *   dead_letters: string | null, waiting: number, open: number, paused: number, oldest_milliseconds: number | null, done: number,
- *   failed_attempts: number, dead: number, worker_count: number, workers: Worker[] }} Queue
+ *   failed_attempts: number, dead: number, kept?: number, stalled?: string | null, worker_count: number, workers: Worker[] }} Queue
  * @typedef {{ number: number, due: string, topic: string, key: string | null, payload_bytes: number }} Delayed
  */
 
@@ -40,12 +40,14 @@ function describe(queue) {
   const workers = {
     Worker: (/** @type {Worker} */ one) => clientLink(one.client_id),
     "#Open jobs": (/** @type {Worker} */ one) => number(one.open),
+    "#Timed out": (/** @type {Worker} */ one) => number(one.timed_out ?? 0),
   };
   const level = queue.worker_count ? "good" : queue.waiting ? "warning" : "faint";
   return h(
     "section",
     { "data-key": queue.name, "aria-label": queue.name },
     h("h2", queue.name, " ", state(level, count(queue.worker_count, "worker"))),
+    queue.stalled && h("p", { role: "alert" }, `No progress: ${queue.stalled}`),
     facts({
       Filter: name(queue.filter),
       Key: queue.key,
@@ -54,7 +56,8 @@ function describe(queue) {
       Oldest: span(queue.oldest_milliseconds),
       Done: number(queue.done),
       "Failed attempts": number(queue.failed_attempts),
-      Dead: [number(queue.dead), queue.dead_letters ? [", published to ", name(queue.dead_letters)] : ", dropped"],
+      Dead: [number(queue.dead), queue.dead_letters && [", published to ", name(queue.dead_letters)]],
+      Jobs: link("jobs", { queue: queue.name }, `The current jobs, and ${count(queue.kept ?? 0, "failed job")}`),
       Attempts: `${queue.attempts ?? "unlimited"}, the second after ${span(queue.pause_seconds * 1000)}`,
       Timeout: queue.timeout_seconds == null ? "never" : span(queue.timeout_seconds * 1000),
     }),
@@ -91,9 +94,9 @@ function edit(queue) {
 }
 
 /** @param {Queue} queue */
-function remove({ name, waiting }) {
+function remove({ name, waiting, kept = 0 }) {
   const act = () => change("DELETE", `queues/${name}`, { query: { force: true } });
-  ask({ title: `Remove the queue ${name}`, about: `This drops ${count(waiting, "waiting job")}.`, fields: null, verb: "Remove", act });
+  ask({ title: `Remove the queue ${name}`, about: `This drops ${count(waiting + kept, "job")}.`, fields: null, verb: "Remove", act });
 }
 
 /** @param {AbortSignal} signal */

@@ -17,7 +17,7 @@ const FILES: &[(&str, &str)] = files! {
     "api.js" "console.css" "dom.js" "icon.svg" "index.html" "live.js" "main.js" "message.js" "mqtt.js"
     "parts.js" "views/access.js" "views/audit.js" "views/backlog.js" "views/bans.js" "views/client.js"
     "views/clients.js" "views/lagging.js" "views/links.js" "views/members.js" "views/overview.js"
-    "views/plot.js" "views/queues.js" "views/receivers.js" "views/retained.js" "views/settings.js"
+    "views/jobs.js" "views/plot.js" "views/queues.js" "views/receivers.js" "views/retained.js" "views/settings.js"
     "views/streams.js" "views/tokens.js" "views/topics.js" "views/link_form.js" "views/why.js" "views/trace.js"
     "views/user.js" "views/user_parts.js" "views/users.js" "views/watch.js" "words.js"
 };
