@@ -216,6 +216,20 @@ tests:
               summary: Messages have not reached the target of the link db of the cluster q.
               description: Its queue was full, or the target refused them. See quartet link show.
 
+  - name: a worker is away for a moment, and then for good
+    interval: 15s
+    input_series:
+      - {series: 'quartet_work_queue_stalled_jobs{job="q", instance="a", work_queue="jobs"}', values: "0 1x4 0x10 3x20"}
+    alert_rule_test:
+      - {alertname: QuartetWorkQueueStalled, eval_time: 3m, exp_alerts: []}
+      - alertname: QuartetWorkQueueStalled
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: q, work_queue: jobs}
+            exp_annotations:
+              summary: The work queue jobs of the cluster q makes no progress.
+              description: "`quartet queue show jobs` names the key and the worker that holds it."
+
   - name: a backlog grows until publishers are refused, and one of its files is damaged
     interval: 15s
     input_series:

@@ -419,6 +419,14 @@ spec:
       for: 2m
       labels:
         severity: warning
+    - alert: QuartetWorkQueueStalled
+      annotations:
+        description: '`quartet queue show {{ $labels.work_queue }}` names the key and the worker that holds it.'
+        summary: The work queue {{ $labels.work_queue }} of the cluster {{ $labels.job }} makes no progress.
+      expr: min by (job, work_queue) (quartet_work_queue_stalled_jobs) > 0
+      for: 2m
+      labels:
+        severity: warning
     - alert: QuartetPublishersRefused
       annotations:
         description: Let its receiver catch up, or give it more room. `quartet backlog show` says which it is.

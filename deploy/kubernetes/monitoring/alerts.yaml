@@ -88,6 +88,14 @@ spec:
       annotations:
         summary: The room for waiting messages in the cluster {{ $labels.job }} lasts {{ $value | humanizeDuration }} at the present rate.
         description: Then publishers are refused, or messages dropped. `quartet backlog show` says whose queues use it.
+    - alert: QuartetWorkQueueStalled
+      expr: min by (job, work_queue) (quartet_work_queue_stalled_jobs) > 0
+      for: 2m
+      labels:
+        severity: warning
+      annotations:
+        summary: The work queue {{ $labels.work_queue }} of the cluster {{ $labels.job }} makes no progress.
+        description: '`quartet queue show {{ $labels.work_queue }}` names the key and the worker that holds it.'
     - alert: QuartetPublishersRefused
       expr: increase(max by (job) (quartet_messages_refused_total)[10m:30s]) > 0
       labels:
