@@ -1,8 +1,10 @@
 //! Streams, work queues and delayed messages. Their rules are in `crates/broker/scripts`, and `chaos.rs` has them under faults.
 
 mod delayed;
+mod jobs;
 mod queues;
 mod streams;
+mod together;
 
 use anyhow::Result;
 use quartet_tests::{Client, ClusterOptions, Connect, PropertyValue, Publish, Publisher, Version, unique};

@@ -98,6 +98,20 @@ fn the_past_outlives_every_node_and_a_backup() -> Result<()> {
                 .await?;
         worker.subscribe(1, &[("$queue/jobs", 1)]).await?;
         ensure!(worker.take().await?.payload == b"job");
+
+        // The first cluster may have used the next positions. A reader that has saved one of them still gets all that is new.
+        worker.publish("plant/press-9/heat", "12100", 1, 1).await?;
+        let mut reader =
+            quartet_tests::Client::connect(second.address(2), &Connect::clean(Version::V5, "saved")).await?;
+        reader.subscribe(1, &[("$stream/plant@position:12200", 1)]).await?;
+        ensure!(
+            reader.take().await?.topic == "$stream/plant/missed" && reader.take().await?.payload == b"12100"
+        );
+        ensure!(read(&second, 2, "--since position:12099 --until now").await? == numbers(12_098..12_101));
+        ensure!(
+            read(&second, 2, "--since last:1 --until now -t plant/press-8/#").await?
+                == numbers(12_098..12_099)
+        );
         Ok(())
     })
 }

@@ -1,4 +1,4 @@
-//! Two faults of 0.4.0 end at each node that is upgraded, while the cluster still has behaviour 4.
+//! Two faults of 0.4.0 end at each node that is upgraded, while the cluster still has behaviour 4. Others end with behaviour 5.
 
 use anyhow::{Result, ensure};
 use quartet_tests::{Client, Cluster, ClusterOptions, Connect, LIMIT, Version, story};
@@ -69,5 +69,42 @@ fn a_disk_that_fills_up_costs_no_message_before_the_upgrade_or_at_it() -> Result
         upgrade(&cluster).await?;
         ensure!(publish_many(&cluster, "other", 500, 100).await? == 0);
         nothing_is_lost(&cluster, 1000).await
+    })
+}
+
+#[test]
+fn full_streams_and_queues_pass_the_upgrade() -> Result<()> {
+    story(2 * LIMIT, async {
+        let mut cluster = Cluster::prepare(&ClusterOptions::default())?;
+        start_old(&mut cluster).await?;
+        for words in [
+            "settings set backlog_budget=2MiB queued_in_memory=64",
+            "stream add plant --filter plant/#",
+            "queue add jobs --filter jobs/# --key topic",
+            "backlog limit --queue jobs --messages 300",
+        ] {
+            run(&cluster, words, 0).await?;
+        }
+        let connect = Connect::kept(Version::V5, "worker");
+        let mut worker = Client::connect(cluster.address(0), &connect).await?;
+        worker.subscribe(1, &[("$share/jobs/jobs/#", 1)]).await?;
+        // The worker answers nothing, so one key takes the queue past its limit.
+        for node in [2, 1, 0] {
+            ensure!(
+                publish_many(&cluster, "jobs/stuck", 200, 1000).await?
+                    + publish_many(&cluster, "plant/1", 2000, 1000).await?
+                    == 0
+            );
+            replace(&mut cluster, node).await?;
+        }
+        upgrade(&cluster).await?;
+        ensure!(publish_many(&cluster, "jobs/stuck", 10, 1000).await? == 10, "the limit counts all keys now");
+        ensure!(publish_many(&cluster, "plant/1", 2000, 1000).await? == 0);
+        let mut worker = Client::connect(cluster.address(1), &connect).await?;
+        for _ in 0..600 {
+            worker.take().await?;
+        }
+        cluster.metric_becomes(2, "quartet_work_queue_waiting_jobs{work_queue=\"jobs\"}", 0).await?;
+        cluster.metric_becomes(2, "quartet_stream_appended_total{stream=\"plant\"}", 8000).await
     })
 }

@@ -1,9 +1,10 @@
 //! Which spellings of a stream and of a work queue reach the program of each library. `docs/clients.md` has the table.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use quartet_tests::{Connect, LIMIT, Version, story, unique};
+use quartet_tests::{Connect, LIMIT, Version, story, unique, until};
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
 
@@ -104,6 +105,62 @@ fn user_properties() -> Result<()> {
                 program(sort, &installed(sort).await?, file).args([&port, &name, library]),
             )?;
             program.says("from the past at 1", 1).await?;
+        }
+        Ok(())
+    })
+}
+
+/// Each kill meets a worker wherever it is in its handshake.
+#[test]
+fn workers_that_are_killed_lose_no_job() -> Result<()> {
+    const JOBS: usize = 200;
+    story(2 * LIMIT, async {
+        let plant =
+            Plant::start_with(quartet_tests::ClusterOptions { nodes: 1, ..Default::default() }).await?;
+        let (port, mut shop) = (
+            on_localhost(&plant).await?.to_string(),
+            plant.connect(0, &Connect::clean(Version::V5, "shop")).await?,
+        );
+        for (sort, source, qos) in
+            [("python", "py", "1"), ("python", "py", "2"), ("node", "cjs", "1"), ("node", "cjs", "2")]
+        {
+            let (name, place) = (format!("{sort}{qos}"), installed(sort).await?);
+            plant.run(&format!("queue add {name} --filter {name}")).await?;
+            for job in 0..JOBS {
+                shop.publish(&name, job.to_string(), 1, 1).await?;
+            }
+            let file = plant.cluster.node_directory(0).join(&name);
+            let done = || {
+                Vec::from_iter(std::fs::read_to_string(&file).unwrap_or_default().lines().map(str::to_owned))
+            };
+            let is_empty = async || {
+                anyhow::Ok(plant.ask(0, &format!("GET queues/{name}"), ().into(), 200).await?["waiting"] == 0)
+            };
+            let mut kills = 0;
+            while !is_empty().await? {
+                let before = done().len();
+                let mut worker = program(sort, &place, &format!("answers/worker.{source}"))
+                    .args([&port, &name, qos])
+                    .arg(&file)
+                    .kill_on_drop(true)
+                    .spawn()?;
+                until("the worker has done some", || async {
+                    Ok(done().len() > before + 20 || is_empty().await?)
+                })
+                .await?;
+                worker.kill().await?;
+                kills += 1;
+            }
+            let page = plant.ask(0, &format!("GET queues/{name}/jobs"), ().into(), 200).await?;
+            let in_doubt = page["jobs"].as_array().context("no list")?;
+            let mut known = BTreeSet::from_iter(done());
+            ensure!(qos == "1" || known.len() == done().len(), "{name}: a job at QoS 2 is done twice");
+            ensure!(
+                kills > 1 && in_doubt.len() <= if qos == "1" { 0 } else { kills },
+                "{name}: after {kills} kills {page}"
+            );
+            known.extend(in_doubt.iter().filter_map(|job| job["payload"].as_str().map(str::to_owned)));
+            ensure!(known.len() == JOBS, "{name}: only {} jobs are done or kept", known.len());
         }
         Ok(())
     })
