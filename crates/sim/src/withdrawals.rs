@@ -13,8 +13,9 @@ use quartet_broker::{
 
 use crate::client::SimulatedClient;
 use crate::cluster::Cluster;
+use crate::collectors::DELAYED_TOPIC;
 use crate::finding::Finding;
-use crate::history::ClientHistory;
+use crate::history::{ClientHistory, MessageRecord};
 use crate::socket::SocketId;
 use crate::wire::{client_id, utf8};
 
@@ -44,6 +45,8 @@ pub(crate) struct Withdrawals {
     perhaps: BTreeSet<Target>,
     /// Those that surely are, with the step of the answer.
     surely: BTreeMap<Target, u64>,
+    /// The step at which each was last let in again.
+    lifted: BTreeMap<Target, u64>,
 }
 
 impl Target {
@@ -85,7 +88,10 @@ impl Withdrawals {
             (None, _) if tip.time() <= request.valid_until => return,
             (None, _) => {}
             (Some(_), true) => _ = self.surely.insert(target, step),
-            (Some(_), false) => _ = self.perhaps.remove(&target),
+            (Some(_), false) => {
+                self.perhaps.remove(&target);
+                self.lifted.insert(target, step);
+            }
         }
         self.open = None;
     }
@@ -115,6 +121,15 @@ impl Withdrawals {
             PROPERTY,
             format!("client {} is withdrawn since step {since}, and {accepted} is accepted", client.index),
         ))
+    }
+
+    /// Whether it is a delayed message whose user or client id may have been withdrawn when it was due. For a finished run.
+    pub(crate) fn may_have_denied(&self, record: &MessageRecord) -> bool {
+        let client = usize::from(record.message.id.publisher);
+        record.message.topic == DELAYED_TOPIC
+            && [Target::User(client % USERS), Target::Client(client)]
+                .iter()
+                .any(|target| self.lifted.get(target) >= Some(&record.made))
     }
 
     /// Whether every client is let in.

@@ -85,6 +85,7 @@ impl Run<'_> {
             };
             let is_early = |one: &&&Collected| matches!(one.told, Told::Position(_, time) if time < fate.time + DELAY * 1000);
             let wrong = match copies.len() {
+                0 if self.cluster.withdrawals.may_have_denied(fate) => continue,
                 0 if is_wanted && has_all && fate.acknowledged.is_some() && stream.positions().start == 1 => {
                     "a stream loses no message"
                 }

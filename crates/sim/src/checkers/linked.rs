@@ -52,7 +52,8 @@ pub(crate) fn check(cluster: &Cluster, finished: bool) -> Result<(), Finding> {
         .history
         .messages
         .iter()
-        .filter(|(_, fate)| fate.acknowledged.is_some() && fate.message.expiry.is_none());
+        .filter(|(_, fate)| fate.acknowledged.is_some() && fate.message.expiry.is_none())
+        .filter(|(_, fate)| !cluster.withdrawals.may_have_denied(fate));
     let has_age_limit = cluster.options.settings.maximum_queued_age < u32::MAX;
     match owed.find(|(id, _)| {
         finished && !has_age_limit && !cluster.options.may_drop(**id, None) && !written.contains(id)
