@@ -132,6 +132,8 @@ impl Publisher {
 
 impl Broker {
     /// Lets a message in, or counts the limit that refuses it.
+    // Inlined, so that a PUBLISH keeps only its own branches and its message is not copied from call to call.
+    #[inline(always)]
     pub(crate) fn let_in(
         &mut self,
         publisher: Publisher,
@@ -212,6 +214,7 @@ impl Broker {
     }
 
     /// Whether users, bans and the ACL allow it.
+    #[inline]
     pub(crate) fn may_publish(&self, publisher: Publisher, topic: &Topic, by: Option<&PublishedBy>) -> bool {
         let by_acl = |slot| {
             self.sessions.get(slot).is_some_and(|session| self.rights().publishes(session.client(), topic))
@@ -298,6 +301,7 @@ impl Broker {
     }
 
     /// Finds the receivers.
+    #[inline(always)]
     fn route(&self, publisher: Publisher, message: Message) -> FanOut {
         match publisher {
             Publisher::Moved { to, time } => FanOut::for_link(self, message, to, time),
