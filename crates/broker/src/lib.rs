@@ -117,7 +117,7 @@ pub use collector::work_queue::line::{Handling, JobFailure, Line, OpenJob, Stage
 pub use collector::work_queue::operator::{JobAction, JobChange};
 pub use collector::work_queue::rules::{JobKey, WorkRules};
 pub use collector::work_queue::view::{JobView, Stall, WorkView};
-pub use collector::work_queue::{QUEUE_PREFIX, WorkProgress, WorkQueue};
+pub use collector::work_queue::{FailedJob, QUEUE_PREFIX, WorkProgress, WorkQueue};
 pub use collector::{COLLECTORS_SINCE, Collector, CollectorKind, CollectorRules, MAXIMUM_COLLECTORS};
 pub use command::acknowledge::{Ack, AckKind, Acknowledge};
 pub use command::cluster::{

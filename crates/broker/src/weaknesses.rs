@@ -99,6 +99,10 @@ weaknesses! {
         29 TimeoutWhileAnswering,
         /// An acknowledgement after the time-out does not count.
         29 LateAnswerIgnored,
+        /// An acknowledgement after the last attempt leaves the job among the failed ones.
+        29 DoneJobStaysFailed,
+        /// A job that has timed out takes a place in its worker's window for other queues too.
+        29 TimeoutsOfOtherQueues,
         /// A worker whose window is full of timed-out jobs stays connected.
         29 StuckWorkerKept,
         /// A job that its worker may not get has failed.

@@ -63,8 +63,20 @@ pub struct WorkQueue {
     pub failed: Option<Box<Backlog>>,
     /// The filters that it had before, the oldest first. Workers with `$share` may still name them.
     pub former_filters: Vec<TopicFilter>,
+    /// The attempts that have timed out and still take a place in the window of their worker, which bounds them. Each has its job, if that
+    /// is among the failed ones.
+    pub unanswered: BTreeMap<(SessionSlot, PacketId), Option<FailedJob>>,
     lines: BTreeMap<u64, Line>,
     indexes: Indexes,
+}
+
+/// A job in [`WorkQueue::failed`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FailedJob {
+    /// Its place there.
+    pub place: u64,
+    /// Topic, properties and payload, in bytes.
+    pub size: u32,
 }
 
 /// The small parts of a work queue that change.
@@ -103,6 +115,7 @@ impl WorkQueue {
             progress,
             failed: None,
             former_filters: Vec::new(),
+            unanswered: BTreeMap::new(),
             lines: BTreeMap::new(),
             indexes: Indexes::default(),
         };
@@ -140,6 +153,12 @@ impl WorkQueue {
         self.failed.as_deref().map_or(0, Backlog::messages)
     }
 
+    /// The number of failed jobs that it has ever kept.
+    #[must_use]
+    pub fn ever_kept(&self) -> u64 {
+        self.failed.as_ref().map_or(0, |failed| failed.end - 1)
+    }
+
     /// Whether another job can go into a line.
     fn has_room(&self) -> bool {
         self.indexes.in_memory.messages.max(length(self.lines.len())) < IN_MEMORY
@@ -165,7 +184,15 @@ impl WorkQueue {
     }
 
     pub(crate) fn has_jobs_at(&self, worker: SessionSlot) -> bool {
-        self.indexes.open_counts(worker) != [0, 0]
+        self.indexes.open_counts(worker) != [0, 0] || self.unanswered_at(worker, ALL_IDS).next().is_some()
+    }
+
+    fn unanswered_at(
+        &self,
+        worker: SessionSlot,
+        ids: RangeInclusive<PacketId>,
+    ) -> impl Iterator<Item = (SessionSlot, PacketId)> {
+        self.unanswered.range((worker, *ids.start())..=(worker, *ids.end())).map(|(attempt, _)| *attempt)
     }
 
     pub(crate) fn next_deadline(&self) -> Option<Timestamp> {
@@ -216,6 +243,9 @@ impl WorkQueue {
             [served_at, last_request].into_iter().filter(|word| *word > 0).fold(mixer, DigestHasher::word);
         let mixer = self.failed.iter().fold(mixer, |mixer, failed| mixer.word(failed.digest()));
         let mixer = self.former_filters.iter().fold(mixer, |mixer, filter| mixer.bytes(filter.as_bytes()));
+        let mixer = self.unanswered.iter().fold(mixer, |mixer, ((worker, id), job)| {
+            mixer.word(worker.0.into()).word(id.get().into()).optional(job.map(|job| job.place))
+        });
         self.lines().fold(mixer, |mixer, (key, line)| line.mix(mixer.word(key)))
     }
 }

@@ -71,7 +71,7 @@ impl Acknowledge {
             .sessions
             .get(self.session)
             .filter(|_| broker.collectors.queues().any(|(_, queue)| queue.has_jobs_at(self.session)));
-        let earliest = worker.and_then(|session| self.earliest(session));
+        let (is_worker, earliest) = (worker.is_some(), worker.and_then(|session| self.earliest(session)));
         let (messages, groups) = (&mut broker.messages, &mut broker.groups);
         let mut ends = MessageEnds::default();
         let freed = broker.sessions.change(self.session, |session| {
@@ -109,7 +109,7 @@ impl Acknowledge {
             Ok(freed)
         });
         broker.count_delivered(ends.delivered);
-        if !broker.collectors.is_empty() {
+        if is_worker {
             broker.jobs_answered(self.session, &self.acks, earliest, effects);
         }
         for reason in ends.undelivered {

@@ -17,8 +17,13 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         let lines = queue.lines().map(|(key, line)| (key, line.clone()));
         let mut fresh = WorkQueue::restored(queue.name.clone(), queue.rules.clone(), queue.progress, lines);
         fresh.failed.clone_from(&queue.failed);
+        fresh.unanswered.clone_from(&queue.unanswered);
         fresh.former_filters.clone_from(&queue.former_filters);
         require(fresh == *queue, INVARIANT.id, || format!("the indexes differ from the lines: {queue:?}"))?;
+        for (worker, id) in queue.unanswered.keys() {
+            let is_there = broker.sessions.get(*worker).is_some_and(|session| session.outbound.has_job(*id));
+            require(is_there, INVARIANT.id, || format!("{worker:?} lacks the unanswered job {id:?}"))?;
+        }
         for (_, line) in queue.lines() {
             for (worker, packet_id) in &line.handling.late {
                 let sent = broker

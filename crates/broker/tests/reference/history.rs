@@ -270,10 +270,7 @@ impl History {
                 Some((Due::Delayed, number)) => history.model.due(number),
                 Some((Due::DeadLetter { .. }, number)) => {
                     let Self { subject, model, .. } = history;
-                    let is_kept = ["a", "b"]
-                        .iter()
-                        .flat_map(|queue| subject.failed(queue))
-                        .any(|(_, job)| subject.number(job.handle) == number);
+                    let is_kept = subject.kept().contains(&number);
                     model.dead(number, is_kept, subject.number_at(model.last_position + 1) == Some(number))
                 }
             })?;
@@ -421,6 +418,8 @@ impl History {
     }
 
     fn take_failed(&mut self, action: JobAction) -> Outcome {
+        let kept = self.subject.kept();
+        require(kept == self.model.kept(), "an operator sees the jobs that have failed", kept)?;
         for queue in ["a", "b"] {
             let jobs = Vec::from_iter(self.subject.failed(queue).into_iter().filter(|_| self.below(3) > 0));
             jobs.iter().for_each(|(_, job)| {

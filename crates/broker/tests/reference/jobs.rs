@@ -1,5 +1,7 @@
 //! The model's work queues, from docs/queues.md. The queue `a` has the topic as its key, and dead letters. The queue `b` has neither.
 
+use std::collections::BTreeSet;
+
 use crate::features::Feature;
 use crate::model::{Answer, DEAD_LETTERS, Debt, Model, Note, Outcome, Owner, Sent, Way, require};
 
@@ -31,6 +33,12 @@ impl Debt {
     }
 }
 
+impl Sent {
+    fn is_of(&self, queue: &str) -> bool {
+        matches!(self.way, Way::Worker(name) | Way::Shared(name) if name == queue)
+    }
+}
+
 impl Model {
     /// The earlier jobs with the same key.
     fn ahead(&self, at: usize) -> impl Iterator<Item = &Debt> {
@@ -50,8 +58,7 @@ impl Model {
 
     fn has_room(&self, client: usize, name: &'static str) -> bool {
         let (session, own) = (&self.sessions[client], Owner::Queue(name));
-        let counted =
-            session.inbox.iter().filter(|sent| self.open_in(client, sent).is_none_or(|owner| owner == own));
+        let counted = session.inbox.iter().filter(|sent| sent.attempt == 0 || sent.is_of(name));
         let is_in_doubt = !session.lasts
             && session.inbox.iter().any(|sent| sent.qos == 2 && self.open_in(client, sent) == Some(own));
         counted.count() < self.queues[name] && session.inbox.len() < session.window && !is_in_doubt
@@ -158,8 +165,12 @@ impl Model {
             require(is_published || is_full, "only a full receiver refuses a dead letter", &debt)?;
         }
         if is_kept {
-            self.debts[at] =
-                Debt { must: true, until: u64::MAX, job: Job { is_kept, ..Job::default() }, ..debt };
+            self.debts[at] = Debt {
+                must: true,
+                until: u64::MAX,
+                job: Job { is_kept, late: debt.job.late, ..Job::default() },
+                ..debt
+            };
         } else {
             self.debts.remove(at);
         }
@@ -167,6 +178,11 @@ impl Model {
             self.publish(letter, None, Feature::DeadLetter);
         }
         Ok(())
+    }
+
+    /// The numbers of the failed jobs, ascending.
+    pub(crate) fn kept(&self) -> BTreeSet<usize> {
+        self.debts.iter().filter(|debt| debt.job.is_kept).map(|debt| debt.note.number).collect()
     }
 
     /// An operator repeats a failed job, or deletes it.
@@ -191,15 +207,14 @@ impl Model {
     /// Whether a worker's timed-out jobs fill its window for one of these queues.
     pub(crate) fn is_stuck(&self, client: usize, names: &[&str]) -> bool {
         let session = &self.sessions[client];
-        let timed_out = session
-            .inbox
-            .iter()
-            .filter(|sent| sent.attempt > 0 && self.open_in(client, sent).is_none())
-            .count();
-        names
-            .iter()
-            .filter_map(|name| self.queues.get(name))
-            .any(|window| timed_out >= session.window.min(*window))
+        let timed_out =
+            || session.inbox.iter().filter(|sent| sent.attempt > 0 && self.open_in(client, sent).is_none());
+        let fill = |name: &&str| {
+            self.queues
+                .get(name)
+                .is_some_and(|window| timed_out().filter(|sent| sent.is_of(name)).count() >= *window)
+        };
+        timed_out().count() >= session.window || names.iter().any(fill)
     }
 
     /// When the broker has done all that it wants to, no job waits beside a worker that could take it.

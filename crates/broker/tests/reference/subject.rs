@@ -1,6 +1,6 @@
 //! The real broker, with what its node adds: the store, the gate out, checkpoints, and the reads of a leader.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use quartet_broker::*;
@@ -153,6 +153,15 @@ impl Subject {
         let next = |from| self.broker.failed_jobs(queue, from, u64::MAX);
         std::iter::successors(next(0), |run| next(run.from + run.count))
             .flat_map(|run| self.read(run.backlog, run.from..run.from + run.count))
+            .collect()
+    }
+
+    /// The numbers of the failed jobs of both queues.
+    pub(crate) fn kept(&self) -> BTreeSet<usize> {
+        ["a", "b"]
+            .iter()
+            .flat_map(|queue| self.failed(queue))
+            .map(|(_, job)| self.number(job.handle))
             .collect()
     }
 

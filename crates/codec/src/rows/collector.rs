@@ -11,10 +11,11 @@ use alloc::boxed::Box;
 
 use bytes::{Bytes, BytesMut};
 use quartet_broker::{
-    BacklogId, Boot, Collector, CollectorRules, ConnectionId, Cursor, DelayedBy, DelayedMessage, Handling,
-    JobKey, Line, Loss, MessageStream, NodeId, OpenJob, Past, Reading, SessionSlot, Stage, StreamRules,
-    Timestamp, WorkProgress, WorkQueue, WorkRules,
+    BacklogId, Boot, Collector, CollectorRules, ConnectionId, Cursor, DelayedBy, DelayedMessage, FailedJob,
+    Handling, JobKey, Line, Loss, MessageStream, NodeId, OpenJob, Past, Reading, SessionSlot, Stage,
+    StreamRules, Timestamp, WorkProgress, WorkQueue, WorkRules,
 };
+use quartet_packet::PacketId;
 
 use super::backlog::{backlog, put_backlog};
 use super::session::{delivery, put_delivery, qos};
@@ -41,6 +42,7 @@ const SERVED_AT: u8 = 1;
 const FAILED_JOBS: u8 = 2;
 const LAST_REQUEST: u8 = 3;
 const FORMER_FILTER: u8 = 4;
+const UNANSWERED: u8 = 5;
 
 const MESSAGE: u8 = 1;
 const MISSED: u8 = 2;
@@ -132,6 +134,14 @@ pub(super) fn put_collector(collector: &Collector, out: &mut BytesMut) {
                 out.u8(FORMER_FILTER);
                 out.bytes(filter.as_bytes());
             }
+            for (attempt, job) in &queue.unanswered {
+                out.u8(UNANSWERED);
+                put_attempt(out, *attempt);
+                out.option(*job, |out, FailedJob { place, size }| {
+                    out.u64(place);
+                    out.u32(size);
+                });
+            }
         }
     }
 }
@@ -161,6 +171,11 @@ pub(super) fn collector(bytes: Bytes) -> Result<Collector, Malformed> {
                     FAILED_JOBS => queue.failed = Some(backlog(reader)?),
                     LAST_REQUEST => queue.progress.last_request = reader.u64()?,
                     FORMER_FILTER => queue.former_filters.push(filter(reader)?.detach()),
+                    UNANSWERED => {
+                        let job =
+                            |reader: &mut Reader| Ok(FailedJob { place: reader.u64()?, size: reader.u32()? });
+                        queue.unanswered.insert(attempt(reader)?, reader.option(job)?);
+                    }
                     SERVED_AT => queue.progress.served_at = reader.u64()?,
                     _ => return Err(reader.malformed("unknown addition; run a newer release")),
                 }
@@ -243,13 +258,19 @@ fn line(reader: &mut Reader) -> Result<(u64, Line), Malformed> {
     ))
 }
 
+fn put_attempt(out: &mut Writer<'_>, (worker, packet_id): (SessionSlot, PacketId)) {
+    out.u32(worker.0);
+    out.packet_id(packet_id);
+}
+
+fn attempt(reader: &mut Reader) -> Result<(SessionSlot, PacketId), Malformed> {
+    Ok((SessionSlot(reader.u32()?), reader.packet_id()?))
+}
+
 fn put_handling(out: &mut Writer<'_>, Handling { since, late, is_done, denied }: &Handling) {
     out.option(*since, |out, at| out.u64(at.0));
     out.length(late.len());
-    for (worker, packet_id) in late {
-        out.u32(worker.0);
-        out.packet_id(*packet_id);
-    }
+    late.iter().for_each(|attempt| put_attempt(out, *attempt));
     out.bool(*is_done);
     out.length(denied.len());
     denied.iter().flat_map(|id| [id.node.0, id.boot.0, id.serial]).for_each(|number| out.u64(number));
@@ -258,7 +279,7 @@ fn put_handling(out: &mut Writer<'_>, Handling { since, late, is_done, denied }:
 fn handling(reader: &mut Reader) -> Result<Handling, Malformed> {
     Ok(Handling {
         since: reader.option(Reader::u64)?.map(Timestamp),
-        late: reader.list(3, |reader| Ok((SessionSlot(reader.u32()?), reader.packet_id()?)))?,
+        late: reader.list(3, attempt)?,
         is_done: reader.bool()?,
         denied: reader.list(3, |reader| {
             Ok(ConnectionId { node: NodeId(reader.u64()?), boot: Boot(reader.u64()?), serial: reader.u64()? })
@@ -489,7 +510,7 @@ mod tests {
             &line,
             b"\x01\x0a\x02\x09",
             &[0; 12],
-            b"\x03\x0b\x04\x01k",
+            b"\x03\x0b\x04\x01k\x05\x0c\0\x0d\x01\x0e\x0f",
         ]
         .concat();
         let rows = [stream, queue].map(|bytes| {
@@ -516,6 +537,10 @@ mod tests {
             queue.rules.one_in_doubt && queue.failed.is_some() && queue.former_filters[0].as_str() == "k"
         );
         assert_eq!((queue.progress.served_at, queue.progress.last_request), (10, 11));
+        assert_eq!(
+            queue.unanswered[&(SessionSlot(12), PacketId::new(13).expect("not 0"))],
+            Some(FailedJob { place: 14, size: 15 })
+        );
 
         let (read, mut written) =
             (delayed(1, Bytes::from_static(b"\x02\x03\0\x01u\x01\x04")).expect("a row"), BytesMut::new());

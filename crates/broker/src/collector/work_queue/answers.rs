@@ -91,10 +91,16 @@ impl Broker {
         effects: &mut Effects,
     ) {
         let late = self.collectors.queues().flat_map(|(slot, queue)| {
-            let late = queue.indexes.late.range((worker, *ids.start())..=(worker, *ids.end()));
-            late.map(move |(attempt, key)| ((slot, *key), *attempt))
+            queue.unanswered_at(worker, ids.clone()).map(move |attempt| (slot, attempt))
         });
-        for (name, attempt) in Vec::from_iter(late) {
+        for (slot, attempt) in Vec::from_iter(late) {
+            let Some(queue) = self.collectors.queue_mut(slot) else { continue };
+            let (failed, key) =
+                (queue.unanswered.remove(&attempt).flatten(), queue.indexes.late.get(&attempt).copied());
+            if let Some(job) = failed.filter(|_| is_done && self.mends(Weakness::DoneJobStaysFailed)) {
+                self.finish_failed(slot, job);
+            }
+            let Some(name) = key.map(|key| (slot, key)) else { continue };
             let stage = self.change_line(name, |line| {
                 line.handling.late.retain(|other| *other != attempt);
                 line.handling.is_done |= is_done;

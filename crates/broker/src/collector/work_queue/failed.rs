@@ -2,15 +2,16 @@
 
 use alloc::boxed::Box;
 use alloc::string::ToString;
+use alloc::vec::Vec;
 
-use quartet_packet::{PublishProperties, PublishProperty, QoS, Utf8String};
+use quartet_packet::{PacketId, PublishProperties, PublishProperty, QoS, Utf8String};
 
 use super::LineName;
 use super::dispatch::SHORTEST_RUN;
 use crate::gate::inbound::{Content, Publisher};
 use crate::{
-    Backlog, Broker, Delivery, Due, DueMessage, Effect, Effects, ITEM_BYTES, JobFailure, Line, Mark, Message,
-    MessageHandle, QueueName, SessionSlot, Stage, Undelivered, Weakness, WorkQueue,
+    Backlog, Broker, Delivery, Due, DueMessage, Effect, Effects, FailedJob, ITEM_BYTES, JobFailure, Line,
+    Mark, Message, MessageHandle, QueueName, SessionSlot, Stage, Undelivered, Weakness, WorkQueue,
 };
 
 impl Broker {
@@ -50,6 +51,7 @@ impl Broker {
         };
         let (letter, mark) =
             (dead_letter(queue, message, failure, line.attempts), Mark::Failed(key, line.attempts, failure));
+        let late = line.handling.late.clone();
         let Some(job) = self.change_line((slot, key), Line::finish).flatten() else { return };
         let publish = |broker: &mut Self, effects: &mut Effects| {
             let accepted = letter
@@ -71,17 +73,38 @@ impl Broker {
         } else if publish(self, effects) {
             end(self, effects);
         } else {
-            self.keep_failed(slot, Delivery { mark, expires_at: None, outlives: 0, ..job }, effects);
+            self.keep_failed(slot, Delivery { mark, expires_at: None, outlives: 0, ..job }, late, effects);
         }
     }
 
-    fn keep_failed(&mut self, slot: SessionSlot, job: Delivery, effects: &mut Effects) {
+    /// `late` are its attempts that workers may still acknowledge.
+    fn keep_failed(
+        &mut self,
+        slot: SessionSlot,
+        job: Delivery,
+        late: Vec<(SessionSlot, PacketId)>,
+        effects: &mut Effects,
+    ) {
         let delivery = self.move_to_disk(job, effects);
         let Some(queue) = self.collectors.queue_mut(slot) else { return };
         let failed = queue.failed.get_or_insert_with(|| Box::new(Backlog::new(self.room.name_backlog(), 1)));
         let place = failed.push(&delivery, self.time, SHORTEST_RUN);
+        queue.unanswered.extend(
+            late.into_iter().map(|attempt| (attempt, Some(FailedJob { place, size: delivery.size }))),
+        );
         self.room.add(ITEM_BYTES);
         effects.push(Effect::Spill { backlog: failed.id, place, delivery });
+    }
+
+    /// A worker has done a failed job after all. An operator may have taken it meanwhile.
+    pub(super) fn finish_failed(&mut self, slot: SessionSlot, FailedJob { place, size }: FailedJob) {
+        if let Some(queue) = self.collectors.queue_mut(slot)
+            && let Some(removed) = queue.failed.as_mut().and_then(|failed| failed.remove(place, size))
+        {
+            queue.progress.done += 1;
+            self.room.free(removed);
+            self.count_delivered(1);
+        }
     }
 
     /// Drops the jobs of a queue that is removed.

@@ -104,8 +104,12 @@ impl Broker {
 
     /// The worker keeps such a job in its window, and may still acknowledge it.
     fn time_out(&mut self, name: LineName, open: OpenJob, effects: &mut Effects) {
-        if self.mends(Weakness::LateAnswerIgnored) {
-            self.change_line(name, |line| line.handling.late.push((open.worker, open.packet_id)));
+        if self.mends(Weakness::LateAnswerIgnored)
+            && let Some(queue) = self.collectors.queue_mut(name.0)
+        {
+            let attempt = (open.worker, open.packet_id);
+            queue.unanswered.insert(attempt, None);
+            queue.change(name.1, |line| line.handling.late.push(attempt));
         }
         self.fail(name, JobFailure::Timeout, Retry::AfterPause, effects);
     }

@@ -95,8 +95,7 @@ impl Broker {
             stall: self
                 .stalled_job(queue)
                 .or((workers.is_empty() && self.is_overdue(queue, oldest)).then_some(Stall::NoWorker)),
-            dead: undelivered.map_or(0, |counts| counts.of(Undelivered::DeadLetter))
-                + queue.failed.as_ref().map_or(0, |failed| failed.end - 1),
+            dead: undelivered.map_or(0, |counts| counts.of(Undelivered::DeadLetter)) + queue.ever_kept(),
             kept: queue.kept(),
             dropped: link.overflowed,
             expired: link.expired,

@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use quartet_packet::{QoS, TopicFilter};
 
-use super::worker_filter;
+use super::{ALL_IDS, worker_filter};
 use crate::session::Session;
 use crate::session::slab::Sessions;
 use crate::stored::digest::length;
@@ -17,10 +17,12 @@ pub(super) struct Worker {
     pub(super) connection: ConnectionId,
     pub(super) subscription: Subscription,
     pub(super) is_shared: bool,
-    /// Its open jobs of other queues. They do not count towards the window of this one.
+    /// Its jobs of other queues. They do not count towards the window of this one.
     elsewhere: u64,
     /// The jobs in its window that have timed out. Only its answer or a new connection frees their places.
     pub(super) timed_out: u64,
+    /// Those of them that are of other queues.
+    timed_out_elsewhere: u64,
 }
 
 impl WorkQueue {
@@ -47,7 +49,9 @@ impl WorkQueue {
     pub(super) fn is_stuck(&self, worker: &Worker, sessions: &Sessions) -> bool {
         worker.timed_out > 0
             && sessions.get(worker.slot).is_some_and(|session| {
-                worker.timed_out >= self.rules.window.min(session.outbound.window()).into()
+                worker.timed_out
+                    >= (u64::from(self.rules.window) + worker.timed_out_elsewhere)
+                        .min(session.outbound.window().into())
             })
     }
 
@@ -97,7 +101,15 @@ impl Broker {
         let subscription =
             *session.filters.get(filter).filter(|subscription| subscription.options.qos > QoS::AtMostOnce)?;
         let connection = self.live(session).filter(|_| self.may_work(session, queue))?;
-        let mut worker = Worker { slot, connection, subscription, is_shared, elsewhere: 0, timed_out: 0 };
+        let mut worker = Worker {
+            slot,
+            connection,
+            subscription,
+            is_shared,
+            elsewhere: 0,
+            timed_out: 0,
+            timed_out_elsewhere: 0,
+        };
         let here = queue.indexes.open_counts(slot).iter().sum();
         if length(session.outbound.inflight().len()) > here {
             let counts = self.collectors.queues().map(|(_, queue)| queue.indexes.open_counts(slot));
@@ -108,6 +120,12 @@ impl Broker {
             }
             if self.mends(Weakness::StuckWorkerKept) {
                 worker.timed_out = session.outbound.held().jobs_at_qos1.saturating_sub(at_qos1);
+            }
+            if worker.timed_out > 0 && self.mends(Weakness::TimeoutsOfOtherQueues) {
+                let others = self.collectors.queues().filter(|(_, other)| other.name != queue.name);
+                worker.timed_out_elsewhere =
+                    length(others.flat_map(|(_, other)| other.unanswered_at(slot, ALL_IDS)).count());
+                worker.elsewhere += worker.timed_out_elsewhere;
             }
         }
         Some(worker)

@@ -54,7 +54,8 @@ pub(super) fn stalled(replica: &Replica, name: &str) -> Option<(Trouble, u64)> {
 }
 
 fn failed_jobs(replica: &Replica, name: &str) -> Option<Reading> {
-    let total = replica.read(|broker| Some(broker.work_queue(name)?.failed.as_ref()?.end - 1))?;
+    let total =
+        replica.read(|broker| Some(broker.work_queue(name)?.ever_kept())).filter(|total| *total > 0)?;
     let cause = format!("jobs whose last attempt has failed, and that the work queue {name} keeps");
     Some(Reading::Count(
         Trouble::new(
