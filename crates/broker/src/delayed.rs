@@ -6,13 +6,16 @@
 pub(crate) mod table;
 pub(crate) mod topic;
 
+use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::net::IpAddr;
 
 use quartet_packet::Topic;
 
 use crate::backlog::ITEM_BYTES;
 use crate::gate::inbound::{Content, Publisher};
 use crate::routing::fan_out::FanOut;
+use crate::session::queue::room::GIVING_WAY;
 use crate::{
     Broker, COLLECTORS_SINCE, Delay, DelayedBy, DelayedMessage, Due, DueMessage, Effect, Effects, Limit,
     Message, MessageHandle, RECEIVERS_SINCE, Weakness,
@@ -20,9 +23,6 @@ use crate::{
 
 /// Most delayed messages of one user. All users together have an eighth more. Each takes about 200 bytes of memory on every node.
 pub const MAXIMUM_DELAYED: usize = 1_000_000;
-
-/// Most times that others give way for one delayed message.
-const GIVING_WAY: usize = 64;
 
 /// An operator cancels delayed messages.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -69,7 +69,7 @@ impl Broker {
                 .ok_or(Limit::BacklogBudget);
         }
         // A message from before the upgrade has no user.
-        let replaced = replaced.filter(|old| old.user.is_none() || old.owner() == user).map(|old| old.size);
+        let replaced = replaced.filter(|old| old.by.is_none() || old.owner() == user).map(|old| old.size);
         if replaced.is_none()
             && let Some(limit) = FanOut::passed_limit(&delay.topic, self)
         {
@@ -91,6 +91,7 @@ impl Broker {
         &mut self,
         delay: &Delay,
         message: Message,
+        address: Option<IpAddr>,
         effects: &mut Effects,
     ) -> Result<(), Limit> {
         let (key, size) = (delay.key_hash(self.seed), message.size());
@@ -98,9 +99,12 @@ impl Broker {
         let by = message.published_by.as_ref().filter(|by| !by.client_id.is_empty());
         let name = by.map_or("", |by| by.user.as_str());
         self.admit_delayed(delay, name, size, effects)?;
-        let user = (self.behaviour >= RECEIVERS_SINCE && !name.is_empty()).then(|| DelayedBy {
-            name: name.into(),
-            added: self.registry.users.get(name).map(|user| user.added),
+        let by = (self.behaviour >= RECEIVERS_SINCE).then(|| {
+            Arc::new(DelayedBy {
+                user: name.into(),
+                added: self.registry.users.get(name).map(|user| user.added),
+                address,
+            })
         });
         key.and_then(|key| self.delayed.with_key(key))
             .into_iter()
@@ -108,7 +112,7 @@ impl Broker {
         let Some(due) = delay.due(self.time) else { return Ok(()) };
         let handle = self.messages.name().in_backlog();
         self.room.add(u64::from(size) + ITEM_BYTES);
-        self.delayed.put(DelayedMessage { number: handle.number(), due, size, key, user });
+        self.delayed.put(DelayedMessage { number: handle.number(), due, size, key, by });
         effects.push(Effect::Store { handle, message });
         Ok(())
     }
@@ -122,12 +126,13 @@ impl Broker {
 
     /// Publishes a delayed message, unless that has happened.
     pub(crate) fn publish_delayed(&mut self, handle: MessageHandle, message: Message, effects: &mut Effects) {
-        let added = self.delayed.get(handle.number()).and_then(|one| one.user.as_ref()?.added);
+        let by = self.delayed.get(handle.number()).and_then(|one| one.by.as_deref());
+        let (added, address) = by.map_or((None, None), |by| (by.added, by.address));
         if (self.forget_delayed(handle.number()) || self.weaknesses.has(Weakness::DelayedRepeated))
             && let Some(delay) = Delay::of(&message.topic)
         {
             let content = Content::New(Message { topic: delay.topic, ..message });
-            if self.publish(Publisher::Delayed { added }, content, effects).is_err() {
+            if self.publish(Publisher::Delayed { added, address }, content, effects).is_err() {
                 self.count_publisher_denied();
             }
         }

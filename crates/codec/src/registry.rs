@@ -72,14 +72,14 @@ pub(crate) fn secret(reader: &mut Reader) -> Result<SecretHash, Malformed> {
     if reader.bool()? { text(reader).map(SecretHash::Text) } else { array(reader).map(SecretHash::Digest) }
 }
 
-fn put_address(out: &mut Writer<'_>, address: IpAddr) {
+pub(crate) fn put_address(out: &mut Writer<'_>, address: IpAddr) {
     match address {
         IpAddr::V4(address) => out.bytes(&address.octets()),
         IpAddr::V6(address) => out.bytes(&address.octets()),
     }
 }
 
-fn address(reader: &mut Reader) -> Result<IpAddr, Malformed> {
+pub(crate) fn address(reader: &mut Reader) -> Result<IpAddr, Malformed> {
     match reader.u8()? {
         4 => array::<4>(reader).map(IpAddr::from),
         16 => array::<16>(reader).map(IpAddr::from),

@@ -3,6 +3,7 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use core::mem;
+use core::net::IpAddr;
 use core::ops::Bound;
 
 use crate::backlog::summary::Amount;
@@ -21,17 +22,19 @@ pub struct DelayedMessage {
     pub size: u32,
     /// The hash of its key and its topic.
     pub key: Option<[u64; 2]>,
-    /// Its owner. `None` for a publisher without a user, and before behaviour 5.
-    pub user: Option<DelayedBy>,
+    /// Its publisher; `None` before behaviour 5.
+    pub by: Option<Arc<DelayedBy>>,
 }
 
-/// The user that has handed over a delayed message.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+/// Who has handed over a delayed message.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct DelayedBy {
-    /// Its name.
-    pub name: Arc<str>,
+    /// Its user, who owns the message. It is empty for all publishers without one.
+    pub user: Arc<str>,
     /// [`User::added`](crate::User::added), if the cluster had this user. That tells it from a later one of the same name.
     pub added: Option<u32>,
+    /// The client's address, for bans.
+    pub address: Option<IpAddr>,
 }
 
 /// All delayed messages.
@@ -40,7 +43,8 @@ pub struct DelayedMessages {
     by_number: BTreeMap<u64, DelayedMessage>,
     by_time: BTreeSet<(Timestamp, u64)>,
     by_key: BTreeMap<[u64; 2], u64>,
-    by_user: BTreeMap<Arc<str>, Amount>,
+    /// The sum of each user, and its last publisher. The next message of that publisher shares this copy.
+    by_user: BTreeMap<Arc<str>, (Amount, Arc<DelayedBy>)>,
     /// The users by their bytes.
     by_size: BTreeSet<(u64, Arc<str>)>,
     size: Amount,
@@ -61,7 +65,7 @@ impl DelayedMessage {
     }
 
     pub(super) fn owner(&self) -> &str {
-        self.user.as_ref().map_or("", |user| &user.name)
+        self.by.as_ref().map_or("", |by| &by.user)
     }
 
     pub(super) fn amount(&self) -> Amount {
@@ -71,10 +75,10 @@ impl DelayedMessage {
     fn element(&self) -> u64 {
         let mixer =
             DigestHasher::new(DigestKind::Delayed).word(self.number).word(self.due.0).word(self.size.into());
-        let mixer = self
-            .user
-            .iter()
-            .fold(mixer, |mixer, user| mixer.bytes(user.name.as_bytes()).optional(user.added.map(u64::from)));
+        let mixer = self.by.iter().fold(mixer, |mixer, by| {
+            let mixer = mixer.bytes(by.user.as_bytes()).optional(by.added.map(u64::from));
+            by.address.into_iter().fold(mixer, DigestHasher::address)
+        });
         self.key.into_iter().flatten().fold(mixer, DigestHasher::word).finish()
     }
 }
@@ -117,15 +121,16 @@ impl DelayedMessages {
     }
 
     pub(super) fn put(&mut self, message: DelayedMessage) {
-        self.restore(message.clone());
-        self.changed.insert(message.number, Some(message));
+        let number = message.number;
+        self.restore(message);
+        self.changed.insert(number, self.get(number).cloned());
     }
 
     /// Adds one that counts as written.
     pub(crate) fn restore(&mut self, mut message: DelayedMessage) {
-        let name = self.follow_user(message.owner(), Amount::default(), message.amount());
-        if let Some(user) = &mut message.user {
-            user.name = name;
+        self.follow_user(&message, Amount::default(), message.amount());
+        if let Some(((_, last), by)) = self.by_user.get_mut(message.owner()).zip(message.by.as_mut()) {
+            if by == last { *by = Arc::clone(last) } else { *last = Arc::clone(by) }
         }
         self.by_time.insert((message.due, message.number));
         self.by_key.extend(message.key.map(|key| (key, message.number)));
@@ -134,21 +139,23 @@ impl DelayedMessages {
         self.by_number.insert(message.number, message);
     }
 
-    /// Replaces a part of a user's sum. Returns the copy of its name that all its messages share.
-    fn follow_user(&mut self, user: &str, before: Amount, after: Amount) -> Arc<str> {
-        let (name, old) = self.by_user.remove_entry(user).unwrap_or_else(|| (user.into(), Amount::default()));
+    /// Replaces a part of the sum of a message's user.
+    fn follow_user(&mut self, message: &DelayedMessage, before: Amount, after: Amount) {
+        let (old, last) = self
+            .by_user
+            .remove(message.owner())
+            .unwrap_or_else(|| (Amount::default(), message.by.clone().unwrap_or_default()));
         let mut new = old;
         new.follow(before, after);
         replace(
             &mut self.by_size,
-            [old, new].map(|sum| (sum.messages > 0).then(|| (sum.bytes, Arc::clone(&name)))),
+            [old, new].map(|sum| (sum.messages > 0).then(|| (sum.bytes, Arc::clone(&last.user)))),
         );
-        self.by_user.extend((new.messages > 0).then(|| (Arc::clone(&name), new)));
-        name
+        self.by_user.extend((new.messages > 0).then(|| (Arc::clone(&last.user), (new, last))));
     }
 
     pub(crate) fn of_user(&self, user: &str) -> Amount {
-        self.by_user.get(user).copied().unwrap_or_default()
+        self.by_user.get(user).map(|(sum, _)| *sum).unwrap_or_default()
     }
 
     /// The users, the one with the most bytes first.
@@ -161,7 +168,7 @@ impl DelayedMessages {
         self.by_time.remove(&(message.due, number));
         message.key.inspect(|key| _ = self.by_key.remove(key));
         self.size.follow(message.amount(), Amount::default());
-        self.follow_user(message.owner(), message.amount(), Amount::default());
+        self.follow_user(&message, message.amount(), Amount::default());
         self.digest ^= message.element();
         self.changed.insert(number, None);
         Some(message)

@@ -1,6 +1,7 @@
 //! The gate in: judges the user, bans, the ACL and the limits for every message that passes the log.
 
 use alloc::vec::Vec;
+use core::net::IpAddr;
 
 use quartet_packet::{QoS, Topic};
 
@@ -23,8 +24,8 @@ pub(crate) enum Publisher {
     Client(SessionSlot),
     /// The will of this session.
     Will(SessionSlot),
-    /// A delayed message that is due. `added` is that of its [`DelayedBy`](crate::DelayedBy).
-    Delayed { added: Option<u32> },
+    /// A delayed message that is due. The fields are those of its [`DelayedBy`](crate::DelayedBy).
+    Delayed { added: Option<u32>, address: Option<IpAddr> },
     /// A job that has failed for good.
     DeadLetter,
     /// This link republishes, or reads Kafka.
@@ -226,8 +227,8 @@ impl Broker {
             Publisher::Will(slot) => {
                 self.withdrawal(slot).is_none_or(|why| why == Withdrawal::SecretEnded) && by_acl(slot)
             }
-            Publisher::Delayed { added } => {
-                self.delaying_client(by).is_none_or(|by| self.may_still_publish(by, added, topic))
+            Publisher::Delayed { added, address } => {
+                self.delaying_client(by).is_none_or(|by| self.may_still_publish(by, added, address, topic))
             }
             Publisher::DeadLetter
             | Publisher::Link(_)
@@ -244,10 +245,17 @@ impl Broker {
         by.filter(|by| !by.client_id.is_empty() && self.mends(Weakness::DelayedUnjudged))
     }
 
-    fn may_still_publish(&self, by: &PublishedBy, added: Option<u32>, topic: &Topic) -> bool {
+    fn may_still_publish(
+        &self,
+        by: &PublishedBy,
+        added: Option<u32>,
+        address: Option<IpAddr>,
+        topic: &Topic,
+    ) -> bool {
         let (client_id, name) = (&by.client_id, by.user.as_str());
         let is_removed = added.is_some() && added != self.registry.users.get(name).map(|user| user.added);
-        let refusal = self.registry.refusal(client_id.as_str(), name, Login::default(), self.time);
+        let refusal =
+            self.registry.refusal(client_id.as_str(), name, Login { address, secret: None }, self.time);
         let kind = self.receiver(client_id.as_str()).map_or(ReceiverKind::Client, |receiver| receiver.kind);
         let client = ClientIdentity { principal: &Principal(by.user.clone()), client_id, kind };
         // The user keeps its timers when its client id goes to another.
@@ -291,10 +299,9 @@ impl Broker {
         mut message: Message,
         effects: &mut Effects,
     ) -> Result<Accepted, Refusal> {
-        if let Some(slot) = publisher.session() {
-            message.published_by = self.sessions.get(slot).map(Session::as_publisher);
-        }
-        self.delay(delay, message, effects)
+        let session = publisher.session().and_then(|slot| self.sessions.get(slot));
+        message.published_by = session.map(Session::as_publisher).or(message.published_by);
+        self.delay(delay, message, session.and_then(|session| session.login.address), effects)
             .inspect_err(|limit| self.count_refused(*limit))
             .map_err(Refusal::CannotWait)?;
         Ok(Accepted { fan_out: None, is_throttled: false })

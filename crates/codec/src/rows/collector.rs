@@ -21,6 +21,7 @@ use super::backlog::{backlog, put_backlog};
 use super::session::{delivery, put_delivery, qos};
 use crate::command::{filter, text};
 use crate::mark::{failure, put_failure};
+use crate::registry::{address, put_address};
 use crate::{Malformed, Reader, Writer};
 
 const STREAM: u8 = 1;
@@ -349,16 +350,17 @@ pub(super) fn cursor(reader: &mut Reader) -> Result<Cursor, Malformed> {
 }
 
 pub(super) fn put_delayed(
-    DelayedMessage { number: _, due, size, key, user }: &DelayedMessage,
+    DelayedMessage { number: _, due, size, key, by }: &DelayedMessage,
     out: &mut BytesMut,
 ) {
     let out = &mut Writer::new(out);
     out.u64(due.0);
     out.u32(*size);
     out.option(*key, |out, key| key.iter().for_each(|half| out.raw(&half.to_be_bytes())));
-    if let Some(DelayedBy { name, added }) = user {
-        out.bytes(name.as_bytes());
+    if let Some(DelayedBy { user, added, address }) = by.as_deref() {
+        out.bytes(user.as_bytes());
         out.option(*added, Writer::u32);
+        out.option(*address, put_address);
     }
 }
 
@@ -366,9 +368,15 @@ pub(super) fn delayed(number: u64, bytes: Bytes) -> Result<DelayedMessage, Malfo
     let mut reader = Reader::new("row of a delayed message", bytes);
     let (due, size) = (Timestamp(reader.u64()?), reader.u32()?);
     let key = reader.option(|reader| Ok([reader.fixed_u64()?, reader.fixed_u64()?]))?;
-    let user = reader
-        .trailing(|reader| Ok(DelayedBy { name: text(reader)?, added: reader.option(Reader::u32)? }))?;
-    reader.end().map(|()| DelayedMessage { number, due, size, key, user })
+    let by = reader.trailing(|reader| {
+        Ok(DelayedBy {
+            user: text(reader)?,
+            added: reader.option(Reader::u32)?,
+            address: reader.option(address)?,
+        }
+        .into())
+    })?;
+    reader.end().map(|()| DelayedMessage { number, due, size, key, by })
 }
 
 #[cfg(test)]
@@ -464,7 +472,7 @@ mod tests {
                     due: Timestamp(2),
                     size: 3,
                     key: Some([0, u64::MAX]),
-                    user: None,
+                    by: None,
                 }),
                 b"\x59\0\0\0\0\0\0\0\x01",
                 [&b"\x02\x03\x01"[..], &[0; 8], &[255; 8]].concat(),
@@ -542,12 +550,20 @@ mod tests {
             Some(FailedJob { place: 14, size: 15 })
         );
 
-        let (read, mut written) =
-            (delayed(1, Bytes::from_static(b"\x02\x03\0\x01u\x01\x04")).expect("a row"), BytesMut::new());
+        let (read, mut written) = (
+            delayed(1, Bytes::from_static(b"\x02\x03\0\x01u\x01\x04\x01\x04\x7f\0\0\x01")).expect("a row"),
+            BytesMut::new(),
+        );
         put_delayed(&read, &mut written);
         assert_eq!(
-            (read.user, &written.split()[..]),
-            (Some(DelayedBy { name: "u".into(), added: Some(4) }), &b"\x02\x03\0\x01u\x01\x04"[..])
+            (read.by, &written.split()[..]),
+            (
+                Some(
+                    DelayedBy { user: "u".into(), added: Some(4), address: Some([127, 0, 0, 1].into()) }
+                        .into()
+                ),
+                &b"\x02\x03\0\x01u\x01\x04\x01\x04\x7f\0\0\x01"[..]
+            )
         );
 
         let place = Cursor {

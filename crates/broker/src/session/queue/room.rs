@@ -4,8 +4,8 @@
 use crate::backlog::summary::Amount;
 use crate::{BACKLOG_SINCE, Broker, Effects, Limit, QueueName};
 
-/// Most times that queues give way for one message. If more is needed it is accepted, and later messages continue the work.
-const GIVING_WAY: u32 = 64;
+/// Most times that others give way for one message. Later messages continue the work.
+pub(crate) const GIVING_WAY: u32 = 64;
 
 /// New messages for a queue, all of one size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
