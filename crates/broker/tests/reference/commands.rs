@@ -1,5 +1,7 @@
 //! The model's values as commands of the log.
 
+use std::net::IpAddr;
+
 use bytes::Bytes;
 use quartet_broker::*;
 use quartet_packet::{PacketId, QoS, ReasonCode, SubscriptionOptions, TopicFilter, Utf8String};
@@ -24,6 +26,9 @@ pub(crate) const WAYS: [Way; 9] = [
     Way::Worker("b"),
     Way::Reader,
 ];
+
+/// The secret of all users.
+pub(crate) const SECRET: SecretHash = SecretHash::Digest([0; 32]);
 
 /// A connection and its session.
 pub(crate) type Peer = (ConnectionId, SessionSlot);
@@ -57,7 +62,7 @@ pub(crate) fn publish((connection, session): Peer, note: Note, prefix: &str) -> 
     ConnectionCommand::Publish(Publish {
         connection,
         session,
-        packet_id: PacketId::new(note.number as u16),
+        packet_id: PacketId::new(note.number as u16).filter(|_| note.qos > 0),
         message: message(note, prefix),
         verdict: PublishVerdict::Admit,
         dup: false,
@@ -124,6 +129,11 @@ pub(crate) fn answer((connection, session): Peer, sent: Sent, answer: Answer) ->
     ConnectionCommand::Acknowledge(Acknowledge { connection, session, acks }).into()
 }
 
+pub(crate) fn replayed((connection, session): Peer) -> Command {
+    let acks = vec![Ack { kind: AckKind::Replayed, packet_id: PacketId::MIN, reason: ReasonCode::Success }];
+    ConnectionCommand::Acknowledge(Acknowledge { connection, session, acks }).into()
+}
+
 pub(crate) fn queue(name: &str, window: usize) -> LinkChange {
     LinkChange::Collect(CollectorRules::Queue(WorkRules {
         filter: filter(&format!("{name}/#")),
@@ -137,30 +147,35 @@ pub(crate) fn queue(name: &str, window: usize) -> LinkChange {
     }))
 }
 
-/// Some users are disabled, and the others banned.
-pub(crate) fn withdraw(client: usize, is_withdrawn: bool, request: u64) -> Command {
-    let (name, since) = (Box::from(name(client)), Timestamp(0));
-    let change = match (client % 2, is_withdrawn) {
-        (0, _) => RegistryChange::EditUsers(vec![UserEdit {
-            name,
-            is_disabled: Some(is_withdrawn),
-            ..UserEdit::default()
-        }]),
-        (_, true) => RegistryChange::Ban(Box::new(Ban {
-            target: BanTarget::User(name),
+pub(crate) fn address(client: usize) -> IpAddr {
+    [10, 0, 0, client as u8].into()
+}
+
+/// Each client is withdrawn in another way.
+pub(crate) fn withdraw(client: usize, is_withdrawn: bool) -> RegistryChange {
+    let target = match client {
+        0 => return put_user(client, is_withdrawn),
+        1 => BanTarget::User(name(client).into()),
+        2 => BanTarget::ClientId(name(client).into()),
+        _ => BanTarget::Address(Network::of(address(client), 32).expect("a network")),
+    };
+    match is_withdrawn {
+        true => RegistryChange::Ban(Box::new(Ban {
+            target,
             reason: "".into(),
             by: "".into(),
-            since,
+            since: Timestamp(0),
             until: None,
         })),
-        (_, false) => RegistryChange::Unban(BanTarget::User(name)),
-    };
-    ClusterCommand::ChangeRegistry(ChangeRegistry {
-        request,
-        valid_until: Timestamp(u64::MAX),
-        asked_at: since,
-        deed: None,
-        change,
-    })
-    .into()
+        false => RegistryChange::Unban(target),
+    }
+}
+
+pub(crate) fn put_user(client: usize, is_disabled: bool) -> RegistryChange {
+    RegistryChange::EditUsers(vec![UserEdit {
+        name: name(client).into(),
+        is_disabled: Some(is_disabled),
+        secret: Some(SecretEdit::Replace(SECRET)),
+        ..UserEdit::default()
+    }])
 }

@@ -5,6 +5,7 @@ use std::fmt;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Feature {
     Publish,
+    Qos0,
     Will,
     Delayed,
     FromLink,
@@ -22,15 +23,16 @@ pub(crate) enum Feature {
     Budget,
     Expiry,
     BadWorker,
+    Mqtt311,
     Checkpoint,
     Restore,
 }
 
 use Feature::*;
 
-const ALL: [Feature; 20] = [
-    Publish, Will, Delayed, FromLink, Http, DeadLetter, Live, Retained, Shared, Stream, Job, ToLink,
-    AclChange, Withdrawal, Limit, Budget, Expiry, BadWorker, Checkpoint, Restore,
+const ALL: [Feature; 22] = [
+    Publish, Qos0, Will, Delayed, FromLink, Http, DeadLetter, Live, Retained, Shared, Stream, Job, ToLink,
+    AclChange, Withdrawal, Limit, Budget, Expiry, BadWorker, Mqtt311, Checkpoint, Restore,
 ];
 
 /// A set of features.
@@ -55,7 +57,7 @@ impl Pairs {
 
     pub(crate) fn missing(&self) -> Vec<(Feature, Feature)> {
         let pairs = ALL.into_iter().flat_map(|one| ALL.map(|other| (one, other)));
-        // A message comes in by only one of the first five ways.
+        // A message comes in by only one of the first six ways.
         pairs
             .filter(|(one, other)| {
                 one < other && *other > Http && self.0[*one as usize][*other as usize] == 0

@@ -23,6 +23,8 @@ pub(crate) struct History {
     has_token: [bool; CLIENTS + 1],
     /// The answers that nodes give in place of their clients.
     withheld: VecDeque<(usize, Sent)>,
+    /// The connections that have written retained messages at QoS 0.
+    replaying: Vec<Peer>,
     backup: Option<(Subject, Model, [Peer; CLIENTS + 1], NodeId)>,
     random: u64,
     notes: usize,
@@ -45,6 +47,7 @@ impl History {
             has_token,
             withheld,
             backup,
+            replaying: Vec::new(),
             random: seed,
             notes,
             is_traced,
@@ -84,6 +87,7 @@ impl History {
             when_link_queue_full: WhenLinkQueueFull::Keep,
             maximum_user_retained_messages: RETAINED as u32,
             copy_for_each_identifier: true,
+            when_publish_denied: WhenPublishDenied::Acknowledge,
             ..Settings::default()
         };
         self.run(ClusterCommand::NodeUp(NodeUp { origin: self.origin }))?;
@@ -93,6 +97,7 @@ impl History {
             disk: self.model.budget as u64,
             node: self.origin.node,
         })))?;
+        (0..CLIENTS).try_for_each(|client| self.change_registry(commands::put_user(client, false)))?;
         let stream = StreamRules {
             filters: ["a/#", "b/1", "dead/#"].map(filter).into(),
             keep: u32::MAX,
@@ -126,6 +131,7 @@ impl History {
             }
             14 => self.change_acl(1),
             15 => self.change_acl(0),
+            16 if is_client && self.below(3) == 0 => self.replace_user(client),
             16 if is_client => self.withdraw(client, !self.model.withdrawn.contains(&client)),
             17 | 18 => self.limit(client),
             19 => self.add_queue("b"),
@@ -219,11 +225,13 @@ impl History {
         for (client, seen) in all {
             match seen {
                 Seen::Accepted(_) => {}
+                Seen::Replaying => self.replaying.push(self.peers[client]),
                 Seen::Connected(slot) => self.peers[client].1 = slot,
                 Seen::Message(sent, is_withheld) => {
                     self.model.receive(client, sent, is_withheld)?;
                     self.withheld.extend(
-                        (is_withheld || self.has_token[client] && sent.attempt > 0 && sent.topic == "a/2")
+                        (is_withheld && sent.qos > 0
+                            || self.has_token[client] && sent.attempt > 0 && sent.topic == "a/2")
                             .then_some((client, sent)),
                     );
                 }
@@ -253,7 +261,9 @@ impl History {
             self.subject.positions(),
         )?;
         self.model.stream_begins(self.subject.positions().start)?;
-        let Some((client, sent)) = self.withheld.pop_front() else { return Ok(()) };
+        let Some((client, sent)) = self.withheld.pop_front() else {
+            return self.replaying.pop().map_or(Ok(()), |peer| self.run(commands::replayed(peer)));
+        };
         self.answer(client, sent, if sent.qos == 2 && sent.dup { Answer::LeftOut } else { Answer::Withheld })
     }
 
@@ -320,6 +330,7 @@ impl History {
         }
         let (connection, read_at, window) =
             (self.connection(client), self.subject.broker.index(), self.pick(&[1, 3, 20]));
+        self.model.sessions[client].is_old = client != RUNNER && self.below(4) == 0;
         let session = &mut self.model.sessions[client];
         (session.is_connected, session.lasts, session.will, session.window, self.peers[client].0) =
             (true, lasts, will, usize::from(window), connection);
@@ -336,14 +347,14 @@ impl History {
             read_at,
             client_id: text(name(client)),
             principal: Principal(text(name(client))),
-            version: Version::V5,
+            version: if self.model.sessions[client].is_old { Version::V3_1_1 } else { Version::V5 },
             clean_start,
             session_expiry: if lasts { u32::MAX } else { 0 },
             receive_maximum: window,
             will: will.map(|will| Will { message: commands::message(will, ""), delay_interval: 0 }),
             address: None,
             maximum_packet_size: None,
-            login: Login::default(),
+            login: Login { address: Some(commands::address(client)), secret: Some(commands::SECRET.id()) },
         }))
     }
 
@@ -382,12 +393,28 @@ impl History {
                 Some(client),
                 Feature::Delayed,
             ),
+            1 if self.below(2) == 0 => self.publish_at_qos0(client, Note { qos: 0, ..note }),
             _ => self.offer(commands::publish(peer, note, ""), note, Some(client), Feature::Publish),
         }
     }
 
+    /// A stream or a link wants each topic, so these messages take the log too.
+    fn publish_at_qos0(&mut self, client: usize, note: Note) -> Outcome {
+        self.model.publish_unasked(note, client, Feature::Qos0);
+        self.run(commands::publish(self.peers[client], note, ""))
+    }
+
     fn offer(&mut self, command: Command, note: Note, user: Option<usize>, by: Feature) -> Outcome {
-        self.ask(command, |history, is_accepted| history.model.offer(note, user, by, is_accepted))
+        let mut is_refused = false;
+        self.ask(command, |history, is_accepted| {
+            is_refused = !is_accepted;
+            history.model.offer(note, user, by, is_accepted)
+        })?;
+        // MQTT 3.1.1 has no refusal. Such a client is kept waiting, and gives up.
+        let waits = |client: &usize| {
+            is_refused && self.model.sessions[*client].is_old && self.model.sessions[*client].is_connected
+        };
+        user.filter(waits).map_or(Ok(()), |client| self.disconnect(client))
     }
 
     fn answer(&mut self, client: usize, sent: Sent, answer: Answer) -> Outcome {
@@ -459,12 +486,34 @@ impl History {
         } else {
             self.model.withdrawn.remove(&client);
         }
-        self.run(commands::withdraw(client, is_withdrawn, self.subject.broker.index().0))?;
+        self.change_registry(commands::withdraw(client, is_withdrawn))?;
         require(
             !is_withdrawn || !self.model.sessions[client].is_connected,
             "a withdrawn client is closed",
             client,
         )
+    }
+
+    /// A user is removed, and a new one gets its name.
+    fn replace_user(&mut self, client: usize) -> Outcome {
+        if self.model.withdrawn.contains(&client) {
+            return Ok(());
+        }
+        self.model.remove_user(client);
+        self.change_registry(RegistryChange::RemoveUser(name(client).into()))?;
+        self.model.withdrawn.remove(&client);
+        self.change_registry(commands::put_user(client, false))
+    }
+
+    fn change_registry(&mut self, change: RegistryChange) -> Outcome {
+        let request = self.subject.broker.index().0;
+        self.run(ClusterCommand::ChangeRegistry(ChangeRegistry {
+            request,
+            valid_until: Timestamp(u64::MAX),
+            asked_at: Timestamp(request * 1000),
+            deed: None,
+            change,
+        }))
     }
 
     fn limit(&mut self, client: usize) -> Outcome {

@@ -148,7 +148,7 @@ impl Model {
         let debt = self.debts[at].clone();
         let (has_expired, letter) = (
             debt.until <= self.now,
-            Note { topic: DEAD_LETTERS, retain: false, expires: false, ..debt.note },
+            Note { topic: DEAD_LETTERS, qos: 2, retain: false, expires: false, ..debt.note },
         );
         require(
             debt.holder.is_none() && (debt.job.is_final || debt.job.failures >= ATTEMPTS || has_expired),

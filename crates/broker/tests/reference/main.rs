@@ -6,8 +6,8 @@
 //! ```
 //! The model is written from the manual, and uses nothing of `quartet_broker`.
 //!
-//! `QUARTET_HISTORIES=1000000` runs so many, and `QUARTET_HISTORY=SEED` prints the steps of one. With `--nocapture` a run prints how many
-//! messages have met each pair of features.
+//! `QUARTET_HISTORIES=1000000` runs so many, from `QUARTET_FIRST_HISTORY` on. `QUARTET_HISTORY=SEED` prints the steps of one. With
+//! `--nocapture` a run prints how many messages have met each pair of features.
 
 mod commands;
 mod features;
@@ -35,7 +35,8 @@ fn the_broker_does_what_the_manual_says() {
         return;
     }
     let mut pairs = Pairs::default();
-    for seed in 0..number("QUARTET_HISTORIES").unwrap_or(USUAL_HISTORIES) {
+    let first = number("QUARTET_FIRST_HISTORY").unwrap_or(0);
+    for seed in first..first + number("QUARTET_HISTORIES").unwrap_or(USUAL_HISTORIES) {
         match History::play(seed, Weaknesses::default(), false) {
             Ok(model) => model.met.values().for_each(|met| pairs.count(*met)),
             Err(finding) => panic!("{finding}\nQUARTET_HISTORY={seed} cargo test --test reference"),

@@ -84,6 +84,8 @@ pub(crate) struct Sent {
 pub(crate) struct Session {
     pub(crate) is_connected: bool,
     pub(crate) lasts: bool,
+    /// Its client speaks MQTT 3.1.1.
+    pub(crate) is_old: bool,
     pub(crate) window: usize,
     pub(crate) ways: BTreeSet<Way>,
     pub(crate) will: Option<Note>,
@@ -102,6 +104,8 @@ pub(crate) struct Model {
     /// The topics that each user may neither publish nor receive.
     pub(crate) denied: BTreeSet<(usize, &'static str)>,
     pub(crate) withdrawn: BTreeSet<usize>,
+    /// The delayed messages of users that were removed.
+    orphans: BTreeSet<usize>,
     /// The work queues with their windows.
     pub(crate) queues: BTreeMap<&'static str, usize>,
     /// Most messages of an owner, and whether it keeps them.
@@ -196,11 +200,19 @@ impl Model {
             (note.topic != "b/2")
                 .then(|| Debt { position: self.last_position + 1, ..debt(owner, Feature::Stream) })
         };
+        // At QoS 0 a message waits only for links, streams and work queues.
+        let is_there = |client: usize| note.qos > 0 || client == RUNNER || self.sessions[client].is_connected;
+        let is_member = |client: usize| {
+            self.sessions[client].ways.contains(&Way::Shared(name))
+                && is_there(client)
+                && (note.qos > 0 || self.grants(client, Way::Shared(name)))
+        };
         let mut debts = Vec::from_iter(in_stream(Owner::Stream));
         for (client, session) in self.sessions.iter().enumerate() {
             let (owner, must) = (Owner::Session(client), self.allows(client, note.topic));
             debts.extend(
-                (must && session.ways.contains(&Way::Plain(name))).then(|| debt(owner, Feature::Live)),
+                (must && is_there(client) && session.ways.contains(&Way::Plain(name)))
+                    .then(|| debt(owner, Feature::Live)),
             );
             debts.extend(
                 in_stream(owner)
@@ -210,7 +222,7 @@ impl Model {
         }
         if self.queues.contains_key(name) {
             debts.push(debt(Owner::Queue(name), Feature::Job));
-        } else if self.sessions.iter().any(|session| session.ways.contains(&Way::Shared(name))) {
+        } else if (0..CLIENTS).any(is_member) {
             debts.push(debt(Owner::Group(name), Feature::Shared));
         }
         debts
@@ -234,10 +246,12 @@ impl Model {
         by: Feature,
         is_accepted: bool,
     ) -> Outcome {
-        if user.is_some_and(|user| !self.allows(user, note.topic))
-            || by == Feature::Publish && note.retain && !self.may_retain(note, user)
-        {
-            return require(!is_accepted, "the ACL and the limit of retained messages refuse", note);
+        let old = user.filter(|user| self.sessions[*user].is_old);
+        if user.is_some_and(|user| !self.allows(user, note.topic)) {
+            return require(is_accepted == old.is_some(), "the ACL refuses, or drops before MQTT 5.0", note);
+        }
+        if old.is_none() && by == Feature::Publish && note.retain && !self.may_retain(note, user) {
+            return require(!is_accepted, "the limit of retained messages refuses", note);
         }
         let timer = user
             .filter(|_| by == Feature::Delayed)
@@ -259,14 +273,18 @@ impl Model {
 
     pub(crate) fn publish(&mut self, note: Note, user: Option<usize>, by: Feature) {
         self.meet(note.number, by);
+        let old = user.filter(|user| self.sessions[*user].is_old);
+        old.into_iter().for_each(|_| self.meet(note.number, Feature::Mqtt311));
         let debts = self.debts_for(note);
         self.last_position += u64::from(debts.iter().any(|debt| debt.owner == Owner::Stream));
         self.debts.extend(debts);
         let full = self.press(&[]);
-        // A will cannot be refused, so even a queue that keeps may drop it.
-        if by == Feature::Will {
-            self.excuse(|debt| debt.note == note && full.contains(&debt.owner));
-        }
+        // Even a queue that keeps may drop what cannot be refused. Before MQTT 5.0 a publisher does not wait for its own queue.
+        let is_unasked = |owner| {
+            matches!(by, Feature::Will | Feature::Qos0)
+                || by == Feature::Publish && old.map(Owner::Session) == Some(owner)
+        };
+        self.excuse(|debt| debt.note == note && full.contains(&debt.owner) && is_unasked(debt.owner));
         if note.retain && self.may_retain(note, user) {
             self.excuse(|debt| debt.by == Feature::Retained && debt.note.topic == note.topic);
             self.retained
@@ -274,11 +292,19 @@ impl Model {
         }
     }
 
-    /// A will or a delayed message is judged when it is due.
-    fn publish_later(&mut self, note: Note, user: usize, by: Feature) {
+    /// Nobody is told when a will, a due message or one at QoS 0 is denied.
+    pub(crate) fn publish_unasked(&mut self, note: Note, user: usize, by: Feature) {
         if self.allows(user, note.topic) && !self.withdrawn.contains(&user) {
             self.publish(note, Some(user), by);
         }
+    }
+
+    pub(crate) fn remove_user(&mut self, user: usize) {
+        self.all_meet(Feature::Withdrawal);
+        self.withdrawn.insert(user);
+        self.orphans.extend(
+            self.debts.iter().filter(|debt| debt.owner == Owner::Timers(user)).map(|debt| debt.note.number),
+        );
     }
 
     pub(crate) fn due(&mut self, number: usize) -> Outcome {
@@ -288,7 +314,9 @@ impl Model {
         let Some(Debt { owner: Owner::Timers(user), note, .. }) = at.map(|at| self.debts.remove(at)) else {
             return require(false, "a delayed message comes once, and not early", number);
         };
-        self.publish_later(note, user, Feature::Delayed);
+        if !self.orphans.contains(&number) {
+            self.publish_unasked(note, user, Feature::Delayed);
+        }
         Ok(())
     }
 
@@ -329,7 +357,10 @@ impl Model {
                 )?,
                 Feature::Live => require(
                     !self.debts[..at].iter().any(|other| {
-                        other.must && other.holder.is_none() && (other.owner, other.by) == (owner, by)
+                        sent.qos > 0
+                            && other.must
+                            && other.holder.is_none()
+                            && (other.owner, other.by) == (owner, by)
                     }),
                     "messages keep their order",
                     sent,
@@ -337,8 +368,15 @@ impl Model {
                 _ => {}
             }
         }
-        self.debts[at].holder = holder;
-        self.sessions[client].inbox.push(sent);
+        if sent.qos == 0 {
+            self.debts.remove(at);
+        } else {
+            self.debts[at].holder = holder;
+            self.sessions[client].inbox.push(sent);
+        }
+        if self.sessions[client].is_old {
+            self.meet(sent.number, Feature::Mqtt311);
+        }
         self.meet(sent.number, if client == RUNNER { Feature::ToLink } else { by });
         Ok(())
     }
@@ -385,7 +423,7 @@ impl Model {
         if !lasts {
             session.ways.clear();
         }
-        will.into_iter().for_each(|will| self.publish_later(will, client, Feature::Will));
+        will.into_iter().for_each(|will| self.publish_unasked(will, client, Feature::Will));
         if !lasts {
             self.end_session(client);
         }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use quartet_broker::*;
+use quartet_packet::ReasonCode;
 
 use crate::commands::{NUMBERS, WAYS, name};
 use crate::model::{Outcome, RUNNER, Sent, TOPICS, Way, require};
@@ -19,6 +20,8 @@ pub(crate) enum Seen {
     /// A notice of the stream, with the next position.
     Missed(Sent, u64),
     Closed(CloseReason),
+    /// Its node has to say when it has written these messages at QoS 0.
+    Replaying,
 }
 
 #[derive(Clone)]
@@ -72,15 +75,21 @@ impl Subject {
         let (handle, id, qos, dup, retain, way, label) = match packet {
             ServerPacket::ConnAck { session, .. } => return Some(Seen::Connected(*session)),
             ServerPacket::PubAck(_, code) | ServerPacket::PubRec(_, code) => {
-                return Some(Seen::Accepted(!code.is_error()));
+                // Before MQTT 5.0 this code only slows the publisher down.
+                let is_old =
+                    || self.broker.session(name(client)).is_some_and(|session| !session.version.is_v5());
+                return Some(Seen::Accepted(
+                    !code.is_error() || *code == ReasonCode::QuotaExceeded && is_old(),
+                ));
             }
+            ServerPacket::Replaying => return Some(Seen::Replaying),
             ServerPacket::SubAck(_, codes) => return Some(Seen::Accepted(!codes[0].is_error())),
             ServerPacket::Published(outcome) => {
                 return Some(Seen::Accepted(*outcome == PublishOutcome::Published));
             }
             ServerPacket::Relayed(relayed) => return Some(Seen::Accepted(relayed.limit.is_none())),
             ServerPacket::Linked(one) => {
-                (one.handle, one.packet_id, 1, one.dup, false, Way::Plain("b"), Label::None)
+                (one.handle, Some(one.packet_id), 1, one.dup, false, Way::Plain("b"), Label::None)
             }
             ServerPacket::Publish {
                 handle,
@@ -91,7 +100,7 @@ impl Subject {
                 subscription_identifiers: ids,
                 label,
                 ..
-            } => (*handle, (*packet_id)?, qos.value(), *dup, *retain, WAYS[ids[0] as usize - 1], *label),
+            } => (*handle, *packet_id, qos.value(), *dup, *retain, WAYS[ids[0] as usize - 1], *label),
             _ => return None,
         };
         let message = &self.store[&handle];
@@ -102,7 +111,7 @@ impl Subject {
         };
         let topic = TOPICS.into_iter().find(|topic| *topic == message.topic.as_str()).unwrap_or_default();
         let sent = Sent {
-            id: id.get(),
+            id: id.map_or(0, |id| id.get()),
             qos,
             dup,
             retain,
