@@ -1,0 +1,72 @@
+//! Finds the receivers of a message. It changes nothing.
+
+use alloc::vec::Vec;
+
+use quartet_packet::Topic;
+use smallvec::SmallVec;
+
+use super::collecting::CopyKind;
+use super::filtered_share::{self, ShareReceiver};
+use crate::faults::{FaultKind, Faults};
+use crate::routing::routes::{MatchedSubscriptions, MessageCopy, merge};
+use crate::{Broker, GroupId, PublishedBy, QueueName, SessionSlot, TopicSignature};
+/// The receivers of a message.
+#[derive(Default)]
+pub(super) struct Matched {
+    /// The copies for living sessions, in ascending slots.
+    pub(super) sessions: SmallVec<[(SessionSlot, MessageCopy, CopyKind); 1]>,
+    /// The shared subscriptions, in ascending ids.
+    pub(super) groups: Vec<GroupId>,
+    /// The receivers that may not read its topic.
+    pub(super) denied: Vec<QueueName>,
+    /// The streams, ascending. Their readers are among `sessions`.
+    pub(super) streams: Vec<(SessionSlot, TopicSignature)>,
+    pub(super) has_link: bool,
+    pub(super) faults: Faults,
+}
+
+/// The receivers of a message on this topic. Consumers of shared subscriptions are checked when one is chosen.
+pub(super) fn matching(
+    broker: &Broker,
+    topic: &Topic,
+    (publisher, by): (Option<SessionSlot>, Option<&PublishedBy>),
+) -> Matched {
+    let mut found = MatchedSubscriptions::new();
+    let (mut matched, mut consumers) = (Matched::default(), Vec::new());
+    broker.subscriptions.matching(
+        topic,
+        |slot, subscription| found.push((slot, *subscription)),
+        |filter, share| match filtered_share::receiver(broker, filter, share, topic) {
+            ShareReceiver::WorkQueue => {}
+            // A share whose consumers have all ended is in the trie until they are removed, but has no group any more.
+            ShareReceiver::Group => matched.groups.extend(broker.groups.find(filter)),
+            ShareReceiver::Consumer(slot, copy) => consumers.push((slot, filter.clone(), copy)),
+            ShareReceiver::Nobody => matched.denied.extend(broker.groups.find(filter).map(QueueName::Group)),
+        },
+    );
+    matched.groups.sort_unstable();
+    matched.denied.sort_unstable();
+    matched.sessions.reserve(found.len());
+    let copies = broker.settings.copy_for_each_identifier;
+    merge(&mut found, publisher, copies, |slot, merged| {
+        let session = matched.faults.expect(broker.sessions.get(slot), FaultKind::Subscription);
+        match session.filter(|session| !session.ending && !session.expired(broker.time)) {
+            Some(session) if broker.rights().receives(session.client(), topic) => {
+                matched.has_link |= session.link.is_some();
+                matched.sessions.push((slot, merged, CopyKind::Plain))
+            }
+            Some(_) => matched.denied.push(QueueName::Session(slot)),
+            None => {}
+        }
+    });
+    if !consumers.is_empty() {
+        // The order of the trie may differ between nodes.
+        consumers.sort_unstable_by(|one, other| one.1.cmp(&other.1));
+        matched.sessions.extend(consumers.into_iter().map(|(slot, _, copy)| (slot, copy, CopyKind::Plain)));
+        matched.sessions.sort_by_key(|(slot, ..)| *slot);
+    }
+    if matched.has_link && !broker.collectors.is_empty() {
+        matched.collect(broker, topic, (publisher, by));
+    }
+    matched
+}
