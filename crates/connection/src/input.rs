@@ -121,10 +121,4 @@ impl Input<'_> {
             cleared => Self::Delivered { packet, message: cleared.flatten() },
         }
     }
-
-    /// The same for a cluster without an ACL.
-    #[must_use]
-    pub fn without_acl(packet: ServerPacket, message: Option<Arc<Message>>) -> Self {
-        Self::judged(&AccessState::default(), Subject::new("", ""), packet, message)
-    }
 }

@@ -7,3 +7,15 @@ mod replica;
 
 pub use connection::{DrivenConnection, answers_to};
 pub use replica::{MemoryReplica, StoredMessages};
+
+use quartet_access::Subject;
+use quartet_broker::{AccessState, Message, ServerPacket};
+use quartet_connection::Input;
+
+use std::sync::Arc;
+
+/// A packet of the core as a connection gets it in a cluster without an ACL.
+#[must_use]
+pub fn without_acl(packet: ServerPacket, message: Option<Arc<Message>>) -> Input<'static> {
+    Input::judged(&AccessState::default(), Subject::new("", ""), packet, message)
+}

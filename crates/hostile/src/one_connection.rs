@@ -27,7 +27,7 @@ use quartet_packet::{
 };
 
 use crate::choices::Choices;
-use crate::memory::{DrivenConnection, answers_to};
+use crate::memory::{DrivenConnection, answers_to, without_acl};
 use crate::two_clients::packets_of;
 
 const ID: ConnectionId = ConnectionId { node: NodeId(1), boot: Boot(2), serial: 3 };
@@ -257,7 +257,7 @@ impl JudgedConnection {
     }
 
     fn deliver(&mut self, packet: ServerPacket, message: Option<Arc<Message>>) {
-        self.input(Input::without_acl(packet, message));
+        self.input(without_acl(packet, message));
     }
 
     fn publish(&mut self, choices: &mut Choices<'_>) {

@@ -244,7 +244,7 @@ impl NodeProcess {
                 if !is_runner(to) {
                     return self.deliver(to, packet, message, sockets);
                 }
-                self.runner_input(to, quartet_connection::Input::without_acl(packet, message));
+                self.runner_input(to, quartet_hostile::memory::without_acl(packet, message));
             }
             ConnectionEffect::Close { connection, reason } if is_runner(connection) => {
                 self.runner_input(connection, quartet_connection::Input::Closed(reason));

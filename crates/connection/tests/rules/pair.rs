@@ -159,7 +159,12 @@ impl Pair {
     }
 
     pub(crate) fn deliver_message(&mut self, packet: ServerPacket, message: &Arc<Message>) {
-        self.input(Input::without_acl(packet, Some(Arc::clone(message))));
+        self.input(Input::judged(
+            &Default::default(),
+            quartet_access::Subject::new("", ""),
+            packet,
+            Some(Arc::clone(message)),
+        ));
     }
 
     /// Time passes, and every alarm that is due comes.

@@ -1,5 +1,7 @@
 //! A replica of the state, with what a node keeps beside it.
 
+use crate::memory::without_acl;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -41,7 +43,7 @@ impl MemoryReplica {
                         .ok_or_else(|| format!("{to:?} is sent {handle:?}, which is not stored"))
                 };
                 let message = packet.handle().map(stored).transpose()?;
-                return Ok(Some((to, Input::without_acl(packet, message))));
+                return Ok(Some((to, without_acl(packet, message))));
             }
             Effect::Close { connection, reason } => return Ok(Some((connection, Input::Closed(reason)))),
             Effect::Store { handle, message } => {

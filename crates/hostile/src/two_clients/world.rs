@@ -14,7 +14,7 @@ use quartet_broker::{
 use quartet_connection::{Config, Input, MAX_PIPELINED, MonotonicTime, Output, Reading, StopReason};
 use quartet_packet::{QoS, Utf8String, Version};
 
-use crate::memory::{DrivenConnection, MemoryReplica};
+use crate::memory::{DrivenConnection, MemoryReplica, without_acl};
 
 /// Milliseconds of replicated time at the beginning.
 const BEGINNING: u64 = 1_700_000_000_000;
@@ -181,7 +181,7 @@ impl TwoNodes {
             }
         }
         for (to, packet, message) in routed {
-            self.input(to, Input::without_acl(packet, Some(message)));
+            self.input(to, without_acl(packet, Some(message)));
         }
     }
 
