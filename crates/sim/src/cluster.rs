@@ -9,7 +9,7 @@
 
 use std::collections::BTreeSet;
 
-use quartet_broker::{ClusterCommand, Effects, LoadAccess, LogIndex, NodeId, Weakness, Weaknesses};
+use quartet_broker::{Effects, JobAction, LogIndex, NodeId, Weakness, Weaknesses};
 use quartet_packet::QoS;
 
 use crate::checkers;
@@ -223,11 +223,12 @@ impl Cluster {
                 }
             }
             StepKind::AccessChanges => {
-                let text = LISTS[self.random.below(LISTS.len())].into();
-                // Some arrive late or twice.
-                let replaces = self.log.tip().access().loaded_at;
-                let load = LoadAccess { text, replaces, from_file: false };
-                self.propose_anywhere(&ClusterCommand::LoadAccess(load))?;
+                let text = LISTS[self.random.below(LISTS.len())];
+                self.operator_loads_acl(text)?;
+            }
+            StepKind::OperatorTakesJobs => {
+                let action = if self.random.chance(70) { JobAction::Retry } else { JobAction::Purge };
+                self.operator_takes_jobs(action)?;
             }
             StepKind::OperatorLimits => self.operator_limits()?,
             StepKind::OperatorRemoves => self.operator_removes()?,

@@ -7,7 +7,8 @@
 //! ```
 
 use quartet_broker::{
-    Broker, ChangeLink, ClusterCommand, CollectorRules, Effects, JobKey, LinkChange, StreamRules, WorkRules,
+    Broker, ChangeLink, ClusterCommand, CollectorRules, Effects, JobKey, LinkChange, StreamRules,
+    WhenSubscriptionDenied, WorkRules,
 };
 use quartet_packet::{Publish, PublishProperty, QoS, TopicFilter, Version};
 
@@ -112,8 +113,11 @@ impl Told {
 impl RunOptions {
     /// Adds readers and workers. Returns the rules of the collectors.
     pub(crate) fn add_collectors(&mut self, random: &mut Random) -> [(&'static str, CollectorRules); 3] {
-        // A worker needs the right to all topics of its queue.
-        (self.has_collectors, self.weights.access_changes) = (true, 0);
+        self.has_collectors = true;
+        // Workers do not look at reason codes. So one that the ACL denies is subscribed, and gets no jobs meanwhile.
+        self.settings.when_subscription_denied = WhenSubscriptionDenied::Filter;
+        let keeps_failed_jobs = random.chance(40);
+        self.weights.operator_takes_jobs = if keeps_failed_jobs { random.between(5, 40) } else { 0 };
         // There are twice as many clients, and a job takes many steps.
         let weights = &mut self.weights;
         for weight in [
@@ -152,7 +156,7 @@ impl RunOptions {
             pause: random.below(2) as u32,
             timeout: if random.chance(30) { 3 } else { u32::MAX },
             // The filter of a link does not match it.
-            dead_letters: "$x/dead".try_into().ok(),
+            dead_letters: "$x/dead".try_into().ok().filter(|_| !keeps_failed_jobs),
         };
         let maximum = if random.chance(40) { random.between(40, 400) as u64 } else { u64::MAX };
         [
@@ -194,5 +198,6 @@ pub(crate) fn add(broker: &mut Broker, (name, rules): (&str, CollectorRules)) {
 
 /// Whether no job and no delayed message waits.
 pub(crate) fn are_at_rest(broker: &Broker) -> bool {
-    broker.delayed().is_empty() && broker.work_view("jobs").is_none_or(|queue| queue.waiting == 0)
+    broker.delayed().is_empty()
+        && broker.work_view("jobs").is_none_or(|queue| queue.waiting + queue.kept == 0)
 }

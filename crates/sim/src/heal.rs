@@ -71,6 +71,9 @@ impl Cluster {
     fn round(&mut self, left: &mut [usize]) -> Result<(), Finding> {
         self.maintain_members()?;
         self.operator_admits()?;
+        if self.options.has_collectors {
+            self.operator_frees_jobs()?;
+        }
         for node in 0..self.nodes.len() {
             self.node_turns(node)?;
             self.stream_delivers(node, usize::MAX)?;

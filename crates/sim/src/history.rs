@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use quartet_broker::NodeId;
+use quartet_broker::{JobAction, NodeId};
 use quartet_packet::QoS;
 
 use crate::collectors::Collected;
@@ -56,6 +56,8 @@ pub(crate) struct ClientHistory {
     pub(crate) deliveries: BTreeMap<usize, Vec<Delivery>>,
     /// What readers and workers got, in order.
     pub(crate) collected: Vec<Collected>,
+    /// What the operator has asked to do with failed jobs.
+    pub(crate) taken_jobs: Vec<(MessageId, JobAction)>,
     /// The time of the last committed entry, when a client last published.
     pub(crate) time: u64,
     /// By client and filter, in order.

@@ -1,14 +1,17 @@
-//! An operator who ends sessions, removes retained messages and limits queues. The commands name what the operator saw. Like every proposal they may come
-//! late and twice, and must then change nothing.
+//! An operator who ends sessions, removes retained messages and failed jobs, loads ACLs and limits queues. The commands name
+//! what the operator saw. Like every proposal they may come late and twice, and must then change nothing.
 
 use quartet_broker::{
-    ClusterCommand, EndSession, QueueRule, RemoveRetained, ReportRoom, RuleHolder, SetQueueRule,
+    ChangeLink, ClusterCommand, CollectorKind, EndSession, JobAction, JobChange, LinkChange, LoadAccess,
+    QueueRule, RemoveRetained, ReportRoom, RuleHolder, SetQueueRule,
 };
+use quartet_member::backlog::{BacklogFind, BacklogRead, BacklogSource};
 
+use crate::backlog::Source;
 use crate::cluster::Cluster;
 use crate::finding::Finding;
 use crate::socket::{FIRST_RETAINED, RETAINED_TOPICS};
-use crate::wire::{client_id, topic};
+use crate::wire::{client_id, from_payload, topic, utf8};
 
 impl Cluster {
     /// The operator removes a session or a retained message.
@@ -39,6 +42,44 @@ impl Cluster {
         };
         self.trace.note(self.step, &("operator", &command));
         self.propose_anywhere(&command)
+    }
+
+    pub(crate) fn operator_loads_acl(&mut self, text: &str) -> Result<(), Finding> {
+        let load =
+            LoadAccess { text: text.into(), replaces: self.log.tip().access().loaded_at, from_file: false };
+        self.propose_anywhere(&ClusterCommand::LoadAccess(load))
+    }
+
+    /// The operator repeats or deletes the first failed jobs that one node has.
+    pub(crate) fn operator_takes_jobs(&mut self, action: JobAction) -> Result<(), Finding> {
+        let node = &self.nodes[self.random.below(self.nodes.len())];
+        let Some(process) = &node.process else { return Ok(()) };
+        let Some(request) = process.broker.failed_jobs("jobs", 0, 3) else { return Ok(()) };
+        let source = &mut Source(&process.messages, &node.checkpoint);
+        let lost = || Finding::new("a failed job is kept", format!("{request:?}"));
+        let Ok(BacklogFind::Items(mut found)) = BacklogRead::Items(vec![request]).run(source) else {
+            return Err(lost());
+        };
+        let jobs = Vec::from_iter((request.from..).zip(found.parts.pop().ok_or_else(lost)?.items));
+        for (_, job) in &jobs {
+            let message = source.message(job.handle).ok().flatten().ok_or_else(lost)?;
+            self.history.taken_jobs.push((from_payload(&message.payload).0, action));
+        }
+        let command = ClusterCommand::ChangeLink(ChangeLink {
+            name: utf8(&CollectorKind::Queue.link("jobs")),
+            read_at: process.broker.index(),
+            change: LinkChange::Jobs(self.step, JobChange::Failed(action, jobs)),
+        });
+        self.trace.note(self.step, &("operator", &command));
+        self.propose_anywhere(&command)
+    }
+
+    /// Lets the work queue become empty: its workers get their rights back, and failed jobs are deleted.
+    pub(crate) fn operator_frees_jobs(&mut self) -> Result<(), Finding> {
+        if self.log.tip().access().list.is_loaded() {
+            self.operator_loads_acl("")?;
+        }
+        self.operator_takes_jobs(JobAction::Purge)
     }
 
     fn ends_session(&mut self) -> Option<ClusterCommand> {

@@ -137,13 +137,14 @@ pub(crate) struct Weights {
     pub(crate) access_changes: usize,
     pub(crate) operator_removes: usize,
     pub(crate) operator_limits: usize,
+    pub(crate) operator_takes_jobs: usize,
     pub(crate) operator_withdraws: usize,
     pub(crate) client_returns: usize,
 }
 
 impl Weights {
     /// Each kind of step and its weight.
-    pub(crate) fn table(&self) -> [(StepKind, usize); 25] {
+    pub(crate) fn table(&self) -> [(StepKind, usize); 26] {
         [
             (StepKind::ClientActs, self.client_acts),
             (StepKind::NodeReads, self.node_reads),
@@ -170,6 +171,7 @@ impl Weights {
             (StepKind::OperatorLimits, self.operator_limits),
             (StepKind::ClientReturns, self.client_returns),
             (StepKind::OperatorWithdraws, self.operator_withdraws),
+            (StepKind::OperatorTakesJobs, self.operator_takes_jobs),
         ]
     }
 }
@@ -200,6 +202,7 @@ pub(crate) enum StepKind {
     AccessChanges,
     OperatorRemoves,
     OperatorLimits,
+    OperatorTakesJobs,
     ClientReturns,
     OperatorWithdraws,
 }
@@ -518,6 +521,7 @@ fn draw_weights(random: &mut Random) -> Weights {
         access_changes: 0,
         operator_removes: 0,
         operator_limits: 0,
+        operator_takes_jobs: 0,
         operator_withdraws: 0,
         client_returns: 0,
     }

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use quartet_broker::JobAction;
 use quartet_packet::QoS;
 
 use crate::checkers::wills::is_will;
@@ -10,7 +11,7 @@ use crate::cluster::Cluster;
 use crate::collectors::{Collected, DELAY, DELAYED_TOPIC, Role, Told};
 use crate::finding::Finding;
 use crate::history::MessageRecord;
-use crate::socket::{Filter, MessageId};
+use crate::socket::{DENIED_TOPIC, Filter, MessageId};
 
 /// Checks what readers and workers got, and in a `finished` run also what they did not get.
 pub(crate) fn check(cluster: &Cluster, finished: bool) -> Result<(), Finding> {
@@ -46,7 +47,9 @@ struct Run<'a> {
 impl Run<'_> {
     fn reader(&self, role: Role, qos: QoS, got: &[&Collected]) -> Result<(), Finding> {
         let has_all = self.is_whole && qos > QoS::AtMostOnce;
-        let has_no_gap = has_all && matches!(role, Role::Everything | Role::Rest);
+        let has_no_gap = has_all
+            && (role == Role::Rest
+                || role == Role::Everything && self.cluster.options.weights.access_changes == 0);
         let mut next = 1;
         for one in got {
             next = match one.told {
@@ -78,7 +81,9 @@ impl Run<'_> {
         for (id, fate) in &self.cluster.history.messages {
             let copies = Vec::from_iter(got.iter().filter(|one| one.message == *id));
             let is_wanted = match role {
-                Role::Everything => Filter::All.matches(fate.message.topic),
+                Role::Everything => {
+                    Filter::All.matches(fate.message.topic) && fate.message.topic != DENIED_TOPIC
+                }
                 Role::OneTopic => fate.message.topic == 0,
                 Role::Rest => fate.message.topic == DELAYED_TOPIC,
                 Role::LastOnes | Role::Worker => false,
@@ -113,7 +118,9 @@ impl Run<'_> {
                 .filter(|(earlier, other)| earlier.step < sent && other.message.topic == fate.message.topic)
             {
                 let is_taken = earlier.qos == QoS::ExactlyOnce && !earlier.told.is_refused(earlier.message);
-                let is_ordered = self.cluster.options.weights.refusal_changes == 0 && !is_will(job.message);
+                let is_ordered = self.cluster.options.weights.refusal_changes == 0
+                    && !is_will(job.message)
+                    && !history.taken_jobs.contains(&(job.message, JobAction::Retry));
                 let both_once = self.comes_once(job.message, fate) && self.comes_once(earlier.message, other);
                 let wrong = match () {
                     () if is_taken && earlier.released.is_none_or(|released| released > job.step) => {
@@ -145,9 +152,13 @@ impl Run<'_> {
         };
         let is_lost = |fate: &&MessageRecord| {
             !history.collected.iter().filter(is_over).any(|one| one.message == fate.message.id)
+                && !history.taken_jobs.contains(&(fate.message.id, JobAction::Purge))
         };
         match history.messages.values().filter(is_owed).find(is_lost) {
-            Some(lost) => Err(Finding::new("a job is done, or a dead letter", format!("{lost:?}"))),
+            Some(lost) => Err(Finding::new(
+                "a job is done, a dead letter, or deleted by the operator",
+                format!("{lost:?}"),
+            )),
             None => Ok(()),
         }
     }
