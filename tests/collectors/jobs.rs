@@ -91,7 +91,6 @@ fn a_key_of_an_absent_worker_is_named_and_given_to_another() -> Result<()> {
         let words = ["\"order-17\"", "absent worker \"old\"", &retry];
         plant.tries("queue show jobs").await?.says(&words)?;
         // The status gives a worker half a minute to return.
-        tokio::time::sleep(std::time::Duration::from_secs(30)).await;
         until("the status names it", || async { Ok(plant.tries("status").await?.says(&words).is_ok()) })
             .await?;
         plant.run(&retry).await?;

@@ -41,13 +41,7 @@ pub(crate) struct List {
 #[command(verbatim_doc_comment, group(ArgGroup::new("which").required(true)))]
 pub(crate) struct Retry {
     #[command(flatten)]
-    queue: Named,
-    /// Jobs as `quartet queue jobs` names them
-    #[arg(value_name = "ID", group = "which")]
-    ids: Vec<String>,
-    /// All failed jobs
-    #[arg(long, group = "which")]
-    failed: bool,
+    chosen: Chosen,
 }
 
 /// Delete jobs
@@ -58,6 +52,15 @@ pub(crate) struct Retry {
 #[command(verbatim_doc_comment, group(ArgGroup::new("which").required(true)))]
 pub(crate) struct Purge {
     #[command(flatten)]
+    chosen: Chosen,
+    /// All jobs, failed or waiting, but those at connected workers
+    #[arg(long, group = "which")]
+    all: bool,
+}
+
+#[derive(Args, Debug)]
+struct Chosen {
+    #[command(flatten)]
     queue: Named,
     /// Jobs as `quartet queue jobs` names them
     #[arg(value_name = "ID", group = "which")]
@@ -65,9 +68,6 @@ pub(crate) struct Purge {
     /// All failed jobs
     #[arg(long, group = "which")]
     failed: bool,
-    /// All jobs, failed or waiting, but those at connected workers
-    #[arg(long, group = "which")]
-    all: bool,
 }
 
 impl List {
@@ -80,7 +80,7 @@ impl List {
 
 impl Retry {
     pub(super) async fn run(self) -> anyhow::Result<ExitCode> {
-        let Self { queue: Named { name, shown }, ids, failed } = self;
+        let Chosen { queue: Named { name, shown }, ids, failed } = self.chosen;
         let request = RetryJobs { name, body: JobChoice { ids, failed, all: false } };
         shown.print(&shown.target.ask(request).await?, |changed| outcome("repeated", changed))
     }
@@ -88,15 +88,14 @@ impl Retry {
 
 impl Purge {
     pub(super) async fn run(self) -> anyhow::Result<ExitCode> {
-        let Self { queue: Named { name, shown }, ids, failed, all } = self;
+        let Self { chosen: Chosen { queue: Named { name, shown }, ids, failed }, all } = self;
         let request = PurgeJobs { name, body: JobChoice { ids, failed, all } };
         shown.print(&shown.target.ask(request).await?, |changed| outcome("deleted", changed))
     }
 }
 
 fn outcome(verb: &str, ChangedJobs { jobs, left }: &ChangedJobs) -> String {
-    let rest =
-        if *left > 0 { format!("; run it again with --failed for the other {left}") } else { String::new() };
+    let rest = if *left > 0 { format!("; run it again for the other {left}") } else { String::new() };
     format!("{verb} {}{rest}", words::count(*jobs, "job"))
 }
 

@@ -220,7 +220,12 @@ impl Service {
                 .filter(|place| queue.failed.as_ref().is_some_and(|failed| failed.has(**place)))
                 .count()
         })?;
-        Ok(ChangedJobs { jobs: (ids.len() - left) as u64, left: left as u64 })
+        if left > 0 {
+            return Err(refused(format!(
+                "{left} of these jobs are unchanged, since the list of failed jobs has too many gaps; take the oldest ones first"
+            )));
+        }
+        Ok(ChangedJobs { jobs: ids.len() as u64, left: 0 })
     }
 }
 
