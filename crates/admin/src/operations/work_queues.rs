@@ -33,6 +33,9 @@ pub struct WorkQueues {
 pub struct WorkQueue {
     pub name: String,
     pub filter: String,
+    /// The filters that it had before. Members of `$share/NAME/FILTER` with one of them are still its workers
+    #[serde(default)]
+    pub former_filters: Vec<String>,
     pub key: String,
     /// Most jobs at one worker
     pub window: u16,

@@ -3,7 +3,7 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use quartet_packet::{PacketId, Utf8String};
+use quartet_packet::{PacketId, TopicFilter, Utf8String};
 
 use crate::stored::digest::length;
 use crate::{
@@ -19,6 +19,8 @@ const NAMED: usize = 100;
 pub struct WorkView {
     /// Its rules.
     pub rules: WorkRules,
+    /// See [`WorkQueue::former_filters`].
+    pub former_filters: Vec<TopicFilter>,
     /// What it has done.
     pub progress: WorkProgress,
     /// Jobs that are not finished, open ones included.
@@ -87,6 +89,7 @@ impl Broker {
             .min();
         Some(WorkView {
             rules: queue.rules.clone(),
+            former_filters: queue.former_filters.clone(),
             progress: queue.progress,
             waiting: link.queued + queue.jobs(),
             open: queue.open(),

@@ -78,7 +78,14 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
                 && let Some(name) = queue_named_by(&filter)
             {
                 match member.address.ask(GetWorkQueue { name: name.to_owned() }).await {
-                    Ok(queue) if !filter.is_shared() || filter.pattern() == queue.filter => {
+                    Ok(queue)
+                        if !filter.is_shared()
+                            || queue
+                                .former_filters
+                                .iter()
+                                .chain([&queue.filter])
+                                .any(|one| one == filter.pattern()) =>
+                    {
                         jobs = queue.filter.as_str().try_into().ok()
                     }
                     Ok(_) | Err(Error::Absent(_) | Error::Older) => {}

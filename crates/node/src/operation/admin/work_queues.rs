@@ -163,6 +163,7 @@ fn shown(replica: &Replica, name: &str) -> Result<WorkQueue, Status> {
     Ok(WorkQueue {
         name: name.to_owned(),
         filter: rules.filter.as_str().to_owned(),
+        former_filters: view.former_filters.iter().map(|filter| filter.as_str().to_owned()).collect(),
         key: rules.key.to_string(),
         window: rules.window,
         one_in_doubt: rules.one_in_doubt,
