@@ -109,7 +109,7 @@ pub use cluster::timestamp::{LogIndex, Timestamp};
 pub use cluster::votes::DigestVerdict;
 pub use collector::history::cursor::{Cursor, Loss};
 pub use collector::history::reading::{History, HistoryRequest, Past, Reading, is_notice};
-pub use collector::history::request::{STARTS, STREAM_PREFIX, Start, StreamRequest};
+pub use collector::history::request::{SHARED_STREAM_PREFIX, STARTS, STREAM_PREFIX, Start, StreamRequest};
 pub use collector::history::signature::{SignatureFilter, TopicSignature};
 pub use collector::history::stream::{MessageStream, StreamRules};
 pub use collector::mark::{Label, Mark};

@@ -3,13 +3,12 @@
 use alloc::format;
 use alloc::string::{String, ToString};
 
-use quartet_broker::{Delay, Label, QUEUE_PREFIX, STREAM_PREFIX, Start, StreamRequest, Timestamp};
+use quartet_broker::{
+    Delay, Label, QUEUE_PREFIX, SHARED_STREAM_PREFIX, STREAM_PREFIX, Start, StreamRequest, Timestamp,
+};
 use quartet_packet::{PublishProperties, ReasonCode, Topic, TopicFilter, UserProperties, Utf8String};
 
 use crate::Connection;
-
-/// Another spelling of `$stream/`. Libraries that match topics against the filter themselves take off `$share/` and the next level.
-const SHARED_SPELLING: &str = "$share/$stream:";
 
 /// A filter in the form that the core reads, and the topics that it asks for if those differ from it.
 pub(crate) struct Wish {
@@ -74,7 +73,7 @@ impl Connection {
 }
 
 fn respelled(filter: &str) -> Option<String> {
-    filter.strip_prefix(SHARED_SPELLING).map(|rest| format!("{STREAM_PREFIX}{rest}"))
+    filter.strip_prefix(SHARED_STREAM_PREFIX).map(|rest| format!("{STREAM_PREFIX}{rest}"))
 }
 
 /// A start as the core reads it, or a time in RFC 3339.

@@ -8,7 +8,10 @@ use alloc::format;
 use quartet_access::{AccessList, Action, Decision, Subject};
 use quartet_packet::{Topic, TopicFilter};
 
-use crate::{COLLECTORS_SINCE, Delay, QUEUE_PREFIX, RECEIVERS_SINCE, STREAM_PREFIX, Start, StreamRequest};
+use crate::{
+    COLLECTORS_SINCE, Delay, QUEUE_PREFIX, RECEIVERS_SINCE, SHARED_STREAM_PREFIX, STREAM_PREFIX, Start,
+    StreamRequest,
+};
 
 /// An ACL and the client that it is asked about.
 #[derive(Clone, Copy, Debug)]
@@ -67,7 +70,7 @@ impl ClientRights<'_> {
         // A connection rewrites this spelling, but an operator may ask about it.
         let respelt = filter
             .as_str()
-            .strip_prefix("$share/$stream:")
+            .strip_prefix(SHARED_STREAM_PREFIX)
             .filter(|_| self.behaviour >= RECEIVERS_SINCE)
             .map(|rest| format!("{STREAM_PREFIX}{rest}"));
         let stream =

@@ -73,7 +73,15 @@ impl Ledger<'_> {
                 !self.queue(name).is_none_or(Queue::is_empty)
                     || self.collectors.queue(slot).and_then(WorkQueue::longest_line).is_some()
             }
-            _ => true,
+            (
+                ReceiverKind::Client
+                | ReceiverKind::SharedGroup
+                | ReceiverKind::Link
+                | ReceiverKind::Stream
+                | ReceiverKind::DeadLetters,
+                _,
+            )
+            | (_, QueueName::Group(_)) => true,
         };
         has_any && self.limits(name).when_full != WhenQueueFull::Keep
     }

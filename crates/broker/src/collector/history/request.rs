@@ -10,6 +10,9 @@ use crate::Timestamp;
 /// The beginning of such filters.
 pub const STREAM_PREFIX: &str = "$stream/";
 
+/// Another spelling of `$stream/`. Libraries that match topics against the filter themselves take off `$share/` and the next level.
+pub const SHARED_STREAM_PREFIX: &str = "$share/$stream:";
+
 /// The ways to write a start, for people.
 pub const STARTS: &str =
     "earliest, latest, position:N, last:N, a span such as 1h, or a time such as 2027-03-31T18:00:00Z";

@@ -3,7 +3,7 @@
 use quartet_admin::access::{Action, Decision};
 use quartet_admin::sessions::{Connection, SessionState, Subscription};
 use quartet_admin::why::{Finding, FindingLevel, Mishap, MishapKind, Mishaps};
-use quartet_broker::Undelivered;
+use quartet_broker::{QUEUE_PREFIX, SHARED_STREAM_PREFIX, STREAM_PREFIX, Undelivered};
 use quartet_packet::{Topic, TopicFilter, matches};
 
 use crate::words::{self, count};
@@ -221,7 +221,9 @@ impl ClientFacts<'_> {
         if found.is_empty() {
             let topic = topic.as_str();
             let collects = |one: &Subscription| {
-                ["$queue/", "$stream/", "$share/$stream:"].iter().any(|start| one.filter.starts_with(start))
+                [QUEUE_PREFIX, STREAM_PREFIX, SHARED_STREAM_PREFIX]
+                    .iter()
+                    .any(|start| one.filter.starts_with(start))
             };
             found.push(match all.iter().any(collects) || session.subscriptions_left_out > 0 {
                 true => {
