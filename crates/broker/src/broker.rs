@@ -4,9 +4,10 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::hash::{Hash, Hasher};
 
-use quartet_packet::{Topic, Utf8String};
+use quartet_packet::Topic;
 
-use crate::cluster::behaviour::{FIRST_BEHAVIOUR, mends};
+use crate::cluster::ClusterState;
+use crate::cluster::behaviour::FIRST_BEHAVIOUR;
 use crate::cluster::stream::Streams;
 use crate::cluster::votes::Votes;
 use crate::collector::Collectors;
@@ -16,7 +17,8 @@ use crate::inspect::system::SysState;
 use crate::message::publish_keys::PublishKeys;
 use crate::message::references::Messages;
 use crate::message::retained::RetainedMessages;
-use crate::routing::access::{AccessState, FILTER_STEPS, text_digest};
+use crate::message::store::Store;
+use crate::routing::access::{AccessState, Acl, FILTER_STEPS, text_digest};
 use crate::routing::routes::{Routes, SlotOwner};
 use crate::routing::subscriptions::Subscriptions;
 use crate::session::ended::EndedSessions;
@@ -24,11 +26,12 @@ use crate::session::queue::full::FullQueues;
 use crate::session::slab::Sessions;
 use crate::shared::table::Groups;
 use crate::stored::digest::{DigestHasher, DigestKind, length};
+use crate::tally::Tally;
 use crate::weaknesses::Weaknesses;
 use crate::{
     Admission, Boot, CloseReason, ClusterCommand, Command, CommandNumber, ConnectionCommand, ConnectionId,
     DigestVerdict, Effects, EventCounters, GroupId, LogIndex, MessageHandle, NodeId, Origin, QueueRules,
-    Registry, RetainedMessage, Room, SessionSlot, Settings, Statistics, Timestamp, Weakness,
+    Receivers, Registry, RetainedMessage, Room, Settings, Statistics, Timestamp,
 };
 
 /// Every session, subscription and open handshake of the cluster.
@@ -36,52 +39,13 @@ use crate::{
 /// Two brokers are equal if the same commands have the same effects on them from now on.
 #[derive(Clone, Debug)]
 pub struct Broker {
-    pub(crate) seed: u64,
-    pub(crate) behaviour: u16,
-    pub(crate) settings: Settings,
-    pub(crate) index: LogIndex,
-    pub(crate) time: Timestamp,
-    pub(crate) streams: Streams,
-    /// Boots that have ended while sessions still name them as owner, and when they ended.
-    pub(crate) ended_boots: BTreeMap<Origin, Timestamp>,
-    pub(crate) sessions: Sessions,
-    pub(crate) ends: EndedSessions,
-    pub(crate) votes: Votes,
-    pub(crate) counters: EventCounters,
-    pub(crate) messages: Messages,
-    /// Messages that wait for consumers of shared subscriptions.
-    pub(crate) groups: Groups,
-    pub(crate) retained: RetainedMessages,
-    pub(crate) system: SysState,
-    pub(crate) access: AccessState,
-    /// Hash of the access list's text.
-    pub(crate) access_text: u64,
-    /// Whether the access list still has to be written to its row.
-    pub(crate) access_changed: bool,
-    /// The first group that has not been checked since the access list changed.
-    pub(crate) recheck_from: Option<GroupId>,
-    /// Full queues for which publishers are refused.
-    pub(crate) full_queues: FullQueues,
-    pub(crate) room: Room,
-    pub(crate) queue_rules: QueueRules,
-    /// Whether they still have to be written to their row.
-    pub(crate) queue_rules_changed: bool,
-    pub(crate) publish_keys: PublishKeys,
+    pub(crate) cluster: ClusterState,
+    pub(crate) receivers: Receivers,
+    pub(crate) store: Store,
+    pub(crate) acl: Acl,
     pub(crate) registry: Registry,
-    pub(crate) collectors: Collectors,
-    pub(crate) delayed: DelayedMessages,
-    /// The sessions of links by name; derived from the sessions.
-    pub(crate) links: BTreeMap<Utf8String, SessionSlot>,
-    /// Derived from the sessions' filters.
-    pub(crate) subscriptions: Subscriptions,
-    /// Work units left in this entry for work that no single command causes; reset by each entry.
-    pub(crate) spare: u32,
-    /// Steps that the filters of this entry may still cost.
-    pub(crate) filter_steps: usize,
-    /// Faults found here; the parts count their own.
-    pub(crate) faults: Faults,
-    /// Guards removed by a test.
-    pub weaknesses: Weaknesses,
+    pub(crate) system: SysState,
+    pub(crate) tally: Tally,
 }
 
 impl Broker {
@@ -89,55 +53,65 @@ impl Broker {
     #[must_use]
     pub fn new(seed: u64, settings: Settings) -> Self {
         Self {
-            seed,
-            behaviour: FIRST_BEHAVIOUR,
-            spare: settings.work_per_entry,
-            filter_steps: FILTER_STEPS,
-            settings,
-            index: LogIndex(0),
-            time: Timestamp(0),
-            streams: Streams::default(),
-            ended_boots: BTreeMap::new(),
-            sessions: Sessions::default(),
-            ends: EndedSessions::default(),
-            votes: Votes::default(),
-            counters: EventCounters::default(),
-            messages: Messages::new(MessageHandle(1)),
-            groups: Groups::new(GroupId(1)),
-            retained: RetainedMessages::default(),
-            system: SysState::default(),
-            access: AccessState::default(),
-            access_text: text_digest(""),
-            access_changed: false,
-            recheck_from: None,
-            full_queues: FullQueues::default(),
-            room: Room::default(),
-            queue_rules: QueueRules::default(),
-            queue_rules_changed: false,
-            publish_keys: PublishKeys::default(),
+            tally: Tally {
+                counters: EventCounters::default(),
+                faults: Faults::default(),
+                spare: settings.work_per_entry,
+                filter_steps: FILTER_STEPS,
+            },
+            cluster: ClusterState {
+                seed,
+                behaviour: FIRST_BEHAVIOUR,
+                settings,
+                index: LogIndex(0),
+                time: Timestamp(0),
+                streams: Streams::default(),
+                ended_boots: BTreeMap::new(),
+                votes: Votes::default(),
+                weaknesses: Weaknesses::default(),
+            },
+            receivers: Receivers {
+                sessions: Sessions::default(),
+                groups: Groups::new(GroupId(1)),
+                collectors: Collectors::default(),
+                ends: EndedSessions::default(),
+                full_queues: FullQueues::default(),
+                queue_rules: QueueRules::default(),
+                queue_rules_changed: false,
+                links: BTreeMap::new(),
+                subscriptions: Subscriptions::new(seed),
+            },
+            store: Store {
+                messages: Messages::new(MessageHandle(1)),
+                retained: RetainedMessages::default(),
+                delayed: DelayedMessages::default(),
+                room: Room::default(),
+                publish_keys: PublishKeys::default(),
+            },
+            acl: Acl {
+                access: AccessState::default(),
+                access_text: text_digest(""),
+                access_changed: false,
+                recheck_from: None,
+            },
             registry: Registry::default(),
-            collectors: Collectors::default(),
-            delayed: DelayedMessages::default(),
-            links: BTreeMap::new(),
-            subscriptions: Subscriptions::new(seed),
-            faults: Faults::default(),
-            weaknesses: Weaknesses::default(),
+            system: SysState::default(),
         }
     }
 
     /// Begins the entry at `index`, which its leader stamped with `time`. Replicated time never goes back.
     pub fn begin_entry(&mut self, index: LogIndex, time: Timestamp) {
-        self.index = self.index.max(index);
-        self.time = self.time.max(time);
-        self.spare = self.settings.work_per_entry;
-        self.filter_steps = FILTER_STEPS;
+        self.cluster.index = self.cluster.index.max(index);
+        self.cluster.time = self.cluster.time.max(time);
+        self.tally.spare = self.cluster.settings.work_per_entry;
+        self.tally.filter_steps = FILTER_STEPS;
     }
 
     /// Checks `number` against the cursor of `origin`. After [`Admission::Next`] the cursor has moved and the command must be applied
     /// (or reported as poisoned). After any other answer it must not be applied.
     pub fn admit(&mut self, origin: Origin, number: CommandNumber) -> Admission {
-        let weaknesses = self.weaknesses;
-        self.streams.admit(origin, number, weaknesses)
+        let weaknesses = self.cluster.weaknesses;
+        self.cluster.streams.admit(origin, number, weaknesses)
     }
 
     /// Applies one command and appends its effects, in order.
@@ -188,7 +162,7 @@ impl Broker {
 
     /// Replaces [`apply`](Self::apply) for a command that makes it panic: counts it and closes its connection.
     pub fn poisoned(&mut self, connection: Option<ConnectionId>, effects: &mut Effects) {
-        self.counters.poisoned += 1;
+        self.tally.counters.poisoned += 1;
         if let Some(connection) = connection {
             self.close(connection, CloseReason::Poisoned, effects);
         }
@@ -198,9 +172,10 @@ impl Broker {
     /// in them.
     #[must_use]
     pub fn faults(&self) -> Faults {
-        let parts = [&self.messages.faults, &self.sessions.faults, &self.groups.faults];
-        let mut faults = self.faults.clone();
-        for part in parts.into_iter().chain([&self.ends.faults, &self.retained.faults]) {
+        let parts =
+            [&self.store.messages.faults, &self.receivers.sessions.faults, &self.receivers.groups.faults];
+        let mut faults = self.tally.faults.clone();
+        for part in parts.into_iter().chain([&self.receivers.ends.faults, &self.store.retained.faults]) {
             faults.add(part);
         }
         faults
@@ -208,9 +183,15 @@ impl Broker {
 
     /// Returns the [`faults`](Self::faults) and resets them. The caller reports them to the operator.
     pub fn take_faults(&mut self) -> Faults {
-        let parts = [&mut self.messages.faults, &mut self.sessions.faults, &mut self.groups.faults];
-        let mut faults = self.faults.take();
-        for part in parts.into_iter().chain([&mut self.ends.faults, &mut self.retained.faults]) {
+        let parts = [
+            &mut self.store.messages.faults,
+            &mut self.receivers.sessions.faults,
+            &mut self.receivers.groups.faults,
+        ];
+        let mut faults = self.tally.faults.take();
+        for part in
+            parts.into_iter().chain([&mut self.receivers.ends.faults, &mut self.store.retained.faults])
+        {
             faults.add(&part.take());
         }
         faults
@@ -219,32 +200,32 @@ impl Broker {
     /// The last number applied of this boot; `None` if the boot is not alive.
     #[must_use]
     pub fn cursor(&self, origin: Origin) -> Option<CommandNumber> {
-        let stream = self.streams.get(origin.node)?;
+        let stream = self.cluster.streams.get(origin.node)?;
         (stream.alive && stream.boot == origin.boot).then_some(stream.cursor)
     }
 
     /// The highest known boot of a node, and whether it is alive.
     #[must_use]
     pub fn highest_boot(&self, node: NodeId) -> Option<(Boot, bool)> {
-        let stream = self.streams.get(node)?;
+        let stream = self.cluster.streams.get(node)?;
         Some((stream.boot, stream.alive))
     }
 
     /// Whether a live node is short of disk, so that commands which make the state grow are refused.
     #[must_use]
     pub fn is_short_of_disk(&self) -> bool {
-        self.streams.short_of_disk()
+        self.cluster.streams.short_of_disk()
     }
 
     /// The live nodes that reported to be short of disk.
     pub fn short_of_disk(&self) -> impl Iterator<Item = NodeId> {
-        let short = self.streams.iter().filter(|(_, stream)| stream.alive && stream.short_of_disk);
+        let short = self.cluster.streams.iter().filter(|(_, stream)| stream.alive && stream.short_of_disk);
         short.map(|(node, _)| node)
     }
 
     /// The highest boot of every node, ascending by node, and whether it is alive.
     pub fn boots(&self) -> impl Iterator<Item = (Origin, bool)> {
-        self.streams.iter().map(|(node, stream)| {
+        self.cluster.streams.iter().map(|(node, stream)| {
             let boot = stream.boot;
             (Origin { node, boot }, stream.alive)
         })
@@ -253,55 +234,62 @@ impl Broker {
     /// Whether left-over work waits, so that the leader should propose another entry.
     #[must_use]
     pub fn has_work(&self) -> bool {
-        !self.ended_boots.is_empty()
-            || self.sessions.indexes().ending() > 0
-            || self.sessions.indexes().first_unpumped().is_some()
-            || self.groups.first_unpumped().is_some()
-            || self.groups.first_abandoned().is_some()
+        !self.cluster.ended_boots.is_empty()
+            || self.receivers.sessions.indexes().ending() > 0
+            || self.receivers.sessions.indexes().first_unpumped().is_some()
+            || self.receivers.groups.first_unpumped().is_some()
+            || self.receivers.groups.first_abandoned().is_some()
             || !self.system.due.is_empty()
-            || self.recheck_from.is_some()
+            || self.acl.recheck_from.is_some()
             || self.registry.head.sweep.is_some()
-            || self.collectors.queues().any(|(_, queue)| queue.progress.is_behind)
-            || length(self.ends.len()) > u64::from(self.settings.remembered_ends)
-            || self.next_deadline().is_some_and(|at| at <= self.time)
+            || self.receivers.collectors.queues().any(|(_, queue)| queue.progress.is_behind)
+            || length(self.receivers.ends.len()) > u64::from(self.cluster.settings.remembered_ends)
+            || self.next_deadline().is_some_and(|at| at <= self.cluster.time)
     }
 
     /// When the next session, message, user or ban expires, or the next delayed message, will, job or return of shared messages is due.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Timestamp> {
         let sessions = [
-            self.sessions.indexes().first_deadline(),
-            self.sessions.indexes().first_will(),
-            self.next_return(),
+            self.receivers.sessions.indexes().first_deadline(),
+            self.receivers.sessions.indexes().first_will(),
+            self.receivers.next_return(&self.cluster),
         ];
         let sessions = sessions.into_iter().flatten().map(|(at, _)| at);
         sessions
-            .chain(self.retained.first_deadline())
-            .chain(self.next_expiry())
+            .chain(self.store.retained.first_deadline())
+            .chain(self.receivers.next_expiry(&self.cluster))
             .chain(self.registry.next_deadline())
-            .chain(self.collectors.next_deadline())
-            .chain(self.next_job_expiry())
+            .chain(self.receivers.collectors.next_deadline())
+            .chain(self.receivers.next_job_expiry(&self.cluster))
             // One that is due waits for the leader to read it, and for no entry.
-            .chain(self.delayed.after(None).next().map(|first| first.due).filter(|due| *due > self.time))
+            .chain(
+                self.store
+                    .delayed
+                    .after(None)
+                    .next()
+                    .map(|first| first.due)
+                    .filter(|due| *due > self.cluster.time),
+            )
             .min()
     }
 
     /// Replicated time.
     #[must_use]
     pub fn time(&self) -> Timestamp {
-        self.time
+        self.cluster.time
     }
 
     /// The last entry begun.
     #[must_use]
     pub fn index(&self) -> LogIndex {
-        self.index
+        self.cluster.index
     }
 
     /// The retained message of a topic, unless it has expired.
     #[must_use]
     pub fn retained(&self, topic: &Topic) -> Option<&RetainedMessage> {
-        self.retained.get(topic).filter(|retained| !retained.expired(self.time))
+        self.store.retained.get(topic).filter(|retained| !retained.expired(self.cluster.time))
     }
 
     /// Users, bans, tokens and the audit trail.
@@ -310,102 +298,125 @@ impl Broker {
         &self.registry
     }
 
+    /// Sessions, groups, links, streams and work queues.
+    #[must_use]
+    pub fn receivers(&self) -> &Receivers {
+        &self.receivers
+    }
+
+    /// The guards that a test has removed.
+    #[must_use]
+    pub fn weaknesses(&self) -> Weaknesses {
+        self.cluster.weaknesses
+    }
+
+    /// Removes guards, for a test.
+    pub fn weaken(&mut self, weaknesses: Weaknesses) {
+        self.cluster.weaknesses = weaknesses;
+    }
+
     /// The settings in force.
     #[must_use]
     pub fn settings(&self) -> &Settings {
-        &self.settings
+        &self.cluster.settings
     }
 
     /// The behaviour version in force.
     #[must_use]
     pub fn behaviour(&self) -> u16 {
-        self.behaviour
-    }
-
-    /// See [`mends`].
-    pub(crate) fn mends(&self, fault: Weakness) -> bool {
-        mends(self.behaviour, self.weaknesses, fault)
+        self.cluster.behaviour
     }
 
     /// The seed of the hashed look-ups.
     #[must_use]
     pub fn seed(&self) -> u64 {
-        self.seed
+        self.cluster.seed
     }
 
     /// No message has more receivers than this.
     #[must_use]
     pub fn reach(&self) -> u64 {
-        u64::try_from(self.subscriptions.reach()).unwrap_or(u64::MAX)
+        u64::try_from(self.receivers.subscriptions.reach()).unwrap_or(u64::MAX)
     }
 
     /// The number of subscriptions.
     #[must_use]
     pub fn subscription_count(&self) -> u64 {
-        self.sessions.indexes().totals().subscriptions
+        self.receivers.sessions.indexes().totals().subscriptions
     }
 
     /// The result of the votes for an index, given the nodes that may vote.
     #[must_use]
     pub fn digest_verdict(&self, index: LogIndex, voters: &[NodeId]) -> DigestVerdict {
-        self.votes.verdict(index, voters)
+        self.cluster.votes.verdict(index, voters)
     }
 
     /// The newest indexes with votes on digests, ascending.
     pub fn voted(&self) -> impl Iterator<Item = LogIndex> {
-        self.votes.indexes()
+        self.cluster.votes.indexes()
     }
 
     /// A 64-bit digest of the state, compared between nodes after the same entry.
     #[must_use]
     pub fn digest(&self) -> u64 {
-        let (groups, access) = (self.groups.digest(), self.access.element(self.access_text));
-        self.seal(self.sessions.digest(), self.ends.digest(), self.retained.digest(), groups, access)
-            ^ self.publish_keys.digest()
+        let (groups, access) =
+            (self.receivers.groups.digest(), self.acl.access.element(self.acl.access_text));
+        self.seal(
+            self.receivers.sessions.digest(),
+            self.receivers.ends.digest(),
+            self.store.retained.digest(),
+            groups,
+            access,
+        ) ^ self.store.publish_keys.digest()
             ^ self.registry.digest()
-            ^ self.collectors.digest()
-            ^ self.delayed.digest()
+            ^ self.receivers.collectors.digest()
+            ^ self.store.delayed.digest()
     }
 
     /// The same computed from scratch. If it differs from [`digest`](Self::digest), the incremental update has a bug.
     #[must_use]
     pub fn recompute_digest(&self) -> u64 {
-        let sessions = self.sessions.iter().fold(0, |digest, (slot, session)| {
+        let sessions = self.receivers.sessions.iter().fold(0, |digest, (slot, session)| {
             digest ^ crate::session::slab::element(slot, session.recompute_digest())
         });
-        let retained = self.retained.recompute_digest();
-        let access = self.access.element(text_digest(self.access.list.text()));
-        self.seal(sessions, self.ends.recompute_digest(), retained, self.groups.recompute_digest(), access)
-            ^ self.publish_keys.recompute_digest()
+        let retained = self.store.retained.recompute_digest();
+        let access = self.acl.access.element(text_digest(self.acl.access.list.text()));
+        self.seal(
+            sessions,
+            self.receivers.ends.recompute_digest(),
+            retained,
+            self.receivers.groups.recompute_digest(),
+            access,
+        ) ^ self.store.publish_keys.recompute_digest()
             ^ self.registry.recompute_digest()
-            ^ self.collectors.digest()
-            ^ self.delayed.recompute_digest()
+            ^ self.receivers.collectors.digest()
+            ^ self.store.delayed.recompute_digest()
     }
 
     /// The stored messages that this state refers to, ascending, without those of backlogs.
     pub fn messages(&self) -> impl Iterator<Item = MessageHandle> {
-        self.messages.iter().map(|(handle, _)| handle).filter(|handle| !handle.is_in_backlog())
+        self.store.messages.iter().map(|(handle, _)| handle).filter(|handle| !handle.is_in_backlog())
     }
 
     /// Whether this state refers to a stored message.
     #[must_use]
     pub fn refers_to(&self, handle: MessageHandle) -> bool {
-        self.messages.contains(handle)
+        self.store.messages.contains(handle)
     }
 
     /// The handle that the next message will get.
     #[must_use]
     pub fn next_message(&self) -> MessageHandle {
-        self.messages.next()
+        self.store.messages.next()
     }
 
     /// A copy of the subscriptions and owners for concurrent readers, built at start and after a snapshot.
     #[must_use]
     pub fn routes(&self) -> Routes {
         let mut owners = Vec::new();
-        for (slot, session) in self.sessions.iter() {
+        for (slot, session) in self.receivers.sessions.iter() {
             owners.resize(slot.index(), SlotOwner::Nobody);
-            owners.push(match self.live(session) {
+            owners.push(match self.cluster.live(session) {
                 Some(id) => SlotOwner::Connection {
                     id,
                     holds_qos0: session.outbound.holds_qos0(),
@@ -415,63 +426,34 @@ impl Broker {
             });
         }
         Routes::new(
-            self.subscriptions.clone(),
+            self.receivers.subscriptions.clone(),
             owners,
-            self.links.values().copied().collect(),
-            &self.settings,
+            self.receivers.links.values().copied().collect(),
+            &self.cluster.settings,
         )
-    }
-
-    /// Numbers about the state.
-    #[must_use]
-    pub fn statistics(&self) -> Statistics {
-        let totals = self.sessions.indexes().totals();
-        let (group_messages, group_bytes) = self.groups.waiting();
-        Statistics {
-            sessions: length(self.sessions.len()),
-            connected: length(self.sessions.indexes().attached()),
-            ending: length(self.sessions.indexes().ending()),
-            queued_messages: totals.queued + group_messages + self.collectors.jobs(),
-            queued_bytes: totals.queued_bytes + group_bytes,
-            waiting: self.waiting(),
-            inflight: totals.inflight,
-            unreleased: totals.unreleased,
-            subscriptions: totals.subscriptions,
-            shared: totals.shared,
-            wills: totals.wills,
-            groups: length(self.groups.len()),
-            group_messages,
-            group_bytes,
-            retained_messages: length(self.retained.len() - self.retained.system()),
-            retained_bytes: self.retained.bytes(),
-            replays: totals.replays,
-            messages: length(self.messages.len()),
-            remembered_ends: length(self.ends.len()),
-            counters: self.counters,
-        }
     }
 
     /// Combines the digests of the parts with all that is small or changes with each entry.
     fn seal(&self, sessions: u64, ends: u64, retained: u64, groups: u64, access: u64) -> u64 {
         let mut digest = DigestHasher::new(DigestKind::Header)
-            .word(self.seed)
-            .word(u64::from(self.behaviour))
-            .word(self.index.0)
-            .word(self.time.0)
-            .word(self.messages.next().0)
-            .word(self.ends.horizon().0)
+            .word(self.cluster.seed)
+            .word(u64::from(self.cluster.behaviour))
+            .word(self.cluster.index.0)
+            .word(self.cluster.time.0)
+            .word(self.store.messages.next().0)
+            .word(self.receivers.ends.horizon().0)
             .word(sessions)
             .word(ends)
             .word(groups)
-            .word(self.retained.next_number())
+            .word(self.store.retained.next_number())
             .word(retained)
-            .word(self.settings.element())
-            .word(self.counters.element())
+            .word(self.cluster.settings.element())
+            .word(self.tally.counters.element())
             .word(self.system.element())
             .word(access)
-            .optional(self.recheck_from.map(|id| id.0))
+            .optional(self.acl.recheck_from.map(|id| id.0))
             .finish();
-        for (node, stream) in self.streams.iter() {
+        for (node, stream) in self.cluster.streams.iter() {
             digest ^= DigestHasher::new(DigestKind::Stream)
                 .word(node.0)
                 .word(stream.boot.0)
@@ -480,7 +462,7 @@ impl Broker {
                 .flag(stream.short_of_disk)
                 .finish();
         }
-        for (origin, at) in &self.ended_boots {
+        for (origin, at) in &self.cluster.ended_boots {
             digest ^= DigestHasher::new(DigestKind::EndedBoot)
                 .word(origin.node.0)
                 .word(origin.boot.0)
@@ -488,42 +470,71 @@ impl Broker {
                 .finish();
         }
         // 0 while the policy is off, so that older releases get the same digest.
-        digest ^= self.full_queues.digest() ^ self.room.digest() ^ self.queue_rules.digest();
-        for (index, node, vote) in self.votes.iter() {
+        digest ^= self.receivers.full_queues.digest()
+            ^ self.store.room.digest()
+            ^ self.receivers.queue_rules.digest();
+        for (index, node, vote) in self.cluster.votes.iter() {
             digest ^= DigestHasher::new(DigestKind::Vote).word(index.0).word(node.0).word(vote).finish();
         }
         digest
+    }
+
+    /// The events counted since the cluster was formed.
+    #[must_use]
+    pub fn counters(&self) -> &EventCounters {
+        &self.tally.counters
+    }
+
+    /// Numbers about the state.
+    #[must_use]
+    pub fn statistics(&self) -> Statistics {
+        let totals = self.receivers.sessions.indexes().totals();
+        let (group_messages, group_bytes) = self.receivers.groups.waiting();
+        Statistics {
+            sessions: length(self.receivers.sessions.len()),
+            connected: length(self.receivers.sessions.indexes().attached()),
+            ending: length(self.receivers.sessions.indexes().ending()),
+            queued_messages: totals.queued + group_messages + self.receivers.collectors.jobs(),
+            queued_bytes: totals.queued_bytes + group_bytes,
+            waiting: self.receivers.waiting(),
+            inflight: totals.inflight,
+            unreleased: totals.unreleased,
+            subscriptions: totals.subscriptions,
+            shared: totals.shared,
+            wills: totals.wills,
+            groups: length(self.receivers.groups.len()),
+            group_messages,
+            group_bytes,
+            retained_messages: length(self.store.retained.len() - self.store.retained.system()),
+            retained_bytes: self.store.retained.bytes(),
+            replays: totals.replays,
+            messages: length(self.store.messages.len()),
+            remembered_ends: length(self.receivers.ends.len()),
+            counters: self.tally.counters,
+        }
     }
 }
 
 impl PartialEq for Broker {
     fn eq(&self, other: &Self) -> bool {
-        self.seed == other.seed
-            && self.behaviour == other.behaviour
-            && self.settings == other.settings
-            && self.index == other.index
-            && self.time == other.time
-            && self.streams == other.streams
-            && self.ended_boots == other.ended_boots
-            && self.ends == other.ends
-            && self.votes == other.votes
-            && self.counters == other.counters
-            && self.messages.next() == other.messages.next()
-            && self.retained == other.retained
+        self.cluster == other.cluster
+            && self.receivers.ends == other.receivers.ends
+            && self.tally.counters == other.tally.counters
+            && self.store.messages.next() == other.store.messages.next()
+            && self.store.retained == other.store.retained
             && self.system == other.system
-            && self.access == other.access
-            && self.recheck_from == other.recheck_from
-            && self.full_queues == other.full_queues
-            && self.room == other.room
-            && self.queue_rules == other.queue_rules
-            && self.publish_keys.iter().eq(other.publish_keys.iter())
+            && self.acl.access == other.acl.access
+            && self.acl.recheck_from == other.acl.recheck_from
+            && self.receivers.full_queues == other.receivers.full_queues
+            && self.store.room == other.store.room
+            && self.receivers.queue_rules == other.receivers.queue_rules
+            && self.store.publish_keys.iter().eq(other.store.publish_keys.iter())
             && self.registry == other.registry
-            && self.collectors.iter().eq(other.collectors.iter())
-            && self.delayed.iter().eq(other.delayed.iter())
-            && self.weaknesses == other.weaknesses
-            && self.groups.next() == other.groups.next()
-            && self.groups.iter().eq(other.groups.iter())
-            && self.sessions.iter().eq(other.sessions.iter())
+            && self.receivers.collectors.iter().eq(other.receivers.collectors.iter())
+            && self.store.delayed.iter().eq(other.store.delayed.iter())
+            && self.receivers.groups.next() == other.receivers.groups.next()
+            && self.receivers.groups.iter().eq(other.receivers.groups.iter())
+            && self.receivers.sessions.iter().eq(other.receivers.sessions.iter())
     }
 }
 

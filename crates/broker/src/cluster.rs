@@ -8,3 +8,39 @@ pub(crate) mod settings;
 pub(crate) mod stream;
 pub(crate) mod timestamp;
 pub(crate) mod votes;
+
+use alloc::collections::BTreeMap;
+
+use crate::cluster::behaviour::mends;
+use crate::cluster::stream::Streams;
+use crate::cluster::votes::Votes;
+use crate::session::Session;
+use crate::{ConnectionId, LogIndex, Origin, Settings, Timestamp, Weakness, Weaknesses};
+
+/// The part of the state that all others read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ClusterState {
+    pub(crate) seed: u64,
+    pub(crate) behaviour: u16,
+    pub(crate) settings: Settings,
+    pub(crate) index: LogIndex,
+    pub(crate) time: Timestamp,
+    pub(crate) streams: Streams,
+    /// Boots that have ended while sessions still name them as owner, and when they ended.
+    pub(crate) ended_boots: BTreeMap<Origin, Timestamp>,
+    pub(crate) votes: Votes,
+    /// Guards removed by a test.
+    pub(crate) weaknesses: Weaknesses,
+}
+
+impl ClusterState {
+    /// See [`mends`].
+    pub(crate) fn mends(&self, fault: Weakness) -> bool {
+        mends(self.behaviour, self.weaknesses, fault)
+    }
+
+    /// The session's connection, if its boot is alive. Only such a connection can receive packets.
+    pub(crate) fn live(&self, session: &Session) -> Option<ConnectionId> {
+        session.connection.filter(|connection| self.streams.alive(connection.origin()))
+    }
+}

@@ -23,8 +23,8 @@ use quartet_packet::{QoS, RetainHandling, SubscriptionOptions, TopicFilter};
 use crate::backlog::summary::Amount;
 use crate::stored::digest::{DigestHasher, DigestKind};
 use crate::{
-    Backlog, BacklogId, Broker, Delivery, Effects, Line, MessageStream, ReceiverKind, SessionSlot,
-    StreamRules, Timestamp, Weakness, WorkQueue, WorkRules,
+    Backlog, BacklogId, Broker, Delivery, Effects, Ledger, Line, MessageStream, ReceiverKind, Receivers,
+    SessionSlot, StreamRules, Timestamp, Weakness, WorkQueue, WorkRules,
 };
 
 /// The first behaviour with collectors and delayed messages.
@@ -273,7 +273,7 @@ impl Collectors {
     }
 }
 
-impl Broker {
+impl Receivers {
     /// The names of all collectors of one kind, ascending.
     pub fn collector_names(&self, kind: CollectorKind) -> impl Iterator<Item = &str> {
         self.linked()
@@ -285,12 +285,6 @@ impl Broker {
     #[must_use]
     pub fn collector(&self, kind: CollectorKind, name: &str) -> Option<&Collector> {
         self.collectors.get(self.collector_slot(kind, name)?)
-    }
-
-    /// The bytes of all streams and delayed messages, and of the long lines of work queues. Each counts its own.
-    #[must_use]
-    pub fn collected_bytes(&self) -> u64 {
-        self.collectors.on_disk().plus(self.delayed.size()).weight()
     }
 
     /// The stream with this name.
@@ -308,7 +302,17 @@ impl Broker {
     pub(crate) fn collector_slot(&self, kind: CollectorKind, name: &str) -> Option<SessionSlot> {
         self.links.get(kind.link(name).as_bytes()).copied()
     }
+}
 
+impl Ledger<'_> {
+    /// The bytes of all streams and delayed messages, and of the long lines of work queues. Each counts its own.
+    #[must_use]
+    pub fn collected_bytes(&self) -> u64 {
+        self.receivers.collectors.on_disk().plus(self.store.delayed.size()).weight()
+    }
+}
+
+impl Broker {
     /// Gives the link in this slot its collector, or changes the rules of that. What it has stays.
     pub(crate) fn define_collector(
         &mut self,
@@ -317,8 +321,8 @@ impl Broker {
         rules: CollectorRules,
         effects: &mut Effects,
     ) {
-        let knows_shares = self.mends(Weakness::ShareBesideQueue);
-        match (self.collectors.get_mut(slot), rules) {
+        let knows_shares = self.cluster.mends(Weakness::ShareBesideQueue);
+        match (self.receivers.collectors.get_mut(slot), rules) {
             (Some(Collector::Stream(stream)), CollectorRules::Stream(rules)) => stream.rules = rules,
             (Some(Collector::Queue(queue)), CollectorRules::Queue(rules)) => {
                 if knows_shares {
@@ -329,16 +333,16 @@ impl Broker {
             (_, rules) => {
                 let collector = match rules {
                     CollectorRules::Stream(rules) => {
-                        Collector::Stream(MessageStream::new(name, rules, self.room.name_backlog()))
+                        Collector::Stream(MessageStream::new(name, rules, self.store.room.name_backlog()))
                     }
                     CollectorRules::Queue(rules) => {
                         Collector::Queue(WorkQueue::restored(name.into(), rules, Default::default(), []))
                     }
                 };
-                self.collectors.restore(slot, Arc::new(collector));
-                self.collectors.changed.insert(slot);
+                self.receivers.collectors.restore(slot, Arc::new(collector));
+                self.receivers.collectors.changed.insert(slot);
                 if knows_shares {
-                    self.inherit_backlog(slot, effects);
+                    self.work_queues().inherit_backlog(slot, effects);
                 }
             }
         }
@@ -346,13 +350,13 @@ impl Broker {
 
     /// Removes the collector of a link that ends, if it has one.
     pub(crate) fn remove_collector(&mut self, slot: SessionSlot, effects: &mut Effects) {
-        let Some(collector) = self.collectors.by_slot.remove(&slot) else { return };
-        self.collectors.changed.insert(slot);
+        let Some(collector) = self.receivers.collectors.by_slot.remove(&slot) else { return };
+        self.receivers.collectors.changed.insert(slot);
         match &*collector {
-            Collector::Stream(stream) => self.room.free(stream.size()),
+            Collector::Stream(stream) => self.store.room.free(stream.size()),
             Collector::Queue(queue) => {
-                self.drop_jobs(slot, queue, effects);
-                if self.mends(Weakness::ShareBesideQueue) {
+                self.work_queues().drop_jobs(slot, queue, effects);
+                if self.cluster.mends(Weakness::ShareBesideQueue) {
                     self.restore_members(queue, effects);
                 }
             }

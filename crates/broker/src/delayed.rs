@@ -13,12 +13,13 @@ use core::net::IpAddr;
 use quartet_packet::Topic;
 
 use crate::backlog::ITEM_BYTES;
+use crate::cluster::ClusterState;
 use crate::gate::inbound::{Content, Publisher};
 use crate::routing::fan_out::FanOut;
 use crate::session::queue::room::GIVING_WAY;
 use crate::{
-    Broker, COLLECTORS_SINCE, Delay, DelayedBy, DelayedMessage, Due, DueMessage, Effect, Effects, Limit,
-    Message, MessageHandle, RECEIVERS_SINCE, Weakness,
+    Broker, COLLECTORS_SINCE, Delay, DelayedBy, DelayedMessage, DiskReads, Due, DueMessage, Effect, Effects,
+    Limit, Message, MessageHandle, RECEIVERS_SINCE, Weakness,
 };
 
 /// Most delayed messages of one user. All users together have an eighth more. Each takes about 200 bytes of memory on every node.
@@ -41,12 +42,7 @@ impl Broker {
     /// The delayed messages.
     #[must_use]
     pub fn delayed(&self) -> &table::DelayedMessages {
-        &self.delayed
-    }
-
-    /// What a topic asks for, if it is that of a delayed message.
-    pub(crate) fn delay_of(&self, topic: &Topic) -> Option<Delay> {
-        Delay::of(topic).filter(|_| self.behaviour >= COLLECTORS_SINCE)
+        &self.store.delayed
     }
 
     /// Makes room for a user's delayed message of this size, if there can be any.
@@ -57,14 +53,15 @@ impl Broker {
         size: u32,
         effects: &mut Effects,
     ) -> Result<(), Limit> {
-        if delay.due(self.time).is_none() {
+        if delay.due(self.cluster.time).is_none() {
             return Ok(());
         }
-        let replaced =
-            delay.key_hash(self.seed).and_then(|key| self.delayed.get(self.delayed.with_key(key)?));
-        if !self.mends(Weakness::DelayedUnowned) {
-            let has_row = replaced.is_some() || self.delayed.len() < MAXIMUM_DELAYED;
-            return (has_row && self.make_room(u64::from(size) + ITEM_BYTES))
+        let replaced = delay
+            .key_hash(self.cluster.seed)
+            .and_then(|key| self.store.delayed.get(self.store.delayed.with_key(key)?));
+        if !self.cluster.mends(Weakness::DelayedUnowned) {
+            let has_row = replaced.is_some() || self.store.delayed.len() < MAXIMUM_DELAYED;
+            return (has_row && self.queues().make_room(u64::from(size) + ITEM_BYTES))
                 .then_some(())
                 .ok_or(Limit::BacklogBudget);
         }
@@ -75,11 +72,10 @@ impl Broker {
         {
             return Err(limit);
         }
+        let own = self.store.delayed.of_user(user).weight();
         for _ in 0..GIVING_WAY {
             let Some(excess) = self.ledger().delayed_excess(user, size, replaced) else { return Ok(()) };
-            if excess.limit != Limit::BacklogBudget
-                || !self.larger_gives_way(self.delayed.of_user(user).weight(), excess, effects)
-            {
+            if excess.limit != Limit::BacklogBudget || !self.queues().larger_gives_way(own, excess, effects) {
                 return Err(excess.limit);
             }
         }
@@ -94,51 +90,61 @@ impl Broker {
         address: Option<IpAddr>,
         effects: &mut Effects,
     ) -> Result<(), Limit> {
-        let (key, size) = (delay.key_hash(self.seed), message.size());
+        let (key, size) = (delay.key_hash(self.cluster.seed), message.size());
         // A request over HTTP has no client id, and its name is that of an operator.
         let by = message.published_by.as_ref().filter(|by| !by.client_id.is_empty());
         let name = by.map_or("", |by| by.user.as_str());
         self.admit_delayed(delay, name, size, effects)?;
-        let by = (self.behaviour >= RECEIVERS_SINCE).then(|| {
+        let by = (self.cluster.behaviour >= RECEIVERS_SINCE).then(|| {
             Arc::new(DelayedBy {
                 user: name.into(),
                 added: self.registry.users.get(name).map(|user| user.added),
                 address,
             })
         });
-        key.and_then(|key| self.delayed.with_key(key))
+        key.and_then(|key| self.store.delayed.with_key(key))
             .into_iter()
             .for_each(|number| _ = self.forget_delayed(number));
-        let Some(due) = delay.due(self.time) else { return Ok(()) };
-        let handle = self.messages.name().in_backlog();
-        self.room.add(u64::from(size) + ITEM_BYTES);
-        self.delayed.put(DelayedMessage { number: handle.number(), due, size, key, by });
+        let Some(due) = delay.due(self.cluster.time) else { return Ok(()) };
+        let handle = self.store.messages.name().in_backlog();
+        self.store.room.add(u64::from(size) + ITEM_BYTES);
+        self.store.delayed.put(DelayedMessage { number: handle.number(), due, size, key, by });
         effects.push(Effect::Store { handle, message });
         Ok(())
     }
 
-    /// The messages that the leader has to read, in their order.
-    pub(crate) fn due_delayed(&self) -> impl Iterator<Item = DueMessage> {
-        let is_early = self.weaknesses.has(Weakness::DelayIgnored);
-        let due = self.delayed.after(None).take_while(move |one| one.due <= self.time || is_early);
-        due.map(|one| DueMessage { due: Due::Delayed, handle: one.handle(), size: one.size })
-    }
-
     /// Publishes a delayed message, unless that has happened.
     pub(crate) fn publish_delayed(&mut self, handle: MessageHandle, message: Message, effects: &mut Effects) {
-        let by = self.delayed.get(handle.number()).and_then(|one| one.by.as_deref());
+        let by = self.store.delayed.get(handle.number()).and_then(|one| one.by.as_deref());
         let (added, address) = by.map_or((None, None), |by| (by.added, by.address));
-        if (self.forget_delayed(handle.number()) || self.weaknesses.has(Weakness::DelayedRepeated))
+        if (self.forget_delayed(handle.number()) || self.cluster.weaknesses.has(Weakness::DelayedRepeated))
             && let Some(delay) = Delay::of(&message.topic)
         {
             let content = Content::New(Message { topic: delay.topic, ..message });
             if self.publish(Publisher::Delayed { added, address }, content, effects).is_err() {
-                self.count_publisher_denied();
+                self.queues().count_publisher_denied();
             }
         }
     }
 
     fn forget_delayed(&mut self, number: u64) -> bool {
-        self.delayed.delete(number).inspect(|one| self.room.free(one.amount())).is_some()
+        self.store.delayed.delete(number).inspect(|one| self.store.room.free(one.amount())).is_some()
+    }
+}
+
+impl ClusterState {
+    /// What a topic asks for, if it is that of a delayed message.
+    pub(crate) fn delay_of(&self, topic: &Topic) -> Option<Delay> {
+        Delay::of(topic).filter(|_| self.behaviour >= COLLECTORS_SINCE)
+    }
+}
+
+impl DiskReads<'_> {
+    /// The messages that the leader has to read, in their order.
+    pub(crate) fn due_delayed(self) -> impl Iterator<Item = DueMessage> {
+        let is_early = self.cluster.weaknesses.has(Weakness::DelayIgnored);
+        let due =
+            self.store.delayed.after(None).take_while(move |one| one.due <= self.cluster.time || is_early);
+        due.map(|one| DueMessage { due: Due::Delayed, handle: one.handle(), size: one.size })
     }
 }

@@ -195,8 +195,8 @@ mod tests {
     fn a_fault_is_no_part_of_the_state() {
         let sound = Broker::new(1, Settings::default());
         let mut broker = sound.clone();
-        broker.messages.release(MessageHandle(7), &mut Effects::all());
-        broker.sessions.change(SessionSlot(3), |_| ());
+        broker.store.messages.release(MessageHandle(7), &mut Effects::all());
+        broker.receivers.sessions.change(SessionSlot(3), |_| ());
         let faults = broker.faults();
         assert_eq!((faults.of(FaultKind::Message), faults.of(FaultKind::Session)), (1, 1), "{faults}");
         assert_eq!(

@@ -87,6 +87,8 @@ mod routing;
 mod session;
 mod shared;
 mod stored;
+mod tally;
+mod views;
 mod weaknesses;
 mod work;
 
@@ -158,7 +160,7 @@ pub use message::stored::StoredMessage;
 pub use message::undelivered::{Undelivered, UndeliveredCounts};
 pub use message::{Message, MessageHandle, PublishedBy};
 pub use paged_map::{NumberKey, PagedMap};
-pub use receiver::{Receiver, ReceiverKind};
+pub use receiver::{Receiver, ReceiverKind, Receivers};
 pub use registry::admission::{Login, Withdrawal};
 pub use registry::audit::{AUDIT_RECORDS, AuditRecord, AuditTrail, Deed};
 pub use registry::ban::{Ban, BanTarget, Bans, MAXIMUM_BANS};
@@ -198,6 +200,7 @@ pub use stored::frozen::FrozenBroker;
 pub use stored::import::{ImportedDelivery, ImportedLink, ImportedSession, ImportedState, ImportedTraffic};
 pub use stored::parts::{BrokerParts, GroupPart, RetainedPart, SessionPart, StateHeader};
 pub use stored::rows::{Row, RowChange, RowKey, Rows};
+pub use views::{DiskReads, Inspector};
 pub use weaknesses::{Weakness, Weaknesses};
 
 /// Whether this build has the feature `weakened`, with which tests remove guards. Not for production.

@@ -8,6 +8,7 @@ pub(crate) mod expiry;
 pub(crate) mod publish_keys;
 pub(crate) mod references;
 pub(crate) mod retained;
+pub(crate) mod store;
 pub(crate) mod stored;
 pub(crate) mod undelivered;
 

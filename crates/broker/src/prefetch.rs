@@ -3,7 +3,7 @@
 //! The sessions of a fleet do not fit the processor's cache, and a command spends most of its time waiting for them. Requests that are
 //! made ahead wait side by side. They change nothing, so a wrong address does no harm.
 
-use crate::{Broker, SessionSlot};
+use crate::{Receivers, SessionSlot};
 
 /// Bytes of a line of the cache.
 const LINE: usize = 64;
@@ -18,7 +18,7 @@ pub(crate) fn prefetch<T>(address: *const T) {
     line(size_of::<T>().saturating_sub(1));
 }
 
-impl Broker {
+impl Receivers {
     /// Whether [`prefetch`](Self::prefetch) saves more than it costs.
     #[must_use]
     pub fn has_many_sessions(&self) -> bool {

@@ -3,12 +3,21 @@
 //! Each rule that differs by kind is an exhaustive `match` on [`ReceiverKind`], so a new kind does not compile until every rule has an
 //! answer for it. The kind is not stored. [`Receiver::of_link`] derives it once, when a receiver is added or loaded.
 
+use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
 
 use quartet_packet::Utf8String;
 
+use crate::collector::Collectors;
+use crate::routing::subscriptions::Subscriptions;
+use crate::session::ended::EndedSessions;
 use crate::session::link::CLIENT_ID_PREFIX;
+use crate::session::queue::Queue;
+use crate::session::queue::full::FullQueues;
+use crate::session::slab::Sessions;
+use crate::shared::table::Groups;
+use crate::{QueueName, QueueRules, SessionSlot};
 
 /// What a receiver is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -34,6 +43,25 @@ pub struct Receiver {
     pub kind: ReceiverKind,
     /// A client id, a shared filter, or the name of a link, stream or work queue. Dead letters have the name of their link.
     pub name: Utf8String,
+}
+
+/// All receivers, with their filters, queues and limits.
+#[derive(Clone, Debug)]
+pub struct Receivers {
+    pub(crate) sessions: Sessions,
+    /// Messages that wait for consumers of shared subscriptions.
+    pub(crate) groups: Groups,
+    pub(crate) collectors: Collectors,
+    pub(crate) ends: EndedSessions,
+    /// Full queues for which publishers are refused.
+    pub(crate) full_queues: FullQueues,
+    pub(crate) queue_rules: QueueRules,
+    /// Whether they still have to be written to their row.
+    pub(crate) queue_rules_changed: bool,
+    /// The sessions of links by name; derived from the sessions.
+    pub(crate) links: BTreeMap<Utf8String, SessionSlot>,
+    /// Derived from the sessions' filters.
+    pub(crate) subscriptions: Subscriptions,
 }
 
 impl ReceiverKind {
@@ -98,5 +126,28 @@ impl Receiver {
     pub fn stored_name(&self) -> String {
         let prefix = if self.kind.is_of_clients() { "" } else { CLIENT_ID_PREFIX };
         format!("{prefix}{}", self.kind.link(self.name.as_str()))
+    }
+}
+
+impl Receivers {
+    pub(crate) fn queue(&self, name: QueueName) -> Option<&Queue> {
+        match name {
+            QueueName::Session(slot) => self.sessions.get(slot).map(|session| session.outbound.queue()),
+            QueueName::Group(id) => self.groups.get(id).map(|group| group.queue()),
+        }
+    }
+
+    /// Changes the backlog of a queue. Items in memory have rows, and must not be removed here.
+    pub(crate) fn change_queue<R>(
+        &mut self,
+        name: QueueName,
+        change: impl FnOnce(&mut Queue) -> R,
+    ) -> Option<R> {
+        match name {
+            QueueName::Session(slot) => {
+                self.sessions.change(slot, |session| change(session.outbound.queue_mut()))
+            }
+            QueueName::Group(id) => self.groups.change(id, |group| change(group.queue_mut())),
+        }
     }
 }

@@ -8,81 +8,84 @@
 use crate::faults::FaultKind;
 use crate::inspect::events::{NODE_LOST, SessionEnd};
 use crate::session::outbound::Released;
+use crate::views::Queues;
 use crate::{Broker, Effect, Effects, QueueName, RouteChange, SessionSlot, Undelivered};
 
 impl Broker {
     /// Ends an entry with a bounded step of left-over work (`Settings::work_per_entry`). The last item of a step may exceed the budget.
     pub fn end_entry(&mut self, effects: &mut Effects) {
         // At least one, so that a setting of 0 does not stop the work for ever.
-        let mut budget = self.settings.work_per_entry.max(1);
-        self.spare = 0;
+        let mut budget = self.cluster.settings.work_per_entry.max(1);
+        self.tally.spare = 0;
         self.detach_ended_boots(&mut budget, effects);
         self.withdraw(&mut budget, effects);
         self.expire_sessions(&mut budget, effects);
         self.publish_due_wills(&mut budget, effects);
-        self.expire_retained(&mut budget, effects);
+        self.queues().expire_retained(&mut budget, effects);
         self.publish_system(&mut budget, effects);
         self.pump_unpumped(&mut budget, effects);
-        self.release_ended(&mut budget, effects);
-        self.return_shared_messages(&mut budget);
+        self.queues().release_ended(&mut budget, effects);
+        self.shared_groups().return_shared_messages(&mut budget);
         self.recheck_groups(&mut budget);
-        self.pump_groups(&mut budget, effects);
-        self.release_abandoned(&mut budget, effects);
+        self.shared_groups().pump_groups(&mut budget, effects);
+        self.shared_groups().release_abandoned(&mut budget, effects);
         // Last, since a message that needs room makes it itself.
-        self.expire_queued(&mut budget, effects);
-        self.shorten_streams(&mut budget);
+        self.queues().expire_queued(&mut budget, effects);
+        self.queues().shorten_streams(&mut budget);
         self.dispatch_jobs(effects);
-        self.publish_keys.expire(self.time, &mut budget);
-        while budget > 0 && self.ends.forget_beyond(self.settings.remembered_ends) {
+        self.store.publish_keys.expire(self.cluster.time, &mut budget);
+        while budget > 0 && self.receivers.ends.forget_beyond(self.cluster.settings.remembered_ends) {
             budget -= 1;
         }
     }
 
     fn detach_ended_boots(&mut self, budget: &mut u32, effects: &mut Effects) {
-        while let Some((origin, at)) = self.ended_boots.first_key_value() {
+        while let Some((origin, at)) = self.cluster.ended_boots.first_key_value() {
             let (origin, at) = (*origin, *at);
-            while let Some(slot) = self.sessions.indexes().first_of_boot(origin) {
+            while let Some(slot) = self.receivers.sessions.indexes().first_of_boot(origin) {
                 if *budget == 0 {
                     return;
                 }
                 *budget = budget.saturating_sub(1 + self.detach(slot, at, NODE_LOST, effects));
             }
-            self.ended_boots.remove(&origin);
+            self.cluster.ended_boots.remove(&origin);
         }
     }
 
     fn expire_sessions(&mut self, budget: &mut u32, effects: &mut Effects) {
-        while let Some((at, slot)) = self.sessions.indexes().first_deadline() {
-            if at > self.time || *budget == 0 {
+        while let Some((at, slot)) = self.receivers.sessions.indexes().first_deadline() {
+            if at > self.cluster.time || *budget == 0 {
                 return;
             }
-            self.counters.sessions_expired += 1;
+            self.tally.counters.sessions_expired += 1;
             *budget = budget.saturating_sub(1 + self.end_session(slot, SessionEnd::Expired, effects));
-            self.release_content(slot, budget, effects);
+            self.queues().release_content(slot, budget, effects);
         }
     }
 
     fn pump_unpumped(&mut self, budget: &mut u32, effects: &mut Effects) {
-        while let Some(slot) = self.sessions.indexes().first_unpumped() {
+        while let Some(slot) = self.receivers.sessions.indexes().first_unpumped() {
             if *budget == 0 {
                 return;
             }
             *budget = self.fill(slot, *budget, effects).saturating_sub(1);
         }
     }
+}
 
+impl Queues<'_> {
     pub(crate) fn expire_retained(&mut self, budget: &mut u32, effects: &mut Effects) {
         while *budget > 0
-            && let Some(handle) = self.retained.expire(self.time)
+            && let Some(handle) = self.store.retained.expire(self.cluster.time)
         {
             *budget -= 1;
-            self.counters.retained_expired += 1;
-            self.messages.release(handle, effects);
+            self.tally.counters.retained_expired += 1;
+            self.store.messages.release(handle, effects);
         }
     }
 
     fn release_ended(&mut self, budget: &mut u32, effects: &mut Effects) {
-        while let Some(slot) = self.sessions.indexes().first_ending() {
+        while let Some(slot) = self.receivers.sessions.indexes().first_ending() {
             if *budget == 0 {
                 return;
             }
@@ -93,9 +96,9 @@ impl Broker {
     /// Releases the content of an ended session, one unit of the budget each, and frees its slot at the end.
     pub(crate) fn release_content(&mut self, slot: SessionSlot, budget: &mut u32, effects: &mut Effects) {
         let (groups, messages, subscriptions) =
-            (&mut self.groups, &mut self.messages, &mut self.subscriptions);
-        let (faults, mut without_group) = (&mut self.faults, 0);
-        let released = self.sessions.change(slot, |session| {
+            (&mut self.receivers.groups, &mut self.store.messages, &mut self.receivers.subscriptions);
+        let (faults, mut without_group) = (&mut self.tally.faults, 0);
+        let released = self.receivers.sessions.change(slot, |session| {
             while *budget > 0 && !session.is_released() {
                 *budget -= 1;
                 // An ended session is no consumer of a group any more, so the index of consumers does not change.
@@ -118,8 +121,8 @@ impl Broker {
         });
         self.count_undelivered(QueueName::Session(slot), Undelivered::NoMember, without_group, effects);
         if released == Some(true) {
-            self.sessions.remove(slot);
-            self.full_queues.forget(QueueName::Session(slot));
+            self.receivers.sessions.remove(slot);
+            self.receivers.full_queues.forget(QueueName::Session(slot));
         }
     }
 }

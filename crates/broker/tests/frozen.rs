@@ -185,7 +185,7 @@ fn a_reused_slot_keeps_nothing_of_its_earlier_session() {
     connect(&mut broker, 5, "away");
     end(&mut broker, 5, 0);
     connect(&mut broker, 6, "newcomer");
-    assert_eq!(broker.session("newcomer").map(|session| session.slot), Some(SessionSlot(0)));
+    assert_eq!(broker.inspect().session("newcomer").map(|session| session.slot), Some(SessionSlot(0)));
     while broker.more_changes(1, &mut changes) {}
     changes.apply_to(&mut rows);
     assert_eq!(rows.thaw().as_ref(), Ok(&before));

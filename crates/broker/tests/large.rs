@@ -170,7 +170,7 @@ fn the_end_of_a_session_that_holds_much() {
     let disconnect =
         Disconnect { connection, session, session_expiry, will_due: false, reason: None, by_client: false };
     cluster.entry(Some(ConnectionCommand::Disconnect(disconnect).into()));
-    assert!(cluster.broker.session("subscriber").is_none(), "over at once");
+    assert!(cluster.broker.inspect().session("subscriber").is_none(), "over at once");
     let matched = cluster.publish(publisher, "t", 0);
     let nobody = ServerPacket::PubAck(PacketId::MIN, ReasonCode::NoMatchingSubscribers);
     assert!(matched.iter().any(|effect| matches!(effect, Effect::Send { packet, .. } if *packet == nobody)));

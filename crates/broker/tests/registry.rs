@@ -186,7 +186,7 @@ fn the_entry_of_a_withdrawal_closes_and_a_checked_connect_does_not_get_in() {
         assert_eq!(cluster.connect("phone", "ann", Some(&OLD)), Err(why));
         // A will is a message of its user too.
         assert_eq!(cluster.wills_published(), u64::from(why == Withdrawal::SecretEnded), "{why:?}");
-        assert_eq!(cluster.broker.sessions_of("ann"), (1, 0));
+        assert_eq!(cluster.broker.inspect().sessions_of("ann"), (1, 0));
     }
 }
 

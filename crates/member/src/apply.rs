@@ -156,7 +156,7 @@ impl<H: Host> Applying<'_, H> {
     }
 
     fn numbered(&mut self, segment: &NumberedCommands, first: u32) -> Result<(), ApplyFailure> {
-        let mut ahead = self.broker.has_many_sessions().then(|| segment.iter());
+        let mut ahead = self.broker.receivers().has_many_sessions().then(|| segment.iter());
         for (position, command) in (first..).zip(segment.iter()) {
             if let Some(ahead) = ahead.as_mut().filter(|_| (position - first).is_multiple_of(AHEAD)) {
                 prefetch(self.broker, ahead);
@@ -211,7 +211,7 @@ impl<H: Host> Applying<'_, H> {
     fn command(&mut self, command: Command, position: u32) -> Result<(), ApplyFailure> {
         if self.host.is_poisoned(position) {
             self.outcome.tally.poisoned += 1;
-            let closes = !self.broker.weaknesses.has(Weakness::PoisonedClientKept);
+            let closes = !self.broker.weaknesses().has(Weakness::PoisonedClientKept);
             self.broker.poisoned(command.connection().filter(|_| closes), &mut self.effects);
             return Ok(());
         }
@@ -267,7 +267,7 @@ fn prefetch(broker: &Broker, commands: &mut EncodedCommands) {
     {
         (*slot, count) = (session, count + 1);
     }
-    broker.prefetch(slots.get(..count).unwrap_or_default());
+    broker.receivers().prefetch(slots.get(..count).unwrap_or_default());
 }
 
 fn content_of(packet: &ServerPacket, messages: &mut MessageStore, tally: &mut Tally) -> DeliveryContent {

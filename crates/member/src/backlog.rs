@@ -77,9 +77,9 @@ impl BacklogRead {
 /// Whether the state waits for a leader to read something.
 #[must_use]
 pub fn is_awaited(broker: &Broker) -> bool {
-    broker.refill_requests(None).next().is_some()
-        || broker.history_requests(None).next().is_some()
-        || broker.due_messages().next().is_some()
+    broker.disk_reads().refill_requests(None).next().is_some()
+        || broker.disk_reads().history_requests(None).next().is_some()
+        || broker.disk_reads().due_messages().next().is_some()
 }
 
 /// The reads that a leader has under way.

@@ -72,8 +72,9 @@ impl RunningLinks {
     pub(crate) fn reports(&self, replica: &Replica) -> Vec<LinkReport> {
         let own = *replica.origin().borrow();
         let report = |view: LinkView| {
-            let age =
-                replica.read(|broker| Some(broker.time().0.saturating_sub(broker.oldest_of_link(&view)?.0)));
+            let age = replica.read(|broker| {
+                Some(broker.time().0.saturating_sub(broker.inspect().oldest_of_link(&view)?.0))
+            });
             let runs_here = view.runner.is_some_and(|runner| Some(runner.origin()) == own);
             let progress =
                 self.progress.lock().get(view.name.as_str()).and_then(Weak::upgrade).filter(|_| runs_here);
@@ -83,7 +84,7 @@ impl RunningLinks {
                 progress: progress.map(|progress| progress.report()),
             }
         };
-        replica.read(|broker| broker.links().collect::<Vec<_>>()).into_iter().map(report).collect()
+        replica.read(|broker| broker.inspect().links().collect::<Vec<_>>()).into_iter().map(report).collect()
     }
 }
 

@@ -177,13 +177,13 @@ impl Replica {
     /// The connection that owns the session of this client, as far as this node knows.
     #[must_use]
     pub fn owner_of(&self, client_id: &Utf8String) -> Option<ConnectionId> {
-        self.parts.applier.lock().broker.owner_of(client_id)
+        self.parts.applier.lock().broker.inspect().owner_of(client_id)
     }
 
     /// Whether this client has a session that outlives its connection, as far as this node knows.
     #[must_use]
     pub fn has_lasting_session(&self, client_id: &Utf8String) -> bool {
-        self.parts.applier.lock().broker.has_lasting_session(client_id)
+        self.parts.applier.lock().broker.inspect().has_lasting_session(client_id)
     }
 
     /// Asks another node to read everything that the client has sent on this connection, and waits until it is applied here. The wait is

@@ -92,7 +92,7 @@ pub(crate) async fn run(formed: Arc<Formed>) {
 
 fn sizes(formed: &Formed) -> (Statistics, u64) {
     let broker = &formed.applier.lock().broker;
-    (broker.statistics(), broker.collected_bytes())
+    (broker.statistics(), broker.ledger().collected_bytes())
 }
 
 impl Upkeep {

@@ -93,7 +93,7 @@ impl View {
             .store(broker.settings().when_will_denied == WhenWillDenied::Drop, Ordering::Relaxed);
         numbers.events.store(broker.settings().events, Ordering::Relaxed);
         numbers.is_short_of_disk.store(broker.is_short_of_disk(), Ordering::Relaxed);
-        let has_links = broker.link_count() > 0;
+        let has_links = broker.receivers().link_count() > 0;
         self.has_links.send_if_modified(|known| std::mem::replace(known, has_links) != has_links);
         if !self.roster.read().is_of(applier) {
             *self.roster.write() = Roster::of(applier);

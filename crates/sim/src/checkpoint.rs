@@ -78,7 +78,7 @@ impl Cluster {
         process.messages.written();
         process.messages.backlog.written();
         let mut change =
-            CheckpointChange { weaknesses: process.broker.weaknesses, ..CheckpointChange::default() };
+            CheckpointChange { weaknesses: process.broker.weaknesses(), ..CheckpointChange::default() };
         change.backlogs.add_pieces(taken.backlogs.pieces());
         for (number, message) in taken.backlogs.messages() {
             let bytes = match message {

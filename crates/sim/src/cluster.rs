@@ -93,7 +93,7 @@ impl Cluster {
         options.member.weaknesses =
             if options.alike { weaknesses.with(Weakness::AlikeContents) } else { weaknesses };
         let mut broker = fresh_broker(&options.settings);
-        broker.weaknesses = options.member.weaknesses;
+        broker.weaken(options.member.weaknesses);
         let has_link = planted.map_or(seed.is_multiple_of(3), PlantedBug::needs_link);
         if has_link {
             broker.apply(link::add(&broker), &mut Effects::all());

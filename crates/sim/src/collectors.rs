@@ -199,5 +199,5 @@ pub(crate) fn add(broker: &mut Broker, (name, rules): (&str, CollectorRules)) {
 /// Whether no job and no delayed message waits.
 pub(crate) fn are_at_rest(broker: &Broker) -> bool {
     broker.delayed().is_empty()
-        && broker.work_view("jobs").is_none_or(|queue| queue.waiting + queue.kept == 0)
+        && broker.inspect().work_view("jobs").is_none_or(|queue| queue.waiting + queue.kept == 0)
 }

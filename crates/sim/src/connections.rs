@@ -134,7 +134,7 @@ impl NodeProcess {
         let Some(socket) = sockets.get(connection.socket) else { return Ok(false) };
         let has_gone = connection.has_gone(socket);
         let Some(PendingConnect { connect, is_held, .. }) = &mut connection.pending else { return Ok(false) };
-        let is_lasting = self.broker.has_lasting_session(&connect.client_id);
+        let is_lasting = self.broker.inspect().has_lasting_session(&connect.client_id);
         // It may have waited for so long that the node has its next boot.
         connect.connection = id;
         connection.driven.connection.set_id(id);
@@ -235,8 +235,11 @@ impl NodeProcess {
             };
             self.connections.remove(&serial);
             let id = self.connection_id(serial);
-            if let Some(session) =
-                self.broker.session(&client_id(client)).filter(|session| session.connection == Some(id))
+            if let Some(session) = self
+                .broker
+                .inspect()
+                .session(&client_id(client))
+                .filter(|session| session.connection == Some(id))
             {
                 self.propose(&ConnectionCommand::Disconnect(Disconnect::lost(id, session.slot)));
             }
@@ -277,7 +280,7 @@ impl NodeProcess {
                     if connection.has_user {
                         log_in(connect, connection.client);
                     }
-                    let is_held = self.broker.owner_of(&connect.client_id).is_some();
+                    let is_held = self.broker.inspect().owner_of(&connect.client_id).is_some();
                     connection.pending = Some(PendingConnect {
                         connect: connect.clone(),
                         is_held,

@@ -60,7 +60,7 @@ impl Cluster {
             self.now += ROUND_TIME.min(10 * round);
             self.round(&mut left)?;
             let is_at_rest = left.iter().all(|left| *left == 0) && self.at_rest();
-            if is_at_rest && self.log.tip().link_count() == 0 {
+            if is_at_rest && self.log.tip().receivers().link_count() == 0 {
                 return Ok(());
             }
             self.link_round(is_at_rest, round)?;

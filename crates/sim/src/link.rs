@@ -157,12 +157,12 @@ impl NodeProcess {
     fn owns_link(&self, broker: &Broker) -> bool {
         self.runner
             .as_ref()
-            .zip(broker.link(NAME))
+            .zip(broker.inspect().link(NAME))
             .is_some_and(|(runner, link)| link.runner == Some(runner.take.runner))
     }
 
     fn take_link(&mut self, database: &mut Database, batches: Option<Batches>) -> Option<TakeLink> {
-        let (link, origin) = (self.broker.link(NAME).filter(|_| self.serving())?, self.origin());
+        let (link, origin) = (self.broker.inspect().link(NAME).filter(|_| self.serving())?, self.origin());
         database.takes += 1;
         let take = TakeLink {
             name: link.name.clone(),
@@ -190,14 +190,14 @@ impl NodeProcess {
 
     /// Locks and reads the position, then takes the link with a window.
     fn open_target(&mut self, database: &mut Database) -> Option<TakeLink> {
-        let link = self.broker.link(NAME).filter(|_| self.owns_link(&self.broker));
+        let link = self.broker.inspect().link(NAME).filter(|_| self.owns_link(&self.broker));
         self.runner = None;
         let link = link.filter(|link| database.runner <= link.taken_at)?;
         database.runner = link.taken_at;
         database.is_broken |= std::mem::take(&mut database.breaks_next);
         let mut batches =
             Batches::new(Some(database.position), link.link.marks, BatchHistory::default(), BATCH);
-        batches.weaken(self.broker.weaknesses);
+        batches.weaken(self.broker.weaknesses());
         self.take_link(database, Some(batches))
     }
 
@@ -310,8 +310,10 @@ impl Database {
 
     /// Once the link has carried everything, it keeps each refused message once, unless a limit or an operator has dropped some.
     fn check_kept(&self, broker: &Broker, link: &LinkView) -> Result<(), Finding> {
-        let dropped =
-            broker.link(&refused_queue_name(NAME)).map_or(0, |queue| queue.overflowed + queue.expired);
+        let dropped = broker
+            .inspect()
+            .link(&refused_queue_name(NAME))
+            .map_or(0, |queue| queue.overflowed + queue.expired);
         let (kept, refused) = (
             link.set_aside + dropped,
             self.rows.iter().filter(|(.., is_refused)| *is_refused).count() as u64,
@@ -357,7 +359,9 @@ impl Cluster {
         let tip = self.log.tip();
         let is_needed =
             is_at_rest || (tip.settings().when_queue_full == WhenQueueFull::Keep && round.is_multiple_of(16));
-        let Some((database, link)) = self.database.as_mut().zip(tip.link(NAME)) else { return Ok(()) };
+        let Some((database, link)) = self.database.as_mut().zip(tip.inspect().link(NAME)) else {
+            return Ok(());
+        };
         (database.is_broken, database.breaks_next) = (false, false);
         let mut processes: Vec<_> = self.nodes.iter_mut().filter_map(|node| node.running()).collect();
         let mut takes: Vec<_> =

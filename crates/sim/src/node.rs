@@ -179,7 +179,7 @@ impl SimulatedNode {
     /// Replaces the state by that of the checkpoint, which came from another node. Returns the member's outputs.
     pub(crate) fn install(&mut self, now: u64) -> Result<Vec<Output>, Finding> {
         let Some(process) = &mut self.process else { return Ok(Vec::new()) };
-        (process.broker, process.messages) = self.checkpoint.thaw(process.broker.weaknesses)?;
+        (process.broker, process.messages) = self.checkpoint.thaw(process.broker.weaknesses())?;
         (process.routes, process.taking) = (process.broker.routes(), None);
         let mut outputs = Vec::new();
         process.member.handle(process.moment(now), Input::Installed(&process.broker), &mut outputs);

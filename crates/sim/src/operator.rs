@@ -54,7 +54,7 @@ impl Cluster {
     pub(crate) fn operator_takes_jobs(&mut self, action: JobAction) -> Result<(), Finding> {
         let node = &self.nodes[self.random.below(self.nodes.len())];
         let Some(process) = &node.process else { return Ok(()) };
-        let Some(request) = process.broker.failed_jobs("jobs", 0, 3) else { return Ok(()) };
+        let Some(request) = process.broker.inspect().failed_jobs("jobs", 0, 3) else { return Ok(()) };
         let source = &mut Source(&process.messages, &node.checkpoint);
         let lost = || Finding::new("a failed job is kept", format!("{request:?}"));
         let Ok(BacklogFind::Items(mut found)) = BacklogRead::Items(vec![request]).run(source) else {
@@ -89,7 +89,7 @@ impl Cluster {
             return None;
         }
         let client_id = client_id(client);
-        let last_connect = self.log.tip().last_connect(client_id.as_str())?;
+        let last_connect = self.log.tip().inspect().last_connect(client_id.as_str())?;
         Some(ClusterCommand::EndSession(EndSession { client_id, last_connect }))
     }
 

@@ -107,9 +107,9 @@ impl RepetitionRule {
             Settings { recognise_repetitions_without_dup: self == Self::WithoutDup, ..Settings::default() };
         let mut broker = fresh_broker(&settings);
         if self == Self::InDoubt {
-            broker.weaknesses = broker.weaknesses.with(quartet_broker::Weakness::RepeatsByDoubt);
+            broker.weaken(broker.weaknesses().with(quartet_broker::Weakness::RepeatsByDoubt));
         } else if self == Self::WithoutOrder {
-            broker.weaknesses = broker.weaknesses.with(quartet_broker::Weakness::FreeWithoutOrder);
+            broker.weaken(broker.weaknesses().with(quartet_broker::Weakness::FreeWithoutOrder));
         }
         broker
     }

@@ -33,7 +33,7 @@ impl Cluster {
         // The node may be down, or the log may have ended its boot or this connection.
         let process = self.nodes[index_of(node)].running();
         let connection = process.and_then(|process| Some(process.connection_id(socket.serial?)));
-        let owner = self.log.tip().owner_of(&client_id(index));
+        let owner = self.log.tip().inspect().owner_of(&client_id(index));
         let is_read = socket.node_open && connection.is_some() && owner == connection;
         self.trace.note(self.step, &("disconnects and returns", index, id));
         // A CONNECT whose close never arrives may be read at any time, and then takes over the session (see MODEL.md).
@@ -63,7 +63,12 @@ impl Cluster {
         let Some(held) = process.connections.get_mut(&serial).and_then(|connection| connection.held()) else {
             return Ok(false);
         };
-        match process.broker.owner_of(&held.connect.client_id).filter(|owner| held.finished != Some(*owner)) {
+        match process
+            .broker
+            .inspect()
+            .owner_of(&held.connect.client_id)
+            .filter(|owner| held.finished != Some(*owner))
+        {
             None => process.propose_held(serial, &mut self.sockets),
             Some(owner) if owner.origin() != process.member.origin() => {
                 (held.finished, held.ticket) = (Some(owner), Some(ticket));

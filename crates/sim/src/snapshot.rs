@@ -66,7 +66,8 @@ impl Snapshot {
             return Err(Finding::new(PROPERTY, format!("it has {stored} messages, its state {needed}")));
         }
         let mut messages = MessageStore::on_disk(broker.next_message());
-        [broker.weaknesses, messages.weaknesses, messages.backlog.weaknesses] = [weaknesses; 3];
+        broker.weaken(weaknesses);
+        [messages.weaknesses, messages.backlog.weaknesses] = [weaknesses; 2];
         Ok((broker, messages))
     }
 }

@@ -8,7 +8,7 @@ use alloc::collections::BTreeMap;
 use super::BACKLOG_SINCE;
 use super::summary::Amount;
 use crate::stored::digest::{DigestHasher, DigestKind};
-use crate::{BacklogId, Broker, BudgetBasis, LogIndex, NodeId, Origin, Settings};
+use crate::{BacklogId, Broker, BudgetBasis, Ledger, LogIndex, NodeId, Origin};
 
 /// The size of all backlogs after one entry. It is the same on every node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -41,7 +41,7 @@ pub struct Room {
     pub measure: BacklogMeasure,
     /// The last report of each member. A node that is down keeps its place, since it has to hold everything when it returns.
     pub nodes: BTreeMap<NodeId, NodeRoom>,
-    /// See [`Broker::budget_basis`].
+    /// See [`Ledger::budget_basis`](crate::Ledger::budget_basis).
     pub basis: Option<BudgetBasis>,
 }
 
@@ -108,52 +108,41 @@ impl Room {
 impl ReportRoom {
     pub(crate) fn apply(self, broker: &mut Broker) {
         let Self { origin, disk, short_of_memory, measured } = self;
-        if broker.behaviour < BACKLOG_SINCE || !broker.streams.alive(origin) {
+        if broker.cluster.behaviour < BACKLOG_SINCE || !broker.cluster.streams.alive(origin) {
             return;
         }
-        broker.room.nodes.insert(origin.node, NodeRoom { disk, short_of_memory });
-        if let Some(measure) = measured.filter(|measure| measure.index > broker.room.measure.index) {
-            broker.room.measure = measure;
+        broker.store.room.nodes.insert(origin.node, NodeRoom { disk, short_of_memory });
+        if let Some(measure) = measured.filter(|measure| measure.index > broker.store.room.measure.index) {
+            broker.store.room.measure = measure;
         }
     }
 }
 
-impl Broker {
-    /// The budget and its use.
-    #[must_use]
-    pub fn backlog_use(&self) -> BacklogUse {
-        self.backlog_use_with(&self.settings)
-    }
-
-    /// The budget that these settings would give, and its use.
-    #[must_use]
-    pub fn backlog_use_with(&self, settings: &Settings) -> BacklogUse {
-        self.ledger().with(settings).usage()
-    }
-
+impl Ledger<'_> {
     /// The last report of a node.
     #[must_use]
     pub fn room_of(&self, node: NodeId) -> Option<NodeRoom> {
-        self.room.nodes.get(&node).copied()
+        self.store.room.nodes.get(&node).copied()
     }
 
     /// The entry of the newest measure.
     #[must_use]
     pub fn backlog_measured_at(&self) -> LogIndex {
-        self.room.measure.index
+        self.store.room.measure.index
     }
 
     /// Whether a measure would correct the count by more than a hundredth.
     #[must_use]
     pub fn is_corrected_by(&self, measure: BacklogMeasure) -> bool {
-        let (now, then) = (self.room.estimate(), Room { measure, ..self.room.clone() }.estimate());
-        measure.index > self.room.measure.index && now.abs_diff(then) > now / 100
+        let (now, then) =
+            (self.store.room.estimate(), Room { measure, ..self.store.room.clone() }.estimate());
+        measure.index > self.store.room.measure.index && now.abs_diff(then) > now / 100
     }
 
     /// Whether a live node is far above its memory mark.
     #[must_use]
     pub fn is_short_of_memory(&self) -> bool {
-        let is_alive = |node| self.streams.get(node).is_some_and(|stream| stream.alive);
-        self.room.nodes.iter().any(|(node, room)| room.short_of_memory && is_alive(*node))
+        let is_alive = |node| self.cluster.streams.get(node).is_some_and(|stream| stream.alive);
+        self.store.room.nodes.iter().any(|(node, room)| room.short_of_memory && is_alive(*node))
     }
 }

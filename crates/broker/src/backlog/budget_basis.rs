@@ -2,7 +2,7 @@
 //!
 //! Queues drop messages at the budget. So no measurement may lower it: a disk that fills up refuses new messages at its reserve instead.
 
-use crate::{Broker, NodeId, Room};
+use crate::{Broker, Ledger, NodeId, Room};
 
 /// The first behaviour that stores the basis. Before, it is the smallest of the nodes' last reports.
 pub const BUDGET_BASIS_SINCE: u16 = 5;
@@ -29,51 +29,47 @@ pub struct RaiseBudget(pub BudgetBasis);
 impl RaiseBudget {
     pub(crate) fn apply(self, broker: &mut Broker) {
         let Self(BudgetBasis { disk, node }) = self;
-        if broker.is_raised_by(disk) {
-            broker.room.basis = Some(BudgetBasis { disk: disk.max(broker.least_basis()), node });
+        if broker.ledger().is_raised_by(disk) {
+            broker.store.room.basis =
+                Some(BudgetBasis { disk: disk.max(broker.ledger().least_basis()), node });
         }
     }
 }
 
 impl Room {
+    /// At the upgrade, the budget in force becomes the lasting one.
+    pub(crate) fn keep_basis(&mut self) {
+        self.basis = self.smallest_report().filter(|smallest| smallest.disk > 0);
+    }
+
     pub(crate) fn smallest_report(&self) -> Option<BudgetBasis> {
         self.nodes.iter().map(|(node, room)| BudgetBasis { disk: room.disk, node: *node }).min()
     }
 }
 
-impl Broker {
-    /// The basis in force; `None` until it is found.
-    #[must_use]
-    pub fn budget_basis(&self) -> Option<BudgetBasis> {
-        self.ledger().budget_basis()
-    }
-
+impl Ledger<'_> {
     /// A higher basis that every node which has reported can hold.
     #[must_use]
     pub fn higher_budget_basis(&self) -> Option<BudgetBasis> {
-        self.room.smallest_report().filter(|smallest| self.is_raised_by(smallest.disk))
+        self.store.room.smallest_report().filter(|smallest| self.is_raised_by(smallest.disk))
     }
 
     /// What a node with so many bytes of room reports. Under an older behaviour the budget follows each report, so none may be lower.
     #[must_use]
     pub fn disk_to_report(&self, disk: u64) -> u64 {
-        if self.behaviour >= BUDGET_BASIS_SINCE { disk } else { disk.max(self.least_basis()) }
-    }
-
-    /// At the upgrade, the budget in force becomes the lasting one.
-    pub(crate) fn keep_budget_basis(&mut self) {
-        self.room.basis = self.room.smallest_report().filter(|smallest| smallest.disk > 0);
+        if self.cluster.behaviour >= BUDGET_BASIS_SINCE { disk } else { disk.max(self.least_basis()) }
     }
 
     /// A full disk gives no basis: a budget of nothing would drop every message.
     fn is_raised_by(&self, disk: u64) -> bool {
-        self.behaviour >= BUDGET_BASIS_SINCE && disk > self.room.basis.map_or(0, |basis| basis.disk)
+        self.cluster.behaviour >= BUDGET_BASIS_SINCE
+            && disk > self.store.room.basis.map_or(0, |basis| basis.disk)
     }
 
     /// The bytes below which a new basis would cost messages.
     fn least_basis(&self) -> u64 {
         let for_stored = || {
-            let wanted = self.backlog_use().used.saturating_mul(PERCENT_OF_STORED);
+            let wanted = self.usage().used.saturating_mul(PERCENT_OF_STORED);
             wanted.checked_div(self.settings.backlog_disk_percent.into()).unwrap_or(0)
         };
         self.budget_basis().map_or_else(for_stored, |basis| basis.disk)

@@ -4,8 +4,9 @@ use super::summary::Amount;
 use crate::ledger::largest::clearly_above;
 use crate::session::queue::Queue;
 use crate::session::queue::room::Excess;
+use crate::views::Queues;
 use crate::{
-    Broker, Effect, Effects, Limit, Loss, MessageHandle, QueueName, ReceiverKind, RouteChange, SessionSlot,
+    Effect, Effects, Limit, Loss, MessageHandle, QueueName, ReceiverKind, RouteChange, SessionSlot,
     Undelivered, Weakness, WhenQueueFull,
 };
 
@@ -22,11 +23,11 @@ pub(crate) fn size_class(queue: &Queue, is_read: bool) -> u32 {
     doublings * 8 + u32::try_from((weight >> doublings.saturating_sub(3)) & 7).unwrap_or(0)
 }
 
-impl Broker {
+impl Queues<'_> {
     /// Drops some messages to make room in the queue `name`; false if no queue gives way.
     pub(crate) fn give_way(&mut self, name: QueueName, excess: Excess, effects: &mut Effects) -> bool {
         if excess.limit == Limit::BacklogBudget
-            && !self.mends(Weakness::SmallerStreamGivesWay)
+            && !self.cluster.mends(Weakness::SmallerStreamGivesWay)
             && self.stream_gives_way(excess.by.bytes, self.stream_to_beat(name))
         {
             return true;
@@ -58,7 +59,7 @@ impl Broker {
             },
         };
         let dropped = of_lines.unwrap_or_else(|| self.shed_queue(loser, is_oldest, excess, effects));
-        if dropped > 0 && !self.weaknesses.has(Weakness::GivingWayUncounted) {
+        if dropped > 0 && !self.cluster.weaknesses.has(Weakness::GivingWayUncounted) {
             self.count_overflow(loser, excess.limit, dropped);
             self.count_undelivered(loser, Undelivered::QueueFull, dropped, effects);
         }
@@ -73,14 +74,14 @@ impl Broker {
         wanted: Amount,
         effects: &mut Effects,
     ) -> Option<u64> {
-        if !self.mends(Weakness::LinesUncounted)
-            || !(is_oldest || self.queue(QueueName::Session(slot))?.is_empty())
+        if !self.cluster.mends(Weakness::LinesUncounted)
+            || !(is_oldest || self.receivers.queue(QueueName::Session(slot))?.is_empty())
         {
             return None;
         }
-        let (job, on_disk) = self.collectors.queue_mut(slot)?.shed(is_oldest, wanted)?;
-        job.iter().for_each(|job| self.messages.release(job.handle, effects));
-        self.room.free(on_disk);
+        let (job, on_disk) = self.receivers.collectors.queue_mut(slot)?.shed(is_oldest, wanted)?;
+        job.iter().for_each(|job| self.store.messages.release(job.handle, effects));
+        self.store.room.free(on_disk);
         Some(on_disk.messages + u64::from(job.is_some()))
     }
 
@@ -92,28 +93,28 @@ impl Broker {
         effects: &mut Effects,
     ) -> u64 {
         if let QueueName::Session(slot) = loser
-            && self.sessions.get(slot).is_some_and(|session| !session.outbound.cursors.0.is_empty())
+            && self.receivers.sessions.get(slot).is_some_and(|session| !session.outbound.cursors.0.is_empty())
         {
-            self.sessions.change(slot, |session| {
+            self.receivers.sessions.change(slot, |session| {
                 session.outbound.cursors.lose(if is_oldest { Loss::Oldest } else { Loss::Newest })
             });
         }
-        let Some(queue) = self.queue(loser) else { return 0 };
+        let Some(queue) = self.receivers.queue(loser) else { return 0 };
         let (head, has_backlog) = (queue.places(), queue.backlog().is_some());
         let in_memory = match (head.is_empty(), is_oldest) {
             (false, true) => Some(head.start),
             (false, false) if !has_backlog => Some(head.end - 1),
             _ => None,
         };
-        self.shorten(loser, effects, |broker, effects| match in_memory {
-            Some(place) => broker.remove_queued(loser, place).map_or(0, |handle| {
-                broker.messages.release(handle, effects);
+        self.shorten(loser, effects, |queues, effects| match in_memory {
+            Some(place) => queues.remove_queued(loser, place).map_or(0, |handle| {
+                queues.store.messages.release(handle, effects);
                 1
             }),
-            None if is_oldest => broker
+            None if is_oldest => queues
                 .drop_from_backlog(loser, |queue| queue.change_backlog(|all| all.drop_oldest(excess.by))),
             None => {
-                broker.drop_from_backlog(loser, |queue| queue.change_backlog(crate::Backlog::drop_newest))
+                queues.drop_from_backlog(loser, |queue| queue.change_backlog(crate::Backlog::drop_newest))
             }
         })
     }
@@ -125,7 +126,7 @@ impl Broker {
             .longest()
             .next()
             .filter(|_| !keeps)
-            .and_then(|longest| self.queue(longest))
+            .and_then(|longest| self.receivers.queue(longest))
             .map_or(0, |queue| queue.size().weight())
     }
 
@@ -137,8 +138,9 @@ impl Broker {
         remove: impl FnOnce(&mut Self, &mut Effects) -> R,
     ) -> R {
         let QueueName::Session(slot) = name else { return remove(self, effects) };
-        let read = |broker: &Self| {
-            let session = broker.sessions.get(slot).filter(|session| session.connection.is_some())?;
+        let read = |queues: &Self| {
+            let session =
+                queues.receivers.sessions.get(slot).filter(|session| session.connection.is_some())?;
             Some((session.outbound.holds_qos0(), session.outbound.queue().first_place()))
         };
         let before = read(self);
@@ -148,7 +150,7 @@ impl Broker {
                 effects.push(Effect::Route(RouteChange::Drained { session: slot }));
             }
             if first != first_now {
-                self.sessions.change(slot, |session| session.unpumped = true);
+                self.receivers.sessions.change(slot, |session| session.unpumped = true);
             }
         }
         result
@@ -160,18 +162,18 @@ impl Broker {
         name: QueueName,
         drop: impl FnOnce(&mut Queue) -> Option<Amount>,
     ) -> u64 {
-        if self.queue(name).is_none_or(|queue| queue.backlog().is_none()) {
+        if self.receivers.queue(name).is_none_or(|queue| queue.backlog().is_none()) {
             return 0;
         }
-        let dropped = self.change_queue(name, drop).flatten().unwrap_or_default();
-        self.room.free(dropped);
+        let dropped = self.receivers.change_queue(name, drop).flatten().unwrap_or_default();
+        self.store.room.free(dropped);
         dropped.messages
     }
 
     fn remove_queued(&mut self, name: QueueName, place: u64) -> Option<MessageHandle> {
         match name {
-            QueueName::Session(slot) => self.sessions.remove_queued(slot, place),
-            QueueName::Group(id) => self.groups.remove_queued(id, place),
+            QueueName::Session(slot) => self.receivers.sessions.remove_queued(slot, place),
+            QueueName::Group(id) => self.receivers.groups.remove_queued(id, place),
         }
     }
 }

@@ -5,7 +5,8 @@ use alloc::vec::Vec;
 use crate::faults::FaultKind;
 use crate::session::queue::QueueItem;
 use crate::{
-    BacklogId, Broker, Delivery, Effects, QueueName, RECEIVERS_SINCE, ReceiverKind, Timestamp, Weakness,
+    BacklogId, Broker, Delivery, DiskReads, Effects, QueueName, RECEIVERS_SINCE, ReceiverKind, Timestamp,
+    Weakness,
 };
 
 /// A reader gets this many windows at once, and the next refill is read when two are left.
@@ -59,9 +60,9 @@ impl Refill {
 impl RefillPart {
     fn apply(self, broker: &mut Broker, effects: &mut Effects) {
         let Self { queue, backlog, from, mut items } = self;
-        let Some(wanted) = broker.refill_of(queue, backlog) else { return };
+        let Some(wanted) = broker.disk_reads().refill_of(queue, backlog) else { return };
         // The first items may have been dropped or refilled since they were read.
-        let gone = if broker.weaknesses.has(Weakness::RefillRepeated) {
+        let gone = if broker.cluster.weaknesses.has(Weakness::RefillRepeated) {
             Some(0)
         } else {
             wanted.from.checked_sub(from)
@@ -72,70 +73,71 @@ impl RefillPart {
         };
         items.drain(..gone);
         items.truncate(usize::try_from(wanted.count).unwrap_or(usize::MAX));
-        let next = broker.messages.next();
+        let next = broker.store.messages.next();
         if !items.iter().all(|item| item.handle.is_in_backlog() && item.handle < next) {
-            return broker.faults.count(FaultKind::Queue);
+            return broker.tally.faults.count(FaultKind::Queue);
         }
-        items.iter().for_each(|item| broker.messages.refer(item.handle, item.size, 1));
+        items.iter().for_each(|item| broker.store.messages.refer(item.handle, item.size, 1));
         if let QueueName::Session(slot) = queue
-            && broker.line_refill(slot, backlog).is_some()
+            && broker.disk_reads().line_refill(slot, backlog).is_some()
         {
-            return broker.refill_line(slot, backlog, items);
+            return broker.work_queues().refill_line(slot, backlog, items);
         }
         // The messages that a work queue has inherited from a shared subscription have no time of their own.
-        if broker.behaviour >= RECEIVERS_SINCE
+        if broker.cluster.behaviour >= RECEIVERS_SINCE
             && broker.ledger().kind(queue) == ReceiverKind::WorkQueue
-            && let Some(run) = broker.queue(queue).and_then(|queue| queue.backlog()?.runs().first())
+            && let Some(run) = broker.receivers.queue(queue).and_then(|queue| queue.backlog()?.runs().first())
         {
             items
                 .iter_mut()
                 .filter(|job| job.link_time == Timestamp(0))
                 .for_each(|job| job.link_time = run.since);
         }
-        broker.change_queue(queue, |queue| queue.refill(items.into_iter().map(QueueItem::Message)));
+        broker.receivers.change_queue(queue, |queue| queue.refill(items.into_iter().map(QueueItem::Message)));
         match queue {
             QueueName::Session(slot) => broker.pump(slot, effects),
-            QueueName::Group(id) => drop(broker.groups.change(id, |group| group.unpumped = true)),
+            QueueName::Group(id) => drop(broker.receivers.groups.change(id, |group| group.unpumped = true)),
         }
     }
 }
 
-impl Broker {
+impl DiskReads<'_> {
     /// The queues whose readers need items from disk, in a circle that begins behind `after`.
-    pub fn refill_requests(&self, after: Option<QueueName>) -> impl Iterator<Item = RefillRequest> {
-        let sessions = self.sessions.indexes().hungry().iter().copied().map(QueueName::Session);
-        let all = sessions.chain(self.groups.hungry().iter().copied().map(QueueName::Group));
+    pub fn refill_requests(self, after: Option<QueueName>) -> impl Iterator<Item = RefillRequest> {
+        let sessions = self.receivers.sessions.indexes().hungry().iter().copied().map(QueueName::Session);
+        let all = sessions.chain(self.receivers.groups.hungry().iter().copied().map(QueueName::Group));
         let later = all.clone().skip_while(move |name| Some(*name) <= after);
         later
             .chain(all.take_while(move |name| Some(*name) <= after))
-            .filter_map(|name| self.refill_request(name))
-            .chain(self.collectors.queues().flat_map(|(slot, _)| self.line_refills(slot)))
+            .filter_map(move |name| self.refill_request(name))
+            .chain(self.receivers.collectors.queues().flat_map(move |(slot, _)| self.line_refills(slot)))
     }
 
     /// What this backlog of a queue has to give, if anything. A work queue has one for each long line too.
     #[must_use]
-    pub fn refill_of(&self, queue: QueueName, backlog: BacklogId) -> Option<RefillRequest> {
+    pub fn refill_of(self, queue: QueueName, backlog: BacklogId) -> Option<RefillRequest> {
         let of_line =
             || if let QueueName::Session(slot) = queue { self.line_refill(slot, backlog) } else { None };
         self.refill_request(queue).filter(|wanted| wanted.backlog == backlog).or_else(of_line)
     }
 
     /// What this queue needs from disk, if anything.
-    fn refill_request(&self, queue: QueueName) -> Option<RefillRequest> {
+    fn refill_request(self, queue: QueueName) -> Option<RefillRequest> {
         let window = match queue {
             QueueName::Session(slot) => {
-                match self.sessions.get(slot).filter(|session| session.is_hungry())?.reader_window() {
-                    0 => self.settings.maximum_inflight,
+                match self.receivers.sessions.get(slot).filter(|session| session.is_hungry())?.reader_window()
+                {
+                    0 => self.cluster.settings.maximum_inflight,
                     window => window,
                 }
             }
             QueueName::Group(id) => {
-                self.groups.get(id).filter(|group| group.is_hungry())?;
-                self.settings.maximum_inflight
+                self.receivers.groups.get(id).filter(|group| group.is_hungry())?;
+                self.cluster.settings.maximum_inflight
             }
         };
-        let (window, backlog) = (u64::from(window).max(1), self.queue(queue)?.backlog()?);
-        let most = (WINDOWS * window).clamp(FEWEST, MOST).min(self.longest_head().max(window));
+        let (window, backlog) = (u64::from(window).max(1), self.receivers.queue(queue)?.backlog()?);
+        let most = (WINDOWS * window).clamp(FEWEST, MOST).min(self.cluster.longest_head().max(window));
         Some(RefillRequest {
             queue,
             backlog: backlog.id,

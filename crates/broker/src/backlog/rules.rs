@@ -6,8 +6,12 @@ use alloc::sync::Arc;
 use quartet_packet::Utf8String;
 
 use super::BACKLOG_SINCE;
+use crate::cluster::ClusterState;
 use crate::stored::digest::{DigestHasher, DigestKind, length};
-use crate::{Broker, LogIndex, QueueName, RECEIVERS_SINCE, SessionSlot, WhenLinkQueueFull, WhenQueueFull};
+use crate::{
+    Broker, Ledger, LogIndex, QueueName, RECEIVERS_SINCE, Receivers, SessionSlot, WhenLinkQueueFull,
+    WhenQueueFull,
+};
 
 /// Most rules. Each change hashes and stores all of them.
 pub const MAXIMUM_QUEUE_RULES: usize = 10_000;
@@ -110,41 +114,44 @@ impl QueueRules {
 
 impl SetQueueRule {
     pub(crate) fn apply(self, broker: &mut Broker) {
-        let rules = &broker.queue_rules;
+        let rules = &broker.receivers.queue_rules;
         let has_room = rules.iter().len() < MAXIMUM_QUEUE_RULES || rules.get(&self.holder).is_some();
-        if broker.behaviour >= BACKLOG_SINCE && rules.changed_at <= self.read_at && has_room {
-            broker.set_queue_rule(self.holder, self.rule);
+        if broker.cluster.behaviour >= BACKLOG_SINCE && rules.changed_at <= self.read_at && has_room {
+            broker.receivers.set_queue_rule(&broker.cluster, self.holder, self.rule);
         }
     }
 }
 
-impl Broker {
+impl Receivers {
     /// The rules that operators have set.
     #[must_use]
     pub fn queue_rules(&self) -> &QueueRules {
         &self.queue_rules
     }
 
-    /// The limits of a session's own queue.
-    #[must_use]
-    pub fn queue_limits(&self, slot: SessionSlot) -> QueueLimits {
-        self.ledger().limits(QueueName::Session(slot))
-    }
-
-    pub(crate) fn set_queue_rule(&mut self, holder: RuleHolder, rule: QueueRule) {
+    pub(crate) fn set_queue_rule(&mut self, cluster: &ClusterState, holder: RuleHolder, rule: QueueRule) {
         let others = self.queue_rules.iter().filter(|(other, _)| **other != holder);
         let others = others.map(|(other, rule)| (other.clone(), *rule));
         let new = (rule != QueueRule::default()).then(|| (holder.clone(), rule));
-        self.queue_rules = QueueRules::new(self.index, others.chain(new));
+        self.queue_rules = QueueRules::new(cluster.index, others.chain(new));
         self.queue_rules_changed = true;
+    }
+}
+
+impl Ledger<'_> {
+    /// The limits of a session's own queue.
+    #[must_use]
+    pub fn queue_limits(&self, slot: SessionSlot) -> QueueLimits {
+        self.limits(QueueName::Session(slot))
     }
 
     /// Whether any queue may have the rule `keep`.
     pub(crate) fn may_keep(&self) -> bool {
         let settings = &self.settings;
         settings.when_queue_full == WhenQueueFull::Keep
-            || (settings.when_link_queue_full == WhenLinkQueueFull::Keep && !self.links.is_empty())
-            || !self.queue_rules.is_empty()
-            || (self.behaviour >= RECEIVERS_SINCE && self.collectors.queues().next().is_some())
+            || (settings.when_link_queue_full == WhenLinkQueueFull::Keep && !self.receivers.links.is_empty())
+            || !self.receivers.queue_rules.is_empty()
+            || (self.cluster.behaviour >= RECEIVERS_SINCE
+                && self.receivers.collectors.queues().next().is_some())
     }
 }

@@ -2,8 +2,10 @@
 
 use super::summary::Amount;
 use super::{BACKLOG_SINCE, ITEM_BYTES};
+use crate::cluster::ClusterState;
 use crate::session::queue::Queue;
-use crate::{Broker, Delivery, Effect, Effects, MessageHandle, QueueName};
+use crate::views::Queues;
+use crate::{Delivery, Effect, Effects, Ledger, MessageHandle, QueueName};
 
 /// One queue may have this part of `Settings::queued_in_memory`.
 const QUEUE_PART: u64 = 8;
@@ -14,66 +16,57 @@ const MESSAGE_BYTES: u64 = 512;
 /// Most items and bytes at which a short backlog closes a run. A run costs 48 bytes of memory.
 const SHORTEST_RUN: Amount = Amount { messages: 256, bytes: 64 << 10 };
 
-impl Broker {
-    pub(crate) fn queue(&self, name: QueueName) -> Option<&Queue> {
-        self.ledger().queue(name)
-    }
-
-    /// Changes the backlog of a queue. Items in memory have rows, and must not be removed here.
-    pub(crate) fn change_queue<R>(
-        &mut self,
-        name: QueueName,
-        change: impl FnOnce(&mut Queue) -> R,
-    ) -> Option<R> {
-        match name {
-            QueueName::Session(slot) => {
-                self.sessions.change(slot, |session| change(session.outbound.queue_mut()))
-            }
-            QueueName::Group(id) => self.groups.change(id, |group| change(group.queue_mut())),
-        }
-    }
-
+impl ClusterState {
     /// The most messages that one queue keeps in memory without a need.
     pub(crate) fn longest_head(&self) -> u64 {
         u64::from(self.settings.queued_in_memory) / QUEUE_PART
     }
+}
 
+impl Ledger<'_> {
     /// Whether the next message of this queue goes to its backlog.
     pub(crate) fn spills(&self, name: QueueName) -> bool {
-        let Some(queue) = self.queue(name).filter(|_| self.behaviour >= BACKLOG_SINCE) else { return false };
+        let Some(queue) = self.receivers.queue(name).filter(|_| self.cluster.behaviour >= BACKLOG_SINCE)
+        else {
+            return false;
+        };
         if queue.backlog().is_some() {
             return true;
         }
         let (is_read, window) = match name {
             QueueName::Session(slot) => {
-                let window = self.sessions.get(slot).map_or(0, |session| session.reader_window());
+                let window = self.receivers.sessions.get(slot).map_or(0, |session| session.reader_window());
                 (window > 0, window)
             }
-            QueueName::Group(id) => (self.has_attached_consumer(id), 0),
+            QueueName::Group(id) => (self.receivers.has_attached_consumer(self.cluster, id), 0),
         };
         // Queues that are read have a second share, so that absent clients do not send every burst to disk.
         let share = u64::from(self.settings.queued_in_memory) * if is_read { 2 } else { 1 };
-        let all = self.ledger().in_memory();
-        let has_room =
-            queue.len() < self.longest_head() && all.messages < share && all.bytes < share * MESSAGE_BYTES;
+        let all = self.in_memory();
+        let has_room = queue.len() < self.cluster.longest_head()
+            && all.messages < share
+            && all.bytes < share * MESSAGE_BYTES;
         !has_room && queue.len() >= u64::from(window)
     }
+}
 
+impl Queues<'_> {
     /// Adds an item to the backlog of a queue. Its message must be in the store of backlogs.
     pub(crate) fn spill(&mut self, name: QueueName, delivery: Delivery, effects: &mut Effects) {
-        let messages = (self.longest_head() / 4).clamp(2, SHORTEST_RUN.messages);
-        let (now, shortest_run, room) = (self.time, Amount { messages, ..SHORTEST_RUN }, &mut self.room);
+        let messages = (self.cluster.longest_head() / 4).clamp(2, SHORTEST_RUN.messages);
+        let (now, shortest_run, room) =
+            (self.cluster.time, Amount { messages, ..SHORTEST_RUN }, &mut self.store.room);
         let mut push =
             |queue: &mut Queue, from| queue.spill(from, &delivery, now, shortest_run, || room.name_backlog());
         let pushed = match name {
-            QueueName::Session(slot) => self.sessions.change(slot, |session| {
+            QueueName::Session(slot) => self.receivers.sessions.change(slot, |session| {
                 let from = session.outbound.next_place();
                 push(session.outbound.queue_mut(), from)
             }),
-            QueueName::Group(id) => self.groups.change(id, |group| push(group.queue_mut(), 0)),
+            QueueName::Group(id) => self.receivers.groups.change(id, |group| push(group.queue_mut(), 0)),
         };
         if let Some((backlog, place)) = pushed.flatten() {
-            self.room.add(ITEM_BYTES);
+            self.store.room.add(ITEM_BYTES);
             effects.push(Effect::Spill { backlog, place, delivery });
         }
     }
@@ -85,8 +78,8 @@ impl Broker {
         size: u32,
         effects: &mut Effects,
     ) -> MessageHandle {
-        let to = self.messages.name().in_backlog();
-        self.room.add(size.into());
+        let to = self.store.messages.name().in_backlog();
+        self.store.room.add(size.into());
         effects.push(Effect::Copy { from, to });
         to
     }

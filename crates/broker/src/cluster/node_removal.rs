@@ -4,7 +4,7 @@
 //! NodeDown and leaves a tombstone above every boot: commands of the node are ignored, and a disk that still has its id is refused like one
 //! that was restored from an old copy.
 
-use crate::{Boot, Broker, Effects, NodeId, Origin};
+use crate::{Boot, Broker, Effect, Effects, NodeId, Origin};
 
 impl Boot {
     /// The boot of a removed node, above all that a process can have.
@@ -14,17 +14,26 @@ impl Boot {
 impl Broker {
     /// Ends the node's boot, if it is alive, and refuses all later ones. Call it within an entry. Repeating it changes nothing.
     pub fn remove_node(&mut self, node: NodeId, effects: &mut Effects) {
-        if let Some(boot) = self.streams.remove(node) {
+        if let Some(boot) = self.cluster.streams.remove(node) {
             self.end_boot(Origin { node, boot }, effects);
         }
         self.system.nodes.remove(&node);
-        self.room.nodes.remove(&node);
+        self.store.room.nodes.remove(&node);
     }
 
     /// Whether the node was a member and has been removed.
     #[must_use]
     pub fn was_removed(&self, node: NodeId) -> bool {
         self.highest_boot(node).is_some_and(|(boot, _)| boot == Boot::REMOVED)
+    }
+
+    /// Ends a boot. All fences know it at once; its sessions are detached in bounded steps, as of now.
+    pub(crate) fn end_boot(&mut self, origin: Origin, effects: &mut Effects) {
+        effects.push(Effect::BootEnded(origin));
+        self.refresh_system();
+        if self.receivers.sessions.indexes().first_of_boot(origin).is_some() {
+            self.cluster.ended_boots.insert(origin, self.cluster.time);
+        }
     }
 }
 

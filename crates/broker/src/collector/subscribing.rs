@@ -15,7 +15,8 @@ use quartet_packet::{QoS, ReasonCode, TopicFilter};
 
 use super::history::request::{STREAM_PREFIX, Start, StreamRequest};
 use super::work_queue::{QUEUE_PREFIX, worker_filter};
-use crate::{Broker, COLLECTORS_SINCE, Effects, Reading, SessionSlot, Subscription};
+use crate::cluster::ClusterState;
+use crate::{Broker, COLLECTORS_SINCE, Effects, Reading, Receivers, SessionSlot, Subscription};
 
 /// The answer for a stream or a queue that does not exist, a position beyond the end, and a worker at QoS 0.
 const NOT_THERE: ReasonCode = ReasonCode::ImplementationSpecificError;
@@ -29,14 +30,15 @@ pub(crate) struct Collecting {
     reading: Option<Box<Reading>>,
 }
 
-impl Broker {
+impl Receivers {
     /// What a filter asks of a collector; `None` for an ordinary filter.
     pub(crate) fn collecting(
         &self,
+        cluster: &ClusterState,
         filter: &TopicFilter,
         qos: QoS,
     ) -> Option<Result<Collecting, ReasonCode>> {
-        if self.behaviour < COLLECTORS_SINCE || !filter.as_str().starts_with('$') {
+        if cluster.behaviour < COLLECTORS_SINCE || !filter.as_str().starts_with('$') {
             return None;
         }
         if let Some((name, pattern)) = filter.share() {
@@ -55,14 +57,7 @@ impl Broker {
                     .and_then(|found| fits(&found).then_some(found).ok_or(NOT_THERE)),
             );
         }
-        filter.as_str().starts_with(STREAM_PREFIX).then(|| self.reading(filter))
-    }
-
-    /// The filter of the work queue that a client's filter names; `None` if it names none.
-    #[must_use]
-    pub fn job_topics(&self, filter: &TopicFilter) -> Option<TopicFilter> {
-        let found = self.collecting(filter, QoS::AtLeastOnce)?.ok()?;
-        found.filter.as_str().starts_with(QUEUE_PREFIX).then_some(found.topics)
+        filter.as_str().starts_with(STREAM_PREFIX).then(|| self.reading(cluster, filter))
     }
 
     fn working(&self, name: &str, is_shared: bool, qos: QoS) -> Result<Collecting, ReasonCode> {
@@ -72,7 +67,7 @@ impl Broker {
         Ok(Collecting { filter, topics: queue.rules.filter.clone(), reading: None })
     }
 
-    fn reading(&self, filter: &TopicFilter) -> Result<Collecting, ReasonCode> {
+    fn reading(&self, cluster: &ClusterState, filter: &TopicFilter) -> Result<Collecting, ReasonCode> {
         let request = StreamRequest::parse(filter.as_str()).ok_or(ReasonCode::TopicFilterInvalid)?;
         let stream = self.stream(request.name).ok_or(NOT_THERE)?;
         if matches!(request.start, Some(Start::Position(position)) if position > stream.positions().end) {
@@ -80,36 +75,17 @@ impl Broker {
         }
         let (filter, topics) =
             request.in_session().zip(request.filter.try_into().ok()).ok_or(ReasonCode::TopicFilterInvalid)?;
-        Ok(Collecting { filter, topics, reading: Reading::new(stream, &request, self.time) })
-    }
-
-    /// Adds such a subscription. One that is there keeps its place, since clients subscribe again after each reconnect.
-    pub(crate) fn add_collecting(
-        &mut self,
-        slot: SessionSlot,
-        collecting: Collecting,
-        subscription: Subscription,
-        effects: &mut Effects,
-    ) {
-        let Collecting { filter, reading, .. } = collecting;
-        let is_new = self.sessions.get(slot).is_some_and(|session| !session.filters.contains(&filter));
-        if let Some(reading) =
-            reading.filter(|_| is_new || self.weaknesses.has(crate::Weakness::ReadingRestarted))
-        {
-            self.sessions.change(slot, |session| session.outbound.read(filter.clone(), reading));
-        }
-        let stream = StreamRequest::parse(filter.as_str())
-            .filter(|_| is_new)
-            .and_then(|request| self.stream(request.name));
-        if let Some((stream, position)) = stream.map(|stream| (stream.items.id, stream.positions().end)) {
-            self.sessions.change(slot, |session| session.outbound.cursors.join(stream, &filter, position));
-        }
-        self.add_subscription(slot, filter, subscription, effects);
+        Ok(Collecting { filter, topics, reading: Reading::new(stream, &request, cluster.time) })
     }
 
     /// The filters of a session that an UNSUBSCRIBE means, if it has none with this very text.
-    pub(crate) fn collecting_filters(&self, slot: SessionSlot, text: &str) -> Vec<TopicFilter> {
-        let Some(session) = self.sessions.get(slot).filter(|_| self.behaviour >= COLLECTORS_SINCE) else {
+    pub(crate) fn collecting_filters(
+        &self,
+        cluster: &ClusterState,
+        slot: SessionSlot,
+        text: &str,
+    ) -> Vec<TopicFilter> {
+        let Some(session) = self.sessions.get(slot).filter(|_| cluster.behaviour >= COLLECTORS_SINCE) else {
             return Vec::new();
         };
         let name = |prefix| text.strip_prefix(prefix).and_then(|rest: &str| rest.split('/').next());
@@ -133,6 +109,42 @@ impl Broker {
             }
         };
         one.into_iter().filter(|filter| session.filters.contains(filter)).collect()
+    }
+}
+
+impl Broker {
+    /// The filter of the work queue that a client's filter names; `None` if it names none.
+    #[must_use]
+    pub fn job_topics(&self, filter: &TopicFilter) -> Option<TopicFilter> {
+        let found = self.receivers.collecting(&self.cluster, filter, QoS::AtLeastOnce)?.ok()?;
+        found.filter.as_str().starts_with(QUEUE_PREFIX).then_some(found.topics)
+    }
+
+    /// Adds such a subscription. One that is there keeps its place, since clients subscribe again after each reconnect.
+    pub(crate) fn add_collecting(
+        &mut self,
+        slot: SessionSlot,
+        collecting: Collecting,
+        subscription: Subscription,
+        effects: &mut Effects,
+    ) {
+        let Collecting { filter, reading, .. } = collecting;
+        let is_new =
+            self.receivers.sessions.get(slot).is_some_and(|session| !session.filters.contains(&filter));
+        if let Some(reading) =
+            reading.filter(|_| is_new || self.cluster.weaknesses.has(crate::Weakness::ReadingRestarted))
+        {
+            self.receivers.sessions.change(slot, |session| session.outbound.read(filter.clone(), reading));
+        }
+        let stream = StreamRequest::parse(filter.as_str())
+            .filter(|_| is_new)
+            .and_then(|request| self.receivers.stream(request.name));
+        if let Some((stream, position)) = stream.map(|stream| (stream.items.id, stream.positions().end)) {
+            self.receivers
+                .sessions
+                .change(slot, |session| session.outbound.cursors.join(stream, &filter, position));
+        }
+        self.add_subscription(slot, filter, subscription, effects);
     }
 }
 

@@ -15,6 +15,7 @@ mod failed;
 mod indexes;
 pub(crate) mod line;
 pub(crate) mod operator;
+mod outward;
 pub(crate) mod rules;
 mod shares;
 mod timeouts;

@@ -66,15 +66,15 @@ impl Acknowledge {
             return;
         }
         let to = self.connection;
-        let (weaknesses, passes_on) = (broker.weaknesses, broker.behaviour >= PASSING_ON_SINCE);
-        let worker = broker
-            .sessions
-            .get(self.session)
-            .filter(|_| broker.collectors.queues().any(|(_, queue)| queue.has_jobs_at(self.session)));
+        let (weaknesses, passes_on) =
+            (broker.cluster.weaknesses, broker.cluster.behaviour >= PASSING_ON_SINCE);
+        let worker = broker.receivers.sessions.get(self.session).filter(|_| {
+            broker.receivers.collectors.queues().any(|(_, queue)| queue.has_jobs_at(self.session))
+        });
         let (is_worker, earliest) = (worker.is_some(), worker.and_then(|session| self.earliest(session)));
-        let (messages, groups) = (&mut broker.messages, &mut broker.groups);
+        let (messages, groups) = (&mut broker.store.messages, &mut broker.receivers.groups);
         let mut ends = MessageEnds::default();
-        let freed = broker.sessions.change(self.session, |session| {
+        let freed = broker.receivers.sessions.change(self.session, |session| {
             let mut freed = false;
             for ack in &self.acks {
                 let counts = !session.outbound.has_job(ack.packet_id);
@@ -108,15 +108,15 @@ impl Acknowledge {
             }
             Ok(freed)
         });
-        broker.count_delivered(ends.delivered);
+        broker.queues().count_delivered(ends.delivered);
         if is_worker {
-            broker.jobs_answered(self.session, &self.acks, earliest, effects);
+            broker.work_queues().jobs_answered(self.session, &self.acks, earliest, effects);
         }
         for reason in ends.undelivered {
-            broker.count_undelivered(QueueName::Session(self.session), reason, 1, effects);
+            broker.queues().count_undelivered(QueueName::Session(self.session), reason, 1, effects);
         }
         for (group, delivery) in ends.too_large {
-            broker.pass_on(self.session, group, delivery, effects);
+            broker.shared_groups().pass_on(self.session, group, delivery, effects);
         }
         match freed {
             Some(Ok(true)) => broker.pump(self.session, effects),

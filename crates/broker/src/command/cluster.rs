@@ -30,7 +30,7 @@ pub struct NodeUp {
 
 impl NodeUp {
     pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
-        match broker.streams.begin(self.origin, broker.weaknesses) {
+        match broker.cluster.streams.begin(self.origin, broker.cluster.weaknesses) {
             NodeUpOutcome::Stale | NodeUpOutcome::Alive { ended: None } => {}
             NodeUpOutcome::Alive { ended: Some(ended) } => broker.end_boot(ended, effects),
         }
@@ -47,19 +47,8 @@ pub struct NodeDown {
 
 impl NodeDown {
     pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
-        if broker.streams.end(self.origin, broker.weaknesses) {
+        if broker.cluster.streams.end(self.origin, broker.cluster.weaknesses) {
             broker.end_boot(self.origin, effects);
-        }
-    }
-}
-
-impl Broker {
-    /// Ends a boot. All fences know it at once; its sessions are detached in bounded steps, as of now.
-    pub(crate) fn end_boot(&mut self, origin: Origin, effects: &mut Effects) {
-        effects.push(Effect::BootEnded(origin));
-        self.refresh_system();
-        if self.sessions.indexes().first_of_boot(origin).is_some() {
-            self.ended_boots.insert(origin, self.time);
         }
     }
 }
@@ -97,22 +86,22 @@ impl Configure {
     /// Lower limits apply to new content only; nothing existing is removed.
     pub(crate) fn apply(mut self, broker: &mut Broker, effects: &mut Effects) {
         // The stored state has no place for a setting before its behaviour. But 0.3.0 takes policies at any time.
-        self.settings = self.settings.known_to(broker.behaviour.max(POLICIES_SINCE));
+        self.settings = self.settings.known_to(broker.cluster.behaviour.max(POLICIES_SINCE));
         let queues = self.settings.queue_qos0_messages;
-        if queues != broker.settings.queue_qos0_messages {
+        if queues != broker.cluster.settings.queue_qos0_messages {
             effects.push(Effect::Route(RouteChange::QueuesQos0(queues)));
         }
         let copies = self.settings.copy_for_each_identifier;
-        if copies != broker.settings.copy_for_each_identifier {
+        if copies != broker.cluster.settings.copy_for_each_identifier {
             effects.push(Effect::Route(RouteChange::CopyForEachIdentifier(copies)));
         }
         let characters = self.settings.control_characters_in_properties;
-        if characters != broker.settings.control_characters_in_properties {
+        if characters != broker.cluster.settings.control_characters_in_properties {
             effects.push(Effect::Route(RouteChange::ControlCharactersInProperties(characters)));
         }
-        broker.settings = self.settings;
-        if !broker.awaits_full_queues() {
-            broker.full_queues.clear();
+        broker.cluster.settings = self.settings;
+        if !broker.cluster.awaits_full_queues() {
+            broker.receivers.full_queues.clear();
         }
     }
 }
@@ -126,13 +115,13 @@ pub struct Upgrade {
 
 impl Upgrade {
     pub(crate) fn apply(self, broker: &mut Broker) {
-        if broker.behaviour < ACCOUNTS_SINCE && self.behaviour >= ACCOUNTS_SINCE {
-            broker.open_accounts();
+        if broker.cluster.behaviour < ACCOUNTS_SINCE && self.behaviour >= ACCOUNTS_SINCE {
+            broker.queues().open_accounts();
         }
-        if broker.behaviour < BUDGET_BASIS_SINCE && self.behaviour >= BUDGET_BASIS_SINCE {
-            broker.keep_budget_basis();
+        if broker.cluster.behaviour < BUDGET_BASIS_SINCE && self.behaviour >= BUDGET_BASIS_SINCE {
+            broker.store.room.keep_basis();
         }
-        broker.behaviour = broker.behaviour.max(self.behaviour);
+        broker.cluster.behaviour = broker.cluster.behaviour.max(self.behaviour);
         broker.reread_access();
     }
 }
@@ -150,7 +139,7 @@ pub struct VoteDigest {
 
 impl VoteDigest {
     pub(crate) fn apply(self, broker: &mut Broker) {
-        broker.votes.record(self.node, self.index, self.digest);
+        broker.cluster.votes.record(self.node, self.index, self.digest);
     }
 }
 
@@ -177,7 +166,7 @@ pub struct ReportNode {
 
 impl ReportNode {
     pub(crate) fn apply(self, broker: &mut Broker) {
-        if broker.streams.alive(self.origin) && self.since <= self.origin.boot && self.is_sound() {
+        if broker.cluster.streams.alive(self.origin) && self.since <= self.origin.boot && self.is_sound() {
             let new = broker.system.take(self);
             if new {
                 broker.refresh_system();
@@ -215,7 +204,7 @@ pub struct ReportDisk {
 
 impl ReportDisk {
     pub(crate) fn apply(self, broker: &mut Broker) {
-        broker.streams.report_disk(self.origin, self.short);
+        broker.cluster.streams.report_disk(self.origin, self.short);
     }
 }
 
@@ -261,17 +250,18 @@ pub struct LoadAccess {
 
 impl LoadAccess {
     pub(crate) fn apply(self, broker: &mut Broker) {
-        if self.replaces != broker.access.loaded_at {
+        if self.replaces != broker.acl.access.loaded_at {
             return;
         }
         // Releases before 0.4.0 refuse a group without a line of its own.
-        let is_known =
-            |list: &AccessList| broker.behaviour >= REGISTRY_SINCE || list.undeclared_groups().is_empty();
+        let is_known = |list: &AccessList| {
+            broker.cluster.behaviour >= REGISTRY_SINCE || list.undeclared_groups().is_empty()
+        };
         let Some(list) = AccessList::restore(&self.text).ok().filter(is_known) else {
-            broker.counters.refused += 1;
+            broker.tally.counters.refused += 1;
             return;
         };
-        let file = if self.from_file { Some(text_digest(&self.text)) } else { broker.access.file };
+        let file = if self.from_file { Some(text_digest(&self.text)) } else { broker.acl.access.file };
         broker.replace_access(list, file);
     }
 }
@@ -291,17 +281,17 @@ pub struct EndSession {
 impl EndSession {
     pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
         let Self { client_id, last_connect } = self;
-        let Some(slot) = broker.sessions.find(client_id.as_bytes()) else { return };
-        let seen = broker
-            .sessions
-            .get(slot)
-            .is_some_and(|session| session.last_connect == last_connect && session.kind().is_of_clients());
-        if !seen || broker.behaviour < REMOVALS_SINCE {
+        let Some(slot) = broker.receivers.sessions.find(client_id.as_bytes()) else { return };
+        let seen =
+            broker.receivers.sessions.get(slot).is_some_and(|session| {
+                session.last_connect == last_connect && session.kind().is_of_clients()
+            });
+        if !seen || broker.cluster.behaviour < REMOVALS_SINCE {
             return;
         }
         broker.take_from_owner(slot, CloseReason::AdministrativeAction, effects);
         broker.end_session(slot, SessionEnd::Operator, effects);
-        broker.release_session(slot, effects);
+        broker.queues().release_session(slot, effects);
         effects.push(Effect::EndedByOperator { client_id, last_connect });
     }
 }
@@ -319,12 +309,12 @@ pub struct RemoveRetained {
 
 impl RemoveRetained {
     pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
-        if broker.behaviour < REMOVALS_SINCE {
+        if broker.cluster.behaviour < REMOVALS_SINCE {
             return;
         }
         for (topic, number) in self.messages {
-            if let Some(handle) = broker.retained.remove_numbered(&topic, number) {
-                broker.messages.release(handle, effects);
+            if let Some(handle) = broker.store.retained.remove_numbered(&topic, number) {
+                broker.store.messages.release(handle, effects);
             }
         }
     }

@@ -65,28 +65,30 @@ pub struct Will {
 
 impl Connect {
     pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
-        if !broker.streams.alive(self.connection.origin()) && !broker.weaknesses.has(Weakness::NoFencing) {
-            broker.counters.fenced += 1;
+        if !broker.cluster.streams.alive(self.connection.origin())
+            && !broker.cluster.weaknesses.has(Weakness::NoFencing)
+        {
+            broker.tally.counters.fenced += 1;
             return;
         }
-        if broker.sessions.indexes().owned_by(self.connection).is_some() {
+        if broker.receivers.sessions.indexes().owned_by(self.connection).is_some() {
             // A second CONNECT on one connection [MQTT-3.1.0-2]. The front end should have closed the connection already.
-            broker.counters.refused += 1;
+            broker.tally.counters.refused += 1;
             broker.close(self.connection, CloseReason::ProtocolError, effects);
             return;
         }
         let held = self.living_session(broker, effects);
         match self.refusal(broker, held) {
             Some(CloseReason::Superseded) => {
-                broker.counters.superseded += 1;
+                broker.tally.counters.superseded += 1;
                 let (connection, reason) = (self.connection, CloseReason::Superseded);
                 effects.push(Effect::Close { connection, reason });
                 return;
             }
             Some(reason) => {
-                broker.counters.refused += 1;
+                broker.tally.counters.refused += 1;
                 if let CloseReason::QuotaExceeded(limit) = reason {
-                    broker.counters.reached.count(limit);
+                    broker.tally.counters.reached.count(limit);
                 }
                 let connection = self.connection;
                 effects.push(Effect::Close { connection, reason });
@@ -98,7 +100,7 @@ impl Connect {
             return self.begin(broker, None, effects);
         };
         // A session with expiry 0 ends with its connection, which the new connection ends ([MQTT3-3.1.2-6]).
-        let lasts = broker.sessions.get(slot).is_some_and(|session| session.session_expiry > 0);
+        let lasts = broker.receivers.sessions.get(slot).is_some_and(|session| session.session_expiry > 0);
         // The old connection is closed before the new one gets the session ([MQTT-3.1.4-3]).
         broker.take_from_owner(slot, CloseReason::SessionTakenOver, effects);
         if lasts && !self.clean_start {
@@ -111,38 +113,39 @@ impl Connect {
             effects,
         );
         // The client stays the same receiver, so operators can see what it has missed.
-        let undelivered = broker.sessions.change(slot, |session| session.undelivered.take()).flatten();
-        broker.release_session(slot, effects);
+        let undelivered =
+            broker.receivers.sessions.change(slot, |session| session.undelivered.take()).flatten();
+        broker.queues().release_session(slot, effects);
         self.begin(broker, undelivered, effects);
     }
 
     /// The session of this client id. One that has ended already, but waits for left-over work, is ended first.
     fn living_session(&self, broker: &mut Broker, effects: &mut Effects) -> Option<SessionSlot> {
-        let slot = broker.sessions.find(self.client_id.as_bytes())?;
-        let owner = broker.sessions.get(slot)?.connection;
+        let slot = broker.receivers.sessions.find(self.client_id.as_bytes())?;
+        let owner = broker.receivers.sessions.get(slot)?.connection;
         if let Some(owner) = owner
-            && let Some(at) = broker.ended_boots.get(&owner.origin())
+            && let Some(at) = broker.cluster.ended_boots.get(&owner.origin())
         {
             broker.detach(slot, *at, NODE_LOST, effects);
         }
         // The session may have ended with its connection, and its slot may be free.
-        let session = broker.sessions.get(slot).filter(|session| !session.ending)?;
-        if session.expired(broker.time) {
-            broker.counters.sessions_expired += 1;
+        let session = broker.receivers.sessions.get(slot).filter(|session| !session.ending)?;
+        if session.expired(broker.cluster.time) {
+            broker.tally.counters.sessions_expired += 1;
             broker.end_session(slot, SessionEnd::Expired, effects);
-            broker.release_session(slot, effects);
+            broker.queues().release_session(slot, effects);
             return None;
         }
         Some(slot)
     }
 
     fn refusal(&self, broker: &Broker, held: Option<SessionSlot>) -> Option<CloseReason> {
-        let session = held.and_then(|slot| broker.sessions.get(slot));
+        let session = held.and_then(|slot| broker.receivers.sessions.get(slot));
         let superseded = match session {
             Some(session) => session.last_connect > self.read_at,
-            None => broker.ends.supersedes(self.client_id.as_bytes(), self.read_at),
+            None => broker.receivers.ends.supersedes(self.client_id.as_bytes(), self.read_at),
         };
-        if superseded && !broker.weaknesses.has(Weakness::NoReadAt) {
+        if superseded && !broker.cluster.weaknesses.has(Weakness::NoReadAt) {
             return Some(CloseReason::Superseded);
         }
         // Its node has judged it by a registry that may have changed since.
@@ -150,13 +153,13 @@ impl Connect {
             self.client_id.as_str(),
             self.principal.0.as_str(),
             self.login,
-            broker.time,
+            broker.cluster.time,
         );
-        if let Some(why) = withdrawal.filter(|_| !broker.weaknesses.has(Weakness::ConnectNotJudged)) {
+        if let Some(why) = withdrawal.filter(|_| !broker.cluster.weaknesses.has(Weakness::ConnectNotJudged)) {
             return Some(CloseReason::Withdrawn(why));
         }
         let own = session.filter(|session| session.admits(&self.principal));
-        let replaces = self.clean_start && broker.settings.clean_start_across_users;
+        let replaces = self.clean_start && broker.cluster.settings.clean_start_across_users;
         if own.is_none() && session.is_some_and(|session| !replaces || session.link.is_some()) {
             return Some(CloseReason::NotAuthorized);
         }
@@ -166,18 +169,18 @@ impl Connect {
             kind: ReceiverKind::Client,
         };
         let judged =
-            self.will.as_ref().filter(|_| broker.settings.when_will_denied == WhenWillDenied::Refuse);
+            self.will.as_ref().filter(|_| broker.cluster.settings.when_will_denied == WhenWillDenied::Refuse);
         if judged.is_some_and(|will| !broker.rights().publishes(client, &will.message.topic)) {
             return Some(CloseReason::WillNotAuthorized);
         }
         // Ended sessions use memory until they are released. As many of them are allowed as living ones: so a session can be replaced at
         // the limit, but a client that ends large sessions quickly cannot fill the node.
-        let most = u64::from(broker.settings.maximum_sessions);
-        let full = session.is_none() && length(broker.sessions.len()) >= most;
-        if full || length(broker.sessions.indexes().ending()) > most {
+        let most = u64::from(broker.cluster.settings.maximum_sessions);
+        let full = session.is_none() && length(broker.receivers.sessions.len()) >= most;
+        if full || length(broker.receivers.sessions.indexes().ending()) > most {
             return Some(CloseReason::QuotaExceeded(Limit::Sessions));
         }
-        if session.is_none() && broker.streams.short_of_disk() {
+        if session.is_none() && broker.cluster.streams.short_of_disk() {
             return Some(CloseReason::QuotaExceeded(Limit::DiskReserve));
         }
         self.user_limit(broker, own).map(CloseReason::QuotaExceeded)
@@ -185,11 +188,12 @@ impl Connect {
 
     /// The user's limit that this CONNECT would exceed. A session of its own counts already, and so does its connection.
     fn user_limit(&self, broker: &Broker, session: Option<&Session>) -> Option<Limit> {
-        let user = user(broker.seed, self.principal.0.as_bytes());
+        let user = user(broker.cluster.seed, self.principal.0.as_bytes());
         if user == ANONYMOUS {
             return None;
         }
-        let (usage, settings) = (broker.sessions.indexes().users().of(user), &broker.settings);
+        let (usage, settings) =
+            (broker.receivers.sessions.indexes().users().of(user), &broker.cluster.settings);
         if session.is_none() && usage.sessions >= u64::from(settings.maximum_user_sessions) {
             return Some(Limit::UserSessions);
         }
@@ -199,39 +203,42 @@ impl Connect {
     }
 
     fn begin(self, broker: &mut Broker, undelivered: Option<Box<UndeliveredCounts>>, effects: &mut Effects) {
-        broker.ends.remove(self.client_id.as_bytes());
+        broker.receivers.ends.remove(self.client_id.as_bytes());
         let mut session = Session::new(
-            broker.seed,
+            broker.cluster.seed,
             self.client_id.detach(),
             Principal(self.principal.0.detach()),
             self.version,
-            broker.settings.window(self.receive_maximum),
+            broker.cluster.settings.window(self.receive_maximum),
         );
         session.undelivered = undelivered;
-        let slot = broker.sessions.insert(session);
+        let slot = broker.receivers.sessions.insert(session);
         self.attach(broker, slot, false, effects);
     }
 
     /// Gives the session to this connection and sends what is due.
     fn attach(self, broker: &mut Broker, slot: SessionSlot, session_present: bool, effects: &mut Effects) {
         let connection = self.connection;
-        let session_expiry = broker.settings.session_expiry(self.version, self.session_expiry);
-        let window = broker.settings.window(self.receive_maximum);
-        let (now, index, next_retained) = (broker.time, broker.index, broker.retained.next_number());
-        let (seed, keeps_qos0) = (broker.seed, broker.settings.queue_qos0_messages);
-        let maximum_packet_size = self.maximum_packet_size.filter(|_| broker.behaviour >= PASSING_ON_SINCE);
-        let login = if broker.behaviour >= REGISTRY_SINCE { self.login } else { Login::default() };
-        let resends = !broker.weaknesses.has(Weakness::InflightNotResent);
-        let skips_silent = broker.settings.recognise_repetitions_without_dup;
+        let session_expiry = broker.cluster.settings.session_expiry(self.version, self.session_expiry);
+        let window = broker.cluster.settings.window(self.receive_maximum);
+        let (now, index, next_retained) =
+            (broker.cluster.time, broker.cluster.index, broker.store.retained.next_number());
+        let (seed, keeps_qos0) = (broker.cluster.seed, broker.cluster.settings.queue_qos0_messages);
+        let maximum_packet_size =
+            self.maximum_packet_size.filter(|_| broker.cluster.behaviour >= PASSING_ON_SINCE);
+        let login = if broker.cluster.behaviour >= REGISTRY_SINCE { self.login } else { Login::default() };
+        let resends = !broker.cluster.weaknesses.has(Weakness::InflightNotResent);
+        let skips_silent = broker.cluster.settings.recognise_repetitions_without_dup;
         broker.replace_will(slot, self.will, effects);
-        let holds_qos0 = broker.sessions.get(slot).is_some_and(|session| session.outbound.holds_qos0());
+        let holds_qos0 =
+            broker.receivers.sessions.get(slot).is_some_and(|session| session.outbound.holds_qos0());
         effects.push(Effect::Route(RouteChange::Attached {
             session: slot,
             connection,
             holds_qos0,
             maximum_packet_size,
         }));
-        broker.sessions.change(slot, |session| {
+        broker.receivers.sessions.change(slot, |session| {
             session.claim(seed, &self.principal);
             session.connection = Some(connection);
             session.left_at = None;
@@ -264,7 +271,7 @@ impl Connect {
             }
         });
         broker.system.clients_maximum =
-            broker.system.clients_maximum.max(length(broker.sessions.indexes().attached()));
+            broker.system.clients_maximum.max(length(broker.receivers.sessions.indexes().attached()));
         broker.pump(slot, effects);
         broker.session_event("connected", slot, effects, |json| {
             json.text("address", self.address.as_deref().map_or("", Utf8String::as_str));

@@ -33,28 +33,33 @@ impl Disconnect {
             return;
         }
         if let Some(asked) = self.session_expiry {
-            let most = broker.settings.maximum_session_expiry;
-            broker.sessions.change(self.session, |session| {
+            let most = broker.cluster.settings.maximum_session_expiry;
+            broker.receivers.sessions.change(self.session, |session| {
                 // It may not be raised from 0; the front end closes the connection with a Protocol Error.
                 if session.session_expiry != 0 {
                     session.session_expiry = asked.min(most);
                 }
             });
         }
-        if !self.will_due && !broker.weaknesses.has(Weakness::WillKeptAfterDisconnect) {
+        if !self.will_due && !broker.cluster.weaknesses.has(Weakness::WillKeptAfterDisconnect) {
             broker.drop_will(self.session, effects);
         }
         if self.by_client
-            && broker.sessions.get(self.session).is_some_and(|session| session.inbound.doubts().is_some())
+            && broker
+                .receivers
+                .sessions
+                .get(self.session)
+                .is_some_and(|session| session.inbound.doubts().is_some())
         {
             broker
+                .receivers
                 .sessions
                 .change_inbound(self.session, |inbound| inbound.doubts_mut().map(Doubts::disconnect));
         }
         let unknown = if self.will_due { "connection-lost" } else { "normal" };
         broker.detach(
             self.session,
-            broker.time,
+            broker.cluster.time,
             self.reason.as_ref().map_or(unknown, Utf8String::as_str),
             effects,
         );

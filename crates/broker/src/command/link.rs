@@ -71,14 +71,14 @@ impl LinkChange {
 
 impl ChangeLink {
     pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
-        let slot = match broker.link(self.name.as_str()) {
+        let slot = match broker.inspect().link(self.name.as_str()) {
             Some(view) => (view.link.changed_at <= self.read_at).then_some(view.slot),
             None => self.add(broker, effects),
         };
         let Some(slot) = slot else { return };
         broker.take_from_owner(slot, CloseReason::AdministrativeAction, effects);
-        let index = broker.index;
-        broker.sessions.change(slot, |session| {
+        let index = broker.cluster.index;
+        broker.receivers.sessions.change(slot, |session| {
             let Some(link) = &mut session.link else { return };
             link.changed_at = index;
             match &self.change {
@@ -94,7 +94,7 @@ impl ChangeLink {
                 set_filters(broker, slot, &filters, options, effects)
             }
             LinkChange::Collect(rules) => {
-                let receiver = broker.sessions.get(slot).map(Session::receiver);
+                let receiver = broker.receivers.sessions.get(slot).map(Session::receiver);
                 let Some(receiver) = receiver.filter(|receiver| receiver.kind == rules.kind().receiver())
                 else {
                     return;
@@ -102,13 +102,14 @@ impl ChangeLink {
                 set_filters(broker, slot, rules.filters(), collector::OPTIONS, effects);
                 broker.define_collector(slot, receiver.name.as_str(), rules, effects);
             }
-            LinkChange::Jobs(request, change) if broker.behaviour >= RECEIVERS_SINCE => {
+            LinkChange::Jobs(request, change) if broker.cluster.behaviour >= RECEIVERS_SINCE => {
                 broker
+                    .receivers
                     .collectors
                     .queue_mut(slot)
                     .into_iter()
                     .for_each(|queue| queue.progress.last_request = request);
-                change.apply(slot, broker, effects)
+                change.apply(slot, &mut broker.work_queues(), effects)
             }
             LinkChange::Pause | LinkChange::Resume | LinkChange::Skip(_) | LinkChange::Jobs(..) => {}
             LinkChange::Remove => {
@@ -122,11 +123,12 @@ impl ChangeLink {
     fn add(&self, broker: &mut Broker, effects: &mut Effects) -> Option<SessionSlot> {
         let (definition, has_room) = match &self.change {
             LinkChange::Define { definition, .. } => {
-                (Arc::clone(definition), broker.link_count() < MAXIMUM_LINKS)
+                (Arc::clone(definition), broker.receivers.link_count() < MAXIMUM_LINKS)
             }
             LinkChange::Collect(_) => (
                 "{}".into(),
-                broker.behaviour >= COLLECTORS_SINCE && broker.collectors.len() < MAXIMUM_COLLECTORS,
+                broker.cluster.behaviour >= COLLECTORS_SINCE
+                    && broker.receivers.collectors.len() < MAXIMUM_COLLECTORS,
             ),
             LinkChange::Pause
             | LinkChange::Resume
@@ -135,10 +137,10 @@ impl ChangeLink {
             | LinkChange::Jobs(..) => return None,
         };
         let client_id = link_client_id(self.name.as_str())?;
-        if broker.behaviour < LINKS_SINCE
+        if broker.cluster.behaviour < LINKS_SINCE
             || !has_room
-            || broker.sessions.find(client_id.as_bytes()).is_some()
-            || broker.ends.supersedes(client_id.as_bytes(), self.read_at)
+            || broker.receivers.sessions.find(client_id.as_bytes()).is_some()
+            || broker.receivers.ends.supersedes(client_id.as_bytes(), self.read_at)
         {
             return None;
         }
@@ -154,10 +156,10 @@ impl Broker {
         definition: Arc<str>,
         effects: &mut Effects,
     ) -> Option<SessionSlot> {
-        let (client_id, index) = (link_client_id(name.as_str())?, self.index);
-        self.ends.remove(client_id.as_bytes());
+        let (client_id, index) = (link_client_id(name.as_str())?, self.cluster.index);
+        self.receivers.ends.remove(client_id.as_bytes());
         let mut session =
-            Session::new(self.seed, client_id, Principal(Utf8String::default()), Version::V5, 0);
+            Session::new(self.cluster.seed, client_id, Principal(Utf8String::default()), Version::V5, 0);
         session.session_expiry = NEVER;
         session.last_connect = index;
         session.set_link(Box::new(Link {
@@ -167,25 +169,42 @@ impl Broker {
             changed_at: index,
             marks: Arc::default(),
         }));
-        let slot = self.sessions.insert(session);
-        self.links.insert(name.detach(), slot);
+        let slot = self.receivers.sessions.insert(session);
+        self.receivers.links.insert(name.detach(), slot);
         effects.push(Effect::Route(RouteChange::Link { session: slot, exists: true }));
         Some(slot)
     }
 
     fn remove_link(&mut self, name: &str, effects: &mut Effects) {
-        let (Some(slot), index) = (self.links.remove(name.as_bytes()), self.index) else { return };
+        let (Some(slot), index) = (self.receivers.links.remove(name.as_bytes()), self.cluster.index) else {
+            return;
+        };
         self.take_from_owner(slot, CloseReason::AdministrativeAction, effects);
         // The end of the session remembers this index, and refuses a late `Define` by it.
-        self.sessions.change(slot, |session| session.last_connect = index);
+        self.receivers.sessions.change(slot, |session| session.last_connect = index);
         let holder = link_client_id(name).map(RuleHolder::Session);
-        if let Some(holder) = holder.filter(|holder| self.queue_rules.get(holder).is_some()) {
-            self.set_queue_rule(holder, QueueRule::default());
+        if let Some(holder) = holder.filter(|holder| self.receivers.queue_rules.get(holder).is_some()) {
+            self.receivers.set_queue_rule(&self.cluster, holder, QueueRule::default());
         }
         self.remove_collector(slot, effects);
         effects.push(Effect::Route(RouteChange::Link { session: slot, exists: false }));
         self.end_session(slot, SessionEnd::Operator, effects);
-        self.release_session(slot, effects);
+        self.queues().release_session(slot, effects);
+    }
+
+    /// The session that keeps what a link has set aside. It is created for the first message.
+    pub(crate) fn refused_queue(&mut self, link: &str, effects: &mut Effects) -> Option<SessionSlot> {
+        let name = Utf8String::try_from(refused_queue_name(link)).ok()?;
+        if let Some(slot) = self.receivers.links.get(&name) {
+            return Some(*slot);
+        }
+        // A client with this id would otherwise stop the link.
+        if let Some(slot) = self.receivers.sessions.find(link_client_id(name.as_str())?.as_bytes()) {
+            self.take_from_owner(slot, CloseReason::AdministrativeAction, effects);
+            self.end_session(slot, SessionEnd::Operator, effects);
+            self.queues().release_session(slot, effects);
+        }
+        self.add_link(&name, "{}".into(), effects)
     }
 }
 
@@ -198,18 +217,20 @@ fn set_filters(
 ) {
     // A stream that is gone gives nothing, but the link keeps its filter.
     let of_stream = |filter: &TopicFilter| {
-        StreamRequest::parse(filter.as_str()).filter(|_| broker.behaviour >= COLLECTORS_SINCE)?.in_session()
+        StreamRequest::parse(filter.as_str())
+            .filter(|_| broker.cluster.behaviour >= COLLECTORS_SINCE)?
+            .in_session()
     };
     let wanted =
         Vec::from_iter(filters.iter().map(|filter| of_stream(filter).unwrap_or_else(|| filter.detach())));
-    let before = broker.sessions.get(slot).into_iter().flat_map(|session| session.filters.iter());
+    let before = broker.receivers.sessions.get(slot).into_iter().flat_map(|session| session.filters.iter());
     let gone: Vec<_> = before.map(|(filter, _)| filter.clone()).filter(|old| !wanted.contains(old)).collect();
     for filter in gone {
         broker.remove_subscription(slot, filter.as_bytes(), effects);
     }
     let subscription = Subscription { options, identifier: None };
     for (filter, in_session) in filters.iter().zip(wanted).filter(|(filter, _)| !filter.is_shared()) {
-        match broker.collecting(filter, options.qos) {
+        match broker.receivers.collecting(&broker.cluster, filter, options.qos) {
             Some(Ok(collecting)) => broker.add_collecting(slot, collecting, subscription, effects),
             Some(Err(_)) | None => broker.add_subscription(slot, in_session, subscription, effects),
         }
@@ -233,19 +254,19 @@ pub struct TakeLink {
 impl TakeLink {
     pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
         let Self { name, runner: connection, read_at, window } = self;
-        if broker.sessions.indexes().owned_by(connection).is_some()
-            || !broker.streams.alive(connection.origin())
+        if broker.receivers.sessions.indexes().owned_by(connection).is_some()
+            || !broker.cluster.streams.alive(connection.origin())
         {
             return;
         }
-        let view = broker.link(name.as_str());
+        let view = broker.inspect().link(name.as_str());
         let Some(view) =
             view.filter(|view| !view.link.paused && view.taken_at.max(view.link.changed_at) <= read_at)
         else {
             return effects.push(Effect::Close { connection, reason: CloseReason::Superseded });
         };
-        let (slot, index, now) = (view.slot, broker.index, broker.time);
-        let skips_silent = broker.settings.recognise_repetitions_without_dup;
+        let (slot, index, now) = (view.slot, broker.cluster.index, broker.cluster.time);
+        let skips_silent = broker.cluster.settings.recognise_repetitions_without_dup;
         broker.take_from_owner(slot, CloseReason::SessionTakenOver, effects);
         effects.push(Effect::Route(RouteChange::Attached {
             session: slot,
@@ -253,7 +274,7 @@ impl TakeLink {
             holds_qos0: false,
             maximum_packet_size: None,
         }));
-        broker.sessions.change(slot, |session| {
+        broker.receivers.sessions.change(slot, |session| {
             session.connection = Some(connection);
             session.left_at = None;
             session.last_connect = index;

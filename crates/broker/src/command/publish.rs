@@ -55,17 +55,22 @@ impl Publish {
         }
         let (to, answer) = (self.connection, Answer { packet_id: self.packet_id, qos: self.message.qos });
         if self.is_deferred(broker, effects) {
-            let is_first =
-                broker.sessions.get(self.session).is_some_and(|session| session.deferred == self.packet_id);
+            let is_first = broker
+                .receivers
+                .sessions
+                .get(self.session)
+                .is_some_and(|session| session.deferred == self.packet_id);
             return effects.send(to, || ServerPacket::Deferred {
                 publish: Box::new(Self { message: self.message.detach(), ..self }),
                 is_first,
             });
         }
         let memory = match self.arrive(broker) {
-            Arrival::Known if broker.weaknesses.has(Weakness::HeldIdentifierRouted) => Memory::Nothing,
+            Arrival::Known if broker.cluster.weaknesses.has(Weakness::HeldIdentifierRouted) => {
+                Memory::Nothing
+            }
             Arrival::Known
-                if broker.weaknesses.has(Weakness::RefusalBreaksHandshake)
+                if broker.cluster.weaknesses.has(Weakness::RefusalBreaksHandshake)
                     && self.refusal(broker).is_some() =>
             {
                 Memory::Nothing
@@ -75,7 +80,7 @@ impl Publish {
             Arrival::New(memory) => memory,
         };
         let is_v5 = |broker: &Broker| {
-            broker.sessions.get(self.session).is_some_and(|session| session.version.is_v5())
+            broker.receivers.sessions.get(self.session).is_some_and(|session| session.version.is_v5())
         };
         let accepted = match self.verdict {
             PublishVerdict::Refuse(reason) => Err(reason),
@@ -88,10 +93,10 @@ impl Publish {
             // Before 5.0 the only refusal is to close the connection, and the client would reconnect and send it again for ever.
             Err(ReasonCode::NotAuthorized | ReasonCode::TopicNameInvalid)
                 if self.packet_id.is_some()
-                    && broker.settings.when_publish_denied == WhenPublishDenied::Acknowledge
+                    && broker.cluster.settings.when_publish_denied == WhenPublishDenied::Acknowledge
                     && !is_v5(broker) =>
             {
-                broker.count_publisher_denied();
+                broker.queues().count_publisher_denied();
                 answer.hold(broker, self.session, memory);
                 return effects.push(send(to, answer.with(ReasonCode::Success)));
             }
@@ -117,24 +122,25 @@ impl Publish {
     /// Whether it has to wait for a queue that keeps, or for room among the delayed messages. Before 5.0 a client cannot be refused, so it gets no answer, and its connection
     /// proposes the message again. Until that succeeds all later ones are deferred too, so that they keep their order.
     fn is_deferred(&self, broker: &mut Broker, effects: &mut Effects) -> bool {
-        let session = broker.sessions.get(self.session).filter(|session| !session.version.is_v5());
+        let session = broker.receivers.sessions.get(self.session).filter(|session| !session.version.is_v5());
         let Some((session, packet_id)) = session.zip(self.packet_id) else { return false };
         let (first, is_held) = (session.deferred, session.inbound.holds(packet_id));
         if first.is_some_and(|first| first != packet_id)
-            && !broker.weaknesses.has(Weakness::DeferredOvertaken)
+            && !broker.cluster.weaknesses.has(Weakness::DeferredOvertaken)
         {
             return true;
         }
         let is_new = |broker: &Broker| !is_held && self.refusal(broker).is_none();
-        let limit = if let Some(delay) = broker.delay_of(&self.message.topic) {
+        let limit = if let Some(delay) = broker.cluster.delay_of(&self.message.topic) {
             // Its own messages may be what fills the budget, and it could not acknowledge them meanwhile.
-            let may_wait =
-                (!broker.delayed.is_empty() || broker.waiting() > session.waiting()) && is_new(broker);
+            let may_wait = (!broker.store.delayed.is_empty()
+                || broker.receivers.waiting() > session.waiting())
+                && is_new(broker);
             let user = session.principal.0.clone();
             may_wait
                 .then(|| broker.admit_delayed(&delay, user.as_str(), self.message.size(), effects).err())
                 .flatten()
-        } else if broker.may_keep() && broker.waiting() > 0 && is_new(broker) {
+        } else if broker.ledger().may_keep() && broker.receivers.waiting() > 0 && is_new(broker) {
             FanOut::of_message(broker, self.message.clone(), Some(self.session)).kept_out(
                 self.session,
                 broker,
@@ -144,10 +150,13 @@ impl Publish {
             None
         };
         if let Some(limit) = limit {
-            broker.count_refused(limit);
+            broker.queues().count_refused(limit);
         }
         if first.is_some() != limit.is_some() {
-            broker.sessions.change(self.session, |session| session.deferred = limit.map(|_| packet_id));
+            broker
+                .receivers
+                .sessions
+                .change(self.session, |session| session.deferred = limit.map(|_| packet_id));
         }
         limit.is_some()
     }
@@ -156,9 +165,11 @@ impl Publish {
     fn arrive(&self, broker: &mut Broker) -> Arrival {
         match self.packet_id {
             Some(packet_id) if self.message.qos != QoS::ExactlyOnce => {
-                broker.pass_identifier(self.session, packet_id, self.dup)
+                broker.receivers.pass_identifier(self.session, packet_id, self.dup)
             }
-            Some(packet_id) if broker.behaviour >= DOUBTS_SINCE => return self.recognise(packet_id, broker),
+            Some(packet_id) if broker.cluster.behaviour >= DOUBTS_SINCE => {
+                return self.recognise(packet_id, broker);
+            }
             Some(packet_id) => return self.recognise_before_doubts(packet_id, broker),
             None => {}
         }
@@ -166,56 +177,63 @@ impl Publish {
     }
 
     fn recognise(&self, packet_id: PacketId, broker: &mut Broker) -> Arrival {
-        let Some(session) = broker.sessions.get(self.session) else { return Arrival::New(Memory::Nothing) };
-        let (settings, weaknesses) = (&broker.settings, broker.weaknesses);
+        let Some(session) = broker.receivers.sessions.get(self.session) else {
+            return Arrival::New(Memory::Nothing);
+        };
+        let (settings, weaknesses) = (&broker.cluster.settings, broker.cluster.weaknesses);
         let arriving = Arriving {
             packet_id,
             content: match weaknesses.has(Weakness::AlikeContents) {
                 true => NonZeroU64::MIN,
-                false => inbound::content(broker.seed, &self.message),
+                false => inbound::content(broker.cluster.seed, &self.message),
             },
             dup: self.dup,
             may_repeat: settings.recognise_repetitions
                 && (self.dup || settings.recognise_repetitions_without_dup),
             may_return: session.session_expiry > 0,
         };
-        match broker.sessions.change_inbound(self.session, |inbound| inbound.recognise(arriving, weaknesses))
+        match broker
+            .receivers
+            .sessions
+            .change_inbound(self.session, |inbound| inbound.recognise(arriving, weaknesses))
         {
             None | Some(Recognised::Open) => Arrival::Known,
             Some(Recognised::Repeated) => {
-                broker.counters.newer.repetitions += 1;
+                broker.tally.counters.newer.repetitions += 1;
                 Arrival::Known
             }
             Some(Recognised::New(message)) => Arrival::New(Memory::Message(message)),
             Some(Recognised::Replacing(message)) => {
-                broker.counters.held_identifiers_reused += 1;
+                broker.tally.counters.held_identifiers_reused += 1;
                 Arrival::New(Memory::Message(message))
             }
         }
     }
 
     fn recognise_before_doubts(&self, packet_id: PacketId, broker: &mut Broker) -> Arrival {
-        let Some(session) = broker.sessions.get(self.session) else { return Arrival::New(Memory::Nothing) };
+        let Some(session) = broker.receivers.sessions.get(self.session) else {
+            return Arrival::New(Memory::Nothing);
+        };
         let (connected, inbound) = (session.last_connect, &session.inbound);
         let remembers = inbound.repetitions().is_some();
         if inbound.holds(packet_id) {
             if remembers {
                 let again = |inbound: &mut Inbound| inbound.answer_again(packet_id, connected);
-                broker.sessions.change_inbound(self.session, again);
+                broker.receivers.sessions.change_inbound(self.session, again);
             }
             return Arrival::Known;
         }
         // The runner of a link decides that by itself.
         let recognises = session.kind().is_of_clients()
-            && broker.behaviour >= POLICIES_SINCE
-            && broker.settings.recognise_repetitions;
+            && broker.cluster.behaviour >= POLICIES_SINCE
+            && broker.cluster.settings.recognise_repetitions;
         if !recognises && !remembers {
             return Arrival::New(Memory::Nothing);
         }
-        let content = recognises.then(|| repetitions::content(broker.seed, &self.message));
+        let content = recognises.then(|| repetitions::content(broker.cluster.seed, &self.message));
         let repeats = |inbound: &mut Inbound| inbound.take_back(packet_id, content, connected);
-        if broker.sessions.change_inbound(self.session, repeats) == Some(true) {
-            broker.counters.newer.repetitions += 1;
+        if broker.receivers.sessions.change_inbound(self.session, repeats) == Some(true) {
+            broker.tally.counters.newer.repetitions += 1;
             return Arrival::Known;
         }
         Arrival::New(content.map_or(Memory::Nothing, Memory::BeforeDoubts))
@@ -240,7 +258,7 @@ fn reason_code(refusal: Refusal, is_v5: bool, broker: &mut Broker) -> ReasonCode
     match refusal {
         Refusal::Denied => ReasonCode::NotAuthorized,
         Refusal::Limit(limit) => {
-            broker.counters.retained_refused += u64::from(limit != Limit::DiskReserve);
+            broker.tally.counters.retained_refused += u64::from(limit != Limit::DiskReserve);
             ReasonCode::QuotaExceeded
         }
         // Before 5.0 the other code would count as success. This one closes the connection.
@@ -283,7 +301,7 @@ impl Answer {
     /// Holds a QoS 2 identifier from PUBREC to PUBREL.
     fn hold(&self, broker: &mut Broker, session: SessionSlot, memory: Memory) {
         if let (QoS::ExactlyOnce, Some(packet_id)) = (self.qos, self.packet_id) {
-            broker.sessions.change_inbound(session, |inbound| match memory {
+            broker.receivers.sessions.change_inbound(session, |inbound| match memory {
                 Memory::Nothing => inbound.take(packet_id, None),
                 Memory::BeforeDoubts(content) => inbound.take(packet_id, Some(content)),
                 Memory::Message(message) => {

@@ -3,7 +3,7 @@
 
 use alloc::vec::Vec;
 
-use crate::{Broker, Effects, Message, MessageHandle, SessionSlot};
+use crate::{Broker, DiskReads, Effects, Message, MessageHandle, SessionSlot};
 
 /// Why a message is due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -48,9 +48,9 @@ impl PublishDue {
     }
 }
 
-impl Broker {
+impl DiskReads<'_> {
     /// The messages that wait for a [`PublishDue`]. Dead letters come first: each holds up a key.
-    pub fn due_messages(&self) -> impl Iterator<Item = DueMessage> {
+    pub fn due_messages(self) -> impl Iterator<Item = DueMessage> {
         self.dead_jobs().chain(self.due_delayed())
     }
 }

@@ -36,11 +36,11 @@ pub enum PublishOutcome {
 
 impl PublishOnce {
     pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
-        if broker.behaviour < LINKS_SINCE || self.valid_until < broker.time {
+        if broker.cluster.behaviour < LINKS_SINCE || self.valid_until < broker.cluster.time {
             return;
         }
         let requester = self.requester;
-        let outcome = match broker.publish_keys.get(self.key) {
+        let outcome = match broker.store.publish_keys.get(self.key) {
             Some(used) if used.content == self.content => PublishOutcome::Repeated,
             Some(_) => PublishOutcome::KeyInUse,
             None => self.publish(broker, effects),
@@ -53,7 +53,10 @@ impl PublishOnce {
         if let Some(limit) = refusal.and_then(Refusal::limit) {
             return PublishOutcome::Refused(limit);
         }
-        broker.publish_keys.insert(self.key, UsedKey { content: self.content, at: broker.time });
+        broker
+            .store
+            .publish_keys
+            .insert(self.key, UsedKey { content: self.content, at: broker.cluster.time });
         PublishOutcome::Published
     }
 }

@@ -87,10 +87,10 @@ pub struct Relayed {
 impl Relay {
     pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
         let Self { connection, session: slot, steps } = self;
-        if broker.behaviour < RELAY_SINCE || !broker.admits(connection, slot) {
+        if broker.cluster.behaviour < RELAY_SINCE || !broker.admits(connection, slot) {
             return;
         }
-        let Some(session) = broker.sessions.get(slot) else { return };
+        let Some(session) = broker.receivers.sessions.get(slot) else { return };
         let Some(mut marks) = session.link.as_ref().map(|link| LinkMarks::clone(&link.marks)) else { return };
         let client_id = session.client_id.clone();
         let name = link_name(client_id.as_str()).unwrap_or_default();
@@ -110,7 +110,7 @@ impl Relay {
             }
             answer.steps += 1;
         }
-        broker.sessions.change(slot, |session| {
+        broker.receivers.sessions.change(slot, |session| {
             if let Some(link) = &mut session.link {
                 link.marks = Arc::new(marks);
             }
@@ -124,9 +124,11 @@ impl Relay {
 impl RelaySource {
     fn is_new(&self, broker: &Broker, slot: SessionSlot, marks: &LinkMarks) -> bool {
         match self {
-            Self::Message(id) => {
-                broker.sessions.get(slot).is_some_and(|session| session.outbound.inflight().contains_key(id))
-            }
+            Self::Message(id) => broker
+                .receivers
+                .sessions
+                .get(slot)
+                .is_some_and(|session| session.outbound.inflight().contains_key(id)),
             Self::Position(position) => !marks.set_aside.contains(position),
             Self::Offset(..) | Self::Retained => true,
         }
@@ -148,7 +150,7 @@ impl RelaySource {
                 };
                 return Some(Ack { kind: AckKind::Discard, packet_id, reason });
             }
-            Self::Position(_) if broker.weaknesses.has(Weakness::SetAsideUnmarked) => {}
+            Self::Position(_) if broker.cluster.weaknesses.has(Weakness::SetAsideUnmarked) => {}
             Self::Position(position) => marks.set_aside.extend([position]),
             Self::Offset(partition, next) if let Some(offset) = marks.offsets.get_mut(&partition) => {
                 *offset = next
@@ -158,10 +160,10 @@ impl RelaySource {
             Self::Offset(Partition { topic, number }, next) => {
                 marks.offsets.extend([(Partition { topic: topic.detach(), number }, next)])
             }
-            Self::Retained if broker.retained.len() == 0 => {}
+            Self::Retained if broker.store.retained.len() == 0 => {}
             Self::Retained => {
-                let below = broker.retained.next_number();
-                broker.sessions.change(slot, |session| {
+                let below = broker.store.retained.next_number();
+                broker.receivers.sessions.change(slot, |session| {
                     let filters: Vec<_> = session.filters.iter().map(|(filter, _)| filter.clone()).collect();
                     filters.into_iter().for_each(|filter| session.outbound.replay(filter, below));
                 });
@@ -175,8 +177,9 @@ impl RelaySink {
     /// A link whose queue fills the budget must be able to set its first message aside, or it would never free any. A retry only moves
     /// messages.
     fn passes_budget(self, queue: SessionSlot, broker: &Broker) -> bool {
-        let weight = broker.queue(QueueName::Session(queue)).map_or(0, |queue| queue.size().weight());
-        self != Self::Refused || weight <= broker.backlog_use().budget.unwrap_or(0) / REFUSED_PART
+        let weight =
+            broker.receivers.queue(QueueName::Session(queue)).map_or(0, |queue| queue.size().weight());
+        self != Self::Refused || weight <= broker.ledger().usage().budget.unwrap_or(0) / REFUSED_PART
     }
 
     /// Queues all messages, or returns the limit that refuses one.
@@ -189,12 +192,13 @@ impl RelaySink {
     ) -> Result<(), Limit> {
         let only = match self {
             Self::Subscribers => None,
-            Self::Refused => broker.refused_queue(name, effects).map(|queue| (queue, broker.time)),
+            Self::Refused => broker.refused_queue(name, effects).map(|queue| (queue, broker.cluster.time)),
             Self::Link(time) => broker
+                .receivers
                 .sessions
                 .get(slot)
                 .filter(|source| source.kind() == ReceiverKind::DeadLetters)
-                .and_then(|source| broker.links.get(source.name()))
+                .and_then(|source| broker.receivers.links.get(source.name()))
                 .map(|link| (*link, time)),
         };
         if only.is_none() && self != Self::Subscribers {

@@ -47,7 +47,7 @@ impl Subscribe {
         if !broker.admits(self.connection, self.session) {
             return;
         }
-        broker.pass_identifier(self.session, self.packet_id, false);
+        broker.receivers.pass_identifier(self.session, self.packet_id, false);
         let mut codes = Vec::with_capacity(self.filters.len());
         // As a new consumer of a group it may get messages that wait there.
         let mut pulls = false;
@@ -60,7 +60,7 @@ impl Subscribe {
                     let identifier = self.subscription_identifier;
                     let subscription = Subscription { options, identifier };
                     let code = subscribe(broker, self.session, &filter, subscription, effects);
-                    if !code.is_error() && broker.has_events() {
+                    if !code.is_error() && broker.cluster.has_events() {
                         granted.push(filter.as_utf8().clone());
                     }
                     code
@@ -69,7 +69,7 @@ impl Subscribe {
         }
         let packet = ServerPacket::SubAck(self.packet_id, codes);
         effects.push(send(self.connection, packet));
-        let session = broker.sessions.get(self.session);
+        let session = broker.receivers.sessions.get(self.session);
         if pulls || session.is_some_and(|session| !session.outbound.replays().is_empty()) {
             broker.pump(self.session, effects);
         }
@@ -79,7 +79,7 @@ impl Subscribe {
 
 /// The limit that forbids another filter, if one does.
 fn limit(broker: &Broker, session: &Session, filter: &TopicFilter) -> Option<Limit> {
-    let (filters, settings) = (&session.filters, &broker.settings);
+    let (filters, settings) = (&session.filters, &broker.cluster.settings);
     if filters.contains(filter) {
         return None;
     }
@@ -91,7 +91,7 @@ fn limit(broker: &Broker, session: &Session, filter: &TopicFilter) -> Option<Lim
     if filter.is_shared() && filters.shared_len() >= settings.maximum_shared_subscriptions {
         return Some(Limit::SharedSubscriptions);
     }
-    broker.streams.short_of_disk().then_some(Limit::DiskReserve)
+    broker.cluster.streams.short_of_disk().then_some(Limit::DiskReserve)
 }
 
 /// Adds one filter, if the access list and the limits allow it.
@@ -102,20 +102,22 @@ fn subscribe(
     subscription: Subscription,
     effects: &mut Effects,
 ) -> ReasonCode {
-    let mut collecting = match broker.collecting(filter, subscription.options.qos).transpose() {
-        Ok(collecting) => collecting,
-        Err(refusal) => return refusal,
-    };
+    let mut collecting =
+        match broker.receivers.collecting(&broker.cluster, filter, subscription.options.qos).transpose() {
+            Ok(collecting) => collecting,
+            Err(refusal) => return refusal,
+        };
 
     if let Some(refusal) = broker.refuses_filter(slot, filter) {
         return refusal;
     }
-    let older_form = collecting.take_if(|_| filter.is_shared() && broker.mends(Weakness::ShareBesideQueue));
+    let older_form =
+        collecting.take_if(|_| filter.is_shared() && broker.cluster.mends(Weakness::ShareBesideQueue));
     let (asked, filter) =
         (filter, collecting.as_ref().map_or_else(|| filter.detach(), |collecting| collecting.filter.clone()));
-    let session = broker.sessions.get(slot);
+    let session = broker.receivers.sessions.get(slot);
     if let Some(limit) = session.and_then(|session| limit(broker, session, &filter)) {
-        broker.counters.reached.count(limit);
+        broker.tally.counters.reached.count(limit);
         return ReasonCode::QuotaExceeded;
     }
     if let Some(older_form) = older_form {
@@ -146,7 +148,7 @@ impl Broker {
         subscription: Subscription,
         effects: &mut Effects,
     ) {
-        let old = self.sessions.subscribe(slot, &filter, subscription);
+        let old = self.receivers.sessions.subscribe(slot, &filter, subscription);
         // [MQTT-3.3.1-9], [MQTT-3.3.1-10], [MQTT-3.3.1-11]
         let replays = match subscription.options.retain_handling {
             RetainHandling::Send => true,
@@ -154,16 +156,16 @@ impl Broker {
             RetainHandling::DoNotSend => false,
         };
         let has_retained =
-            !(filter.is_shared() || self.behaviour >= COLLECTORS_SINCE && is_collecting(&filter));
-        if replays && has_retained && self.retained.len() > 0 {
-            let below = self.retained.next_number();
-            self.sessions.change(slot, |session| session.outbound.replay(filter.clone(), below));
+            !(filter.is_shared() || self.cluster.behaviour >= COLLECTORS_SINCE && is_collecting(&filter));
+        if replays && has_retained && self.store.retained.len() > 0 {
+            let below = self.store.retained.next_number();
+            self.receivers.sessions.change(slot, |session| session.outbound.replay(filter.clone(), below));
         }
-        self.subscriptions.insert(&filter, slot, subscription);
+        self.receivers.subscriptions.insert(&filter, slot, subscription);
         if filter.is_shared() {
-            self.groups.begin(&filter);
+            self.receivers.groups.begin(&filter);
             // If its QoS is now 0, it may have been the last consumer that messages could wait for.
-            self.settle_group(&filter);
+            self.shared_groups().settle_group(&filter);
         }
         let session = slot;
         effects.push(Effect::Route(RouteChange::Subscribed { session, filter, subscription }));

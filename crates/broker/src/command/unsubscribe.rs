@@ -34,14 +34,17 @@ impl Unsubscribe {
         if !broker.admits(self.connection, self.session) {
             return;
         }
-        broker.pass_identifier(self.session, self.packet_id, false);
+        broker.receivers.pass_identifier(self.session, self.packet_id, false);
         let mut codes = Vec::with_capacity(self.filters.len());
         let mut ended = false;
         let mut removed = Vec::new();
         for filter in &self.filters {
             let had_replay =
                 broker.remove_subscription(self.session, filter.as_bytes(), effects).or_else(|| {
-                    let meant = broker.collecting_filters(self.session, filter.as_str()).into_iter();
+                    let meant = broker
+                        .receivers
+                        .collecting_filters(&broker.cluster, self.session, filter.as_str())
+                        .into_iter();
                     meant
                         .filter_map(|filter| {
                             broker.remove_subscription(self.session, filter.as_bytes(), effects)
@@ -57,7 +60,7 @@ impl Unsubscribe {
                 continue;
             };
             ended |= had_replay;
-            removed.extend(broker.has_events().then(|| filter.clone()));
+            removed.extend(broker.cluster.has_events().then(|| filter.clone()));
             codes.push(ReasonCode::Success);
         }
         let packet = ServerPacket::UnsubAck(self.packet_id, codes);
@@ -78,12 +81,12 @@ impl Broker {
         filter: &[u8],
         effects: &mut Effects,
     ) -> Option<bool> {
-        let filter = self.sessions.unsubscribe(slot, filter)?;
-        let removed = self.subscriptions.remove(&filter, slot);
-        self.faults.require(removed, FaultKind::Subscription);
-        let had_replay = self.sessions.change(slot, |session| session.outbound.end_replay(&filter));
+        let filter = self.receivers.sessions.unsubscribe(slot, filter)?;
+        let removed = self.receivers.subscriptions.remove(&filter, slot);
+        self.tally.faults.require(removed, FaultKind::Subscription);
+        let had_replay = self.receivers.sessions.change(slot, |session| session.outbound.end_replay(&filter));
         if filter.is_shared() {
-            self.settle_group(&filter);
+            self.shared_groups().settle_group(&filter);
         }
         effects.push(Effect::Route(RouteChange::Unsubscribed { session: slot, filter }));
         had_replay

@@ -152,11 +152,11 @@ impl Broker {
                     .limited_user(publisher, message.qos)
                     .and_then(|user| self.message_limit(&message, user, effects))
                 {
-                    self.counters.reached.count(limit);
+                    self.tally.counters.reached.count(limit);
                     return Err(Refusal::Limit(limit));
                 }
                 if matches!(publisher, Publisher::Client(_) | Publisher::Http)
-                    && let Some(delay) = self.delay_of(&message.topic)
+                    && let Some(delay) = self.cluster.delay_of(&message.topic)
                 {
                     return self.let_wait(publisher, &delay, message, effects);
                 }
@@ -165,7 +165,7 @@ impl Broker {
             Content::Stored(_) | Content::New(_) => return Err(Refusal::Denied),
         };
         let mut is_throttled = false;
-        match publisher.at_full_queue(self.mends(Weakness::FailedJobDropped)) {
+        match publisher.at_full_queue(self.cluster.mends(Weakness::FailedJobDropped)) {
             AtFullQueue::Refuse => match fan_out.queue_admission(
                 publisher.session().filter(|slot| publisher == Publisher::Client(*slot)),
                 self,
@@ -218,7 +218,10 @@ impl Broker {
     #[inline]
     pub(crate) fn may_publish(&self, publisher: Publisher, topic: &Topic, by: Option<&PublishedBy>) -> bool {
         let by_acl = |slot| {
-            self.sessions.get(slot).is_some_and(|session| self.rights().publishes(session.client(), topic))
+            self.receivers
+                .sessions
+                .get(slot)
+                .is_some_and(|session| self.rights().publishes(session.client(), topic))
         };
         match publisher {
             // A withdrawn client is closed before its command gets here (invariant 23).
@@ -242,7 +245,7 @@ impl Broker {
 
     /// The client that has handed over a delayed message. A request over HTTP has none.
     fn delaying_client<'a>(&self, by: Option<&'a PublishedBy>) -> Option<&'a PublishedBy> {
-        by.filter(|by| !by.client_id.is_empty() && self.mends(Weakness::DelayedUnjudged))
+        by.filter(|by| !by.client_id.is_empty() && self.cluster.mends(Weakness::DelayedUnjudged))
     }
 
     fn may_still_publish(
@@ -254,9 +257,16 @@ impl Broker {
     ) -> bool {
         let (client_id, name) = (&by.client_id, by.user.as_str());
         let is_removed = added.is_some() && added != self.registry.users.get(name).map(|user| user.added);
-        let refusal =
-            self.registry.refusal(client_id.as_str(), name, Login { address, secret: None }, self.time);
-        let kind = self.receiver(client_id.as_str()).map_or(ReceiverKind::Client, |receiver| receiver.kind);
+        let refusal = self.registry.refusal(
+            client_id.as_str(),
+            name,
+            Login { address, secret: None },
+            self.cluster.time,
+        );
+        let kind = self
+            .receivers
+            .receiver(client_id.as_str())
+            .map_or(ReceiverKind::Client, |receiver| receiver.kind);
         let client = ClientIdentity { principal: &Principal(by.user.clone()), client_id, kind };
         // The user keeps its timers when its client id goes to another.
         !is_removed
@@ -269,6 +279,7 @@ impl Broker {
         match publisher {
             // Before 5.0 the only refusal is to close the connection. Such a client is not read meanwhile, and what was on its way is accepted.
             Publisher::Client(slot) => self
+                .receivers
                 .sessions
                 .get(slot)
                 .filter(|session| qos > QoS::AtMostOnce && session.version.is_v5())
@@ -285,10 +296,13 @@ impl Broker {
         if message.retain && message.payload.is_empty() {
             return None;
         }
-        if self.streams.short_of_disk() {
+        if self.cluster.streams.short_of_disk() {
             return Some(Limit::DiskReserve);
         }
-        message.retain.then(|| self.retained_limit(&message.topic, message.size(), user, effects)).flatten()
+        message
+            .retain
+            .then(|| self.queues().retained_limit(&message.topic, message.size(), user, effects))
+            .flatten()
     }
 
     /// Keeps a delayed message. It comes to the gate again when it is due.
@@ -299,10 +313,10 @@ impl Broker {
         mut message: Message,
         effects: &mut Effects,
     ) -> Result<Accepted, Refusal> {
-        let session = publisher.session().and_then(|slot| self.sessions.get(slot));
+        let session = publisher.session().and_then(|slot| self.receivers.sessions.get(slot));
         message.published_by = session.map(Session::as_publisher).or(message.published_by);
         self.delay(delay, message, session.and_then(|session| session.login.address), effects)
-            .inspect_err(|limit| self.count_refused(*limit))
+            .inspect_err(|limit| self.queues().count_refused(*limit))
             .map_err(Refusal::CannotWait)?;
         Ok(Accepted { fan_out: None, is_throttled: false })
     }
@@ -315,7 +329,7 @@ impl Broker {
             Publisher::System => FanOut::of_system(self, message),
             Publisher::Delayed { .. } => {
                 let by = self.delaying_client(message.published_by.as_deref());
-                let user = by.map_or(ANONYMOUS, |by| user(self.seed, by.user.as_bytes()));
+                let user = by.map_or(ANONYMOUS, |by| user(self.cluster.seed, by.user.as_bytes()));
                 FanOut::of_message(self, message, None).retained_for(user)
             }
             Publisher::Client(_)

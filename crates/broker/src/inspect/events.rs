@@ -10,6 +10,7 @@ use alloc::string::String;
 
 use quartet_packet::Utf8String;
 
+use crate::cluster::ClusterState;
 use crate::gate::inbound::{Content, Publisher};
 use crate::{Broker, CloseReason, Effects, Message, SessionSlot, Undelivered};
 pub(crate) use json::JsonObject;
@@ -88,7 +89,7 @@ pub struct ReportRefusal {
 
 impl ReportRefusal {
     pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
-        if broker.has_events() {
+        if broker.cluster.has_events() {
             let message = broker.event("refused", &self.client_id, &self.user, |json| {
                 json.text("address", self.address.as_str());
                 json.text("action", self.action.as_str());
@@ -99,12 +100,14 @@ impl ReportRefusal {
     }
 }
 
-impl Broker {
+impl ClusterState {
     /// Whether events are published now. They make the state grow, so none is while a node is short of disk.
     pub(crate) fn has_events(&self) -> bool {
         self.settings.events && !self.streams.short_of_disk()
     }
+}
 
+impl Broker {
     /// Publishes an event of a client's session. Returns the work that this cost.
     pub(crate) fn session_event(
         &mut self,
@@ -113,8 +116,11 @@ impl Broker {
         effects: &mut Effects,
         fields: impl FnOnce(&mut JsonObject),
     ) -> u32 {
-        let session =
-            self.sessions.get(slot).filter(|session| self.has_events() && session.kind().is_of_clients());
+        let session = self
+            .receivers
+            .sessions
+            .get(slot)
+            .filter(|session| self.cluster.has_events() && session.kind().is_of_clients());
         let message =
             session.and_then(|session| self.event(kind, &session.client_id, &session.principal.0, fields));
         self.publish_event(message, effects)
@@ -145,7 +151,7 @@ impl Broker {
     ) -> Option<Message> {
         let mut json = JsonObject::default();
         json.text("event", kind);
-        json.value("time", self.time.0);
+        json.value("time", self.cluster.time.0);
         json.text("client_id", client_id.as_str());
         json.text("user", user.as_str());
         fields(&mut json);

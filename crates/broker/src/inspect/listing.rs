@@ -12,7 +12,7 @@ use alloc::vec::Vec;
 use quartet_packet::{QoS, Topic, TopicFilter, Utf8String, Version};
 
 use crate::message::retained::{self, LookupStep};
-use crate::{Broker, ConnectionId, Principal, ReceiverKind, Timestamp};
+use crate::{ConnectionId, Inspector, Principal, ReceiverKind, Timestamp};
 pub use search::{SessionOrder, SessionQuery, SessionSearch};
 pub use subscriptions::SubscriptionSummary;
 
@@ -72,11 +72,11 @@ pub struct Page<T> {
 /// Steps of the walk for each requested item, since some do not match.
 const STEPS: usize = 16;
 
-impl Broker {
+impl Inspector<'_> {
     /// Sessions in the order of their client ids, after the client `after` (`""`: from the first). Looks at `most` sessions; with
     /// `connected` it skips those without a connection.
     #[must_use]
-    pub fn session_page(&self, after: &str, most: usize, connected: bool) -> Page<SessionSummary> {
+    pub fn session_page(self, after: &str, most: usize, connected: bool) -> Page<SessionSummary> {
         let clients = self.client_ids(after, most);
         let next = clients.last().filter(|_| clients.len() == most).map(|last| String::from(last.as_str()));
         let summaries = clients.iter().filter_map(|client_id| self.summary(client_id));
@@ -84,9 +84,9 @@ impl Broker {
         Page { items, next }
     }
 
-    fn summary(&self, client_id: &Utf8String) -> Option<SessionSummary> {
-        let session = self.sessions.get(self.sessions.find(client_id.as_bytes())?)?;
-        if session.expired(self.time) {
+    fn summary(self, client_id: &Utf8String) -> Option<SessionSummary> {
+        let session = self.receivers.sessions.get(self.receivers.sessions.find(client_id.as_bytes())?)?;
+        if session.expired(self.cluster.time) {
             return None;
         }
         let length = |length: usize| u64::try_from(length).unwrap_or(u64::MAX);
@@ -95,7 +95,7 @@ impl Broker {
             kind: session.kind(),
             principal: session.principal.clone(),
             version: session.version,
-            connection: self.live(session),
+            connection: self.cluster.live(session),
             expires_at: session.expires_at,
             subscriptions: length(session.filters.len()),
             queued_messages: session.outbound.queue().len(),
@@ -109,16 +109,16 @@ impl Broker {
     /// Retained messages that match a filter, ordered by topic, level by level, from where the page before ended (`""`: from the
     /// first). At most `most`.
     #[must_use]
-    pub fn retained_page(&self, filter: &TopicFilter, after: &str, most: usize) -> Page<RetainedSummary> {
+    pub fn retained_page(self, filter: &TopicFilter, after: &str, most: usize) -> Page<RetainedSummary> {
         let mut items = Vec::new();
         let mut from = retained::position(after);
         for _ in 0..most.saturating_mul(STEPS) {
             if items.len() == most {
                 break;
             }
-            match self.retained.step(filter.as_bytes(), &from) {
+            match self.store.retained.step(filter.as_bytes(), &from) {
                 LookupStep::Match { retained: found, next } => {
-                    if !found.expired(self.time) {
+                    if !found.expired(self.cluster.time) {
                         items.push(RetainedSummary {
                             topic: retained::topic_before(&next),
                             qos: found.qos,
@@ -158,13 +158,13 @@ mod tests {
                 publisher: 0,
                 user: 0,
             };
-            broker.retained.set(&Topic::try_from(topic).expect("a topic"), retained);
+            broker.store.retained.set(&Topic::try_from(topic).expect("a topic"), retained);
         }
         for (filter, expected) in [("#", &topics[..]), ("+/x/y", &["b/x/y", "d/x/y"]), ("a/b", &["a/b"])] {
             let filter = TopicFilter::try_from(filter).expect("a filter");
             let (mut found, mut from) = (Vec::new(), String::new());
             loop {
-                let page = broker.retained_page(&filter, &from, 1);
+                let page = broker.inspect().retained_page(&filter, &from, 1);
                 found.extend(page.items.iter().map(|one| String::from(one.topic.as_str())));
                 let Some(next) = page.next else { break };
                 assert!(next != from, "a page goes forward");

@@ -199,7 +199,7 @@ impl SysState {
 
     /// The number of stored messages, without those of `$SYS`.
     fn stored(&self, broker: &Broker) -> u64 {
-        length(broker.messages.len()).saturating_sub(length(broker.retained.system()))
+        length(broker.store.messages.len()).saturating_sub(length(broker.store.retained.system()))
     }
 
     pub(crate) fn element(&self) -> u64 {
@@ -241,7 +241,7 @@ impl Broker {
             return;
         }
         self.check_sums();
-        let now = self.time;
+        let now = self.cluster.time;
         let away = AWAY.max(u64::from(self.system.interval).saturating_mul(3));
         if self.system.loads.at.is_none_or(|at| now.0.saturating_sub(at.0) > away) {
             self.system.online_since = now;
@@ -254,13 +254,13 @@ impl Broker {
 
     /// Checks the sums whose differences the tree shows: they must not be negative.
     fn check_sums(&mut self) {
-        let (statistics, retained) = (self.statistics(), &self.retained);
+        let (statistics, retained) = (self.statistics(), &self.store.retained);
         let are_parts =
             statistics.connected <= statistics.sessions && statistics.shared <= statistics.subscriptions;
-        self.faults.require(are_parts, FaultKind::Index);
-        let are_stored =
-            self.messages.len() >= retained.system() && self.messages.bytes() >= retained.system_bytes();
-        self.faults.require(are_stored, FaultKind::Message);
+        self.tally.faults.require(are_parts, FaultKind::Index);
+        let are_stored = self.store.messages.len() >= retained.system()
+            && self.store.messages.bytes() >= retained.system_bytes();
+        self.tally.faults.require(are_stored, FaultKind::Message);
     }
 
     /// Marks the whole tree to be deleted.
@@ -283,6 +283,18 @@ impl Broker {
                 self.publish(Publisher::System, Content::New(value(topic, payload)), effects).unwrap_or(0);
             *budget = budget.saturating_sub(work.saturating_add(1));
         }
+    }
+
+    /// Messages that the cluster has received and sent: millionths per minute, averaged over 1, 5 and 15 minutes. `None` if no node has
+    /// reported for `$SYS` in that time.
+    #[must_use]
+    pub fn message_loads(&self) -> Option<[[u64; 3]; 2]> {
+        let loads = &self.system.loads;
+        let [_, _, _, received, sent, ..] = loads.per_minute;
+        loads
+            .at
+            .filter(|at| self.cluster.time.0.saturating_sub(at.0) <= 15 * 60_000)
+            .map(|_| [received, sent])
     }
 }
 

@@ -5,8 +5,8 @@ use alloc::vec::Vec;
 use quartet_packet::{PacketId, TopicFilter, Utf8String, Version};
 
 use crate::{
-    Broker, ConnectionId, EventCounters, InflightMessage, LogIndex, Principal, ReceiverKind, SessionSlot,
-    SessionWill, Subscription, Timestamp, UndeliveredCounts,
+    ConnectionId, InflightMessage, Inspector, LogIndex, Principal, ReceiverKind, SessionSlot, SessionWill,
+    Subscription, Timestamp, UndeliveredCounts,
 };
 
 /// One session as `session show` prints it.
@@ -73,13 +73,13 @@ pub struct GroupView {
     pub undelivered: UndeliveredCounts,
 }
 
-impl Broker {
+impl<'a> Inspector<'a> {
     /// The session of a client, unless it has ended or expired.
     #[must_use]
-    pub fn session(&self, client_id: &str) -> Option<SessionView> {
-        let slot = self.sessions.find(client_id.as_bytes())?;
-        let session = self.sessions.get(slot)?;
-        if session.expired(self.time) {
+    pub fn session(self, client_id: &str) -> Option<SessionView> {
+        let slot = self.receivers.sessions.find(client_id.as_bytes())?;
+        let session = self.receivers.sessions.get(slot)?;
+        if session.expired(self.cluster.time) {
             return None;
         }
         let outbound = &session.outbound;
@@ -93,7 +93,7 @@ impl Broker {
             kind: session.kind(),
             principal: session.principal.clone(),
             version: session.version,
-            connection: self.live(session),
+            connection: self.cluster.live(session),
             last_connect: session.last_connect,
             session_expiry: session.session_expiry,
             expires_at: session.expires_at,
@@ -118,38 +118,23 @@ impl Broker {
 
     /// The client whose session this connection owns.
     #[must_use]
-    pub fn client_of(&self, connection: ConnectionId) -> Option<&Utf8String> {
-        let session = self.sessions.get(self.sessions.indexes().owned_by(connection)?)?;
+    pub fn client_of(self, connection: ConnectionId) -> Option<&'a Utf8String> {
+        let session = self.receivers.sessions.get(self.receivers.sessions.indexes().owned_by(connection)?)?;
         Some(&session.client_id)
-    }
-
-    /// Messages that the cluster has received and sent: millionths per minute, averaged over 1, 5 and 15 minutes. `None` if no node has
-    /// reported for `$SYS` in that time.
-    #[must_use]
-    pub fn message_loads(&self) -> Option<[[u64; 3]; 2]> {
-        let loads = &self.system.loads;
-        let [_, _, _, received, sent, ..] = loads.per_minute;
-        loads.at.filter(|at| self.time.0.saturating_sub(at.0) <= 15 * 60_000).map(|_| [received, sent])
-    }
-
-    /// The events counted since the cluster was formed.
-    #[must_use]
-    pub fn counters(&self) -> &EventCounters {
-        &self.counters
     }
 
     /// The entry that applied the last CONNECT of a client with a living session.
     #[must_use]
-    pub fn last_connect(&self, client_id: &str) -> Option<LogIndex> {
-        let session = self.sessions.get(self.sessions.find(client_id.as_bytes())?)?;
-        (!session.expired(self.time)).then_some(session.last_connect)
+    pub fn last_connect(self, client_id: &str) -> Option<LogIndex> {
+        let session = self.receivers.sessions.get(self.receivers.sessions.find(client_id.as_bytes())?)?;
+        (!session.expired(self.cluster.time)).then_some(session.last_connect)
     }
 
     /// A shared subscription with consumers.
     #[must_use]
-    pub fn group(&self, filter: &TopicFilter) -> Option<GroupView> {
-        let group = self.groups.get(self.groups.find(filter)?)?;
-        let (consumers, _) = self.sessions.consumers().of(filter)?.counts();
+    pub fn group(self, filter: &TopicFilter) -> Option<GroupView> {
+        let group = self.receivers.groups.get(self.receivers.groups.find(filter)?)?;
+        let (consumers, _) = self.receivers.sessions.consumers().of(filter)?.counts();
         let (waiting_messages, waiting_bytes) = group.waiting();
         let (overflowed, undelivered) =
             (group.overflowed, group.undelivered.as_deref().copied().unwrap_or_default());
@@ -165,8 +150,8 @@ impl Broker {
 
     /// Clients with a living session, ordered by client id, at most `most`, after the client `after` (`""`: from the first).
     #[must_use]
-    pub fn client_ids(&self, after: &str, most: usize) -> Vec<Utf8String> {
-        let clients = self.sessions.clients_after(after.as_bytes());
+    pub fn client_ids(self, after: &str, most: usize) -> Vec<Utf8String> {
+        let clients = self.receivers.sessions.clients_after(after.as_bytes());
         clients.take(most).cloned().collect()
     }
 }

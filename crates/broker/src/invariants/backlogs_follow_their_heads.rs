@@ -10,14 +10,19 @@ pub(super) const INVARIANT: Invariant = Invariant { id: "backlogs-follow-their-h
 
 fn check(broker: &Broker) -> Result<(), Violation> {
     let sessions = broker
+        .receivers
         .sessions
         .iter()
         .map(|(slot, session)| (QueueName::Session(slot), session.is_hungry(), session.ending));
-    let groups =
-        broker.groups.iter().map(|(id, group)| (QueueName::Group(id), group.is_hungry(), group.abandoned));
+    let groups = broker
+        .receivers
+        .groups
+        .iter()
+        .map(|(id, group)| (QueueName::Group(id), group.is_hungry(), group.abandoned));
     let mut ids = BTreeSet::new();
     for (name, is_hungry, has_ended) in sessions.chain(groups) {
-        let Some((queue, backlog)) = broker.queue(name).and_then(|queue| Some((queue, queue.backlog()?)))
+        let Some((queue, backlog)) =
+            broker.receivers.queue(name).and_then(|queue| Some((queue, queue.backlog()?)))
         else {
             continue;
         };
@@ -26,9 +31,10 @@ fn check(broker: &Broker) -> Result<(), Violation> {
             .runs()
             .iter()
             .all(|run| run.count > 0 && core::mem::replace(&mut end, run.places().end) <= run.first);
-        let is_named = ids.insert(backlog.id) && backlog.id.0 <= broker.room.backlogs;
+        let is_named = ids.insert(backlog.id) && backlog.id.0 <= broker.store.room.backlogs;
         let is_indexed = is_hungry
             == broker
+                .disk_reads()
                 .refill_requests(None)
                 .any(|request| (request.queue, request.backlog) == (name, backlog.id))
             && has_ended != broker.ledger().longest().any(|other| other == name);

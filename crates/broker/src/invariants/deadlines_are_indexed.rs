@@ -11,7 +11,7 @@ pub(super) const INVARIANT: Invariant = Invariant { id: "deadlines-are-indexed",
 
 fn check(broker: &Broker) -> Result<(), Violation> {
     let mut deadlines = BTreeSet::new();
-    for (slot, session) in broker.sessions.iter() {
+    for (slot, session) in broker.receivers.sessions.iter() {
         let expires = session.connection.is_none() && !session.ending && session.session_expiry != NEVER;
         require(expires == session.expires_at.is_some(), INVARIANT.id, || {
             format!(
@@ -21,7 +21,7 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         })?;
         deadlines.extend(session.expires_at.map(|at| (at, slot)));
     }
-    require(&deadlines == broker.sessions.indexes().deadlines(), INVARIANT.id, || {
+    require(&deadlines == broker.receivers.sessions.indexes().deadlines(), INVARIANT.id, || {
         format!("the index differs from {deadlines:?}")
     })
 }

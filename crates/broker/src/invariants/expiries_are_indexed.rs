@@ -6,8 +6,8 @@ use crate::Broker;
 pub(super) const INVARIANT: Invariant = Invariant { id: "expiries-are-indexed", check };
 
 fn check(broker: &Broker) -> Result<(), Violation> {
-    let sessions = broker.sessions.has_true_expiries();
+    let sessions = broker.receivers.sessions.has_true_expiries();
     require(sessions, INVARIANT.id, || "the index of the sessions differs from their queues".into())?;
-    let groups = broker.groups.has_true_expiries();
+    let groups = broker.receivers.groups.has_true_expiries();
     require(groups, INVARIANT.id, || "the index of the groups differs from their queues".into())
 }

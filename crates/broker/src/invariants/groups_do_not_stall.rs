@@ -11,15 +11,18 @@ use crate::shared::consumers::ConsumerChoice;
 pub(super) const INVARIANT: Invariant = Invariant { id: "groups-do-not-stall", check };
 
 fn check(broker: &Broker) -> Result<(), Violation> {
-    for (id, group) in broker.groups.iter().filter(|(_, group)| !group.abandoned && group.waits()) {
-        if let Some(ConsumerChoice::Begin(slot)) = broker.find_consumer(id, QoS::AtLeastOnce) {
+    for (id, group) in broker.receivers.groups.iter().filter(|(_, group)| !group.abandoned && group.waits()) {
+        if let Some(ConsumerChoice::Begin(slot)) =
+            broker.receivers.find_consumer(&broker.cluster, broker.rights(), id, QoS::AtLeastOnce)
+        {
             let goes_on = broker
+                .receivers
                 .sessions
                 .iter()
                 .any(|(_, session)| session.unpumped && session.filters.get(&group.filter).is_some());
             // This consumer may be allowed to take it only since the access list changed.
-            let is_looked_at = broker.recheck_from.is_some_and(|from| from <= id);
-            let is_refilled = group.front().is_none() && broker.groups.hungry().contains(&id);
+            let is_looked_at = broker.acl.recheck_from.is_some_and(|from| from <= id);
+            let is_refilled = group.front().is_none() && broker.receivers.groups.hungry().contains(&id);
             require(group.unpumped || is_refilled || goes_on || is_looked_at, INVARIANT.id, || {
                 format!("{:?} wait in {}, and {slot:?} has a place", group.waiting(), group.filter)
             })?;

@@ -14,19 +14,19 @@ pub(super) const INVARIANT: Invariant = Invariant { id: "groups-follow-members",
 fn check(broker: &Broker) -> Result<(), Violation> {
     let mut consumers = Consumers::default();
     let mut filters = BTreeSet::new();
-    for (slot, session) in broker.sessions.iter().filter(|(_, session)| !session.ending) {
+    for (slot, session) in broker.receivers.sessions.iter().filter(|(_, session)| !session.ending) {
         for (filter, subscription) in session.filters.shared() {
             consumers.join(filter, slot, subscription, consumer_state(session));
             filters.insert(filter);
         }
     }
-    require(&consumers == broker.sessions.consumers(), INVARIANT.id, || {
-        format!("members {consumers:?}, indexed {:?}", broker.sessions.consumers())
+    require(&consumers == broker.receivers.sessions.consumers(), INVARIANT.id, || {
+        format!("members {consumers:?}, indexed {:?}", broker.receivers.sessions.consumers())
     })?;
     let mut living = BTreeMap::new();
     let (mut abandoned, mut unpumped) = (BTreeSet::new(), BTreeSet::new());
     let mut waiting = (0, 0);
-    for (id, group) in broker.groups.iter() {
+    for (id, group) in broker.receivers.groups.iter() {
         if group.abandoned {
             abandoned.insert(id);
         } else {
@@ -48,9 +48,9 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         require(found == (messages, bytes), INVARIANT.id, || {
             format!("{id:?} counts {messages} of {bytes} bytes, holds {found:?}")
         })?;
-        require(id < broker.groups.next(), INVARIANT.id, || format!("{id:?} was never given"))?;
+        require(id < broker.receivers.groups.next(), INVARIANT.id, || format!("{id:?} was never given"))?;
     }
-    let groups = &broker.groups;
+    let groups = &broker.receivers.groups;
     require(living.len() == filters.len() && &living == groups.filters(), INVARIANT.id, || {
         format!("groups {living:?}, indexed {:?}, filters {filters:?}", groups.filters())
     })?;

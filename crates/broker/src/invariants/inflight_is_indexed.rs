@@ -11,7 +11,7 @@ use crate::session::inflight::HeldMessages;
 pub(super) const INVARIANT: Invariant = Invariant { id: "inflight-is-indexed", check };
 
 fn check(broker: &Broker) -> Result<(), Violation> {
-    for (slot, session) in broker.sessions.iter() {
+    for (slot, session) in broker.receivers.sessions.iter() {
         let outbound = &session.outbound;
         let mut sequences = BTreeSet::new();
         let mut owed = BTreeMap::new();

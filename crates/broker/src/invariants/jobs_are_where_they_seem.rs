@@ -8,12 +8,12 @@ use crate::{Broker, Stage, WorkQueue};
 pub(super) const INVARIANT: Invariant = Invariant { id: "jobs-are-where-they-seem", check };
 
 fn check(broker: &Broker) -> Result<(), Violation> {
-    for (slot, _) in broker.collectors.iter() {
-        require(broker.links.values().any(|link| *link == slot), INVARIANT.id, || {
+    for (slot, _) in broker.receivers.collectors.iter() {
+        require(broker.receivers.links.values().any(|link| *link == slot), INVARIANT.id, || {
             format!("the collector of {slot:?} has no link")
         })?;
     }
-    for (_, queue) in broker.collectors.queues() {
+    for (_, queue) in broker.receivers.collectors.queues() {
         let lines = queue.lines().map(|(key, line)| (key, line.clone()));
         let mut fresh = WorkQueue::restored(queue.name.clone(), queue.rules.clone(), queue.progress, lines);
         fresh.failed.clone_from(&queue.failed);
@@ -21,12 +21,14 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         fresh.former_filters.clone_from(&queue.former_filters);
         require(fresh == *queue, INVARIANT.id, || format!("the indexes differ from the lines: {queue:?}"))?;
         for (worker, id) in queue.unanswered.keys() {
-            let is_there = broker.sessions.get(*worker).is_some_and(|session| session.outbound.has_job(*id));
+            let is_there =
+                broker.receivers.sessions.get(*worker).is_some_and(|session| session.outbound.has_job(*id));
             require(is_there, INVARIANT.id, || format!("{worker:?} lacks the unanswered job {id:?}"))?;
         }
         for (_, line) in queue.lines() {
             for (worker, packet_id) in &line.handling.late {
                 let sent = broker
+                    .receivers
                     .sessions
                     .get(*worker)
                     .and_then(|session| session.outbound.inflight().get(packet_id)?.step.handle());
@@ -36,6 +38,7 @@ fn check(broker: &Broker) -> Result<(), Violation> {
             }
             let Stage::Open(open) = line.stage else { continue };
             let sent = broker
+                .receivers
                 .sessions
                 .get(open.worker)
                 .filter(|session| !session.ending)

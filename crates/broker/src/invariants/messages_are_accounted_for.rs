@@ -8,14 +8,14 @@ use crate::{ACCOUNTS_SINCE, Accounts, Broker, UndeliveredCounts};
 pub(super) const INVARIANT: Invariant = Invariant { id: "messages-are-accounted-for", check };
 
 fn check(broker: &Broker) -> Result<(), Violation> {
-    let (accounts, waiting) = (broker.counters.accounts, broker.waiting());
-    let is_right = match broker.behaviour >= ACCOUNTS_SINCE {
+    let (accounts, waiting) = (broker.tally.counters.accounts, broker.receivers.waiting());
+    let is_right = match broker.cluster.behaviour >= ACCOUNTS_SINCE {
         true => accounts.balance() == Some(waiting),
         false => accounts == Accounts::default(),
     };
     require(is_right, INVARIANT.id, || format!("{waiting} wait, with {accounts:?}"))?;
-    let sessions = broker.sessions.iter().map(|(_, session)| &session.undelivered);
-    let groups = broker.groups.iter().map(|(_, group)| &group.undelivered);
+    let sessions = broker.receivers.sessions.iter().map(|(_, session)| &session.undelivered);
+    let groups = broker.receivers.groups.iter().map(|(_, group)| &group.undelivered);
     let mut sums = UndeliveredCounts::default();
     for (reason, count) in sessions.chain(groups).flatten().flat_map(|counts| counts.counted()) {
         sums.add(reason, count);

@@ -9,7 +9,7 @@ use crate::Broker;
 pub(super) const INVARIANT: Invariant = Invariant { id: "nothing-stalls", check };
 
 fn check(broker: &Broker) -> Result<(), Violation> {
-    for (slot, session) in broker.sessions.iter() {
+    for (slot, session) in broker.receivers.sessions.iter() {
         let outbound = &session.outbound;
         let unfinished = outbound.inflight().len() - outbound.owed().len();
         let replays = outbound.replays();
@@ -18,11 +18,11 @@ fn check(broker: &Broker) -> Result<(), Violation> {
             outbound.owed().is_empty() && outbound.queue().front().is_some_and(crate::QueueItem::is_qos0);
         let once = once && !outbound.replay_is_due();
         let place = once || (unfinished < usize::from(outbound.window()) && !outbound.is_full_of_bytes());
-        let is_refilled =
-            outbound.queue().front().is_none() && broker.sessions.indexes().hungry().contains(&slot);
+        let is_refilled = outbound.queue().front().is_none()
+            && broker.receivers.sessions.indexes().hungry().contains(&slot);
         let is_read = session.hungry_reading().is_some_and(|(_, reading)| reading.ahead.is_empty());
         let going_on = session.unpumped || outbound.awaits_writing() || is_refilled || is_read;
-        let stalls = broker.live(session).is_some() && place && waits && !going_on;
+        let stalls = broker.cluster.live(session).is_some() && place && waits && !going_on;
         require(!stalls, INVARIANT.id, || {
             format!(
                 "{slot:?} of {}: {unfinished} of {} unfinished, {} owed, {} queued, {} replays",

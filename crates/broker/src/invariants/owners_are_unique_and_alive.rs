@@ -10,7 +10,7 @@ pub(super) const INVARIANT: Invariant = Invariant { id: "owners-are-unique-and-a
 
 fn check(broker: &Broker) -> Result<(), Violation> {
     let mut owners = BTreeMap::new();
-    for (slot, session) in broker.sessions.iter() {
+    for (slot, session) in broker.receivers.sessions.iter() {
         let Some(owner) = session.connection else {
             continue;
         };
@@ -18,13 +18,13 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         require(other.is_none(), INVARIANT.id, || format!("{owner:?} owns {slot:?} and {other:?}"))?;
         let origin = owner.origin();
         require(
-            broker.streams.alive(origin) != broker.ended_boots.contains_key(&origin),
+            broker.cluster.streams.alive(origin) != broker.cluster.ended_boots.contains_key(&origin),
             INVARIANT.id,
             || format!("{slot:?} is owned by {owner:?}, whose boot is neither alive nor ending"),
         )?;
         require(!session.ending, INVARIANT.id, || format!("{slot:?} is over and owned by {owner:?}"))?;
     }
-    require(&owners == broker.sessions.indexes().owners(), INVARIANT.id, || {
+    require(&owners == broker.receivers.sessions.indexes().owners(), INVARIANT.id, || {
         format!("the index differs from {owners:?}")
     })
 }

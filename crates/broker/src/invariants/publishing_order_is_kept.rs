@@ -19,7 +19,7 @@ pub const ID: &str = "publishing-order-is-kept";
 /// # Errors
 /// The first session that does not keep the order.
 pub fn check(broker: &Broker, kept: &BTreeSet<MessageHandle>) -> Result<(), Violation> {
-    for (slot, session) in broker.sessions.iter() {
+    for (slot, session) in broker.receivers.sessions.iter() {
         let outbound = &session.outbound;
         let mut flights: Vec<_> = outbound.inflight().values().collect();
         flights.sort_unstable_by_key(|message| message.sequence);
@@ -36,7 +36,7 @@ pub fn check(broker: &Broker, kept: &BTreeSet<MessageHandle>) -> Result<(), Viol
                 let copy = last.subscription_identifiers != delivery.subscription_identifiers;
                 last.handle < handle || (copy && last.handle == handle)
             });
-            require((is_kept || follows) && handle < broker.messages.next(), ID, || {
+            require((is_kept || follows) && handle < broker.store.messages.next(), ID, || {
                 format!("{slot:?} of {}: {delivery:?} after {last:?}", session.client_id)
             })?;
             last = if is_kept { last } else { Some(delivery) };

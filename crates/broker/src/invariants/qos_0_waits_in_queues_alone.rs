@@ -11,12 +11,12 @@ use crate::{Broker, QueueItem};
 pub(super) const INVARIANT: Invariant = Invariant { id: "qos-0-waits-in-queues-alone", check };
 
 fn check(broker: &Broker) -> Result<(), Violation> {
-    for (slot, session) in broker.sessions.iter() {
+    for (slot, session) in broker.receivers.sessions.iter() {
         let mut flights = session.outbound.inflight().values().filter_map(|message| message.step.delivery());
         let flight = flights.find(|delivery| delivery.qos == QoS::AtMostOnce);
         require(flight.is_none(), INVARIANT.id, || format!("{slot:?} has {flight:?} in flight"))?;
     }
-    for (id, group) in broker.groups.iter() {
+    for (id, group) in broker.receivers.groups.iter() {
         let once =
             group.queue().qos0() > 0 || group.returned().any(|delivery| delivery.qos == QoS::AtMostOnce);
         let counted = group.queue().iter().any(QueueItem::is_qos0);

@@ -9,7 +9,7 @@ use crate::{Broker, QueueItem};
 pub(super) const INVARIANT: Invariant = Invariant { id: "queue-counters-are-true", check };
 
 fn check(broker: &Broker) -> Result<(), Violation> {
-    for (slot, session) in broker.sessions.iter() {
+    for (slot, session) in broker.receivers.sessions.iter() {
         let queue = session.outbound.queue();
         let bytes: u64 = queue.iter().map(QueueItem::size).sum();
         let items = length(queue.iter().count());

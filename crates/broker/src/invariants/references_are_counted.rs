@@ -10,7 +10,7 @@ pub(super) const INVARIANT: Invariant = Invariant { id: "references-are-counted"
 
 fn check(broker: &Broker) -> Result<(), Violation> {
     let mut references = BTreeMap::new();
-    for (_, session) in broker.sessions.iter() {
+    for (_, session) in broker.receivers.sessions.iter() {
         let outbound = &session.outbound;
         let flights = outbound.inflight().values();
         let flights = flights.filter_map(|message| message.step.handle());
@@ -20,23 +20,27 @@ fn check(broker: &Broker) -> Result<(), Violation> {
             *references.entry(handle).or_insert(0_u32) += 1;
         }
     }
-    for (_, group) in broker.groups.iter() {
+    for (_, group) in broker.receivers.groups.iter() {
         let queued = group.queue().iter().map(QueueItem::handle);
         for handle in queued.chain(group.returned().map(|delivery| delivery.handle)) {
             *references.entry(handle).or_insert(0_u32) += 1;
         }
     }
-    for job in
-        broker.collectors.queues().flat_map(|(_, queue)| queue.lines()).flat_map(|(_, line)| &line.jobs)
+    for job in broker
+        .receivers
+        .collectors
+        .queues()
+        .flat_map(|(_, queue)| queue.lines())
+        .flat_map(|(_, line)| &line.jobs)
     {
         *references.entry(job.handle).or_insert(0_u32) += 1;
     }
-    for (_, retained) in broker.retained.iter() {
+    for (_, retained) in broker.store.retained.iter() {
         *references.entry(retained.handle).or_insert(0_u32) += 1;
     }
-    let (kept, summed) = (broker.messages.bytes(), broker.messages.recompute_bytes());
+    let (kept, summed) = (broker.store.messages.bytes(), broker.store.messages.recompute_bytes());
     require(kept == summed, INVARIANT.id, || format!("{kept} bytes kept, {summed} summed"))?;
-    let counted: BTreeMap<_, _> = broker.messages.iter().collect();
+    let counted: BTreeMap<_, _> = broker.store.messages.iter().collect();
     require(references == counted, INVARIANT.id, || {
         format!("referred to {references:?}, counted {counted:?}")
     })

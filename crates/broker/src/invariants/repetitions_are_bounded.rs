@@ -10,9 +10,9 @@ use crate::{Broker, POLICIES_SINCE};
 pub(super) const INVARIANT: Invariant = Invariant { id: "repetitions-are-bounded", check };
 
 fn check(broker: &Broker) -> Result<(), Violation> {
-    for (slot, session) in broker.sessions.iter() {
+    for (slot, session) in broker.receivers.sessions.iter() {
         if let Some(doubts) = session.inbound.doubts() {
-            let is_sound = broker.behaviour >= DOUBTS_SINCE
+            let is_sound = broker.cluster.behaviour >= DOUBTS_SINCE
                 && doubts.released.len() <= MAXIMUM_IN_DOUBT
                 && *doubts == Doubts::new(doubts.times, doubts.count, doubts.released.clone())
                 && doubts.released.iter().all(|(packet_id, _)| !session.inbound.holds(*packet_id));
@@ -20,7 +20,7 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         }
         let Some(repetitions) = session.inbound.repetitions() else { continue };
         let who = || format!("{slot:?} of {}: {repetitions:?}", session.client_id);
-        require(broker.behaviour >= POLICIES_SINCE, INVARIANT.id, who)?;
+        require(broker.cluster.behaviour >= POLICIES_SINCE, INVARIANT.id, who)?;
         require(repetitions.messages.len() <= MAXIMUM_REMEMBERED, INVARIANT.id, who)?;
         require(repetitions.is_indexed(), INVARIANT.id, who)?;
         for (packet_id, message) in repetitions.messages.iter() {

@@ -8,12 +8,12 @@ use crate::Broker;
 pub(super) const INVARIANT: Invariant = Invariant { id: "replays-are-of-subscriptions", check };
 
 fn check(broker: &Broker) -> Result<(), Violation> {
-    for (slot, session) in broker.sessions.iter() {
+    for (slot, session) in broker.receivers.sessions.iter() {
         let replays = session.outbound.replays();
         require(replays.is_indexed(), INVARIANT.id, || format!("{slot:?}: the orders differ: {replays:?}"))?;
         for (filter, replay) in replays.iter() {
             let subscribed = session.filters.contains(filter) || session.ending;
-            let bounded = replay.below <= broker.retained.next_number();
+            let bounded = replay.below <= broker.store.retained.next_number();
             require(subscribed && bounded, INVARIANT.id, || format!("{slot:?}, {filter}: {replay:?}"))?;
         }
         let writes = replays.is_writing() && session.connection.is_none();

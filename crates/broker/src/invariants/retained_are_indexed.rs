@@ -9,7 +9,7 @@ use crate::Broker;
 pub(super) const INVARIANT: Invariant = Invariant { id: "retained-are-indexed", check };
 
 fn check(broker: &Broker) -> Result<(), Violation> {
-    let retained = &broker.retained;
+    let retained = &broker.store.retained;
     let expiring = retained.iter().filter_map(|(topic, message)| Some((message.expires_at?, topic)));
     let expiring: BTreeSet<_> = expiring.collect();
     let indexed: BTreeSet<_> = retained.deadlines().collect();

@@ -11,7 +11,7 @@ pub(super) const INVARIANT: Invariant = Invariant { id: "sessions-are-found", ch
 fn check(broker: &Broker) -> Result<(), Violation> {
     let mut clients = BTreeMap::new();
     let (mut ending, mut unpumped) = (BTreeSet::new(), BTreeSet::new());
-    for (slot, session) in broker.sessions.iter() {
+    for (slot, session) in broker.receivers.sessions.iter() {
         if session.ending {
             ending.insert(slot);
         } else {
@@ -24,7 +24,7 @@ fn check(broker: &Broker) -> Result<(), Violation> {
             unpumped.insert(slot);
         }
     }
-    let sessions = &broker.sessions;
+    let sessions = &broker.receivers.sessions;
     require(&clients == sessions.clients(), INVARIANT.id, || {
         format!("found by client id: {:?}", sessions.clients())
     })?;

@@ -11,7 +11,7 @@ pub(super) const INVARIANT: Invariant = Invariant { id: "shared-messages-have-on
 
 fn check(broker: &Broker) -> Result<(), Violation> {
     let mut places = BTreeMap::new();
-    for (id, group) in broker.groups.iter() {
+    for (id, group) in broker.receivers.groups.iter() {
         let queued = group.queue().iter().filter_map(QueueItem::delivery);
         for delivery in queued.chain(group.returned()) {
             let other = places.insert((id, delivery.handle), None);
@@ -20,7 +20,7 @@ fn check(broker: &Broker) -> Result<(), Violation> {
             })?;
         }
     }
-    for (slot, session) in broker.sessions.iter() {
+    for (slot, session) in broker.receivers.sessions.iter() {
         for message in session.outbound.inflight().values() {
             let Some((from, delivery)) = message.from.zip(message.step.delivery()) else {
                 require(message.from.is_none(), INVARIANT.id, || {

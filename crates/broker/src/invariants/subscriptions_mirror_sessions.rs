@@ -10,16 +10,16 @@ pub(super) const INVARIANT: Invariant = Invariant { id: "subscriptions-mirror-se
 
 fn check(broker: &Broker) -> Result<(), Violation> {
     let mut listed = BTreeMap::new();
-    for (slot, session) in broker.sessions.iter() {
+    for (slot, session) in broker.receivers.sessions.iter() {
         for (filter, subscription) in session.filters.iter() {
             listed.insert((filter.as_bytes().to_vec(), slot), *subscription);
         }
     }
     let mut held = BTreeMap::new();
-    broker.subscriptions.for_each(|filter, slot, subscription| {
+    broker.receivers.subscriptions.for_each(|filter, slot, subscription| {
         held.insert((filter.to_vec(), slot), *subscription);
     });
-    require(listed == held && held.len() == broker.subscriptions.len(), INVARIANT.id, || {
+    require(listed == held && held.len() == broker.receivers.subscriptions.len(), INVARIANT.id, || {
         format!("{} listed, {} in the trie", listed.len(), held.len())
     })
 }

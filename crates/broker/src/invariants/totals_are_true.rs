@@ -12,7 +12,7 @@ pub(super) const INVARIANT: Invariant = Invariant { id: "totals-are-true", check
 
 fn check(broker: &Broker) -> Result<(), Violation> {
     let mut sums = Totals::default();
-    for (_, session) in broker.sessions.iter() {
+    for (_, session) in broker.receivers.sessions.iter() {
         let outbound = &session.outbound;
         sums.queued += outbound.queue().len();
         sums.queued_bytes += outbound.queue().bytes();
@@ -25,20 +25,20 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         sums.wills += u64::from(session.will.is_some());
         sums.replays += length(outbound.replays().len());
     }
-    let kept = broker.sessions.indexes().totals();
+    let kept = broker.receivers.sessions.indexes().totals();
     require(sums == kept, INVARIANT.id, || format!("kept {kept:?}, summed {sums:?}"))?;
     let mut users = Users::default();
-    for (_, session) in broker.sessions.iter().filter(|(_, session)| !session.ending) {
+    for (_, session) in broker.receivers.sessions.iter().filter(|(_, session)| !session.ending) {
         let usage = UserUsage::of_session(session.outbound.queue().size(), session.connection.is_some());
         users.follow(session.user, UserUsage::default(), usage);
     }
-    let kept = broker.sessions.indexes().users();
+    let kept = broker.receivers.sessions.indexes().users();
     require(users == *kept, INVARIANT.id, || format!("users: kept {kept:?}, summed {users:?}"))?;
     let mut users = Users::default();
-    for (_, retained) in broker.retained.iter() {
+    for (_, retained) in broker.store.retained.iter() {
         let usage = UserUsage { retained: 1, retained_bytes: retained.size.into(), ..UserUsage::default() };
         users.follow(retained.user, UserUsage::default(), usage);
     }
-    let kept = broker.retained.users();
+    let kept = broker.store.retained.users();
     require(users == *kept, INVARIANT.id, || format!("users: kept {kept:?}, retained {users:?}"))
 }

@@ -11,7 +11,7 @@ pub(super) const INVARIANT: Invariant = Invariant { id: "wills-are-due-in-time",
 
 fn check(broker: &Broker) -> Result<(), Violation> {
     let mut due = BTreeSet::new();
-    for (slot, session) in broker.sessions.iter() {
+    for (slot, session) in broker.receivers.sessions.iter() {
         let Some(will) = &session.will else {
             continue;
         };
@@ -29,7 +29,7 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         })?;
         due.extend(at.map(|at| (at, slot)));
     }
-    require(&due == broker.sessions.indexes().wills(), INVARIANT.id, || {
+    require(&due == broker.receivers.sessions.indexes().wills(), INVARIANT.id, || {
         format!("the index differs from {due:?}")
     })
 }

@@ -9,7 +9,7 @@ use crate::Broker;
 pub(super) const INVARIANT: Invariant = Invariant { id: "window-is-kept", check };
 
 fn check(broker: &Broker) -> Result<(), Violation> {
-    for (slot, session) in broker.sessions.iter() {
+    for (slot, session) in broker.receivers.sessions.iter() {
         if session.connection.is_none() {
             continue;
         }

@@ -12,9 +12,11 @@ fn check(broker: &Broker) -> Result<(), Violation> {
     require(registry.users.is_indexed(), id, || {
         format!("the indexes differ from the users: {:?}", registry.users)
     })?;
-    let is_due = registry.users.first_deadline().is_some_and(|(at, _)| at <= broker.time);
-    for (slot, session) in broker.sessions.iter() {
-        let Some((connection, why)) = broker.live(session).zip(broker.withdrawal(slot)) else { continue };
+    let is_due = registry.users.first_deadline().is_some_and(|(at, _)| at <= broker.cluster.time);
+    for (slot, session) in broker.receivers.sessions.iter() {
+        let Some((connection, why)) = broker.cluster.live(session).zip(broker.withdrawal(slot)) else {
+            continue;
+        };
         let is_ahead =
             registry.head.sweep.is_some_and(|sweep| sweep.next <= connection || sweep.again.is_some());
         require(is_due || is_ahead, id, || {

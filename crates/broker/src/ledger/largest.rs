@@ -18,8 +18,8 @@ pub(crate) fn clearly_above(weight: u64) -> u64 {
 impl Ledger<'_> {
     /// Sessions and groups with the longest queues, about the longest first.
     pub(crate) fn longest(&self) -> impl Iterator<Item = QueueName> {
-        let mut sessions = self.sessions.indexes().by_size().iter().rev().peekable();
-        let mut groups = self.groups.by_size().iter().rev().peekable();
+        let mut sessions = self.receivers.sessions.indexes().by_size().iter().rev().peekable();
+        let mut groups = self.receivers.groups.by_size().iter().rev().peekable();
         core::iter::from_fn(move || match (sessions.peek(), groups.peek()) {
             (Some((one, _)), Some((other, _))) if one < other => {
                 groups.next().map(|(_, id)| QueueName::Group(*id))
@@ -42,8 +42,12 @@ impl Ledger<'_> {
         // Absent sessions do not count for a connected one, so their messages would make no room.
         let kinds: &[bool] = if session.connection.is_some() { &[true] } else { &[false, true] };
         let longest_of = |is_connected: &bool| {
-            let of_user =
-                self.sessions.indexes().of_user_by_size(session.user, *is_connected).map(QueueName::Session);
+            let of_user = self
+                .receivers
+                .sessions
+                .indexes()
+                .of_user_by_size(session.user, *is_connected)
+                .map(QueueName::Session);
             let mut longer = of_user.take(ASKED).take_while(|other| weight(*other) > least);
             longer.find(|other| matches!(rule(*other), WhenQueueFull::Drop | WhenQueueFull::DropOldest))
         };
@@ -58,20 +62,21 @@ impl Ledger<'_> {
             .take(ASKED)
             .take_while(|name| weight(name) > least)
             .find(|name| self.may_lose(*name));
-        let collectors = self.collector_names().filter(|_| self.mends(Weakness::SmallerStreamGivesWay));
+        let collectors =
+            self.collector_queues().filter(|_| self.cluster.mends(Weakness::SmallerStreamGivesWay));
         collectors.filter(|name| weight(name) > least && self.may_lose(*name)).chain(queue).max_by_key(weight)
     }
 
     /// The streams and work queues. They are few, and the index of sizes knows only their queues.
-    pub(super) fn collector_names(&self) -> impl Iterator<Item = QueueName> {
-        self.collectors.iter().map(|(slot, _)| QueueName::Session(slot))
+    pub(super) fn collector_queues(&self) -> impl Iterator<Item = QueueName> {
+        self.receivers.collectors.iter().map(|(slot, _)| QueueName::Session(slot))
     }
 
     fn may_lose(&self, name: QueueName) -> bool {
         let has_any = match (self.kind(name), name) {
             (ReceiverKind::WorkQueue, QueueName::Session(slot)) => {
-                !self.queue(name).is_none_or(Queue::is_empty)
-                    || self.collectors.queue(slot).and_then(WorkQueue::longest_line).is_some()
+                !self.receivers.queue(name).is_none_or(Queue::is_empty)
+                    || self.receivers.collectors.queue(slot).and_then(WorkQueue::longest_line).is_some()
             }
             (
                 ReceiverKind::Client

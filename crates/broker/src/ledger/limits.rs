@@ -39,18 +39,19 @@ impl Ledger<'_> {
             ReceiverKind::Link | ReceiverKind::DeadLetters => of_links,
             // A cluster from before 0.4.0 has `Same` without anybody's choice, and only an operator may have jobs dropped.
             ReceiverKind::WorkQueue => {
-                of_links.or((self.behaviour >= RECEIVERS_SINCE).then_some(WhenQueueFull::Keep))
+                of_links.or((self.cluster.behaviour >= RECEIVERS_SINCE).then_some(WhenQueueFull::Keep))
             }
             ReceiverKind::Stream => {
                 let (bytes, age) = self
+                    .receivers
                     .collectors
                     .stream(slot)
                     .map_or((u64::MAX, NEVER), |stream| (stream.rules.maximum, stream.rules.keep));
                 return QueueLimits { messages: u64::MAX, bytes, age, when_full: WhenQueueFull::DropOldest };
             }
         };
-        let own = self.queue_rules.of(RuleHolder::Session, &session.client_id);
-        let user = self.queue_rules.of(RuleHolder::User, &session.principal.0);
+        let own = self.receivers.queue_rules.of(RuleHolder::Session, &session.client_id);
+        let user = self.receivers.queue_rules.of(RuleHolder::User, &session.principal.0);
         QueueLimits {
             messages: own.messages.unwrap_or(cluster.messages),
             bytes: own.bytes.unwrap_or(cluster.bytes),
@@ -61,7 +62,7 @@ impl Ledger<'_> {
 
     /// Most messages and bytes for all sessions of a user.
     fn user_limits(&self, user: &Utf8String) -> (u64, u64) {
-        let rule = self.queue_rules.of(RuleHolder::User, user);
+        let rule = self.receivers.queue_rules.of(RuleHolder::User, user);
         (
             rule.messages.unwrap_or(unlimited_at_most(self.settings.maximum_user_queued_messages)),
             rule.bytes.unwrap_or(self.settings.maximum_user_queued_bytes),
@@ -94,7 +95,7 @@ impl Ledger<'_> {
 
     /// The first limit that a receiver would pass. `others` counts messages that other sessions of its user are about to get.
     pub(crate) fn excess(&self, name: QueueName, load: QueueLoad, others: u64) -> Option<Excess> {
-        self.queue(name)?;
+        self.receivers.queue(name)?;
         let (limits, size) = (self.limits(name), self.size(name));
         let most = (limits.messages, limits.bytes);
         let own = match self.session(name) {
@@ -104,9 +105,9 @@ impl Ledger<'_> {
                     Amount { messages: size.messages + length(session.outbound.replays().len()), ..size };
                 load.over(Limit::SessionQueue, waiting, most).or_else(|| {
                     let usage = (session.user != ANONYMOUS)
-                        .then(|| self.sessions.indexes().users().of(session.user))?;
+                        .then(|| self.receivers.sessions.indexes().users().of(session.user))?;
                     // Sessions that were left behind do not fill the quota of one that is in use.
-                    let is_in_use = session.connection.is_some() && self.behaviour >= BACKLOG_SINCE;
+                    let is_in_use = session.connection.is_some() && self.cluster.behaviour >= BACKLOG_SINCE;
                     let waiting = if is_in_use { usage.queued_connected } else { usage.queued };
                     QueueLoad { count: load.count + others, ..load }.over(
                         Limit::UserQueue,
@@ -122,7 +123,7 @@ impl Ledger<'_> {
 
     /// The first limit that a user's delayed message of this size would pass. It may replace one of the size `replaced`.
     pub(crate) fn delayed_excess(&self, user: &str, size: u32, replaced: Option<u32>) -> Option<Excess> {
-        let (limits, own) = (self.delayed_limits(user), self.delayed.of_user(user));
+        let (limits, own) = (self.delayed_limits(user), self.store.delayed.of_user(user));
         let left = own.weight() / LEFT_FOR_OTHERS;
         if let Some(replaced) = replaced {
             // A watchdog whose reset is refused raises a false alarm. So only growth counts, and it has a reserve.
@@ -140,7 +141,8 @@ impl Ledger<'_> {
         }
         let load = QueueLoad { count: 1, size, takes_reserve: false };
         // The rows in memory are shared like the budget.
-        let rows = Amount { messages: length(self.delayed.len()) + own.messages / LEFT_FOR_OTHERS, bytes: 0 };
+        let rows =
+            Amount { messages: length(self.store.delayed.len()) + own.messages / LEFT_FOR_OTHERS, bytes: 0 };
         let most_rows = length(MAXIMUM_DELAYED) + length(MAXIMUM_DELAYED) / LEFT_FOR_OTHERS;
         load.over(Limit::UserQueue, own, (limits.messages, limits.bytes))
             .or_else(|| load.over(Limit::UserQueue, rows, (most_rows, u64::MAX)))

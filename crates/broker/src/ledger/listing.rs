@@ -49,9 +49,9 @@ impl Ledger<'_> {
     pub fn largest(&self, most: usize) -> Vec<Holding> {
         // The index is coarse, so some more are compared.
         let receivers =
-            BTreeSet::from_iter(self.longest().take(most.saturating_mul(4)).chain(self.collector_names()));
-        let delayed = self.delayed.largest_users().take(most).map(|user| {
-            let Amount { messages, bytes } = self.delayed.of_user(user);
+            BTreeSet::from_iter(self.longest().take(most.saturating_mul(4)).chain(self.collector_queues()));
+        let delayed = self.store.delayed.largest_users().take(most).map(|user| {
+            let Amount { messages, bytes } = self.store.delayed.of_user(user);
             Holding {
                 owner: Owner::Delayed(Arc::clone(user)),
                 messages,
@@ -71,11 +71,14 @@ impl Ledger<'_> {
     #[must_use]
     pub fn holding(&self, name: QueueName) -> Option<Holding> {
         let (receiver, collector) = match name {
-            QueueName::Session(slot) => (self.sessions.get(slot)?.receiver(), self.collectors.get(slot)),
-            QueueName::Group(id) => (self.groups.get(id)?.receiver(), None),
+            QueueName::Session(slot) => {
+                (self.receivers.sessions.get(slot)?.receiver(), self.receivers.collectors.get(slot))
+            }
+            QueueName::Group(id) => (self.receivers.groups.get(id)?.receiver(), None),
         };
         let Amount { messages, bytes } = self.size(name);
         let on_disk = self
+            .receivers
             .queue(name)?
             .on_disk()
             .plus(collector.map(Collector::on_disk).unwrap_or_default())

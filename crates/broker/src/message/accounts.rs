@@ -10,7 +10,8 @@
 use alloc::boxed::Box;
 
 use crate::stored::digest::DigestHasher;
-use crate::{Broker, Effect, Effects, QueueName, Undelivered, UndeliveredCounts};
+use crate::views::Queues;
+use crate::{Effect, Effects, QueueName, Receivers, Undelivered, UndeliveredCounts};
 
 /// The first behaviour that keeps accounts. They begin with the messages that wait then.
 pub const ACCOUNTS_SINCE: u16 = 4;
@@ -48,19 +49,21 @@ pub(crate) fn mix_counts(counts: Option<&UndeliveredCounts>, mixer: DigestHasher
     counted.fold(mixer, |mixer, (reason, count)| mixer.word(reason.number().into()).word(count))
 }
 
-impl Broker {
+impl Receivers {
     /// The copies that are neither delivered nor counted as undelivered.
     pub(crate) fn waiting(&self) -> u64 {
         self.sessions.indexes().totals().waiting + self.groups.waiting().0 + self.collectors.jobs()
     }
+}
 
+impl Queues<'_> {
     /// Begins the accounts of a state that has none.
     pub(crate) fn open_accounts(&mut self) {
-        self.counters.accounts = Accounts { matched: self.waiting(), ..Accounts::default() };
+        self.tally.counters.accounts = Accounts { matched: self.receivers.waiting(), ..Accounts::default() };
     }
 
     fn accounts(&mut self) -> Option<&mut Accounts> {
-        (self.behaviour >= ACCOUNTS_SINCE).then_some(&mut self.counters.accounts)
+        (self.cluster.behaviour >= ACCOUNTS_SINCE).then_some(&mut self.tally.counters.accounts)
     }
 
     pub(crate) fn count_matched(&mut self, count: u64) {
@@ -77,7 +80,7 @@ impl Broker {
 
     /// A message was acknowledged to a publisher that may not publish it. It counts as one copy, of no receiver.
     pub(crate) fn count_publisher_denied(&mut self) {
-        self.counters.newer.publishes_denied += 1;
+        self.tally.counters.newer.publishes_denied += 1;
         if let Some(accounts) = self.accounts() {
             accounts.matched += 1;
             accounts.undelivered.add(Undelivered::PublisherDenied, 1);
@@ -97,11 +100,11 @@ impl Broker {
         let add =
             |counts: &mut Option<Box<UndeliveredCounts>>| counts.get_or_insert_default().add(reason, count);
         let receiver = match receiver {
-            QueueName::Session(slot) => self.sessions.change(slot, |session| {
+            QueueName::Session(slot) => self.receivers.sessions.change(slot, |session| {
                 add(&mut session.undelivered);
                 session.receiver()
             }),
-            QueueName::Group(id) => self.groups.change(id, |group| {
+            QueueName::Group(id) => self.receivers.groups.change(id, |group| {
                 add(&mut group.undelivered);
                 group.receiver()
             }),
@@ -113,9 +116,9 @@ impl Broker {
 
     /// So many copies have expired before they were sent.
     pub(crate) fn count_expired(&mut self, receiver: QueueName, count: u64, effects: &mut Effects) {
-        self.counters.expired += count;
+        self.tally.counters.expired += count;
         // The queue of a session that has ended was counted then.
-        let has_ended = |slot| self.sessions.get(slot).is_none_or(|session| session.ending);
+        let has_ended = |slot| self.receivers.sessions.get(slot).is_none_or(|session| session.ending);
         if count > 0 && !matches!(receiver, QueueName::Session(slot) if has_ended(slot)) {
             self.count_undelivered(receiver, Undelivered::Expired, count, effects);
         }

@@ -9,23 +9,27 @@ use alloc::vec::Vec;
 
 use quartet_packet::Topic;
 
+use crate::cluster::ClusterState;
 use crate::session::queue::ExpiryChange;
+use crate::views::Queues;
 use crate::{
-    Backlog, Broker, Effect, Effects, GroupId, Limit, MessageHandle, QueueName, RouteChange, SessionSlot,
+    Backlog, Effect, Effects, GroupId, Limit, MessageHandle, QueueName, Receivers, RouteChange, SessionSlot,
     Timestamp,
 };
 
 /// The first behaviour that does so. Before it an expired message was dropped when its turn came.
 const EARLY_EXPIRY_SINCE: u16 = 3;
 
-impl Broker {
+impl Receivers {
     /// When the next queued message expires, if the behaviour in force removes it.
-    pub(crate) fn next_expiry(&self) -> Option<Timestamp> {
+    pub(crate) fn next_expiry(&self, cluster: &ClusterState) -> Option<Timestamp> {
         let first = self.sessions.first_expiry().map(|(at, _)| at);
         let first = first.into_iter().chain(self.groups.first_expiry().map(|(at, _)| at)).min();
-        first.filter(|_| self.behaviour >= EARLY_EXPIRY_SINCE)
+        first.filter(|_| cluster.behaviour >= EARLY_EXPIRY_SINCE)
     }
+}
 
+impl Queues<'_> {
     /// Removes expired messages from queues, one unit of the budget each.
     pub(crate) fn expire_queued(&mut self, budget: &mut u32, effects: &mut Effects) {
         while *budget > 0 && self.expire_next(effects) {
@@ -35,10 +39,10 @@ impl Broker {
 
     /// Removes the queued message that expired first; false if none has expired.
     pub(crate) fn expire_next(&mut self, effects: &mut Effects) -> bool {
-        if self.next_expiry().is_none_or(|at| at > self.time) {
+        if self.receivers.next_expiry(self.cluster).is_none_or(|at| at > self.cluster.time) {
             return false;
         }
-        match (self.sessions.first_expiry(), self.groups.first_expiry()) {
+        match (self.receivers.sessions.first_expiry(), self.receivers.groups.first_expiry()) {
             (Some((at, slot)), of_groups) if of_groups.is_none_or(|(other, _)| at <= other) => {
                 self.expire_of_session(slot, effects)
             }
@@ -49,18 +53,18 @@ impl Broker {
 
     /// Removes the message of a session's queue that expired first; false if none has expired.
     pub(crate) fn expire_of_session(&mut self, slot: SessionSlot, effects: &mut Effects) -> bool {
-        if self.behaviour < EARLY_EXPIRY_SINCE {
+        if self.cluster.behaviour < EARLY_EXPIRY_SINCE {
             return false;
         }
-        if self.sessions.backlog_has_expired(slot, self.time) {
+        if self.receivers.sessions.backlog_has_expired(slot, self.cluster.time) {
             return self.expire_run(QueueName::Session(slot), effects);
         }
-        let holds_qos0 = |broker: &Self| {
-            let session = broker.sessions.get(slot);
+        let holds_qos0 = |queues: &Self| {
+            let session = queues.receivers.sessions.get(slot);
             session.is_some_and(|session| session.connection.is_some() && session.outbound.holds_qos0())
         };
         let held_qos0 = holds_qos0(self);
-        let expired = self.sessions.expire(slot, self.time);
+        let expired = self.receivers.sessions.expire(slot, self.cluster.time);
         if held_qos0 && !holds_qos0(self) {
             effects.push(Effect::Route(RouteChange::Drained { session: slot }));
         }
@@ -69,13 +73,13 @@ impl Broker {
 
     /// Removes the message of a group that expired first; false if none has expired.
     pub(crate) fn expire_of_group(&mut self, id: GroupId, effects: &mut Effects) -> bool {
-        if self.behaviour < EARLY_EXPIRY_SINCE {
+        if self.cluster.behaviour < EARLY_EXPIRY_SINCE {
             return false;
         }
-        if self.groups.backlog_has_expired(id, self.time) {
+        if self.receivers.groups.backlog_has_expired(id, self.cluster.time) {
             return self.expire_run(QueueName::Group(id), effects);
         }
-        let expired = self.groups.expire(id, self.time);
+        let expired = self.receivers.groups.expire(id, self.cluster.time);
         self.forget(QueueName::Group(id), expired, effects)
     }
 
@@ -87,21 +91,21 @@ impl Broker {
         user: u64,
         effects: &mut Effects,
     ) -> Option<Limit> {
-        let limit = self.retained.limit(topic, size, user, &self.settings)?;
-        if self.behaviour < EARLY_EXPIRY_SINCE {
+        let limit = self.store.retained.limit(topic, size, user, &self.cluster.settings)?;
+        if self.cluster.behaviour < EARLY_EXPIRY_SINCE {
             return Some(limit);
         }
         // One expired message makes room for one of its size. A larger one may use this entry's spare work to remove more.
-        let mut budget = self.spare.max(1);
+        let mut budget = self.tally.spare.max(1);
         self.expire_retained(&mut budget, effects);
-        self.spare = self.spare.min(budget);
-        self.retained.limit(topic, size, user, &self.settings)
+        self.tally.spare = self.tally.spare.min(budget);
+        self.store.retained.limit(topic, size, user, &self.cluster.settings)
     }
 
     /// Drops the run of a backlog that expired first.
     fn expire_run(&mut self, queue: QueueName, effects: &mut Effects) -> bool {
-        let expire = |broker: &mut Self, _: &mut Effects| {
-            broker.drop_from_backlog(queue, |queue| queue.change_backlog(Backlog::expire))
+        let expire = |queues: &mut Self, _: &mut Effects| {
+            queues.drop_from_backlog(queue, |queue| queue.change_backlog(Backlog::expire))
         };
         let count = self.shorten(queue, effects, expire);
         self.count_expired(queue, count, effects);
@@ -113,10 +117,12 @@ impl Broker {
             return false;
         };
         self.count_expired(queue, 1, effects);
-        self.messages.release(handle, effects);
+        self.store.messages.release(handle, effects);
         true
     }
+}
 
+impl ClusterState {
     /// Whether a message that has to wait has expired already.
     pub(crate) fn expires_at_once(&self, expires_at: Option<Timestamp>) -> bool {
         self.behaviour >= EARLY_EXPIRY_SINCE && expires_at.is_some_and(|at| at <= self.time)

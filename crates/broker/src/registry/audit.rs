@@ -103,7 +103,7 @@ impl Broker {
 
     fn keep_record(&mut self, record: AuditRecord, effects: &mut Effects) {
         // Also while a disk is short: there are few of them, and none may be missing.
-        if self.settings.events {
+        if self.cluster.settings.events {
             let mut json = JsonObject::default();
             json.text("event", "audit");
             json.value("time", record.time.0);

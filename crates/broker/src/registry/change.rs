@@ -123,15 +123,18 @@ impl Answer {
 
 impl ChangeRegistry {
     pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
-        let is_over = self.valid_until < broker.time || broker.registry.answer(self.request).is_some();
-        if broker.behaviour < REGISTRY_SINCE || is_over && !broker.weaknesses.has(Weakness::ChangeRepeated) {
+        let is_over =
+            self.valid_until < broker.cluster.time || broker.registry.answer(self.request).is_some();
+        if broker.cluster.behaviour < REGISTRY_SINCE
+            || is_over && !broker.cluster.weaknesses.has(Weakness::ChangeRepeated)
+        {
             return;
         }
         let outcome = broker.change_registry(self.change, self.asked_at, effects).map(|added| Changed {
             added,
             record: self.deed.map_or(0, |deed| broker.record(*deed, self.asked_at, effects)),
         });
-        let answer = Answer { index: broker.index, outcome };
+        let answer = Answer { index: broker.cluster.index, outcome };
         broker.registry.put(RegistryRow::Answer(self.request, self.valid_until, answer));
     }
 }
@@ -197,7 +200,7 @@ impl Broker {
         let added = self.check_edits(&edits)?;
         for edit in edits {
             let before = self.registry.users.get(&edit.name).cloned();
-            let user = edit.applied_to(before.as_deref(), asked_at).at(self.time);
+            let user = edit.applied_to(before.as_deref(), asked_at).at(self.cluster.time);
             if before.as_deref() != Some(&user) {
                 self.put_user(user, before.as_deref(), effects);
             }
@@ -216,8 +219,11 @@ impl Broker {
                 (Expects::Absent, false) => Obstacle::Exists,
                 (Expects::Present, true) => Obstacle::Missing,
                 (_, true) if edit.name.is_empty() => Obstacle::Missing,
-                (_, true) if self.streams.short_of_disk() => Obstacle::ShortOfDisk,
-                (_, true) if length(users.len()) + u64::from(added) > self.settings.maximum_users.into() => {
+                (_, true) if self.cluster.streams.short_of_disk() => Obstacle::ShortOfDisk,
+                (_, true)
+                    if length(users.len()) + u64::from(added)
+                        > self.cluster.settings.maximum_users.into() =>
+                {
                     Obstacle::Full
                 }
                 _ if edit.client_ids.iter().flatten().any(|id| is_taken(id) || !claimed.insert(id)) => {
@@ -243,8 +249,8 @@ impl Broker {
 
     /// Other groups are other rights for the sessions of a user.
     fn follow_groups(&mut self, name: &str, is_regrouped: bool) {
-        if is_regrouped && self.sessions_of(name).0 > 0 {
-            self.registry.set_head(RegistryHead { regrouped_at: self.index, ..self.registry.head });
+        if is_regrouped && self.inspect().sessions_of(name).0 > 0 {
+            self.registry.set_head(RegistryHead { regrouped_at: self.cluster.index, ..self.registry.head });
             self.recheck_messages();
         }
     }

@@ -11,8 +11,8 @@ use super::rows::RegistryRow;
 use crate::session::users::user;
 use crate::stored::digest::DigestHasher;
 use crate::{
-    Boot, Broker, CloseReason, ConnectionId, Effects, LogIndex, NodeId, SessionSlot, User, Weakness,
-    Withdrawal,
+    Boot, Broker, CloseReason, ConnectionId, Effects, Inspector, LogIndex, NodeId, SessionSlot, User,
+    Weakness, Withdrawal,
 };
 
 /// Connections that are judged for one unit of work. Closing one costs a whole unit.
@@ -45,26 +45,24 @@ impl Broker {
         self.registry.head.sweep.is_none_or(|sweep| index < sweep.since)
     }
 
-    /// The sessions of a user, and how many of them are connected.
-    #[must_use]
-    pub fn sessions_of(&self, name: &str) -> (u64, u64) {
-        let usage = self.sessions.indexes().users().of(user(self.seed, name.as_bytes()));
-        (usage.sessions, usage.connections)
-    }
-
     /// Why the client of this session would be refused now. A link is no client.
     pub(crate) fn withdrawal(&self, slot: SessionSlot) -> Option<Withdrawal> {
         let registry = Some(&self.registry).filter(|all| all.head.has_had_users || !all.bans.is_empty())?;
-        let session = self.sessions.get(slot).filter(|session| session.kind().is_of_clients())?;
-        registry.refusal(session.client_id.as_str(), session.principal.0.as_str(), session.login, self.time)
+        let session = self.receivers.sessions.get(slot).filter(|session| session.kind().is_of_clients())?;
+        registry.refusal(
+            session.client_id.as_str(),
+            session.principal.0.as_str(),
+            session.login,
+            self.cluster.time,
+        )
     }
 
     /// Judges a connection that has sent a command, if a change may not have reached it yet.
     pub(crate) fn judge_sender(&mut self, connection: ConnectionId, effects: &mut Effects) {
-        let is_due = self.registry.users.first_deadline().is_some_and(|(at, _)| at <= self.time);
+        let is_due = self.registry.users.first_deadline().is_some_and(|(at, _)| at <= self.cluster.time);
         if (is_due || self.registry.head.sweep.is_some())
-            && !self.weaknesses.has(Weakness::SweepAwaited)
-            && let Some(slot) = self.sessions.indexes().owned_by(connection)
+            && !self.cluster.weaknesses.has(Weakness::SweepAwaited)
+            && let Some(slot) = self.receivers.sessions.indexes().owned_by(connection)
         {
             self.judge(slot, effects);
         }
@@ -73,34 +71,35 @@ impl Broker {
     /// Judges the connections of a user after a change. With `unproved` it also closes those that name no secret: they may have come in
     /// by a password file, before the cluster had the secret that ends now. The sweep cannot tell them, so beyond the spare work they stay.
     pub(super) fn judge_user(&mut self, name: &str, unproved: Option<Withdrawal>, effects: &mut Effects) {
-        let (user, mut from) = (user(self.seed, name.as_bytes()), SessionSlot(0));
-        while let Some(slot) = self.sessions.indexes().connected_of(user, from) {
-            if self.spare == 0 {
+        let (user, mut from) = (user(self.cluster.seed, name.as_bytes()), SessionSlot(0));
+        while let Some(slot) = self.receivers.sessions.indexes().connected_of(user, from) {
+            if self.tally.spare == 0 {
                 return self.begin_sweep();
             }
-            let unproved = unproved
-                .filter(|_| self.sessions.get(slot).is_some_and(|session| session.login.secret.is_none()));
+            let unproved = unproved.filter(|_| {
+                self.receivers.sessions.get(slot).is_some_and(|session| session.login.secret.is_none())
+            });
             let work = self.close_for(slot, self.withdrawal(slot).or(unproved), effects).max(1);
-            self.spare = self.spare.saturating_sub(work);
+            self.tally.spare = self.tally.spare.saturating_sub(work);
             from = SessionSlot(slot.0 + 1);
         }
     }
 
     /// Judges the connection of a client id after a change.
     pub(super) fn judge_client(&mut self, client_id: &str, effects: &mut Effects) {
-        let Some(slot) = self.sessions.find(client_id.as_bytes()) else { return };
-        if self.spare == 0 {
+        let Some(slot) = self.receivers.sessions.find(client_id.as_bytes()) else { return };
+        if self.tally.spare == 0 {
             return self.begin_sweep();
         }
         let work = self.judge(slot, effects);
-        self.spare = self.spare.saturating_sub(work);
+        self.tally.spare = self.tally.spare.saturating_sub(work);
     }
 
     pub(super) fn begin_sweep(&mut self) {
         let sweep = match self.registry.head.sweep {
             Some(sweep) if sweep.next == FIRST => sweep,
-            Some(sweep) => Sweep { again: sweep.again.or(Some(self.index)), ..sweep },
-            None => Sweep { next: FIRST, since: self.index, again: None },
+            Some(sweep) => Sweep { again: sweep.again.or(Some(self.cluster.index)), ..sweep },
+            None => Sweep { next: FIRST, since: self.cluster.index, again: None },
         };
         self.registry.set_head(RegistryHead { sweep: Some(sweep), ..self.registry.head });
     }
@@ -108,26 +107,27 @@ impl Broker {
     /// Left-over work: users and secrets whose end has come, and the sweep.
     pub(crate) fn withdraw(&mut self, budget: &mut u32, effects: &mut Effects) {
         while *budget > 0
-            && let Some((_, user)) = self.registry.users.first_deadline().filter(|(at, _)| *at <= self.time)
+            && let Some((_, user)) =
+                self.registry.users.first_deadline().filter(|(at, _)| *at <= self.cluster.time)
         {
-            let (before, user) = (Arc::clone(user), Arc::new(User::clone(user).at(self.time)));
+            let (before, user) = (Arc::clone(user), Arc::new(User::clone(user).at(self.cluster.time)));
             self.registry.put(RegistryRow::User(Arc::clone(&user)));
-            self.spare = *budget - 1;
+            self.tally.spare = *budget - 1;
             self.judge_user(
                 &user.name,
                 user.lacks_a_secret_of(&before).then_some(Withdrawal::SecretEnded),
                 effects,
             );
-            *budget = core::mem::take(&mut self.spare);
+            *budget = core::mem::take(&mut self.tally.spare);
         }
         self.continue_sweep(budget, effects);
-        self.registry.forget(self.time, budget);
+        self.registry.forget(self.cluster.time, budget);
     }
 
     fn continue_sweep(&mut self, budget: &mut u32, effects: &mut Effects) {
         let (mut left, mut sweep) = (budget.saturating_mul(JUDGED_IN_A_UNIT), self.registry.head.sweep);
         while let Some(now) = sweep.filter(|_| left > 0) {
-            let next = self.sessions.indexes().owners().range(now.next..).next();
+            let next = self.receivers.sessions.indexes().owners().range(now.next..).next();
             sweep = match next.map(|(connection, slot)| (*connection, *slot)) {
                 Some((connection, slot)) => {
                     left = left
@@ -153,14 +153,24 @@ impl Broker {
 
     fn close_for(&mut self, slot: SessionSlot, why: Option<Withdrawal>, effects: &mut Effects) -> u32 {
         let connection = self
+            .receivers
             .sessions
             .get(slot)
             .filter(|session| session.kind().is_of_clients())
-            .and_then(|session| self.live(session));
-        let keeps = self.weaknesses.has(Weakness::WithdrawnConnectionKept);
+            .and_then(|session| self.cluster.live(session));
+        let keeps = self.cluster.weaknesses.has(Weakness::WithdrawnConnectionKept);
         match connection.zip(why).filter(|_| !keeps) {
             Some((connection, why)) => 1 + self.close(connection, CloseReason::Withdrawn(why), effects),
             None => 0,
         }
+    }
+}
+
+impl Inspector<'_> {
+    /// The sessions of a user, and how many of them are connected.
+    #[must_use]
+    pub fn sessions_of(self, name: &str) -> (u64, u64) {
+        let usage = self.receivers.sessions.indexes().users().of(user(self.cluster.seed, name.as_bytes()));
+        (usage.sessions, usage.connections)
     }
 }

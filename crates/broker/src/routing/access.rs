@@ -26,11 +26,11 @@
 use quartet_access::{AccessList, Subject, Substitution};
 use quartet_packet::{ReasonCode, Topic, TopicFilter, Utf8String};
 
-use crate::session::Session;
+use crate::cluster::ClusterState;
 use crate::stored::digest::{DigestHasher, DigestKind};
 use crate::{
-    Broker, ClientRights, GroupId, LogIndex, MessageHandle, Principal, ReceiverKind, SessionSlot, UserTable,
-    Weakness, WhenSubscriptionDenied, WorkQueue,
+    Broker, ClientRights, GroupId, LogIndex, MessageHandle, Principal, ReceiverKind, Registry, SessionSlot,
+    UserTable, Weakness, WhenSubscriptionDenied, WorkQueue,
 };
 
 /// Steps that the filters of one entry may cost together, about ten milliseconds. Further filters are granted unchecked, since each
@@ -61,6 +61,18 @@ pub struct AccessState {
     pub checked_from: MessageHandle,
     /// [Digest](text_digest) of the last list that came from a node's file: a file counts only when it has changed.
     pub file: Option<u64>,
+}
+
+/// The ACL as a part of the state.
+#[derive(Clone, Debug)]
+pub(crate) struct Acl {
+    pub(crate) access: AccessState,
+    /// Hash of the access list's text.
+    pub(crate) access_text: u64,
+    /// Whether the access list still has to be written to its row.
+    pub(crate) access_changed: bool,
+    /// The first group that has not been checked since the access list changed.
+    pub(crate) recheck_from: Option<GroupId>,
 }
 
 /// A 64-bit hash of a text, the same on every node.
@@ -114,6 +126,14 @@ impl<'a> Rights<'a> {
         self.of(client).is_none_or(|rights| rights.share(filter).allowed)
     }
 
+    /// Whether a client may take the jobs of a work queue. Before behaviour 5 it did not need all of its topics.
+    pub(crate) fn works(self, client: ClientIdentity<'a>, queue: &WorkQueue, needs_all: bool) -> bool {
+        self.of(client).is_none_or(|rights| match needs_all {
+            true => rights.work(&queue.name, &queue.rules.filter).allowed,
+            false => rights.subscribe(&queue.rules.filter, None).allowed,
+        })
+    }
+
     /// `None` if no ACL applies.
     fn of(self, client: ClientIdentity<'a>) -> Option<ClientRights<'a>> {
         (self.list.is_loaded() && client.kind.is_of_clients()).then(|| ClientRights {
@@ -137,32 +157,38 @@ pub(crate) struct ClientIdentity<'a> {
     pub(crate) kind: ReceiverKind,
 }
 
+impl Acl {
+    pub(crate) fn rights<'a>(&'a self, registry: &'a Registry, cluster: &ClusterState) -> Rights<'a> {
+        Rights { list: &self.access.list, users: &registry.users, behaviour: cluster.behaviour }
+    }
+}
+
 impl Broker {
     /// The access list in force.
     #[must_use]
     pub fn access(&self) -> &AccessState {
-        &self.access
+        &self.acl.access
     }
 
     pub(crate) fn rights(&self) -> Rights<'_> {
-        Rights { list: &self.access.list, users: &self.registry.users, behaviour: self.behaviour }
+        self.acl.rights(&self.registry, &self.cluster)
     }
 
     /// Takes a list as it was stored or proposed. It decides as the behaviour in force says.
     pub(crate) fn set_access(&mut self, mut access: AccessState) {
-        if let Some(list) = access.list.with(substitution_in(self.behaviour)) {
+        if let Some(list) = access.list.with(substitution_in(self.cluster.behaviour)) {
             access.list = list;
         }
-        self.access_text = text_digest(access.list.text());
-        self.access = access;
+        self.acl.access_text = text_digest(access.list.text());
+        self.acl.access = access;
     }
 
     /// Puts a list in force from this entry on.
     pub(crate) fn replace_access(&mut self, list: AccessList, file: Option<u64>) {
         self.set_access(AccessState {
             list,
-            loaded_at: self.index,
-            checked_from: self.messages.next(),
+            loaded_at: self.cluster.index,
+            checked_from: self.store.messages.next(),
             file,
         });
         self.recheck_messages();
@@ -170,62 +196,55 @@ impl Broker {
 
     /// Rights have changed: the messages that wait are checked before they are sent.
     pub(crate) fn recheck_messages(&mut self) {
-        self.access.checked_from = self.messages.next();
-        self.access_changed = true;
-        self.recheck_from = (self.groups.waiting().0 > 0).then_some(GroupId(0));
+        self.acl.access.checked_from = self.store.messages.next();
+        self.acl.access_changed = true;
+        self.acl.recheck_from = (self.receivers.groups.waiting().0 > 0).then_some(GroupId(0));
     }
 
     /// After an upgrade, a list that now decides otherwise counts as a new one: nodes take it anew, and waiting messages are checked.
     pub(crate) fn reread_access(&mut self) {
-        if let Some(list) = self.access.list.with(substitution_in(self.behaviour)) {
-            self.replace_access(list, self.access.file);
+        if let Some(list) = self.acl.access.list.with(substitution_in(self.cluster.behaviour)) {
+            self.replace_access(list, self.acl.access.file);
         }
     }
 
     /// Whether subscriptions are granted unchecked, and only their messages are filtered.
     pub(crate) fn filters_only(&self) -> bool {
-        self.settings.when_subscription_denied == WhenSubscriptionDenied::Filter
-            && self.access.list.is_loaded()
-    }
-
-    /// Whether a session may take the jobs of a work queue.
-    pub(crate) fn may_work(&self, session: &Session, queue: &WorkQueue) -> bool {
-        self.rights().of(session.client()).is_none_or(|rights| {
-            match self.mends(Weakness::WorkerRightsPartial) {
-                true => rights.work(&queue.name, &queue.rules.filter).allowed,
-                false => rights.subscribe(&queue.rules.filter, None).allowed,
-            }
-        })
+        self.cluster.settings.when_subscription_denied == WhenSubscriptionDenied::Filter
+            && self.acl.access.list.is_loaded()
     }
 
     /// The reason code, if the access list denies a session this filter.
     pub(crate) fn refuses_filter(&mut self, slot: SessionSlot, filter: &TopicFilter) -> Option<ReasonCode> {
-        let session =
-            self.sessions.get(slot).filter(|_| self.access.list.is_loaded() && !self.filters_only())?;
-        let rights =
-            Rights { list: &self.access.list, users: &self.registry.users, behaviour: self.behaviour };
+        let session = self
+            .receivers
+            .sessions
+            .get(slot)
+            .filter(|_| self.acl.access.list.is_loaded() && !self.filters_only())?;
+        let rights = self.acl.rights(&self.registry, &self.cluster);
         let jobs = self.job_topics(filter);
         let (filter, jobs) = match &jobs {
-            Some(jobs) if !self.mends(Weakness::WorkerRightsPartial) => (jobs, None),
+            Some(jobs) if !self.cluster.mends(Weakness::WorkerRightsPartial) => (jobs, None),
             jobs => (filter, jobs.as_ref()),
         };
-        let decision = rights.of(session.client())?.subscribe_within(filter, jobs, &mut self.filter_steps);
+        let decision =
+            rights.of(session.client())?.subscribe_within(filter, jobs, &mut self.tally.filter_steps);
         (!decision.allowed).then_some(ReasonCode::NotAuthorized)
     }
 
     /// Continues to check the groups that existed when the access list changed, one unit of the budget each: a consumer may now be
     /// allowed to take waiting messages.
     pub(crate) fn recheck_groups(&mut self, budget: &mut u32) {
-        while let Some(from) = self.recheck_from {
+        while let Some(from) = self.acl.recheck_from {
             if *budget == 0 {
                 return;
             }
             *budget -= 1;
-            let next = self.groups.first_from(from);
+            let next = self.receivers.groups.first_from(from);
             if let Some((id, true)) = next {
-                self.groups.change(id, |group| group.unpumped = true);
+                self.receivers.groups.change(id, |group| group.unpumped = true);
             }
-            self.recheck_from = next.map(|(id, _)| GroupId(id.0 + 1));
+            self.acl.recheck_from = next.map(|(id, _)| GroupId(id.0 + 1));
         }
     }
 }

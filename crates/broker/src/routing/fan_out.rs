@@ -77,11 +77,11 @@ impl Retention {
             (false, _) => Self::Unchanged,
             (true, false) => Self::Deleted(topic.detach()),
             (true, true) => {
-                let session = publisher.and_then(|slot| broker.sessions.get(slot));
+                let session = publisher.and_then(|slot| broker.receivers.sessions.get(slot));
                 let client_id = session.map_or(&[][..], |session| session.client_id.as_bytes());
                 Self::Set {
                     topic: topic.detach(),
-                    publisher: retained::publisher(broker.seed, client_id),
+                    publisher: retained::publisher(broker.cluster.seed, client_id),
                     user: session.map_or(ANONYMOUS, |session| session.user),
                 }
             }
@@ -101,9 +101,9 @@ impl FanOut {
     /// A message of a PUBLISH. `publisher` is its session, for No Local ([MQTT-3.8.3-3]).
     pub(crate) fn of_message(broker: &Broker, mut message: Message, publisher: Option<SessionSlot>) -> Self {
         let matched = matching(broker, &message.topic, (publisher, message.published_by.as_deref()));
-        if matched.has_link && broker.behaviour >= RELAY_SINCE && message.published_by.is_none() {
+        if matched.has_link && broker.cluster.behaviour >= RELAY_SINCE && message.published_by.is_none() {
             message.published_by =
-                publisher.and_then(|slot| broker.sessions.get(slot)).map(Session::as_publisher);
+                publisher.and_then(|slot| broker.receivers.sessions.get(slot)).map(Session::as_publisher);
         }
         let retention =
             Retention::of(broker, (message.retain, !message.payload.is_empty()), &message.topic, publisher);
@@ -112,7 +112,8 @@ impl FanOut {
 
     /// A message for one link alone, whatever its filters. It was published at `time`.
     pub(crate) fn for_link(broker: &Broker, message: Message, link: SessionSlot, time: Timestamp) -> Self {
-        let subscription = broker.sessions.get(link).and_then(|session| session.filters.iter().next());
+        let subscription =
+            broker.receivers.sessions.get(link).and_then(|session| session.filters.iter().next());
         let qos = subscription.map_or(QoS::AtLeastOnce, |(_, subscription)| subscription.options.qos);
         let copy = MessageCopy { qos, retain_as_published: true, subscription_identifiers: Vec::new() };
         let matched = Matched { sessions: [(link, copy, CopyKind::Plain)].into(), ..Matched::default() };
@@ -181,13 +182,13 @@ impl FanOut {
     /// Sends it to connected receivers, queues it for the others, and retains it if requested. Returns whether a receiver keeps it, or
     /// has to acknowledge it.
     pub(crate) fn run(self, _: Permit, broker: &mut Broker, effects: &mut Effects) -> bool {
-        let expires_at = self.message_expiry.map(|seconds| broker.time.plus_seconds(seconds));
+        let expires_at = self.message_expiry.map(|seconds| broker.cluster.time.plus_seconds(seconds));
         let (handle, unstored, is_new) = match self.bytes {
-            MessageBytes::Brought(message) => (broker.messages.next(), Some(message), true),
+            MessageBytes::Brought(message) => (broker.store.messages.next(), Some(message), true),
             MessageBytes::Stored(handle) => (handle, None, false),
         };
         if !self.matched.faults.is_empty() {
-            broker.faults.add(&self.matched.faults);
+            broker.tally.faults.add(&self.matched.faults);
         }
         let mut run = FanOutRun {
             broker: &mut *broker,
@@ -210,7 +211,7 @@ impl FanOut {
             is_taken: false,
         };
         for receiver in self.matched.denied.into_iter().filter(|_| !self.system) {
-            run.broker.count_matched(1);
+            run.broker.queues().count_matched(1);
             run.drop_copy(receiver, Undelivered::ReceiverDenied);
         }
         for (slot, signature) in self.matched.streams {
@@ -219,10 +220,10 @@ impl FanOut {
         let mut receivers = self.matched.sessions.into_iter();
         while let Some((slot, merged, kind)) = receivers.next() {
             if let Some((near, ..)) = receivers.as_slice().get(AHEAD) {
-                run.broker.prefetch_window(*near);
+                run.broker.receivers.prefetch_window(*near);
             }
             if let Some((far, ..)) = receivers.as_slice().get(2 * AHEAD) {
-                run.broker.prefetch_session(*far);
+                run.broker.receivers.prefetch_session(*far);
             }
             match kind {
                 CopyKind::Plain => run.give(slot, merged, Mark::None),
@@ -237,7 +238,7 @@ impl FanOut {
         let is_taken = run.is_taken;
         run.finish();
         if let Some(replaced) = replaced {
-            broker.messages.release(replaced, effects);
+            broker.store.messages.release(replaced, effects);
         }
         is_taken
     }

@@ -24,7 +24,7 @@ use crate::faults::Faults;
 use crate::session::doubts::{Doubts, KnownMessage};
 use crate::session::repetitions::Repetitions;
 use crate::stored::digest::{DigestHasher, DigestKind, length};
-use crate::{Broker, LogIndex, Message, PagedMap, SessionSlot, Weakness, Weaknesses};
+use crate::{LogIndex, Message, PagedMap, Receivers, SessionSlot, Weakness, Weaknesses};
 
 /// The held identifiers: at most 65,535. The front end enforces our Receive Maximum.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -180,7 +180,7 @@ impl Inbound {
     }
 }
 
-impl Broker {
+impl Receivers {
     /// Notes that a packet other than a QoS 2 PUBLISH uses this identifier.
     pub(crate) fn pass_identifier(&mut self, slot: SessionSlot, packet_id: PacketId, dup: bool) {
         let Some(session) = self.sessions.get(slot) else { return };

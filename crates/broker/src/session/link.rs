@@ -12,14 +12,16 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::sync::Arc;
-use alloc::vec::Vec;
 
 use quartet_packet::{PacketId, Utf8String};
 
 use super::Session;
 use super::refused::refused_queue_name;
 use crate::stored::digest::{DigestHasher, DigestKind, length};
-use crate::{Broker, ConnectionId, LogIndex, MessageHandle, Receiver, SessionSlot, Timestamp, Undelivered};
+use crate::{
+    ConnectionId, Inspector, LogIndex, MessageHandle, Receiver, Receivers, SessionSlot, Timestamp,
+    Undelivered,
+};
 
 /// The first behaviour with links, events and [`PublishOnce`](crate::PublishOnce).
 pub const LINKS_SINCE: u16 = 3;
@@ -167,16 +169,11 @@ pub fn link_name(client_id: &str) -> Option<&str> {
     client_id.strip_prefix(CLIENT_ID_PREFIX)
 }
 
-impl Broker {
+impl Receivers {
     /// The number of links.
     #[must_use]
     pub fn link_count(&self) -> usize {
         self.link_names().count()
-    }
-
-    /// All links, ordered by name.
-    pub fn links(&self) -> impl Iterator<Item = LinkView> {
-        self.link_names().filter_map(|name| self.link(name))
     }
 
     fn link_names(&self) -> impl Iterator<Item = &str> {
@@ -195,20 +192,27 @@ impl Broker {
     pub fn receiver(&self, client_id: &str) -> Option<Receiver> {
         self.sessions.get(self.sessions.find(client_id.as_bytes())?).map(Session::receiver)
     }
+}
+
+impl Inspector<'_> {
+    /// All links, ordered by name.
+    pub fn links(self) -> impl Iterator<Item = LinkView> {
+        self.receivers.link_names().filter_map(move |name| self.link(name))
+    }
 
     /// The link with this name.
     #[must_use]
-    pub fn link(&self, name: &str) -> Option<LinkView> {
-        let (name, slot) = self.links.get_key_value(name.as_bytes())?;
-        let session = self.sessions.get(*slot)?;
+    pub fn link(self, name: &str) -> Option<LinkView> {
+        let (name, slot) = self.receivers.links.get_key_value(name.as_bytes())?;
+        let session = self.receivers.sessions.get(*slot)?;
         let outbound = &session.outbound;
         let first = outbound.inflight().values().map(|message| message.sequence).min();
-        let refused = self.links.get(refused_queue_name(name.as_str()).as_bytes());
+        let refused = self.receivers.links.get(refused_queue_name(name.as_str()).as_bytes());
         Some(LinkView {
             name: name.clone(),
             link: session.link.as_deref()?.clone(),
             slot: *slot,
-            runner: self.live(session),
+            runner: self.cluster.live(session),
             taken_at: session.last_connect,
             last_position: outbound.next_sequence(),
             first_open: first.unwrap_or(outbound.next_sequence()) + 1,
@@ -217,27 +221,21 @@ impl Broker {
             waiting_bytes: outbound.queue().bytes() + outbound.held().bytes,
             overflowed: session.overflowed,
             expired: session.undelivered.as_ref().map_or(0, |counts| counts.of(Undelivered::Expired)),
-            set_aside: refused.and_then(|slot| self.sessions.get(*slot)).map_or(0, Session::waiting),
+            set_aside: refused
+                .and_then(|slot| self.receivers.sessions.get(*slot))
+                .map_or(0, Session::waiting),
             free_packet_id: outbound.free_packet_id(),
         })
     }
 
     /// The time of the oldest message that waits for a link. It looks at all messages in flight.
     #[must_use]
-    pub fn oldest_of_link(&self, link: &LinkView) -> Option<Timestamp> {
-        let outbound = &self.sessions.get(link.slot)?.outbound;
+    pub fn oldest_of_link(self, link: &LinkView) -> Option<Timestamp> {
+        let outbound = &self.receivers.sessions.get(link.slot)?.outbound;
         let inflight = outbound.inflight().values().filter_map(|message| message.step.delivery());
         let queued = outbound.queue().front().and_then(|item| item.delivery());
         let on_disk =
             outbound.queue().backlog().and_then(|backlog| backlog.runs().first()).map(|run| run.since);
         inflight.chain(queued).map(|delivery| delivery.link_time).min().or(on_disk)
-    }
-
-    /// Pauses all links of a state that begins a new cluster: it may be a copy, which must not write to the targets of its original.
-    pub fn pause_links(&mut self) {
-        let with_runner = self.linked().filter(|(_, session)| session.kind().has_runner());
-        for slot in Vec::from_iter(with_runner.map(|(slot, _)| slot)) {
-            self.sessions.change(slot, |session| session.link.iter_mut().for_each(|link| link.paused = true));
-        }
     }
 }

@@ -4,57 +4,42 @@
 
 use quartet_packet::Utf8String;
 
+use crate::cluster::ClusterState;
 use crate::inspect::events::SessionEnd;
-use crate::routing::access::{ClientIdentity, Rights};
+use crate::routing::access::ClientIdentity;
+use crate::session::NEVER;
 use crate::session::pulls::Pulls;
 use crate::session::pump_context::{PumpContext, Subscriber, WorkBudget};
 use crate::session::queue::Queue;
-use crate::session::{NEVER, Session};
 use crate::shared::passing_on::PASSING_ON_SINCE;
+use crate::views::Queues;
 use crate::{
-    Broker, CloseReason, ConnectionId, Effect, Effects, QueueName, RouteChange, SessionSlot, Timestamp,
-    Undelivered, Weakness,
+    Broker, CloseReason, ConnectionId, Effect, Effects, Inspector, QueueName, Receivers, RouteChange,
+    SessionSlot, Timestamp, Undelivered, Weakness,
 };
 
-impl Broker {
+impl Receivers {
     /// The fence: whether this connection owns this session now. Only then its commands are applied.
-    pub(crate) fn owns(&self, connection: ConnectionId, slot: SessionSlot) -> bool {
+    pub(crate) fn owns(&self, cluster: &ClusterState, connection: ConnectionId, slot: SessionSlot) -> bool {
         // A late command may name a slot that is free by now.
         let Some(session) = self.sessions.get(slot) else {
             return false;
         };
-        if self.weaknesses.has(Weakness::NoFencing) {
+        if cluster.weaknesses.has(Weakness::NoFencing) {
             return !session.ending;
         }
-        session.connection == Some(connection) && self.streams.alive(connection.origin())
+        session.connection == Some(connection) && cluster.streams.alive(connection.origin())
     }
+}
 
+impl Broker {
     /// The same for a command; counts it if it is rejected.
     pub(crate) fn admits(&mut self, connection: ConnectionId, slot: SessionSlot) -> bool {
-        let owns = self.owns(connection, slot);
+        let owns = self.receivers.owns(&self.cluster, connection, slot);
         if !owns {
-            self.counters.fenced += 1;
+            self.tally.counters.fenced += 1;
         }
         owns
-    }
-
-    /// The session's connection, if its boot is alive. Only such a connection can receive packets.
-    pub(crate) fn live(&self, session: &Session) -> Option<ConnectionId> {
-        session.connection.filter(|connection| self.streams.alive(connection.origin()))
-    }
-
-    /// The connection of a client's session, if its boot is alive.
-    #[must_use]
-    pub fn owner_of(&self, client_id: &Utf8String) -> Option<ConnectionId> {
-        let slot = self.sessions.find(client_id.as_bytes())?;
-        self.live(self.sessions.get(slot)?)
-    }
-
-    /// Whether a client has a session that outlives its connection.
-    #[must_use]
-    pub fn has_lasting_session(&self, client_id: &Utf8String) -> bool {
-        let slot = self.sessions.find(client_id.as_bytes());
-        slot.and_then(|slot| self.sessions.get(slot)).is_some_and(|session| session.session_expiry > 0)
     }
 
     /// Closes a connection: it owns no session any more, and its node closes the socket. Returns the work that this cost.
@@ -65,27 +50,27 @@ impl Broker {
         effects: &mut Effects,
     ) -> u32 {
         effects.push(Effect::Close { connection, reason });
-        let slot = self.sessions.indexes().owned_by(connection);
-        slot.map_or(0, |slot| self.detach(slot, self.time, reason.name(), effects))
+        let slot = self.receivers.sessions.indexes().owned_by(connection);
+        slot.map_or(0, |slot| self.detach(slot, self.cluster.time, reason.name(), effects))
     }
 
     /// Closes the connection that owns a session, if there is one. The caller ends the session or gives it to another connection. The
     /// session's will is due after its delay.
     pub(crate) fn take_from_owner(&mut self, slot: SessionSlot, reason: CloseReason, effects: &mut Effects) {
-        let owner = self.sessions.get(slot).and_then(|session| session.connection);
+        let owner = self.receivers.sessions.get(slot).and_then(|session| session.connection);
         let Some(connection) = owner else {
             return;
         };
         effects.push(Effect::Close { connection, reason });
         effects.push(Effect::Route(RouteChange::Detached { session: slot }));
-        self.sessions.change(slot, |session| {
+        self.receivers.sessions.change(slot, |session| {
             session.connection = None;
             session.unpumped = false;
             session.outbound.detach();
         });
-        self.worker_lost(slot, false, effects);
+        self.work_queues().worker_lost(slot, false, effects);
         self.session_event("disconnected", slot, effects, |json| json.text("reason", reason.name()));
-        self.arm_will(slot, self.time, effects);
+        self.arm_will(slot, self.cluster.time, effects);
     }
 
     /// Removes the owner of a session, as of the time `at`: the session's expiry ([MQTT-3.1.2-23]) and the delay of its will count from
@@ -97,8 +82,9 @@ impl Broker {
         reason: &str,
         effects: &mut Effects,
     ) -> u32 {
-        let (is_awaited, may_give_back) = (self.awaits_full_queues(), self.behaviour >= PASSING_ON_SINCE);
-        let expiry = self.sessions.change(slot, |session| {
+        let (is_awaited, may_give_back) =
+            (self.cluster.awaits_full_queues(), self.cluster.behaviour >= PASSING_ON_SINCE);
+        let expiry = self.receivers.sessions.change(slot, |session| {
             session.connection = None;
             session.left_at =
                 (is_awaited || may_give_back && session.outbound.held().returnable > 0).then_some(at);
@@ -112,20 +98,20 @@ impl Broker {
             return 0;
         };
         effects.push(Effect::Route(RouteChange::Detached { session: slot }));
-        let work = self.worker_lost(slot, false, effects)
+        let work = self.work_queues().worker_lost(slot, false, effects)
             + self.session_event("disconnected", slot, effects, |json| json.text("reason", reason));
         if expiry > 0 {
             return work + self.arm_will(slot, at, effects);
         }
         let work = work + self.end_session(slot, SessionEnd::WithConnection, effects);
-        self.release_session(slot, effects);
+        self.queues().release_session(slot, effects);
         work
     }
 
     /// Ends a session: it cannot be found any more. Its will, if it still has one, is published, but not to the session itself. Returns
     /// the work that this cost. [`release_session`](Self::release_session) releases the session's content.
     pub(crate) fn end_session(&mut self, slot: SessionSlot, end: SessionEnd, effects: &mut Effects) -> u32 {
-        let ended = self.sessions.change(slot, |session| {
+        let ended = self.receivers.sessions.change(slot, |session| {
             let waiting = session.waiting();
             session.ending = true;
             session.connection = None;
@@ -133,43 +119,33 @@ impl Broker {
             session.unpumped = false;
             (session.client_id.clone(), session.last_connect, waiting - session.waiting())
         });
-        self.drop_from_backlog(QueueName::Session(slot), Queue::drop_backlog);
+        self.queues().drop_from_backlog(QueueName::Session(slot), Queue::drop_backlog);
         if let Some((client_id, last_connect, dropped)) = ended {
-            self.count_undelivered(QueueName::Session(slot), end.undelivered(), dropped, effects);
-            self.ends.remember(client_id, last_connect);
+            self.queues().count_undelivered(QueueName::Session(slot), end.undelivered(), dropped, effects);
+            self.receivers.ends.remember(client_id, last_connect);
         }
-        self.leave_groups(slot);
-        self.worker_lost(slot, true, effects)
+        self.shared_groups().leave_groups(slot);
+        self.work_queues().worker_lost(slot, true, effects)
             + self.publish_will(slot, effects)
             + self.session_event("session-ended", slot, effects, |json| json.text("reason", end.name()))
     }
 
-    /// Releases the content of an ended session with this entry's spare work.
-    pub(crate) fn release_session(&mut self, slot: SessionSlot, effects: &mut Effects) {
-        let mut spare = self.spare;
-        self.release_content(slot, &mut spare, effects);
-        self.spare = spare;
-    }
-
     /// Fills the window of an attached session, also with its groups' messages, with this entry's spare work.
     pub(crate) fn pump(&mut self, slot: SessionSlot, effects: &mut Effects) {
-        self.spare = self.fill(slot, self.spare, effects);
+        self.tally.spare = self.fill(slot, self.tally.spare, effects);
     }
 
     /// Fills the window of a session if it is attached, and returns the rest of the budget. Marks it as unpumped if that runs out before.
     pub(crate) fn fill(&mut self, slot: SessionSlot, budget: u32, effects: &mut Effects) -> u32 {
         let mut work = WorkBudget { left: budget, ..WorkBudget::default() };
-        let session = self.sessions.get(slot);
+        let session = self.receivers.sessions.get(slot);
         let held_qos0 = session.is_some_and(|session| session.outbound.holds_qos0());
-        let live = session.and_then(|session| self.live(session));
-        let (groups, seed, access) = (
-            &mut self.groups,
-            self.seed,
-            Rights { list: &self.access.list, users: &self.registry.users, behaviour: self.behaviour },
-        );
-        let (now, retained, messages) = (self.time, &self.retained, &mut self.messages);
+        let live = session.and_then(|session| self.cluster.live(session));
+        let (groups, seed, access) =
+            (&mut self.receivers.groups, self.cluster.seed, self.acl.rights(&self.registry, &self.cluster));
+        let (now, retained, messages) = (self.cluster.time, &self.store.retained, &mut self.store.messages);
         let mut context = PumpContext { now, retained, messages, work: &mut work, effects };
-        let holds_qos0 = self.sessions.change(slot, |session| {
+        let holds_qos0 = self.receivers.sessions.change(slot, |session| {
             session.unpumped = live.is_some_and(|to| {
                 let client = ClientIdentity {
                     principal: &session.principal,
@@ -180,19 +156,50 @@ impl Broker {
                 let mut pulls = Pulls::new(slot, &subscriber, groups);
                 session.outbound.pump(to, &subscriber, &mut pulls, &mut context)
             });
-            session.settle_cursors(&self.collectors);
+            session.settle_cursors(&self.receivers.collectors);
             session.outbound.holds_qos0()
         });
         if held_qos0 && holds_qos0 == Some(false) {
             effects.push(Effect::Route(RouteChange::Drained { session: slot }));
         }
-        self.count_matched(work.replayed);
-        self.count_delivered(work.sent_once);
-        self.count_undelivered(QueueName::Session(slot), Undelivered::QueueFull, work.skipped, effects);
-        self.count_expired(QueueName::Session(slot), work.expired, effects);
+        self.queues().count_matched(work.replayed);
+        self.queues().count_delivered(work.sent_once);
+        self.queues().count_undelivered(
+            QueueName::Session(slot),
+            Undelivered::QueueFull,
+            work.skipped,
+            effects,
+        );
+        self.queues().count_expired(QueueName::Session(slot), work.expired, effects);
         for id in work.expired_in_groups {
-            self.count_expired(QueueName::Group(id), 1, effects);
+            self.queues().count_expired(QueueName::Group(id), 1, effects);
         }
         work.left
+    }
+}
+
+impl Inspector<'_> {
+    /// The connection of a client's session, if its boot is alive.
+    #[must_use]
+    pub fn owner_of(self, client_id: &Utf8String) -> Option<ConnectionId> {
+        let slot = self.receivers.sessions.find(client_id.as_bytes())?;
+        self.cluster.live(self.receivers.sessions.get(slot)?)
+    }
+
+    /// Whether a client has a session that outlives its connection.
+    #[must_use]
+    pub fn has_lasting_session(self, client_id: &Utf8String) -> bool {
+        let slot = self.receivers.sessions.find(client_id.as_bytes());
+        slot.and_then(|slot| self.receivers.sessions.get(slot))
+            .is_some_and(|session| session.session_expiry > 0)
+    }
+}
+
+impl Queues<'_> {
+    /// Releases the content of an ended session with this entry's spare work.
+    pub(crate) fn release_session(&mut self, slot: SessionSlot, effects: &mut Effects) {
+        let mut spare = self.tally.spare;
+        self.release_content(slot, &mut spare, effects);
+        self.tally.spare = spare;
     }
 }

@@ -4,14 +4,8 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use quartet_packet::Utf8String;
-
-use crate::inspect::events::SessionEnd;
 use crate::stored::digest::length;
-use crate::{
-    Broker, CloseReason, Effects, MessageHandle, QueueName, ReceiverKind, RefillRequest, SessionSlot,
-    link_client_id,
-};
+use crate::{Inspector, MessageHandle, QueueName, ReceiverKind, RefillRequest};
 
 /// The name of the link that keeps what the link `name` has set aside.
 #[must_use]
@@ -30,12 +24,12 @@ pub struct RefusedPage {
     pub next: Option<u64>,
 }
 
-impl Broker {
+impl Inspector<'_> {
     /// Up to `most` refused messages of a link, from a place on. The first page also has those that a retry holds.
     #[must_use]
-    pub fn refused_page(&self, link: &str, from: u64, most: usize) -> RefusedPage {
-        let slot = self.links.get(refused_queue_name(link).as_bytes()).copied();
-        let Some((slot, session)) = slot.zip(slot.and_then(|slot| self.sessions.get(slot))) else {
+    pub fn refused_page(self, link: &str, from: u64, most: usize) -> RefusedPage {
+        let slot = self.receivers.links.get(refused_queue_name(link).as_bytes()).copied();
+        let Some((slot, session)) = slot.zip(slot.and_then(|slot| self.receivers.sessions.get(slot))) else {
             return RefusedPage::default();
         };
         let (queue, mut page, mut from) = (session.outbound.queue(), RefusedPage::default(), from);
@@ -67,20 +61,5 @@ impl Broker {
             backlog.runs().last().map_or(0, |run| run.first + run.count)
         });
         RefusedPage { next: (!queue.is_empty() && from < end).then_some(from), ..page }
-    }
-
-    /// The session that keeps what a link has set aside. It is created for the first message.
-    pub(crate) fn refused_queue(&mut self, link: &str, effects: &mut Effects) -> Option<SessionSlot> {
-        let name = Utf8String::try_from(refused_queue_name(link)).ok()?;
-        if let Some(slot) = self.links.get(&name) {
-            return Some(*slot);
-        }
-        // A client with this id would otherwise stop the link.
-        if let Some(slot) = self.sessions.find(link_client_id(name.as_str())?.as_bytes()) {
-            self.take_from_owner(slot, CloseReason::AdministrativeAction, effects);
-            self.end_session(slot, SessionEnd::Operator, effects);
-            self.release_session(slot, effects);
-        }
-        self.add_link(&name, "{}".into(), effects)
     }
 }

@@ -7,11 +7,13 @@
 
 use quartet_packet::TopicFilter;
 
+use crate::cluster::ClusterState;
 use crate::session::NEVER;
 use crate::session::queue::Delivery;
 use crate::session::queue::room::QueueLoad;
 use crate::shared::consumers::ConsumerChoice;
-use crate::{Broker, Effects, GroupId, QueueName, SessionSlot, Timestamp, Undelivered};
+use crate::views::SharedGroups;
+use crate::{Effects, GroupId, QueueName, Receivers, SessionSlot, Timestamp, Undelivered};
 
 /// The first behaviour that does so.
 pub(crate) const PASSING_ON_SINCE: u16 = 4;
@@ -24,24 +26,28 @@ pub(crate) fn large_enough<T>(size: u32, above: impl FnMut(u32) -> Option<T>) ->
     [size.saturating_add(PACKET_OVERHEAD), size].into_iter().find_map(above)
 }
 
-impl Broker {
+impl Receivers {
     /// The consumer that has to give back its messages first, and when.
-    pub(crate) fn next_return(&self) -> Option<(Timestamp, SessionSlot)> {
+    pub(crate) fn next_return(&self, cluster: &ClusterState) -> Option<(Timestamp, SessionSlot)> {
         let (left_at, slot) = self.sessions.indexes().first_consumer_away()?;
-        let seconds = self.settings.return_shared_messages_after;
-        (seconds != NEVER && self.behaviour >= PASSING_ON_SINCE)
+        let seconds = cluster.settings.return_shared_messages_after;
+        (seconds != NEVER && cluster.behaviour >= PASSING_ON_SINCE)
             .then(|| (left_at.plus_seconds(seconds), slot))
     }
+}
 
+impl SharedGroups<'_> {
     /// Gives the messages of consumers that stay away back to their groups, one unit of the budget each.
     pub(crate) fn return_shared_messages(&mut self, budget: &mut u32) {
         while *budget > 0
-            && let Some((at, slot)) = self.next_return()
-            && at <= self.time
+            && let Some((at, slot)) = self.receivers.next_return(self.cluster)
+            && at <= self.cluster.time
         {
-            let groups = &mut self.groups;
-            let taken =
-                self.sessions.change(slot, |session| session.outbound.return_to_groups(*budget, groups));
+            let groups = &mut self.receivers.groups;
+            let taken = self
+                .receivers
+                .sessions
+                .change(slot, |session| session.outbound.return_to_groups(*budget, groups));
             *budget = budget.saturating_sub(taken.unwrap_or(0).max(1));
         }
     }
@@ -56,7 +62,7 @@ impl Broker {
     ) {
         let size = delivery.size;
         // So no consumer gets it twice, whatever its CONNECT said.
-        self.sessions.change(slot, |session| {
+        self.receivers.sessions.change(slot, |session| {
             session.maximum_packet_size =
                 Some(session.maximum_packet_size.map_or(size, |most| most.min(size)));
         });
@@ -66,15 +72,15 @@ impl Broker {
             Some((other, false)) => (other, Undelivered::QueueFull),
             None => (slot, Undelivered::TooLarge),
         };
-        self.count_undelivered(QueueName::Session(receiver), reason, 1, effects);
-        self.messages.release(delivery.handle, effects);
+        self.queues().count_undelivered(QueueName::Session(receiver), reason, 1, effects);
+        self.store.messages.release(delivery.handle, effects);
     }
 
     /// A consumer that takes packets above this size, and whether it has a free place.
     fn consumer_above(&self, id: GroupId, size: u32) -> Option<(SessionSlot, bool)> {
-        let group = self.groups.get(id).filter(|group| !group.abandoned)?;
-        let consumers = self.sessions.consumers().of(&group.filter)?;
-        let alive = |origin| self.streams.alive(origin);
+        let group = self.receivers.groups.get(id).filter(|group| !group.abandoned)?;
+        let consumers = self.receivers.sessions.consumers().of(&group.filter)?;
+        let alive = |origin| self.cluster.streams.alive(origin);
         let may = |slot| self.takes_share(slot, &group.filter, size);
         match consumers.choose(group.cursor, alive, may) {
             ConsumerChoice::Begin(slot) => Some((slot, true)),
@@ -86,9 +92,9 @@ impl Broker {
 
     /// Whether a consumer may read a shared subscription, and takes packets above this size.
     pub(crate) fn takes_share(&self, slot: SessionSlot, filter: &TopicFilter, size: u32) -> bool {
-        self.sessions.get(slot).is_some_and(|session| {
+        self.receivers.sessions.get(slot).is_some_and(|session| {
             session.maximum_packet_size.is_none_or(|most| most > size)
-                && self.rights().shares(session.client(), filter)
+                && self.rights.shares(session.client(), filter)
         })
     }
 
@@ -99,14 +105,14 @@ impl Broker {
         chosen: SessionSlot,
         size: u32,
     ) -> Option<SessionSlot> {
-        let group = self.groups.get(id)?;
-        let consumers = self.sessions.consumers().of(&group.filter)?;
+        let group = self.receivers.groups.get(id)?;
+        let consumers = self.receivers.sessions.consumers().of(&group.filter)?;
         large_enough(size, |size| {
             let may = |slot| self.takes_share(slot, &group.filter, size);
             if may(chosen) {
                 return Some(chosen);
             }
-            match consumers.choose_once(chosen, |origin| self.streams.alive(origin), may) {
+            match consumers.choose_once(chosen, |origin| self.cluster.streams.alive(origin), may) {
                 ConsumerChoice::Once(other) => Some(other),
                 ConsumerChoice::Begin(_) | ConsumerChoice::Wait | ConsumerChoice::Nobody => None,
             }
@@ -122,24 +128,26 @@ impl Broker {
         effects: &mut Effects,
     ) -> bool {
         let load = QueueLoad { count: 1, size: delivery.size, takes_reserve: false };
-        if let Some(limit) = self.queue_limit(QueueName::Session(slot), load, 0, effects) {
-            self.count_overflow(QueueName::Session(slot), limit, 1);
+        if let Some(limit) = self.queues().queue_limit(QueueName::Session(slot), load, 0, effects) {
+            self.queues().count_overflow(QueueName::Session(slot), limit, 1);
             return false;
         }
-        let filter = self.groups.change(id, |group| {
+        let filter = self.receivers.groups.change(id, |group| {
             group.cursor = slot;
             group.filter.clone()
         });
-        let Some((session, filter)) = self.sessions.get(slot).zip(filter) else { return false };
+        let Some((session, filter)) = self.receivers.sessions.get(slot).zip(filter) else { return false };
         let Some(subscription) = session.filters.get(&filter) else { return false };
         let delivery = Delivery { passed_on: true, ..delivery.clone().for_consumer(subscription) };
-        let to = self.live(session);
-        if (to.is_none() || !session.outbound.sends_at_once()) && self.spills(QueueName::Session(slot)) {
-            let handle = self.copy_for_backlogs(delivery.handle, delivery.size, effects);
-            self.messages.release(delivery.handle, effects);
-            self.spill(QueueName::Session(slot), Delivery { handle, ..delivery }, effects);
+        let to = self.cluster.live(session);
+        if (to.is_none() || !session.outbound.sends_at_once())
+            && self.ledger().spills(QueueName::Session(slot))
+        {
+            let handle = self.queues().copy_for_backlogs(delivery.handle, delivery.size, effects);
+            self.store.messages.release(delivery.handle, effects);
+            self.queues().spill(QueueName::Session(slot), Delivery { handle, ..delivery }, effects);
         } else {
-            self.sessions.deliver(slot, delivery, to, self.time, effects);
+            self.receivers.sessions.deliver(slot, delivery, to, self.cluster.time, effects);
         }
         true
     }

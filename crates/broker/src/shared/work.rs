@@ -4,37 +4,19 @@ use alloc::vec::Vec;
 
 use quartet_packet::{QoS, TopicFilter};
 
+use crate::cluster::ClusterState;
 use crate::faults::FaultKind;
+use crate::routing::access::Rights;
 use crate::session::queue::{Delivery, Queue};
 use crate::shared::consumers::ConsumerChoice;
-use crate::{Broker, Effects, GroupId, GroupSource, QueueName, SessionSlot, Undelivered};
+use crate::views::SharedGroups;
+use crate::{Effects, GroupId, GroupSource, QueueName, Receivers, SessionSlot, Undelivered};
 
-impl Broker {
+impl SharedGroups<'_> {
     /// The consumer that gets the next message of this QoS. The group must have consumers.
     pub(crate) fn choose_consumer(&mut self, id: GroupId, qos: QoS) -> ConsumerChoice {
-        let choice = self.find_consumer(id, qos);
-        self.faults.expect(choice, FaultKind::Group).unwrap_or(ConsumerChoice::Nobody)
-    }
-
-    /// The same; `None` if the group does not exist or has no consumers.
-    pub(crate) fn find_consumer(&self, id: GroupId, qos: QoS) -> Option<ConsumerChoice> {
-        let group = self.groups.get(id)?;
-        let consumers = self.sessions.consumers().of(&group.filter)?;
-        let alive = |origin| self.streams.alive(origin);
-        let may = |slot| {
-            let session = self.sessions.get(slot);
-            session.is_some_and(|session| self.rights().shares(session.client(), &group.filter))
-        };
-        Some(match qos {
-            QoS::AtMostOnce => consumers.choose_once(group.cursor, alive, may),
-            QoS::AtLeastOnce | QoS::ExactlyOnce => consumers.choose(group.cursor, alive, may),
-        })
-    }
-
-    /// Whether a consumer of the group is connected.
-    pub(crate) fn has_attached_consumer(&self, id: GroupId) -> bool {
-        let consumers = self.groups.get(id).and_then(|group| self.sessions.consumers().of(&group.filter));
-        consumers.is_some_and(|consumers| consumers.are_attached(|origin| self.streams.alive(origin)))
+        let choice = self.receivers.find_consumer(self.cluster, self.rights, id, qos);
+        self.tally.faults.expect(choice, FaultKind::Group).unwrap_or(ConsumerChoice::Nobody)
     }
 
     /// Begins a group's message with a consumer that is free. Its reference to the message moves along.
@@ -45,28 +27,28 @@ impl Broker {
         delivery: Delivery,
         effects: &mut Effects,
     ) {
-        let filter = self.groups.change(id, |group| {
+        let filter = self.receivers.groups.change(id, |group| {
             group.cursor = slot;
             group.filter.clone()
         });
-        let to = self.sessions.get(slot).and_then(|session| self.live(session));
-        let Some((filter, to)) = self.faults.expect(filter.zip(to), FaultKind::Group) else {
+        let to = self.receivers.sessions.get(slot).and_then(|session| self.cluster.live(session));
+        let Some((filter, to)) = self.tally.faults.expect(filter.zip(to), FaultKind::Group) else {
             return;
         };
-        let now = self.time;
-        let begun = self.sessions.change(slot, |session| {
+        let now = self.cluster.time;
+        let begun = self.receivers.sessions.change(slot, |session| {
             let subscription = session.filters.get(&filter)?;
             let from = GroupSource { group: id, qos: delivery.qos, retain: delivery.retain };
             let delivery = delivery.for_consumer(subscription);
             session.outbound.begin(delivery, Some(from), to, now, effects);
             Some(())
         });
-        self.faults.expect(begun.flatten(), FaultKind::Subscription);
+        self.tally.faults.expect(begun.flatten(), FaultKind::Subscription);
     }
 
     /// Removes an ended session from its groups.
     pub(crate) fn leave_groups(&mut self, slot: SessionSlot) {
-        let session = self.sessions.get(slot);
+        let session = self.receivers.sessions.get(slot);
         let filters = session.into_iter().flat_map(|session| session.filters.shared());
         let filters: Vec<TopicFilter> = filters.map(|(filter, _)| filter.clone()).collect();
         for filter in filters {
@@ -76,16 +58,16 @@ impl Broker {
 
     /// After a consumer left or lowered its QoS: abandons the group, with its messages, if no consumer is left that they can wait for.
     pub(crate) fn settle_group(&mut self, filter: &TopicFilter) {
-        let consumers = self.sessions.consumers().of(filter);
+        let consumers = self.receivers.sessions.consumers().of(filter);
         let (consumers, keeping) = consumers.map_or((0, 0), |consumers| consumers.counts());
-        let Some(id) = self.faults.expect(self.groups.find(filter), FaultKind::Group) else {
+        let Some(id) = self.tally.faults.expect(self.receivers.groups.find(filter), FaultKind::Group) else {
             return;
         };
-        let waits = self.groups.get(id).is_some_and(|group| group.waits());
+        let waits = self.receivers.groups.get(id).is_some_and(|group| group.waits());
         if keeping > 0 || (consumers > 0 && !waits) {
             return;
         }
-        self.groups.change(id, |group| {
+        self.receivers.groups.change(id, |group| {
             group.abandoned = true;
             group.unpumped = false;
         });
@@ -93,24 +75,24 @@ impl Broker {
             self.remove_group(id);
         }
         if consumers > 0 {
-            self.groups.begin(filter);
+            self.receivers.groups.begin(filter);
         }
     }
 
     fn remove_group(&mut self, id: GroupId) {
-        self.groups.remove(id);
-        self.full_queues.forget(QueueName::Group(id));
+        self.receivers.groups.remove(id);
+        self.receivers.full_queues.forget(QueueName::Group(id));
     }
 
     /// Begins messages that were returned to groups, one unit of the budget each.
     pub(crate) fn pump_groups(&mut self, budget: &mut u32, effects: &mut Effects) {
-        while let Some(id) = self.groups.first_unpumped() {
+        while let Some(id) = self.receivers.groups.first_unpumped() {
             loop {
-                let now = self.time;
-                let front = self.groups.get(id).and_then(|group| group.front());
+                let now = self.cluster.time;
+                let front = self.receivers.groups.get(id).and_then(|group| group.front());
                 // Consumers have taken all messages that are in memory.
                 let Some(expired) = front.map(|front| front.expired(now)) else {
-                    self.groups.pull(id);
+                    self.receivers.groups.pull(id);
                     break;
                 };
                 let choice = self.choose_consumer(id, QoS::AtLeastOnce);
@@ -122,39 +104,68 @@ impl Broker {
                     return;
                 }
                 *budget -= 1;
-                let popped = self.groups.change(id, |group| group.pop()).flatten();
-                let Some(delivery) = self.faults.expect(popped, FaultKind::Queue) else {
+                let popped = self.receivers.groups.change(id, |group| group.pop()).flatten();
+                let Some(delivery) = self.tally.faults.expect(popped, FaultKind::Queue) else {
                     break;
                 };
                 if expired {
-                    self.count_expired(QueueName::Group(id), 1, effects);
-                    self.messages.release(delivery.handle, effects);
+                    self.queues().count_expired(QueueName::Group(id), 1, effects);
+                    self.store.messages.release(delivery.handle, effects);
                 } else {
                     self.begin_with_consumer(id, slot, delivery, effects);
                 }
             }
-            self.groups.change(id, |group| group.unpumped = false);
+            self.receivers.groups.change(id, |group| group.unpumped = false);
         }
     }
 
     /// Drops the messages of groups without consumers, one unit of the budget each.
     pub(crate) fn release_abandoned(&mut self, budget: &mut u32, effects: &mut Effects) {
-        while let Some(id) = self.groups.first_abandoned() {
-            let on_disk = self.drop_from_backlog(QueueName::Group(id), Queue::drop_backlog);
-            self.counters.abandoned += on_disk;
-            self.count_undelivered(QueueName::Group(id), Undelivered::NoMember, on_disk, effects);
+        while let Some(id) = self.receivers.groups.first_abandoned() {
+            let on_disk = self.queues().drop_from_backlog(QueueName::Group(id), Queue::drop_backlog);
+            self.tally.counters.abandoned += on_disk;
+            self.queues().count_undelivered(QueueName::Group(id), Undelivered::NoMember, on_disk, effects);
             while let Some(delivery) = {
                 if *budget == 0 {
                     return;
                 }
-                self.groups.change(id, |group| group.pop()).flatten()
+                self.receivers.groups.change(id, |group| group.pop()).flatten()
             } {
                 *budget -= 1;
-                self.counters.abandoned += 1;
-                self.count_undelivered(QueueName::Group(id), Undelivered::NoMember, 1, effects);
-                self.messages.release(delivery.handle, effects);
+                self.tally.counters.abandoned += 1;
+                self.queues().count_undelivered(QueueName::Group(id), Undelivered::NoMember, 1, effects);
+                self.store.messages.release(delivery.handle, effects);
             }
             self.remove_group(id);
         }
+    }
+}
+
+impl Receivers {
+    /// The same; `None` if the group does not exist or has no consumers.
+    pub(crate) fn find_consumer(
+        &self,
+        cluster: &ClusterState,
+        rights: Rights<'_>,
+        id: GroupId,
+        qos: QoS,
+    ) -> Option<ConsumerChoice> {
+        let group = self.groups.get(id)?;
+        let consumers = self.sessions.consumers().of(&group.filter)?;
+        let alive = |origin| cluster.streams.alive(origin);
+        let may = |slot| {
+            let session = self.sessions.get(slot);
+            session.is_some_and(|session| rights.shares(session.client(), &group.filter))
+        };
+        Some(match qos {
+            QoS::AtMostOnce => consumers.choose_once(group.cursor, alive, may),
+            QoS::AtLeastOnce | QoS::ExactlyOnce => consumers.choose(group.cursor, alive, may),
+        })
+    }
+
+    /// Whether a consumer of the group is connected.
+    pub(crate) fn has_attached_consumer(&self, cluster: &ClusterState, id: GroupId) -> bool {
+        let consumers = self.groups.get(id).and_then(|group| self.sessions.consumers().of(&group.filter));
+        consumers.is_some_and(|consumers| consumers.are_attached(|origin| cluster.streams.alive(origin)))
     }
 }

@@ -47,27 +47,27 @@ impl BrokerBuilder {
     pub fn new(header: StateHeader) -> Result<Self, Error> {
         let expected = header.digest;
         let mut broker = Broker::new(header.seed, header.settings);
-        broker.behaviour = header.behaviour;
-        broker.index = header.index;
-        broker.time = header.time;
-        broker.messages = Messages::new(header.next_message);
-        broker.groups = Groups::new(header.next_group);
-        broker.retained = RetainedMessages::with_next_number(header.next_retained);
-        broker.counters = header.counters;
+        broker.cluster.behaviour = header.behaviour;
+        broker.cluster.index = header.index;
+        broker.cluster.time = header.time;
+        broker.store.messages = Messages::new(header.next_message);
+        broker.receivers.groups = Groups::new(header.next_group);
+        broker.store.retained = RetainedMessages::with_next_number(header.next_retained);
+        broker.tally.counters = header.counters;
         broker.system = *header.system;
-        broker.recheck_from = header.recheck_from;
-        broker.full_queues = FullQueues::restored(header.full_queues);
-        broker.room = header.room;
-        broker.ended_boots = header.ended_boots.into_iter().collect();
+        broker.acl.recheck_from = header.recheck_from;
+        broker.receivers.full_queues = FullQueues::restored(header.full_queues);
+        broker.store.room = header.room;
+        broker.cluster.ended_boots = header.ended_boots.into_iter().collect();
         for (node, stream) in header.streams {
             let boot = stream.boot;
-            if !broker.streams.restore(node, stream) {
+            if !broker.cluster.streams.restore(node, stream) {
                 return Err(Error::NodeTwice { node, boot });
             }
         }
-        broker.ends = EndedSessions::with_horizon(header.horizon);
+        broker.receivers.ends = EndedSessions::with_horizon(header.horizon);
         for (index, node, digest) in header.votes {
-            broker.votes.record(node, index, digest);
+            broker.cluster.votes.record(node, index, digest);
         }
         Ok(Self { broker, expected, sessions: BTreeMap::new(), groups: BTreeMap::new() })
     }
@@ -84,7 +84,7 @@ impl BrokerBuilder {
                 Ok(())
             }
             Row::QueueRules(rules) => {
-                self.broker.queue_rules = rules;
+                self.broker.receivers.queue_rules = rules;
                 Ok(())
             }
             Row::Group(part) => self.group(part),
@@ -101,16 +101,16 @@ impl BrokerBuilder {
                 Ok(())
             }
             Row::Collector(slot, collector) => {
-                collector.jobs().for_each(|job| self.broker.messages.refer(job.handle, job.size, 1));
-                self.broker.collectors.restore(slot, collector);
+                collector.jobs().for_each(|job| self.broker.store.messages.refer(job.handle, job.size, 1));
+                self.broker.receivers.collectors.restore(slot, collector);
                 Ok(())
             }
             Row::Delayed(message) => {
-                self.broker.delayed.restore(message);
+                self.broker.store.delayed.restore(message);
                 Ok(())
             }
             Row::UsedKey(key, used) => {
-                self.broker.publish_keys.restore(key, used);
+                self.broker.store.publish_keys.restore(key, used);
                 Ok(())
             }
         }
@@ -123,7 +123,7 @@ impl BrokerBuilder {
 
     /// Adds a client whose session has ended.
     pub fn ended(&mut self, client_id: Utf8String, last_connect: LogIndex) {
-        self.broker.ends.restore(client_id, last_connect);
+        self.broker.receivers.ends.restore(client_id, last_connect);
     }
 
     /// Adds the next item to the queue of a session that was added.
@@ -134,7 +134,7 @@ impl BrokerBuilder {
         let session = self.sessions.get_mut(&slot).and_then(Arc::get_mut);
         match session {
             Some(session) if session.outbound.queue().places().end <= place => {
-                refer(&mut self.broker.messages, &item);
+                refer(&mut self.broker.store.messages, &item);
                 session.outbound.restore_queued(place, item);
                 Ok(())
             }
@@ -149,7 +149,7 @@ impl BrokerBuilder {
     pub fn group(&mut self, part: GroupPart) -> Result<(), Error> {
         let id = part.id;
         for delivery in part.queue.iter().filter_map(|(_, item)| item.delivery()).chain(&part.returned) {
-            self.broker.messages.refer(delivery.handle, delivery.size, 1);
+            self.broker.store.messages.refer(delivery.handle, delivery.size, 1);
         }
         let queue = Queue::restored(part.passed, part.queue, part.backlog);
         let mut group = Group::restored(part.filter, queue, part.returned);
@@ -171,7 +171,7 @@ impl BrokerBuilder {
     pub fn waiting(&mut self, id: GroupId, place: u64, item: QueueItem) -> Result<(), Error> {
         match self.groups.get_mut(&id) {
             Some(group) if group.queue().places().end <= place => {
-                refer(&mut self.broker.messages, &item);
+                refer(&mut self.broker.store.messages, &item);
                 group.restore_queued(place, item);
                 Ok(())
             }
@@ -185,8 +185,8 @@ impl BrokerBuilder {
     /// [`Error::RetainedTwice`].
     pub fn retained(&mut self, part: RetainedPart) -> Result<(), Error> {
         let RetainedPart { topic, retained } = part;
-        self.broker.messages.refer(retained.handle, retained.size, 1);
-        match self.broker.retained.restore(&topic, retained) {
+        self.broker.store.messages.refer(retained.handle, retained.size, 1);
+        match self.broker.store.retained.restore(&topic, retained) {
             true => Ok(()),
             false => Err(Error::RetainedTwice { topic }),
         }
@@ -199,7 +199,7 @@ impl BrokerBuilder {
     pub fn session(&mut self, part: SessionPart) -> Result<(), Error> {
         let slot = part.slot;
         let mut session =
-            Session::new(self.broker.seed, part.client_id, part.principal, part.version, part.window);
+            Session::new(self.broker.cluster.seed, part.client_id, part.principal, part.version, part.window);
         session.connection = part.connection;
         session.last_connect = part.last_connect;
         session.session_expiry = part.session_expiry;
@@ -218,16 +218,16 @@ impl BrokerBuilder {
         }
         session.inbound.restore(part.repetitions, part.doubts);
         if let Some(will) = part.will {
-            self.broker.messages.refer(will.message.handle, will.message.size, 1);
+            self.broker.store.messages.refer(will.message.handle, will.message.size, 1);
             session.will = Some(Box::new(will));
         }
         for (_, message) in &part.inflight {
             if let Some(delivery) = message.step.delivery() {
-                self.broker.messages.refer(delivery.handle, delivery.size, 1);
+                self.broker.store.messages.refer(delivery.handle, delivery.size, 1);
             }
         }
         for (_, item) in &part.queue {
-            refer(&mut self.broker.messages, item);
+            refer(&mut self.broker.store.messages, item);
         }
         session.outbound = Outbound::restored(
             part.window,
@@ -240,11 +240,11 @@ impl BrokerBuilder {
         session.outbound.cursors.0 = part.cursors;
         if let Some(link) = part.link {
             let name = link_name(session.client_id.as_str()).and_then(|name| Utf8String::try_from(name).ok());
-            self.broker.links.extend(name.filter(|_| !session.ending).map(|name| (name, slot)));
+            self.broker.receivers.links.extend(name.filter(|_| !session.ending).map(|name| (name, slot)));
             session.set_link(link);
         }
         for (filter, subscription) in part.subscriptions {
-            self.broker.subscriptions.insert(&filter, slot, subscription);
+            self.broker.receivers.subscriptions.insert(&filter, slot, subscription);
             session.filters.insert(filter, subscription);
         }
         match self.sessions.insert(slot, Arc::new(session)) {
@@ -259,18 +259,18 @@ impl BrokerBuilder {
     /// [`Error::GroupTwice`], [`Error::SessionTwice`], [`Error::Digest`].
     pub fn finish(mut self) -> Result<Broker, Error> {
         for (id, group) in self.groups {
-            if !self.broker.groups.restore(id, group) {
+            if !self.broker.receivers.groups.restore(id, group) {
                 return Err(Error::GroupTwice { id });
             }
         }
         for (slot, session) in self.sessions {
-            if !self.broker.sessions.restore(slot, session) {
+            if !self.broker.receivers.sessions.restore(slot, session) {
                 return Err(Error::SessionTwice { slot });
             }
         }
         let found = self.broker.digest();
         if found != self.expected {
-            return Err(Error::Digest { index: self.broker.index, expected: self.expected, found });
+            return Err(Error::Digest { index: self.broker.cluster.index, expected: self.expected, found });
         }
         Ok(self.broker)
     }

@@ -51,17 +51,17 @@ impl Broker {
     /// About how many rows the next [`Changes`] would write or delete, without rows of queues.
     #[must_use]
     pub fn changed(&self) -> usize {
-        let access = usize::from(self.access_changed);
-        let groups = self.groups.changed();
+        let access = usize::from(self.acl.access_changed);
+        let groups = self.receivers.groups.changed();
         access
             + groups
-            + self.sessions.changed()
-            + self.ends.changed()
-            + self.retained.changed()
-            + self.publish_keys.changed()
+            + self.receivers.sessions.changed()
+            + self.receivers.ends.changed()
+            + self.store.retained.changed()
+            + self.store.publish_keys.changed()
             + self.registry.changed()
-            + self.collectors.changed()
-            + self.delayed.changed()
+            + self.receivers.collectors.changed()
+            + self.store.delayed.changed()
     }
 
     /// Begins to collect the changes since the last time. Call [`more_changes`](Self::more_changes) until it returns false before you
@@ -69,25 +69,26 @@ impl Broker {
     pub fn begin_changes(&mut self) -> Changes {
         Changes {
             header: Some(self.header()),
-            access: mem::take(&mut self.access_changed).then(|| self.access.clone()),
-            queue_rules: mem::take(&mut self.queue_rules_changed).then(|| self.queue_rules.clone()),
-            groups: self.groups.take_changed(),
-            freed: Some(self.sessions.begin_rows())
-                .filter(|_| !self.weaknesses.has(Weakness::EndedSessionsStayStored))
+            access: mem::take(&mut self.acl.access_changed).then(|| self.acl.access.clone()),
+            queue_rules: mem::take(&mut self.receivers.queue_rules_changed)
+                .then(|| self.receivers.queue_rules.clone()),
+            groups: self.receivers.groups.take_changed(),
+            freed: Some(self.receivers.sessions.begin_rows())
+                .filter(|_| !self.cluster.weaknesses.has(Weakness::EndedSessionsStayStored))
                 .unwrap_or_default(),
             sessions: Vec::new(),
-            ended: self.ends.take_changed(),
-            retained: self.retained.take_changed(),
-            publish_keys: self.publish_keys.take_changed(),
+            ended: self.receivers.ends.take_changed(),
+            retained: self.store.retained.take_changed(),
+            publish_keys: self.store.publish_keys.take_changed(),
             registry: self.registry.take_changed(),
-            collectors: self.collectors.take_changed(),
-            delayed: self.delayed.take_changed(),
+            collectors: self.receivers.collectors.take_changed(),
+            delayed: self.store.delayed.take_changed(),
         }
     }
 
     /// Collects up to `most` further sessions, as they were at the beginning; false when there are no more.
     pub fn more_changes(&mut self, most: usize, into: &mut Changes) -> bool {
-        self.sessions.fetch_due(most, &mut into.sessions)
+        self.receivers.sessions.fetch_due(most, &mut into.sessions)
     }
 
     /// All changes since the last time, at once.
@@ -102,21 +103,28 @@ impl Broker {
     pub fn all_rows(&self) -> Changes {
         Changes {
             header: Some(self.header()),
-            access: Some(self.access.clone()).filter(|access| *access != AccessState::default()),
-            queue_rules: Some(self.queue_rules.clone()).filter(|rules| *rules != QueueRules::default()),
-            groups: self.groups.all(),
+            access: Some(self.acl.access.clone()).filter(|access| *access != AccessState::default()),
+            queue_rules: Some(self.receivers.queue_rules.clone())
+                .filter(|rules| *rules != QueueRules::default()),
+            groups: self.receivers.groups.all(),
             freed: FreedSlots::new(),
-            sessions: self.sessions.all(),
-            ended: self.ends.iter().map(|(client_id, at)| (client_id.clone(), Some(at))).collect(),
-            retained: self.retained.all(),
-            publish_keys: self.publish_keys.iter().map(|(key, used)| (key, Some(used))).collect(),
+            sessions: self.receivers.sessions.all(),
+            ended: self.receivers.ends.iter().map(|(client_id, at)| (client_id.clone(), Some(at))).collect(),
+            retained: self.store.retained.all(),
+            publish_keys: self.store.publish_keys.iter().map(|(key, used)| (key, Some(used))).collect(),
             registry: self.registry.rows().map(Ok).collect(),
             collectors: self
+                .receivers
                 .collectors
                 .iter()
                 .map(|(slot, collector)| (slot, Some(collector.clone())))
                 .collect(),
-            delayed: self.delayed.iter().map(|message| (message.number, Some(message.clone()))).collect(),
+            delayed: self
+                .store
+                .delayed
+                .iter()
+                .map(|message| (message.number, Some(message.clone())))
+                .collect(),
         }
     }
 }

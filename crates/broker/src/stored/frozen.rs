@@ -38,43 +38,46 @@ impl Broker {
     /// [`begin_changes`](Self::begin_changes).
     #[must_use]
     pub fn freeze(&self) -> FrozenBroker {
-        let ends = self.ends.iter();
-        let collectors =
-            self.collectors.iter().map(|(slot, collector)| Row::Collector(slot, Arc::clone(collector)));
+        let ends = self.receivers.ends.iter();
+        let collectors = self
+            .receivers
+            .collectors
+            .iter()
+            .map(|(slot, collector)| Row::Collector(slot, Arc::clone(collector)));
         FrozenBroker {
             header: self.header(),
-            access: self.access.clone(),
-            queue_rules: self.queue_rules.clone(),
-            groups: self.groups.shared(),
-            retained: self.retained.iter().map(retained_part).collect(),
-            slots: self.sessions.shared(),
+            access: self.acl.access.clone(),
+            queue_rules: self.receivers.queue_rules.clone(),
+            groups: self.receivers.groups.shared(),
+            retained: self.store.retained.iter().map(retained_part).collect(),
+            slots: self.receivers.sessions.shared(),
             ends: ends.map(|(client, at)| (client.clone(), at)).collect(),
-            publish_keys: self.publish_keys.iter().collect(),
+            publish_keys: self.store.publish_keys.iter().collect(),
             registry: self.registry.rows().collect(),
-            others: collectors.chain(self.delayed.iter().cloned().map(Row::Delayed)).collect(),
+            others: collectors.chain(self.store.delayed.iter().cloned().map(Row::Delayed)).collect(),
         }
     }
 
     /// All that is small, or changes with each entry.
     pub(crate) fn header(&self) -> StateHeader {
         StateHeader {
-            seed: self.seed,
-            behaviour: self.behaviour,
-            settings: self.settings.clone(),
-            index: self.index,
-            time: self.time,
-            next_message: self.messages.next(),
-            next_group: self.groups.next(),
-            next_retained: self.retained.next_number(),
-            horizon: self.ends.horizon(),
-            counters: self.counters,
-            streams: self.streams.iter().collect(),
-            ended_boots: self.ended_boots.iter().map(|(k, v)| (*k, *v)).collect(),
-            votes: self.votes.iter().collect(),
+            seed: self.cluster.seed,
+            behaviour: self.cluster.behaviour,
+            settings: self.cluster.settings.clone(),
+            index: self.cluster.index,
+            time: self.cluster.time,
+            next_message: self.store.messages.next(),
+            next_group: self.receivers.groups.next(),
+            next_retained: self.store.retained.next_number(),
+            horizon: self.receivers.ends.horizon(),
+            counters: self.tally.counters,
+            streams: self.cluster.streams.iter().collect(),
+            ended_boots: self.cluster.ended_boots.iter().map(|(k, v)| (*k, *v)).collect(),
+            votes: self.cluster.votes.iter().collect(),
             system: Box::new(self.system.clone()),
-            recheck_from: self.recheck_from,
-            full_queues: self.full_queues.iter().collect(),
-            room: self.room.clone(),
+            recheck_from: self.acl.recheck_from,
+            full_queues: self.receivers.full_queues.iter().collect(),
+            room: self.store.room.clone(),
             digest: self.digest(),
         }
     }

@@ -8,16 +8,18 @@ use alloc::vec::Vec;
 
 use quartet_packet::{PacketId, QoS, TopicFilter, Utf8String, Version};
 
+use crate::cluster::ClusterState;
 use crate::gate::inbound::{Content, Publisher};
 use crate::message::retained;
+use crate::message::store::Store;
 use crate::session::doubts::KnownMessage;
 use crate::session::inbound::content;
 use crate::session::users::ANONYMOUS;
 use crate::session::{NEVER, Session, UNCLAIMED};
 use crate::{
     Broker, ChangeLink, ClusterCommand, Delivery, Effect, Effects, FaultKind, Inflight, LinkChange, LogIndex,
-    Message, MessageHandle, NEWEST_BEHAVIOUR, Principal, RegistryHead, RegistryRow, RetainedMessage,
-    SessionSlot, Settings, Subscription, Timestamp, UserEdit,
+    Message, MessageHandle, NEWEST_BEHAVIOUR, Principal, Receivers, RegistryHead, RegistryRow,
+    RetainedMessage, SessionSlot, Settings, Subscription, Timestamp, UserEdit,
 };
 
 /// What another broker has stored. Messages are named by their index in `messages`.
@@ -108,13 +110,14 @@ impl ImportedState {
         now: Timestamp,
     ) -> (Broker, BTreeMap<MessageHandle, Message>) {
         let mut broker = Broker::new(seed, settings);
-        broker.behaviour = NEWEST_BEHAVIOUR;
+        broker.cluster.behaviour = NEWEST_BEHAVIOUR;
         broker.begin_entry(LogIndex(1), now);
         for user in self.users {
             broker.registry.put(RegistryRow::User(Arc::new(user.applied_to(None, now).at(now))));
             broker.registry.set_head(RegistryHead { has_had_users: true, ..RegistryHead::default() });
         }
-        let messages = self.messages.into_iter().map(|message| (broker.messages.name(), message)).collect();
+        let messages =
+            self.messages.into_iter().map(|message| (broker.store.messages.name(), message)).collect();
         let mut import = Import { broker, messages, unrouted: Vec::new() };
         // A subscription that comes before the retained messages does not get them again.
         let (continued, new): (Vec<_>, Vec<_>) =
@@ -140,14 +143,14 @@ impl Import {
         let broker = &mut self.broker;
         // The next CONNECT corrects the version.
         let version = if session_expiry == NEVER { Version::V3_1_1 } else { Version::V5 };
-        let last_connect = if user.is_some() { broker.index } else { UNCLAIMED };
+        let last_connect = if user.is_some() { broker.cluster.index } else { UNCLAIMED };
         let principal = Principal(user.unwrap_or_default());
-        let mut session = Session::new(broker.seed, client_id, principal, version, 1);
-        let expiry = broker.settings.session_expiry(version, session_expiry);
+        let mut session = Session::new(broker.cluster.seed, client_id, principal, version, 1);
+        let expiry = broker.cluster.settings.session_expiry(version, session_expiry);
         session.last_connect = last_connect;
         session.session_expiry = expiry;
-        session.expires_at = (expiry != NEVER).then(|| broker.time.plus_seconds(expiry));
-        let slot = broker.sessions.insert(session);
+        session.expires_at = (expiry != NEVER).then(|| broker.cluster.time.plus_seconds(expiry));
+        let slot = broker.receivers.sessions.insert(session);
         for (filter, subscription) in subscriptions {
             broker.add_subscription(slot, filter, subscription, &mut Effects::all());
         }
@@ -155,15 +158,20 @@ impl Import {
     }
 
     fn link(&mut self, ImportedLink { name, define, traffic }: ImportedLink) {
-        let change = ChangeLink { name: name.clone(), read_at: self.broker.index, change: define };
+        let change = ChangeLink { name: name.clone(), read_at: self.broker.cluster.index, change: define };
         self.broker.apply(ClusterCommand::ChangeLink(change), &mut Effects::all());
-        if let Some((link, traffic)) = self.broker.link(name.as_str()).zip(traffic) {
+        if let Some((link, traffic)) = self.broker.inspect().link(name.as_str()).zip(traffic) {
             self.traffic(link.slot, traffic);
         }
     }
 
     fn traffic(&mut self, slot: SessionSlot, traffic: ImportedTraffic) {
-        let Broker { sessions, messages: references, time: now, seed, .. } = &mut self.broker;
+        let Broker {
+            receivers: Receivers { sessions, .. },
+            store: Store { messages: references, .. },
+            cluster: ClusterState { time: now, seed, .. },
+            ..
+        } = &mut self.broker;
         sessions.change(slot, |session| {
             let outbound = &mut session.outbound;
             for packet_id in traffic.received {
@@ -212,31 +220,31 @@ impl Import {
 
     fn retain(&mut self, message: usize) {
         let (broker, (handle, message)) = (&mut self.broker, &self.messages[message]);
-        broker.messages.refer(*handle, message.size(), 1);
+        broker.store.messages.refer(*handle, message.size(), 1);
         let retained = RetainedMessage {
             handle: *handle,
             qos: message.qos,
-            expires_at: message.message_expiry.map(|seconds| broker.time.plus_seconds(seconds)),
+            expires_at: message.message_expiry.map(|seconds| broker.cluster.time.plus_seconds(seconds)),
             size: message.size(),
-            number: broker.retained.number(),
-            publisher: retained::publisher(broker.seed, &[]),
+            number: broker.store.retained.number(),
+            publisher: retained::publisher(broker.cluster.seed, &[]),
             user: ANONYMOUS,
         };
-        if let Some(replaced) = broker.retained.set(&message.topic, retained) {
-            broker.messages.release(replaced, &mut Effects::all());
+        if let Some(replaced) = broker.store.retained.set(&message.topic, retained) {
+            broker.store.messages.release(replaced, &mut Effects::all());
         }
     }
 
     /// Routes the messages of held identifiers: here a PUBREL only frees its identifier.
     fn finish(mut self) -> (Broker, BTreeMap<MessageHandle, Message>) {
-        self.broker.open_accounts();
+        self.broker.queues().open_accounts();
         let mut effects = Effects::all();
         self.unrouted.sort_unstable();
         for (message, publisher) in self.unrouted {
             let message = self.messages[message].1.clone();
             let published =
                 self.broker.publish(Publisher::Imported(publisher), Content::New(message), &mut effects);
-            self.broker.faults.require(published.is_ok(), FaultKind::Message);
+            self.broker.tally.faults.require(published.is_ok(), FaultKind::Message);
         }
         for effect in effects.drain() {
             if let Effect::Store { handle, message } = effect {
@@ -302,7 +310,7 @@ mod tests {
             };
             broker.apply(ConnectionCommand::Connect(connect), &mut Effects::all());
             assert_eq!(
-                broker.owner_of(&text(client_id)) == Some(connection),
+                broker.inspect().owner_of(&text(client_id)) == Some(connection),
                 is_admitted,
                 "{user} for {client_id}"
             );

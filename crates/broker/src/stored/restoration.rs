@@ -11,28 +11,40 @@ use crate::session::NEVER;
 use crate::{Broker, Effects, NodeId, SessionSlot, Timestamp, Weakness};
 
 impl Broker {
+    /// Pauses all links of a state that begins a new cluster: it may be a copy, which must not write to the targets of its original.
+    pub fn pause_links(&mut self) {
+        let with_runner = self.receivers.linked().filter(|(_, session)| session.kind().has_runner());
+        for slot in Vec::from_iter(with_runner.map(|(slot, _)| slot)) {
+            self.receivers
+                .sessions
+                .change(slot, |session| session.link.iter_mut().for_each(|link| link.paused = true));
+        }
+    }
+
     /// Continues at the time `now`, or at the state's own time if that is later, and removes all of `nodes`.
     pub fn restore(&mut self, now: Timestamp, nodes: impl IntoIterator<Item = NodeId>) {
-        let away = self.sessions.iter().filter(|(_, session)| {
+        let away = self.receivers.sessions.iter().filter(|(_, session)| {
             // Sessions that had expired before the backup stay expired.
-            session.connection.is_none() && !session.ending && !session.expired(self.time)
+            session.connection.is_none() && !session.ending && !session.expired(self.cluster.time)
         });
         let away: Vec<SessionSlot> = away.map(|(slot, _)| slot).collect();
         // A reader may have saved a position that the backup does not have. It would skip new messages up to that one.
-        let streams = self.collectors.streams().filter(|_| self.mends(Weakness::PositionsReused));
+        let streams =
+            self.receivers.collectors.streams().filter(|_| self.cluster.mends(Weakness::PositionsReused));
         for slot in Vec::from_iter(streams.map(|(slot, _)| slot)) {
-            self.collectors
+            self.receivers
+                .collectors
                 .stream_mut(slot)
                 .into_iter()
-                .for_each(|stream| stream.leave_gap(now.0.saturating_sub(self.time.0)));
+                .for_each(|stream| stream.leave_gap(now.0.saturating_sub(self.cluster.time.0)));
         }
-        self.begin_entry(self.index, now);
-        let now = self.time;
-        for ended in self.ended_boots.values_mut() {
+        self.begin_entry(self.cluster.index, now);
+        let now = self.cluster.time;
+        for ended in self.cluster.ended_boots.values_mut() {
             *ended = now;
         }
         for slot in away {
-            self.sessions.change(slot, |session| {
+            self.receivers.sessions.change(slot, |session| {
                 let expiry = session.session_expiry;
                 session.expires_at = (expiry != NEVER).then(|| now.plus_seconds(expiry));
                 let ends = session.expires_at;
@@ -106,7 +118,7 @@ mod tests {
         connect(&mut broker, 1, "here", 60);
         for (serial, client_id, expiry) in [(2, "away", 60), (3, "kept", u32::MAX), (4, "over", 1)] {
             let connection = connect(&mut broker, serial, client_id, expiry);
-            let session = broker.session(client_id).expect("a session").slot;
+            let session = broker.inspect().session(client_id).expect("a session").slot;
             let end = Disconnect::lost(connection, session);
             broker.apply(ConnectionCommand::Disconnect(end), &mut Effects::all());
         }
@@ -118,12 +130,12 @@ mod tests {
         broker.begin_entry(LogIndex(3), Timestamp(WEEK + 10));
         broker.end_entry(&mut Effects::all());
         for client_id in ["here", "away"] {
-            let session = broker.session(client_id).expect("it did not expire");
+            let session = broker.inspect().session(client_id).expect("it did not expire");
             assert_eq!(session.expires_at, Some(Timestamp(WEEK + 60_000)), "{client_id}");
             assert_eq!(due(&session), Some(WEEK + 30_000), "{client_id}");
         }
-        assert_eq!(broker.session("kept").expect("it never ends").expires_at, None);
-        assert!(broker.session("over").is_none(), "its time had come before the backup");
+        assert_eq!(broker.inspect().session("kept").expect("it never ends").expires_at, None);
+        assert!(broker.inspect().session("over").is_none(), "its time had come before the backup");
         assert_eq!(broker.digest(), broker.recompute_digest());
         assert_eq!(invariants::check_all(&broker), Ok(()));
     }

@@ -391,7 +391,8 @@ impl World {
                         (from..from + count).map(|place| self.spilled[&(backlog, place)].clone()).collect();
                     RefillPart { queue, backlog, from, items }
                 };
-                let refill = Refill { parts: self.one.refill_requests(None).map(part).collect() };
+                let refill =
+                    Refill { parts: self.one.disk_reads().refill_requests(None).map(part).collect() };
                 self.refills.push(refill.clone());
                 ClusterCommand::Refill(refill).into()
             }
@@ -444,7 +445,7 @@ impl World {
             })
             .into(),
             Step::EndSession { client, late } => {
-                let seen = self.one.last_connect(CLIENTS[*client])?;
+                let seen = self.one.inspect().last_connect(CLIENTS[*client])?;
                 let last_connect = LogIndex(seen.0 - u64::from(*late));
                 ClusterCommand::EndSession(EndSession { client_id: text(CLIENTS[*client]), last_connect })
                     .into()
@@ -502,7 +503,7 @@ impl World {
                 }
                 Effect::Route(change) => self.routes.apply(change),
                 Effect::EndedByOperator { client_id, last_connect } => {
-                    let now = self.one.last_connect(client_id.as_str());
+                    let now = self.one.inspect().last_connect(client_id.as_str());
                     prop_assert!(now.is_none_or(|now| now > *last_connect), "{:?} is still there", client_id);
                 }
                 Effect::Undelivered { count, .. } => prop_assert!(*count > 0),

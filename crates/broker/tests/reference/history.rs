@@ -34,7 +34,7 @@ pub(crate) struct History {
 impl History {
     pub(crate) fn play(seed: u64, weaknesses: Weaknesses, is_traced: bool) -> Result<Model, Finding> {
         let mut broker = Broker::new(seed, Settings::default());
-        broker.weaknesses = weaknesses;
+        broker.weaken(weaknesses);
         let origin @ Origin { node, boot } = Origin { node: NodeId(1), boot: Boot(1) };
         let (model, has_token, withheld, backup, notes) = Default::default();
         let (subject, peers) =

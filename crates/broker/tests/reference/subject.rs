@@ -76,8 +76,12 @@ impl Subject {
             ServerPacket::ConnAck { session, .. } => return Some(Seen::Connected(*session)),
             ServerPacket::PubAck(_, code) | ServerPacket::PubRec(_, code) => {
                 // Before MQTT 5.0 this code only slows the publisher down.
-                let is_old =
-                    || self.broker.session(name(client)).is_some_and(|session| !session.version.is_v5());
+                let is_old = || {
+                    self.broker
+                        .inspect()
+                        .session(name(client))
+                        .is_some_and(|session| !session.version.is_v5())
+                };
                 return Some(Seen::Accepted(
                     !code.is_error() || *code == ReasonCode::QuotaExceeded && is_old(),
                 ));
@@ -139,12 +143,12 @@ impl Subject {
     }
 
     pub(crate) fn positions(&self) -> std::ops::Range<u64> {
-        self.broker.stream("s").map_or(1..1, MessageStream::positions)
+        self.broker.receivers().stream("s").map_or(1..1, MessageStream::positions)
     }
 
     /// The message at a position of the stream.
     pub(crate) fn number_at(&self, position: u64) -> Option<usize> {
-        Some(self.number(self.items.get(&(self.broker.stream("s")?.items.id, position))?.handle))
+        Some(self.number(self.items.get(&(self.broker.receivers().stream("s")?.items.id, position))?.handle))
     }
 
     fn read(
@@ -159,7 +163,7 @@ impl Subject {
 
     /// The failed jobs of a queue.
     pub(crate) fn failed(&self, queue: &str) -> Vec<(u64, Delivery)> {
-        let next = |from| self.broker.failed_jobs(queue, from, u64::MAX);
+        let next = |from| self.broker.inspect().failed_jobs(queue, from, u64::MAX);
         std::iter::successors(next(0), |run| next(run.from + run.count))
             .flat_map(|run| self.read(run.backlog, run.from..run.from + run.count))
             .collect()
@@ -176,14 +180,15 @@ impl Subject {
 
     /// The next command that the state needs from its leader.
     pub(crate) fn duty(&self) -> Option<ClusterCommand> {
-        if let Some(RefillRequest { queue, backlog, from, count }) = self.broker.refill_requests(None).next()
+        if let Some(RefillRequest { queue, backlog, from, count }) =
+            self.broker.disk_reads().refill_requests(None).next()
         {
             let items = self.read(backlog, from..from + count).map(|(_, item)| item).collect();
             return Some(ClusterCommand::Refill(Refill {
                 parts: vec![RefillPart { queue, backlog, from, items }],
             }));
         }
-        if let Some(mut request) = self.broker.history_requests(None).next() {
+        if let Some(mut request) = self.broker.disk_reads().history_requests(None).next() {
             let (until, mut all) = (request.unread.end, self.read(request.backlog, request.unread.clone()));
             let items = all
                 .by_ref()
@@ -193,7 +198,7 @@ impl Subject {
             request.unread.end = all.next().map_or(until, |(at, _)| at);
             return Some(ClusterCommand::History(History { request, until, items }));
         }
-        let due = self.broker.due_messages().next()?;
+        let due = self.broker.disk_reads().due_messages().next()?;
         Some(ClusterCommand::PublishDue(PublishDue {
             messages: vec![(due.due, due.handle, Message::clone(&self.store[&due.handle]))],
         }))
@@ -204,7 +209,7 @@ impl Subject {
         invariants::check_all(&self.broker).map_err(|violation| violation.to_string())?;
         self.broker.changes().apply_to(&mut self.rows);
         let mut read = self.rows.thaw().map_err(|error| error.to_string())?;
-        read.weaknesses = self.broker.weaknesses;
+        read.weaken(self.broker.weaknesses());
         require(read == self.broker, "a checkpoint has the whole state", ())?;
         self.broker = read;
         Ok(())

@@ -42,7 +42,8 @@ impl Stage {
 
     pub(super) fn history(&mut self, line: &Line) -> Outcome<Command> {
         if !line.has("again") {
-            let mut request = self.broker.history_requests(None).next().ok_or("nobody reads the past")?;
+            let mut request =
+                self.broker.disk_reads().history_requests(None).next().ok_or("nobody reads the past")?;
             let until = request.unread.end;
             request.unread.end = until.min(request.unread.start + request.count);
             let all = request.unread.clone().map(|at| Delivery {
@@ -62,8 +63,11 @@ impl Stage {
 
     pub(super) fn due(&mut self, line: &Line) -> Command {
         if !line.has("again") {
-            let messages =
-                self.broker.due_messages().map(|due| (due.due, due.handle, self.store[&due.handle].clone()));
+            let messages = self
+                .broker
+                .disk_reads()
+                .due_messages()
+                .map(|due| (due.due, due.handle, self.store[&due.handle].clone()));
             self.due = PublishDue { messages: messages.collect() };
         }
         ClusterCommand::PublishDue(self.due.clone()).into()

@@ -85,7 +85,8 @@ impl Stage {
             RefillPart { queue, backlog, from, items }
         };
         if !line.has("again") {
-            self.refill = Refill { parts: self.broker.refill_requests(None).map(part).collect() };
+            self.refill =
+                Refill { parts: self.broker.disk_reads().refill_requests(None).map(part).collect() };
         }
         ClusterCommand::Refill(self.refill.clone()).into()
     }
@@ -132,7 +133,7 @@ impl Stage {
     fn end_session(&self, line: &Line) -> Outcome<Command> {
         let name = line.word(1)?;
         let seen = line.option("last_connect")?.map(LogIndex);
-        let last_connect = seen.or(self.broker.last_connect(name)).unwrap_or(LogIndex(0));
+        let last_connect = seen.or(self.broker.inspect().last_connect(name)).unwrap_or(LogIndex(0));
         Ok(ClusterCommand::EndSession(EndSession { client_id: text(name)?, last_connect }).into())
     }
 

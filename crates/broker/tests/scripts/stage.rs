@@ -95,7 +95,7 @@ impl Stage {
                 self.finish_quietly();
                 let name = line.word(1)?;
                 if name == "backlog" {
-                    let all = self.broker.backlog_use();
+                    let all = self.broker.ledger().usage();
                     said.push(format!(
                         "{} on disk, {} bytes used of {:?}",
                         all.messages_on_disk, all.used, all.budget
@@ -104,11 +104,11 @@ impl Stage {
                 }
                 if let Some(filter) = name.starts_with("$share/").then(|| TopicFilter::try_from(name)) {
                     let filter = filter.map_err(|error| error.to_string())?;
-                    let group = self.broker.group(&filter);
+                    let group = self.broker.inspect().group(&filter);
                     said.push(group.map_or(format!("{name}: no members"), |view| show::group(&view)));
                     return Ok(said);
                 }
-                match self.broker.session(name) {
+                match self.broker.inspect().session(name) {
                     Some(view) => said.extend(show::session(&view)),
                     None => said.push(format!("{name}: no session")),
                 }

@@ -71,6 +71,6 @@ impl WatchedPublish {
         } else {
             return None;
         };
-        Some(ClientWarning { client_id: broker.client_of(self.connection)?.clone(), what })
+        Some(ClientWarning { client_id: broker.inspect().client_of(self.connection)?.clone(), what })
     }
 }

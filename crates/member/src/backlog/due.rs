@@ -38,7 +38,8 @@ pub(super) enum DueTurn {
 impl DueTurn {
     /// What has to be read after an entry.
     pub(super) fn follow(&mut self, now: Moment, broker: &Broker) -> Vec<DueMessage> {
-        let waits = |handle| broker.due_messages().take(2 * MESSAGES).any(|due| due.handle == handle);
+        let waits =
+            |handle| broker.disk_reads().due_messages().take(2 * MESSAGES).any(|due| due.handle == handle);
         match *self {
             Self::Reading => return Vec::new(),
             Self::Proposed(first, at) if now - at < AGAIN && first.is_none_or(waits) => return Vec::new(),
@@ -46,7 +47,7 @@ impl DueTurn {
         }
         let mut bytes = 0;
         let fits = |due: &DueMessage| (bytes < BYTES, bytes += u64::from(due.size)).0;
-        let due = Vec::from_iter(broker.due_messages().take(MESSAGES).take_while(fits));
+        let due = Vec::from_iter(broker.disk_reads().due_messages().take(MESSAGES).take_while(fits));
         *self = if due.is_empty() { Self::Free } else { Self::Reading };
         due
     }

@@ -240,13 +240,15 @@ impl Searches {
     /// What has to be searched after an entry.
     pub(super) fn follow(&mut self, now: Moment, broker: &Broker) -> Vec<Search> {
         let is_open = |asked: &HistoryRequest| {
-            broker.history_request(asked.session).is_some_and(|wanted| wanted == *asked)
+            broker.disk_reads().history_request(asked.session).is_some_and(|wanted| wanted == *asked)
         };
         self.asked.retain(|_, (asked, at)| at.is_none_or(|at| now - at < AGAIN && is_open(asked)));
         let running = self.asked.values().filter(|(_, at)| at.is_none()).count();
         let room = RUNNING.saturating_sub(running).min(UNDER_WAY.saturating_sub(self.asked.len()));
-        let wanted =
-            broker.history_requests(self.last).filter(|request| !self.asked.contains_key(&request.session));
+        let wanted = broker
+            .disk_reads()
+            .history_requests(self.last)
+            .filter(|request| !self.asked.contains_key(&request.session));
         let wanted = Vec::from_iter(wanted.take(room));
         let search = |request: HistoryRequest| {
             self.last = Some(request.session);
@@ -255,8 +257,8 @@ impl Searches {
                 self.done.remove(&request.session).filter(|before| request.continues(&before.request));
             let findings = before.map(|before| before.findings).unwrap_or_default();
             Search {
-                signatures: broker.signature_filter(&request.filter),
-                gaps: broker.stream_gaps(request.backlog).to_vec(),
+                signatures: broker.disk_reads().signature_filter(&request.filter),
+                gaps: broker.disk_reads().stream_gaps(request.backlog).to_vec(),
                 request,
                 findings,
                 work: STEP,

@@ -40,13 +40,14 @@ pub(super) struct Refills {
 impl Refills {
     /// What has to be read after an entry.
     pub(super) fn follow(&mut self, now: Moment, broker: &Broker) -> Vec<RefillRequest> {
-        let is_patient = broker.weaknesses.has(Weakness::RefillSentOnce);
+        let is_patient = broker.weaknesses().has(Weakness::RefillSentOnce);
         self.asked.retain(|backlog, (asked, at)| {
             let is_open = |now: RefillRequest| now.from < asked.from + asked.count;
-            (now - *at < AGAIN || is_patient) && broker.refill_of(asked.queue, *backlog).is_some_and(is_open)
+            (now - *at < AGAIN || is_patient)
+                && broker.disk_reads().refill_of(asked.queue, *backlog).is_some_and(is_open)
         });
         let mut items: u64 = self.asked.values().map(|(asked, _)| asked.count).sum();
-        let (mut requests, mut wanted) = (Vec::new(), broker.refill_requests(self.last));
+        let (mut requests, mut wanted) = (Vec::new(), broker.disk_reads().refill_requests(self.last));
         while self.asked.len() < QUEUES
             && items < ITEMS
             && let Some(request) = wanted.find(|request| !self.asked.contains_key(&request.backlog))

@@ -28,7 +28,7 @@ impl Waiting {
         let statistics = broker.statistics();
         Self {
             messages: statistics.waiting,
-            bytes: statistics.queued_bytes + statistics.retained_bytes + broker.collected_bytes(),
+            bytes: statistics.queued_bytes + statistics.retained_bytes + broker.ledger().collected_bytes(),
         }
     }
 

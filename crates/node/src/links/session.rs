@@ -78,7 +78,7 @@ impl TakenLink {
 
 impl LinkSession for TakenLink {
     fn view(&self) -> Result<LinkView, LinkLost> {
-        let view = self.context.replica.read(|broker| broker.link(self.link.name.as_str()));
+        let view = self.context.replica.read(|broker| broker.inspect().link(self.link.name.as_str()));
         view.filter(|view| view.runner == Some(self.connection.id)).ok_or(LinkLost)
     }
 

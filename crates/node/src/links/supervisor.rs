@@ -51,7 +51,7 @@ impl Supervisor {
         let mut supervised: BTreeMap<(Utf8String, LogIndex), Supervised> = BTreeMap::new();
         while !supervised.is_empty() || has_links.wait_for(|has| *has).await.is_ok() {
             let (status, mut before) = (self.context.replica.status(), std::mem::take(&mut supervised));
-            for link in self.context.replica.read(|broker| broker.links().collect::<Vec<_>>()) {
+            for link in self.context.replica.read(|broker| broker.inspect().links().collect::<Vec<_>>()) {
                 let key = (link.name.clone(), link.link.changed_at);
                 let mut part = before.remove(&key).unwrap_or_default();
                 self.check(link, &mut part, &status);

@@ -29,13 +29,13 @@ type Labels = [(&'static str, String); 1];
 
 impl CollectorReport {
     pub(crate) fn of(broker: &Broker) -> Self {
-        let named = |kind| broker.collector_names(kind);
+        let named = |kind| broker.receivers().collector_names(kind);
         Self {
             streams: named(CollectorKind::Stream)
-                .filter_map(|name| Some((name.to_owned(), broker.stream(name)?.clone())))
+                .filter_map(|name| Some((name.to_owned(), broker.receivers().stream(name)?.clone())))
                 .collect(),
             queues: named(CollectorKind::Queue)
-                .filter_map(|name| Some((name.to_owned(), broker.work_view(name)?)))
+                .filter_map(|name| Some((name.to_owned(), broker.inspect().work_view(name)?)))
                 .collect(),
             delayed: broker.delayed().len(),
             time: broker.time(),

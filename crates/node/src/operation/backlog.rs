@@ -61,7 +61,7 @@ impl BacklogHistory {
                 continue;
             }
             let (all, longest) =
-                replica.inspect(|broker| (broker.backlog_use(), broker.ledger().largest(LONGEST))).await;
+                replica.inspect(|broker| (broker.ledger().usage(), broker.ledger().largest(LONGEST))).await;
             let (at, mut trends) = (self.began.elapsed(), self.trends.lock());
             trends.used.add(at, all.used);
             let mut before = std::mem::take(&mut trends.queues);
@@ -78,7 +78,7 @@ impl BacklogHistory {
     /// The backlog now, with up to `most` queues.
     pub(crate) fn report(&self, replica: &Replica, members: &[MemberStatus], most: usize) -> Backlog {
         let (all, longest, messages, budget_disk) = replica.read(|broker| {
-            let all = broker.backlog_use();
+            let all = broker.ledger().usage();
             let disk = all.basis.map(|basis| BudgetDisk {
                 node: super::admin::node_name(members, basis.node.0),
                 room_bytes: basis.disk,

@@ -492,7 +492,7 @@ async fn a_panic_leaves_no_session_attached() {
     let attached = |client: &'static str| {
         let replica = node.handle.replica.clone();
         async move {
-            let read = move |broker: &quartet_broker::Broker| broker.session(client);
+            let read = move |broker: &quartet_broker::Broker| broker.inspect().session(client);
             replica.inspect(read).await.expect("kept").connection.is_some()
         }
     };

@@ -35,7 +35,9 @@ impl Replica {
             let mut asked = false;
             loop {
                 let name = client_id.to_owned();
-                let Some(last_connect) = self.inspect(move |broker| broker.last_connect(&name)).await else {
+                let Some(last_connect) =
+                    self.inspect(move |broker| broker.inspect().last_connect(&name)).await
+                else {
                     return asked;
                 };
                 // The name of an existing session is a valid MQTT string.

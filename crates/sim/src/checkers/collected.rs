@@ -70,6 +70,7 @@ impl Run<'_> {
             .cluster
             .log
             .tip()
+            .receivers()
             .stream(if role == Role::Rest { "rest" } else { "all" })
             .expect("the run has it");
         if has_no_gap && next != stream.positions().end {

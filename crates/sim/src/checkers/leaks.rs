@@ -54,7 +54,7 @@ pub(crate) fn check(cluster: &mut Cluster) -> Result<(), Finding> {
     }
     let living = cluster.living();
     for client in 0..cluster.clients.len() {
-        let session = cluster.log.tip().session(&crate::wire::client_id(client));
+        let session = cluster.log.tip().inspect().session(&crate::wire::client_id(client));
         let owner = session.and_then(|session| session.connection).map(|connection| connection.node);
         if !owner.is_some_and(|node| living.contains(&(client, node))) {
             let detail = format!("client {client}'s session belongs to {owner:?}, sockets are {living:?}");

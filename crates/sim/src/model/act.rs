@@ -277,7 +277,8 @@ impl ModelState {
             && !self.lost_without_close
         {
             let next = self.nodes[node].connection_id(serial);
-            self.overtaken |= next != *connection && self.tip().owner_of(&text(PUBLISHER)) == Some(next);
+            self.overtaken |=
+                next != *connection && self.tip().inspect().owner_of(&text(PUBLISHER)) == Some(next);
         }
         match after.admit(proposed.origin, CommandNumber(proposed.number)) {
             Admission::Next => {}

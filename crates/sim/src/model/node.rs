@@ -143,7 +143,7 @@ impl ModelState {
     /// Whether the owner of the client's session, as far as this node knows, is read to its end and all its commands are applied here.
     fn has_heard_out(&self, node: usize, connection: &ModelConnection) -> bool {
         let broker = self.broker_of(node);
-        let Some(owner) = broker.owner_of(&text(client(connection.publisher))) else { return true };
+        let Some(owner) = broker.inspect().owner_of(&text(client(connection.publisher))) else { return true };
         let there = self.nodes.iter().find(|there| there.origin == owner.origin());
         let unread = there.into_iter().flat_map(|there| &there.connections);
         let mut unread = unread.filter(|other| other.serial == owner.serial && !other.up.is_empty());

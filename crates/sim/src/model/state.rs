@@ -128,7 +128,7 @@ impl ModelState {
         let mut base = fresh_broker(&settings);
         // Other content would show that a message is new, and hide what a bug does to equal messages.
         if let Some(planted) = planted {
-            base.weaknesses = base.weaknesses.with(planted).with(Weakness::AlikeContents);
+            base.weaken(base.weaknesses().with(planted).with(Weakness::AlikeContents));
         }
         let origin = |node| Origin { node: NodeId(node), boot: Boot(1) };
         let home = ConnectionId { node: NodeId(2), boot: Boot(1), serial: 1 };
@@ -244,7 +244,7 @@ impl ModelState {
     }
 
     fn may_still_come(&self, message: u8) -> bool {
-        let owner = self.tip().session(PUBLISHER).and_then(|session| session.connection);
+        let owner = self.tip().inspect().session(PUBLISHER).and_then(|session| session.connection);
         self.proposed.iter().any(|proposed| match &*proposed.command {
             ConnectionCommand::Publish(publish) => {
                 publish.message.payload.first() == Some(&message)

@@ -13,7 +13,7 @@ use super::request::{STREAM_PREFIX, Start, StreamRequest};
 use crate::inspect::events::JsonObject;
 use crate::stored::digest::{DigestHasher, length};
 use crate::{
-    BacklogId, Broker, Delivery, Effects, Mark, Message, MessageStream, QueueName, SessionSlot,
+    BacklogId, Broker, Delivery, DiskReads, Effects, Mark, Message, MessageStream, QueueName, SessionSlot,
     SignatureFilter, Timestamp, Undelivered, Weakness,
 };
 
@@ -216,35 +216,37 @@ impl History {
     pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
         let Self { request: found, until, mut items } = self;
         let asked = HistoryRequest { unread: found.unread.start..until, ..found.clone() };
-        let Some(wanted) = broker.history_request(found.session).filter(|wanted| wanted.continues(&asked))
+        let Some(wanted) =
+            broker.disk_reads().history_request(found.session).filter(|wanted| wanted.continues(&asked))
         else {
             return;
         };
         // The first ones may have been deleted or taken since they were read.
-        let first = if broker.weaknesses.has(Weakness::HistoryRepeated) { 0 } else { wanted.unread.start };
+        let first =
+            if broker.cluster.weaknesses.has(Weakness::HistoryRepeated) { 0 } else { wanted.unread.start };
         let is_new = |item: &Delivery| {
             item.handle.is_in_backlog() && matches!(item.mark, Mark::Position(position) if position >= first)
         };
-        let stream = broker.collectors.stream_with(found.backlog);
+        let stream = broker.receivers.collectors.stream_with(found.backlog);
         if stream
-            .zip(broker.sessions.get(found.session))
+            .zip(broker.receivers.sessions.get(found.session))
             .is_some_and(|(stream, session)| !broker.rights().reads(session.client(), &stream.name))
         {
             let denied = length(items.drain(..).filter(is_new).count());
-            broker.count_matched(denied);
-            broker.count_undelivered(
+            broker.queues().count_matched(denied);
+            broker.queues().count_undelivered(
                 QueueName::Session(found.session),
                 Undelivered::ReceiverDenied,
                 denied,
                 effects,
             );
         }
-        let is_told = !broker.weaknesses.has(Weakness::MissedUntold);
-        let stream = broker.collectors.stream_with(found.backlog);
+        let is_told = !broker.cluster.weaknesses.has(Weakness::MissedUntold);
+        let stream = broker.receivers.collectors.stream_with(found.backlog);
         let count = |positions: Range<u64>| {
             stream.map_or(positions.end - positions.start, |stream| stream.count(positions))
         };
-        let missed = broker.sessions.change(found.session, |session| {
+        let missed = broker.receivers.sessions.change(found.session, |session| {
             session.outbound.change_reading(|reading| {
                 let missed = if core::mem::take(&mut reading.takes_oldest) {
                     0
@@ -259,40 +261,45 @@ impl History {
             })
         });
         let missed = missed.flatten().unwrap_or(0);
-        broker.count_matched(missed);
-        broker.count_undelivered(QueueName::Session(found.session), Undelivered::Deleted, missed, effects);
+        broker.queues().count_matched(missed);
+        broker.queues().count_undelivered(
+            QueueName::Session(found.session),
+            Undelivered::Deleted,
+            missed,
+            effects,
+        );
         broker.pump(found.session, effects);
     }
 }
 
-impl Broker {
+impl<'a> DiskReads<'a> {
     /// The readers that need messages of the past, in a circle that begins behind `after`.
-    pub fn history_requests(&self, after: Option<SessionSlot>) -> impl Iterator<Item = HistoryRequest> {
-        let all = self.sessions.indexes().reading().iter().copied();
+    pub fn history_requests(self, after: Option<SessionSlot>) -> impl Iterator<Item = HistoryRequest> {
+        let all = self.receivers.sessions.indexes().reading().iter().copied();
         let later = all.clone().skip_while(move |slot| Some(*slot) <= after);
         later
             .chain(all.take_while(move |slot| Some(*slot) <= after))
-            .filter_map(|slot| self.history_request(slot))
+            .filter_map(move |slot| self.history_request(slot))
     }
 
     /// The [`MessageStream::gaps`] of the stream that has these items.
     #[must_use]
-    pub fn stream_gaps(&self, items: BacklogId) -> &[Range<u64>] {
-        self.collectors.stream_with(items).map_or(&[], |stream| &stream.gaps)
+    pub fn stream_gaps(self, items: BacklogId) -> &'a [Range<u64>] {
+        self.receivers.collectors.stream_with(items).map_or(&[], |stream| &stream.gaps)
     }
 
     /// What tells the items of the messages that a filter may match.
     #[must_use]
-    pub fn signature_filter(&self, filter: &TopicFilter) -> SignatureFilter {
-        SignatureFilter::new(self.seed, filter)
+    pub fn signature_filter(self, filter: &TopicFilter) -> SignatureFilter {
+        SignatureFilter::new(self.cluster.seed, filter)
     }
 
     /// What this session needs of the past, if anything.
     #[must_use]
-    pub fn history_request(&self, slot: SessionSlot) -> Option<HistoryRequest> {
-        let session = self.sessions.get(slot)?;
+    pub fn history_request(self, slot: SessionSlot) -> Option<HistoryRequest> {
+        let session = self.receivers.sessions.get(slot)?;
         let (filter, reading) = session.hungry_reading()?;
-        let stream = self.collectors.stream_with(reading.backlog);
+        let stream = self.receivers.collectors.stream_with(reading.backlog);
         let Range { start, end } = reading.unread;
         Some(HistoryRequest {
             session: slot,
@@ -301,7 +308,7 @@ impl Broker {
             since: reading.since,
             last: reading.last,
             filter: StreamRequest::parse(filter.as_str())?.filter.try_into().ok()?,
-            count: (WINDOWS * u64::from(self.settings.maximum_inflight)).clamp(1, MOST),
+            count: (WINDOWS * u64::from(self.cluster.settings.maximum_inflight)).clamp(1, MOST),
         })
     }
 }

@@ -11,7 +11,8 @@ use crate::backlog::summary::Amount;
 use crate::session::NEVER;
 use crate::session::queue::room::Excess;
 use crate::stored::digest::DigestHasher;
-use crate::{Backlog, BacklogId, Broker, Delivery, Effect, Effects, Limit, SessionSlot, Timestamp, Weakness};
+use crate::views::Queues;
+use crate::{Backlog, BacklogId, Delivery, Effect, Effects, Limit, SessionSlot, Timestamp, Weakness};
 
 /// Old messages go by runs. A run spans at most this part of the time for which they are kept.
 const PARTS: u64 = 64;
@@ -180,14 +181,14 @@ impl MessageStream {
     }
 }
 
-impl Broker {
+impl Queues<'_> {
     /// Adds an item to a stream. Its message must be in the store of backlogs.
     pub(crate) fn append(&mut self, slot: SessionSlot, item: Delivery, effects: &mut Effects) {
-        let Some(stream) = self.collectors.stream_mut(slot) else { return };
-        let (backlog, place) = (stream.items.id, stream.push(&item, self.time));
-        self.room.add(ITEM_BYTES);
+        let Some(stream) = self.receivers.collectors.stream_mut(slot) else { return };
+        let (backlog, place) = (stream.items.id, stream.push(&item, self.cluster.time));
+        self.store.room.add(ITEM_BYTES);
         effects.push(Effect::Spill { backlog, place, delivery: item });
-        if self.mends(Weakness::SmallerStreamGivesWay) {
+        if self.cluster.mends(Weakness::SmallerStreamGivesWay) {
             self.let_larger_give_way(slot, effects);
         } else {
             self.make_room(0);
@@ -197,10 +198,10 @@ impl Broker {
     /// Brings the use back to the budget after a stream has grown.
     fn let_larger_give_way(&mut self, slot: SessionSlot, effects: &mut Effects) {
         for _ in 0..SHORTENINGS {
-            let all = self.backlog_use();
+            let all = self.ledger().usage();
             let bytes = all.used.saturating_sub(all.budget.unwrap_or(u64::MAX));
             let excess = Excess { limit: Limit::BacklogBudget, by: Amount { messages: 0, bytes } };
-            let own = self.collectors.stream(slot).map_or(0, MessageStream::bytes);
+            let own = self.receivers.collectors.stream(slot).map_or(0, MessageStream::bytes);
             if bytes == 0 || !(self.larger_gives_way(own, excess, effects) || self.stream_gives_way(bytes, 0))
             {
                 return;
@@ -210,8 +211,8 @@ impl Broker {
 
     /// Before behaviour 5: lets streams give way until the budget has room for so many bytes. Returns whether it has.
     pub(crate) fn make_room(&mut self, bytes: u64) -> bool {
-        let missing = |broker: &Self| {
-            let all = broker.backlog_use();
+        let missing = |queues: &Self| {
+            let all = queues.ledger().usage();
             all.used.saturating_add(bytes).saturating_sub(all.budget.unwrap_or(u64::MAX))
         };
         for _ in 0..SHORTENINGS {
@@ -226,10 +227,10 @@ impl Broker {
 
     /// The largest stream drops its oldest messages, if it has more than `least` bytes.
     pub(crate) fn stream_gives_way(&mut self, bytes: u64, least: u64) -> bool {
-        let sizes = || self.collectors.streams().map(|(slot, stream)| (stream.bytes(), slot));
+        let sizes = || self.receivers.collectors.streams().map(|(slot, stream)| (stream.bytes(), slot));
         let Some((_, slot)) = sizes().max().filter(|(largest, _)| *largest > least) else { return false };
         if sizes().map(|(bytes, _)| bytes).sum::<u64>()
-            <= self.backlog_use().budget.unwrap_or(u64::MAX) / OWN_PART
+            <= self.ledger().usage().budget.unwrap_or(u64::MAX) / OWN_PART
         {
             return false;
         }
@@ -238,10 +239,10 @@ impl Broker {
 
     /// Deletes the oldest messages of a stream before their time.
     pub(crate) fn trim_stream(&mut self, slot: SessionSlot, bytes: u64) -> bool {
-        let Some(stream) = self.collectors.stream_mut(slot) else { return false };
+        let Some(stream) = self.receivers.collectors.stream_mut(slot) else { return false };
         let dropped = stream.items.drop_oldest(Amount { messages: 0, bytes });
         stream.given_way += dropped.messages;
-        self.room.free(dropped);
+        self.store.room.free(dropped);
         true
     }
 
@@ -249,10 +250,16 @@ impl Broker {
     pub(crate) fn shorten_streams(&mut self, budget: &mut u32) {
         let is_due = |stream: &MessageStream, now| stream.next_deadline().is_some_and(|at| at <= now);
         while *budget > 0 {
-            let due =
-                self.collectors.streams().find(|(_, stream)| is_due(stream, self.time)).map(|(slot, _)| slot);
-            let Some(stream) = due.and_then(|slot| self.collectors.stream_mut(slot)) else { return };
-            self.room.free(stream.shorten());
+            let due = self
+                .receivers
+                .collectors
+                .streams()
+                .find(|(_, stream)| is_due(stream, self.cluster.time))
+                .map(|(slot, _)| slot);
+            let Some(stream) = due.and_then(|slot| self.receivers.collectors.stream_mut(slot)) else {
+                return;
+            };
+            self.store.room.free(stream.shorten());
             *budget -= 1;
         }
     }

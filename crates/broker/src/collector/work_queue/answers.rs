@@ -15,9 +15,8 @@ use core::ops::RangeInclusive;
 use quartet_packet::{PacketId, QoS};
 
 use super::{ALL_IDS, LineName};
-use crate::{
-    Ack, AckKind, Broker, Effects, JobFailure, Line, OpenJob, SessionSlot, Stage, Undelivered, Weakness,
-};
+use crate::views::WorkQueues;
+use crate::{Ack, AckKind, Effects, JobFailure, Line, OpenJob, SessionSlot, Stage, Undelivered, Weakness};
 
 /// Seconds after which the workers that may not get a job are asked again. Their rights may have changed.
 const ASK_AGAIN: u32 = 30;
@@ -30,7 +29,7 @@ pub(super) enum Retry {
     Never,
 }
 
-impl Broker {
+impl WorkQueues<'_> {
     /// Ends the jobs that these acknowledgements have ended in a worker's session. `earliest` is the identifier and the
     /// sequence of the answered message that was sent first.
     pub(crate) fn jobs_answered(
@@ -42,6 +41,7 @@ impl Broker {
     ) {
         for ack in acks.iter().filter(|ack| !matches!(ack.kind, AckKind::PubRel | AckKind::Replayed)) {
             let is_over = self
+                .receivers
                 .sessions
                 .get(worker)
                 .is_none_or(|session| !session.outbound.inflight().contains_key(&ack.packet_id));
@@ -68,7 +68,7 @@ impl Broker {
                 (AckKind::Discard, _) if ack.reason == Undelivered::TOO_LARGE_AFTER_A_SEND => {
                     self.fail(name, JobFailure::NotSent, Retry::Never, effects)
                 }
-                (_, Some(Undelivered::ReceiverDenied)) if self.mends(Weakness::DeniedJobFails) => {
+                (_, Some(Undelivered::ReceiverDenied)) if self.cluster.mends(Weakness::DeniedJobFails) => {
                     self.withhold(name, worker, effects)
                 }
                 (AckKind::Discard | AckKind::Withheld, _) => {
@@ -77,7 +77,7 @@ impl Broker {
                 _ => {}
             }
         }
-        if let Some(earliest) = earliest.filter(|_| self.mends(Weakness::TimeoutWhileAnswering)) {
+        if let Some(earliest) = earliest.filter(|_| self.cluster.mends(Weakness::TimeoutWhileAnswering)) {
             self.restart_next_clock(worker, earliest);
         }
     }
@@ -90,14 +90,15 @@ impl Broker {
         is_done: bool,
         effects: &mut Effects,
     ) {
-        let late = self.collectors.queues().flat_map(|(slot, queue)| {
+        let late = self.receivers.collectors.queues().flat_map(|(slot, queue)| {
             queue.unanswered_at(worker, ids.clone()).map(move |attempt| (slot, attempt))
         });
         for (slot, attempt) in Vec::from_iter(late) {
-            let Some(queue) = self.collectors.queue_mut(slot) else { continue };
+            let Some(queue) = self.receivers.collectors.queue_mut(slot) else { continue };
             let (failed, key) =
                 (queue.unanswered.remove(&attempt).flatten(), queue.indexes.late.get(&attempt).copied());
-            if let Some(job) = failed.filter(|_| is_done && self.mends(Weakness::DoneJobStaysFailed)) {
+            if let Some(job) = failed.filter(|_| is_done && self.cluster.mends(Weakness::DoneJobStaysFailed))
+            {
                 self.finish_failed(slot, job);
             }
             let Some(name) = key.map(|key| (slot, key)) else { continue };
@@ -116,12 +117,12 @@ impl Broker {
     fn withhold(&mut self, name: LineName, worker: SessionSlot, effects: &mut Effects) {
         let mut denied =
             self.change_line(name, |line| core::mem::take(&mut line.handling.denied)).unwrap_or_default();
-        denied.retain(|connection| self.sessions.indexes().owned_by(*connection).is_some());
-        denied.extend(self.sessions.get(worker).and_then(|session| session.connection));
+        denied.retain(|connection| self.receivers.sessions.indexes().owned_by(*connection).is_some());
+        denied.extend(self.receivers.sessions.get(worker).and_then(|session| session.connection));
         denied.sort_unstable();
         denied.dedup();
         self.change_line(name, |line| line.handling.denied = denied);
-        self.end_attempt(name, Stage::Withheld(self.time.plus_seconds(ASK_AGAIN)), effects);
+        self.end_attempt(name, Stage::Withheld(self.cluster.time.plus_seconds(ASK_AGAIN)), effects);
     }
 
     /// An open job goes on to this stage, unless an earlier attempt has done it.
@@ -140,18 +141,22 @@ impl Broker {
         (slot, key): LineName,
         change: impl FnOnce(&mut Line) -> R,
     ) -> Option<R> {
-        Some(self.collectors.queue_mut(slot)?.change(key, change))
+        Some(self.receivers.collectors.queue_mut(slot)?.change(key, change))
     }
 
     /// A worker's connection has ended, or with `for_good` its session. Returns the work that this cost.
     pub(crate) fn worker_lost(&mut self, worker: SessionSlot, for_good: bool, effects: &mut Effects) -> u32 {
-        let has_jobs = self.sessions.get(worker).is_some_and(|session| session.outbound.held().jobs > 0);
-        let moves_all = for_good || self.weaknesses.has(Weakness::OpenJobMoved);
+        let has_jobs =
+            self.receivers.sessions.get(worker).is_some_and(|session| session.outbound.held().jobs > 0);
+        let moves_all = for_good || self.cluster.weaknesses.has(Weakness::OpenJobMoved);
         let mut lost = Vec::from_iter(
             self.open_jobs(worker, ALL_IDS).filter(|(_, open)| moves_all || open.qos == QoS::AtLeastOnce),
         );
         let sent = |open: &OpenJob| {
-            self.sessions.get(worker).and_then(|session| session.outbound.sequence_of(open.packet_id))
+            self.receivers
+                .sessions
+                .get(worker)
+                .and_then(|session| session.outbound.sequence_of(open.packet_id))
         };
         lost.sort_by_key(|(_, open)| sent(open));
         for (place, ((slot, key), open)) in lost.iter().enumerate() {
@@ -165,9 +170,10 @@ impl Broker {
             }
         }
         self.end_late_attempts(worker, ALL_IDS, false, effects);
-        if has_jobs && !self.weaknesses.has(Weakness::LostJobSentAgain) {
-            let dropped = self.sessions.change(worker, |session| session.outbound.drop_jobs_at_qos1());
-            dropped.into_iter().flatten().for_each(|handle| self.messages.release(handle, effects));
+        if has_jobs && !self.cluster.weaknesses.has(Weakness::LostJobSentAgain) {
+            let dropped =
+                self.receivers.sessions.change(worker, |session| session.outbound.drop_jobs_at_qos1());
+            dropped.into_iter().flatten().for_each(|handle| self.store.messages.release(handle, effects));
         }
         u32::try_from(lost.len()).unwrap_or(u32::MAX)
     }
@@ -178,19 +184,19 @@ impl Broker {
         worker: SessionSlot,
         ids: RangeInclusive<PacketId>,
     ) -> impl Iterator<Item = (LineName, OpenJob)> {
-        self.collectors.queues().flat_map(move |(slot, queue)| {
+        self.receivers.collectors.queues().flat_map(move |(slot, queue)| {
             queue.open_at(worker, ids.clone()).map(move |(key, open)| ((slot, key), open))
         })
     }
 
     fn finish_job(&mut self, (slot, key): LineName, effects: &mut Effects) {
-        let Some(queue) = self.collectors.queue_mut(slot) else { return };
+        let Some(queue) = self.receivers.collectors.queue_mut(slot) else { return };
         queue.progress.done += 1;
         queue
             .change(key, Line::finish)
             .into_iter()
-            .for_each(|job| self.messages.release(job.handle, effects));
-        self.count_delivered(1);
+            .for_each(|job| self.store.messages.release(job.handle, effects));
+        self.queues().count_delivered(1);
     }
 
     pub(super) fn fail(
@@ -200,7 +206,9 @@ impl Broker {
         retry: Retry,
         effects: &mut Effects,
     ) {
-        let (now, Some(queue)) = (self.time, self.collectors.queue_mut(slot)) else { return };
+        let (now, Some(queue)) = (self.cluster.time, self.receivers.collectors.queue_mut(slot)) else {
+            return;
+        };
         let attempts =
             queue.lines.get(&key).map_or(0, |line| line.attempts).saturating_add(1).min(u32::MAX - 1);
         let stage = match retry {

@@ -9,13 +9,11 @@ use super::workers::Worker;
 use crate::backlog::ITEM_BYTES;
 use crate::backlog::summary::Amount;
 use crate::stored::digest::length;
+use crate::views::{Queues, WorkQueues};
 use crate::{
-    Backlog, BacklogId, Broker, CloseReason, Delivery, Effect, Effects, JobKey, Mark, MessageHandle, OpenJob,
-    QueueItem, QueueName, RECEIVERS_SINCE, RefillRequest, SessionSlot, Stage, Weakness, WorkQueue,
+    Backlog, BacklogId, ConnectionId, Delivery, DiskReads, Effect, Effects, JobKey, Mark, MessageHandle,
+    OpenJob, QueueItem, QueueName, RECEIVERS_SINCE, RefillRequest, SessionSlot, Stage, Weakness, WorkQueue,
 };
-
-/// Jobs that are moved for one unit of an entry's work. Each costs about as much as a PUBLISH, of which an entry has thousands.
-const JOBS_IN_A_UNIT: u32 = 16;
 
 /// A run of a line's backlog is not closed below this.
 pub(super) const SHORTEST_RUN: Amount = Amount { messages: 256, bytes: 64 << 10 };
@@ -23,59 +21,45 @@ pub(super) const SHORTEST_RUN: Amount = Amount { messages: 256, bytes: 64 << 10 
 /// Most sets of denied workers whose jobs one entry offers to the others. Further jobs wait until all workers are asked again.
 const DENIED_SETS: usize = 64;
 
-impl Broker {
-    /// Left-over work: jobs whose time has come, and those for which workers have room.
-    pub(crate) fn dispatch_jobs(&mut self, effects: &mut Effects) {
-        // Each queue has its own share, so that a busy one starves neither the others nor other work.
-        let share = self.settings.work_per_entry.max(1).saturating_mul(JOBS_IN_A_UNIT);
-        let mut queues = Vec::from_iter(
-            self.collectors.queues().map(|(slot, queue)| (queue.progress.served_at, slot, share)),
-        );
-        queues.sort_unstable();
-        // A time-out in one queue changes the room that its worker has for the others.
-        for (_, slot, steps) in &mut queues {
-            self.follow_job_deadlines(*slot, steps, effects);
-            self.expire_jobs(*slot, steps, effects);
-        }
-        for (_, slot, mut steps) in queues {
-            self.dispatch(slot, &mut steps, effects);
-            if self.collectors.queue(slot).is_some_and(|queue| queue.progress.is_behind != (steps == 0))
-                && let Some(queue) = self.collectors.queue_mut(slot)
-            {
-                queue.progress.is_behind = steps == 0;
-            }
-        }
-    }
-
-    fn dispatch(&mut self, slot: SessionSlot, steps: &mut u32, effects: &mut Effects) {
-        let has_new = self.queue(QueueName::Session(slot)).is_some_and(|queue| !queue.is_empty());
-        let Some(queue) = self
-            .collectors
-            .queue(slot)
-            .filter(|queue| has_new || !queue.indexes.ready.is_empty() || !queue.indexes.withheld.is_empty())
-        else {
-            return;
-        };
-        let workers = self.workers(queue);
-        if let Some(stuck) = workers.iter().find(|worker| queue.is_stuck(worker, &self.sessions)) {
-            self.close(stuck.connection, CloseReason::JobsUnanswered, effects);
-            // Its other jobs and its will may be for queues that have had their turn, so another entry has to follow.
-            *steps = 0;
+impl WorkQueues<'_> {
+    /// Hands out jobs, or returns a stuck worker that has to be closed first.
+    pub(super) fn dispatch(
+        &mut self,
+        slot: SessionSlot,
+        steps: &mut u32,
+        effects: &mut Effects,
+    ) -> Option<ConnectionId> {
+        let has_new = self.receivers.queue(QueueName::Session(slot)).is_some_and(|queue| !queue.is_empty());
+        let queue = self.receivers.collectors.queue(slot).filter(|queue| {
+            has_new || !queue.indexes.ready.is_empty() || !queue.indexes.withheld.is_empty()
+        })?;
+        let workers = self.receivers.workers(self.cluster, self.rights, queue);
+        if let Some(stuck) = workers.iter().find(|worker| queue.is_stuck(worker, &self.receivers.sessions)) {
+            return Some(stuck.connection);
         }
         self.offer_withheld(slot, &workers, steps, effects);
         while *steps > 0
-            && let Some(worker) =
-                self.collectors.queue(slot).and_then(|queue| queue.choose_worker(&workers, &self.sessions))
+            && let Some(worker) = self
+                .receivers
+                .collectors
+                .queue(slot)
+                .and_then(|queue| queue.choose_worker(&workers, &self.receivers.sessions))
         {
             loop {
                 *steps -= 1;
-                match self.collectors.queue(slot).and_then(|queue| queue.indexes.ready.first().copied()) {
+                match self
+                    .receivers
+                    .collectors
+                    .queue(slot)
+                    .and_then(|queue| queue.indexes.ready.first().copied())
+                {
                     Some((_, key)) => break self.hand_out((slot, key), worker, effects),
                     None if self.line_up(slot, effects) && *steps > 0 => {}
-                    None => return,
+                    None => return None,
                 }
             }
         }
+        None
     }
 
     /// Hands the jobs that some workers may not get to the others.
@@ -89,11 +73,11 @@ impl Broker {
         let (mut from, mut sets) = Default::default();
         while *steps > 0
             && DENIED_SETS > sets
-            && let Some(queue) = self.collectors.queue(slot)
+            && let Some(queue) = self.receivers.collectors.queue(slot)
             && let Some((denied, _, key)) = queue.indexes.withheld.range::<(_, _, _), _>(&from..).next()
         {
             let others = workers.iter().filter(|worker| denied.binary_search(&worker.connection).is_err());
-            if let Some(worker) = queue.choose_worker(others, &self.sessions) {
+            if let Some(worker) = queue.choose_worker(others, &self.receivers.sessions) {
                 *steps -= 1;
                 self.hand_out((slot, *key), worker, effects);
             } else {
@@ -104,10 +88,13 @@ impl Broker {
 
     /// Sends the first job of a line to a worker.
     fn hand_out(&mut self, (slot, key): (SessionSlot, u64), worker: Worker, effects: &mut Effects) {
-        let served_at = if self.mends(Weakness::SecondQueueStarves) { self.index.0 } else { 0 };
-        let retries_expire = self.mends(Weakness::JobExpiryUnseen);
-        let since = (self.behaviour >= RECEIVERS_SINCE).then_some(self.time);
-        let (now, Some(queue)) = (self.time, self.collectors.queue_mut(slot)) else { return };
+        let served_at =
+            if self.cluster.mends(Weakness::SecondQueueStarves) { self.cluster.index.0 } else { 0 };
+        let retries_expire = self.cluster.mends(Weakness::JobExpiryUnseen);
+        let since = (self.cluster.behaviour >= RECEIVERS_SINCE).then_some(self.cluster.time);
+        let (now, Some(queue)) = (self.cluster.time, self.receivers.collectors.queue_mut(slot)) else {
+            return;
+        };
         let Some((job, attempts)) =
             queue.lines.get(&key).and_then(|line| Some((line.jobs.front()?.clone(), line.attempts)))
         else {
@@ -124,8 +111,8 @@ impl Broker {
             Delivery { qos, mark, link_time: crate::Timestamp(0), ..job }.for_consumer(&subscription);
         let (qos, deadline) =
             (delivery.qos, queue.rules.deadline(now).filter(|_| delivery.qos == QoS::AtLeastOnce));
-        self.messages.refer(delivery.handle, delivery.size, 1);
-        let begun = self.sessions.change(worker.slot, |session| {
+        self.store.messages.refer(delivery.handle, delivery.size, 1);
+        let begun = self.receivers.sessions.change(worker.slot, |session| {
             let packet_id = session.outbound.free_packet_id();
             session.outbound.begin(delivery, None, connection, now, effects);
             packet_id
@@ -142,13 +129,13 @@ impl Broker {
 
     /// Moves the next job of the link's queue to the end of its line. False if there is none in memory, or no room.
     pub(super) fn line_up(&mut self, slot: SessionSlot, effects: &mut Effects) -> bool {
-        let is_there = self.queue(QueueName::Session(slot)).is_some_and(|queue| {
+        let is_there = self.receivers.queue(QueueName::Session(slot)).is_some_and(|queue| {
             queue.front().is_some() || queue.backlog().is_some_and(|backlog| !backlog.is_pulled)
         });
-        if !is_there || !self.collectors.queue(slot).is_some_and(WorkQueue::has_room) {
+        if !is_there || !self.receivers.collectors.queue(slot).is_some_and(WorkQueue::has_room) {
             return false;
         }
-        let popped = self.change_queue(QueueName::Session(slot), |queue| {
+        let popped = self.receivers.change_queue(QueueName::Session(slot), |queue| {
             queue.change_backlog(|backlog| backlog.is_pulled = true);
             queue.pop()
         });
@@ -158,17 +145,17 @@ impl Broker {
     }
 
     pub(super) fn put_in_line(&mut self, slot: SessionSlot, job: Delivery, effects: &mut Effects) {
-        let Some(queue) = self.collectors.queue_mut(slot) else { return };
+        let Some(queue) = self.receivers.collectors.queue_mut(slot) else { return };
         let key = if let Mark::Key(key) = job.mark
-            && !self.weaknesses.has(Weakness::KeyIgnored)
+            && !self.cluster.weaknesses.has(Weakness::KeyIgnored)
         {
             key
-        } else if queue.rules.key == JobKey::All && self.behaviour >= RECEIVERS_SINCE {
-            JobKey::hash(self.seed, &[])
+        } else if queue.rules.key == JobKey::All && self.cluster.behaviour >= RECEIVERS_SINCE {
+            JobKey::hash(self.cluster.seed, &[])
         } else {
             JobKey::own(job.handle)
         };
-        let most = queue.line_length().min(u64::from(self.settings.queued_in_memory).max(1));
+        let most = queue.line_length().min(u64::from(self.cluster.settings.queued_in_memory).max(1));
         if queue.lines.get(&key).is_some_and(|line| line.backlog.is_some() || length(line.jobs.len()) >= most)
         {
             self.spill_job((slot, key), job, effects);
@@ -179,8 +166,9 @@ impl Broker {
 
     /// Adds a job to the backlog of its line, and gives up its reference.
     fn spill_job(&mut self, (slot, key): (SessionSlot, u64), job: Delivery, effects: &mut Effects) {
-        let (delivery, now, room) = (self.move_to_disk(job, effects), self.time, &mut self.room);
-        let Some(queue) = self.collectors.queue_mut(slot) else { return };
+        let (delivery, now, room) =
+            (self.queues().move_to_disk(job, effects), self.cluster.time, &mut self.store.room);
+        let Some(queue) = self.receivers.collectors.queue_mut(slot) else { return };
         let (backlog, place) = queue.change(key, |line| {
             let backlog = line.backlog.get_or_insert_with(|| Box::new(Backlog::new(room.name_backlog(), 0)));
             (backlog.id, backlog.push(&delivery, now, SHORTEST_RUN))
@@ -189,34 +177,9 @@ impl Broker {
         effects.push(Effect::Spill { backlog, place, delivery });
     }
 
-    /// The same job for a backlog. It gives up its reference.
-    pub(super) fn move_to_disk(&mut self, job: Delivery, effects: &mut Effects) -> Delivery {
-        let handle = if job.handle.is_in_backlog() {
-            job.handle
-        } else {
-            self.copy_for_backlogs(job.handle, job.size, effects)
-        };
-        self.messages.release(job.handle, effects);
-        Delivery { handle, ..job }
-    }
-
-    /// The lines of a queue that need items from disk.
-    pub(crate) fn line_refills(&self, slot: SessionSlot) -> impl Iterator<Item = RefillRequest> {
-        let hungry = self.collectors.queue(slot).into_iter().flat_map(|queue| queue.indexes.hungry.keys());
-        hungry.filter_map(move |backlog| self.line_refill(slot, *backlog))
-    }
-
-    /// What the line with this backlog needs, if anything.
-    pub(crate) fn line_refill(&self, slot: SessionSlot, id: BacklogId) -> Option<RefillRequest> {
-        let queue = self.collectors.queue(slot)?;
-        let backlog = queue.lines.get(queue.indexes.hungry.get(&id)?)?.backlog.as_ref()?;
-        let count = backlog.consecutive(queue.line_length());
-        Some(RefillRequest { queue: QueueName::Session(slot), backlog: id, from: backlog.first(), count })
-    }
-
     /// Moves the first items of a line's backlog into memory.
     pub(crate) fn refill_line(&mut self, slot: SessionSlot, id: BacklogId, items: Vec<Delivery>) {
-        let Some(queue) = self.collectors.queue_mut(slot) else { return };
+        let Some(queue) = self.receivers.collectors.queue_mut(slot) else { return };
         let Some(key) = queue.indexes.hungry.get(&id).copied() else { return };
         queue.change(key, |line| {
             for item in items {
@@ -225,5 +188,35 @@ impl Broker {
             }
             line.backlog.take_if(|backlog| backlog.messages() == 0);
         });
+    }
+}
+
+impl Queues<'_> {
+    /// The same job for a backlog. It gives up its reference.
+    pub(super) fn move_to_disk(&mut self, job: Delivery, effects: &mut Effects) -> Delivery {
+        let handle = if job.handle.is_in_backlog() {
+            job.handle
+        } else {
+            self.copy_for_backlogs(job.handle, job.size, effects)
+        };
+        self.store.messages.release(job.handle, effects);
+        Delivery { handle, ..job }
+    }
+}
+
+impl DiskReads<'_> {
+    /// The lines of a queue that need items from disk.
+    pub(crate) fn line_refills(self, slot: SessionSlot) -> impl Iterator<Item = RefillRequest> {
+        let hungry =
+            self.receivers.collectors.queue(slot).into_iter().flat_map(|queue| queue.indexes.hungry.keys());
+        hungry.filter_map(move |backlog| self.line_refill(slot, *backlog))
+    }
+
+    /// What the line with this backlog needs, if anything.
+    pub(crate) fn line_refill(self, slot: SessionSlot, id: BacklogId) -> Option<RefillRequest> {
+        let queue = self.receivers.collectors.queue(slot)?;
+        let backlog = queue.lines.get(queue.indexes.hungry.get(&id)?)?.backlog.as_ref()?;
+        let count = backlog.consecutive(queue.line_length());
+        Some(RefillRequest { queue: QueueName::Session(slot), backlog: id, from: backlog.first(), count })
     }
 }

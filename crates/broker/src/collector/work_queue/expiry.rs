@@ -2,8 +2,10 @@
 //! to read its message.
 
 use super::LineName;
+use crate::cluster::ClusterState;
+use crate::views::WorkQueues;
 use crate::{
-    Broker, Delivery, Effects, JobFailure, JobKey, Line, Mark, QueueName, SessionSlot, Stage, Timestamp,
+    Delivery, Effects, JobFailure, JobKey, Line, Mark, QueueName, Receivers, SessionSlot, Stage, Timestamp,
     Weakness,
 };
 
@@ -31,36 +33,43 @@ impl Delivery {
     }
 }
 
-impl Broker {
+impl Receivers {
     /// A new message as it waits in this queue.
-    pub(crate) fn as_waiting(&self, name: QueueName, delivery: Delivery) -> Delivery {
+    pub(crate) fn as_waiting(&self, cluster: &ClusterState, name: QueueName, delivery: Delivery) -> Delivery {
         match name {
-            QueueName::Session(slot) if self.buries_expired(slot) => delivery.hide_expiry(),
+            QueueName::Session(slot) if self.buries_expired(cluster, slot) => delivery.hide_expiry(),
             QueueName::Session(_) | QueueName::Group(_) => delivery,
         }
     }
 
-    fn buries_expired(&self, slot: SessionSlot) -> bool {
+    fn buries_expired(&self, cluster: &ClusterState, slot: SessionSlot) -> bool {
         self.collectors.queue(slot).is_some_and(|queue| queue.rules.dead_letters.is_some())
-            && self.mends(Weakness::JobExpiryUnseen)
+            && cluster.mends(Weakness::JobExpiryUnseen)
     }
 
     /// When [`expire_jobs`](Self::expire_jobs) has work next.
-    pub(crate) fn next_job_expiry(&self) -> Option<Timestamp> {
-        self.collectors.queues().filter_map(|(slot, _)| self.first_to_expire(slot)).map(|(at, _)| at).min()
+    pub(crate) fn next_job_expiry(&self, cluster: &ClusterState) -> Option<Timestamp> {
+        self.collectors
+            .queues()
+            .filter_map(|(slot, _)| self.first_to_expire(cluster, slot))
+            .map(|(at, _)| at)
+            .min()
     }
 
     /// The time, with the key of a line. Without a key it is the first job that is in no line yet.
-    fn first_to_expire(&self, slot: SessionSlot) -> Option<(Timestamp, Option<u64>)> {
-        let queue = self.collectors.queue(slot).filter(|_| self.mends(Weakness::JobExpiryUnseen))?;
+    fn first_to_expire(&self, cluster: &ClusterState, slot: SessionSlot) -> Option<(Timestamp, Option<u64>)> {
+        let queue = self.collectors.queue(slot).filter(|_| cluster.mends(Weakness::JobExpiryUnseen))?;
         let front = self.queue(QueueName::Session(slot))?.front().filter(|_| queue.has_room());
         let front = front.and_then(|item| Some((item.delivery()?.hidden_expiry()?, None)));
         queue.indexes.expiries.first().map(|(at, key)| (*at, Some(*key))).into_iter().chain(front).min()
     }
+}
 
+impl WorkQueues<'_> {
     pub(super) fn expire_jobs(&mut self, slot: SessionSlot, steps: &mut u32, effects: &mut Effects) {
         while *steps > 0
-            && let Some((_, key)) = self.first_to_expire(slot).filter(|(at, _)| *at <= self.time)
+            && let Some((_, key)) =
+                self.receivers.first_to_expire(self.cluster, slot).filter(|(at, _)| *at <= self.cluster.time)
         {
             *steps -= 1;
             match key {
@@ -69,19 +78,19 @@ impl Broker {
             }
         }
         // With no job in memory this only asks for a refill, so that the next expiry is known without a worker.
-        if self.buries_expired(slot)
-            && self.queue(QueueName::Session(slot)).is_some_and(|queue| queue.front().is_none())
+        if self.receivers.buries_expired(self.cluster, slot)
+            && self.receivers.queue(QueueName::Session(slot)).is_some_and(|queue| queue.front().is_none())
         {
             self.line_up(slot, effects);
         }
     }
 
     pub(super) fn expire_job(&mut self, name @ (slot, _): LineName, effects: &mut Effects) {
-        if self.buries_expired(slot) {
+        if self.receivers.buries_expired(self.cluster, slot) {
             self.change_line(name, |line| line.stage = Stage::Dead(JobFailure::Expired));
         } else if let Some(job) = self.change_line(name, Line::finish).flatten() {
-            self.messages.release(job.handle, effects);
-            self.count_expired(QueueName::Session(slot), 1, effects);
+            self.store.messages.release(job.handle, effects);
+            self.queues().count_expired(QueueName::Session(slot), 1, effects);
         }
     }
 }

@@ -10,7 +10,8 @@ use crate::backlog::summary::Amount;
 use crate::session::outbound::AckOutcome;
 use crate::session::queue::Queue;
 use crate::stored::digest::length;
-use crate::{Broker, Delivery, Effects, Line, Mark, QueueName, SessionSlot, Stage, Undelivered};
+use crate::views::WorkQueues;
+use crate::{Delivery, Effects, Line, Mark, QueueName, SessionSlot, Stage, Undelivered};
 
 /// What an operator does with jobs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -35,12 +36,12 @@ pub enum JobChange {
 }
 
 impl JobChange {
-    pub(crate) fn apply(self, slot: SessionSlot, broker: &mut Broker, effects: &mut Effects) {
-        let Some(queue) = broker.collectors.queue(slot) else { return };
+    pub(crate) fn apply(self, slot: SessionSlot, work: &mut WorkQueues<'_>, effects: &mut Effects) {
+        let Some(queue) = work.receivers.collectors.queue(slot) else { return };
         let purged = match self {
             Self::Failed(action, jobs) => length(
                 jobs.into_iter()
-                    .filter_map(|(place, job)| change_failed(broker, (slot, place), job, action, effects))
+                    .filter_map(|(place, job)| change_failed(work, (slot, place), job, action, effects))
                     .count(),
             ),
             Self::Current(action, numbers) => {
@@ -51,103 +52,102 @@ impl JobChange {
                 let keys = Vec::from_iter(named.map(|(key, _)| key));
                 length(
                     keys.into_iter()
-                        .filter_map(|key| change_current(broker, (slot, key), action, effects))
+                        .filter_map(|key| change_current(work, (slot, key), action, effects))
                         .count(),
                 )
             }
-            Self::PurgeFailed => purge_failed(broker, slot),
+            Self::PurgeFailed => purge_failed(work, slot),
             Self::PurgeAll => {
                 let keys = Vec::from_iter(queue.lines.keys().copied());
-                let in_lines: u64 =
-                    keys.into_iter().map(|key| purge_line(broker, (slot, key), effects)).sum();
-                in_lines + purge_new(broker, slot, effects) + purge_failed(broker, slot)
+                let in_lines: u64 = keys.into_iter().map(|key| purge_line(work, (slot, key), effects)).sum();
+                in_lines + purge_new(work, slot, effects) + purge_failed(work, slot)
             }
         };
-        broker.count_undelivered(QueueName::Session(slot), Undelivered::Removed, purged, effects);
+        work.queues().count_undelivered(QueueName::Session(slot), Undelivered::Removed, purged, effects);
     }
 }
 
 /// Returns the job if it has deleted it.
 fn change_failed(
-    broker: &mut Broker,
+    work: &mut WorkQueues<'_>,
     (slot, place): (SessionSlot, u64),
     job: Delivery,
     action: JobAction,
     effects: &mut Effects,
 ) -> Option<Delivery> {
     let Mark::Failed(key, ..) = job.mark else { return None };
-    let removed = broker.collectors.queue_mut(slot)?.failed.as_mut()?.remove(place, job.size)?;
+    let removed = work.receivers.collectors.queue_mut(slot)?.failed.as_mut()?.remove(place, job.size)?;
     if action == JobAction::Purge {
-        broker.room.free(removed);
+        work.store.room.free(removed);
         return Some(job);
     }
-    broker.room.free(Amount { bytes: 0, ..removed });
-    broker.spill(
-        QueueName::Session(slot),
-        Delivery { mark: Mark::Key(key), link_time: broker.time, ..job },
-        effects,
-    );
+    work.store.room.free(Amount { bytes: 0, ..removed });
+    let job = Delivery { mark: Mark::Key(key), link_time: work.cluster.time, ..job };
+    work.queues().spill(QueueName::Session(slot), job, effects);
     None
 }
 
 /// Returns the first job of the line if it has deleted it.
 fn change_current(
-    broker: &mut Broker,
+    work: &mut WorkQueues<'_>,
     name: LineName,
     action: JobAction,
     effects: &mut Effects,
 ) -> Option<Delivery> {
-    if let Stage::Open(open) = broker.change_line(name, |line| line.stage)? {
-        broker.sessions.get(open.worker).filter(|session| broker.live(session).is_none())?;
+    if let Stage::Open(open) = work.change_line(name, |line| line.stage)? {
+        work.receivers.sessions.get(open.worker).filter(|session| work.cluster.live(session).is_none())?;
         // If the worker returns, it gets PUBREL in place of the job, which frees the identifier on both sides.
-        let outcome = broker
+        let outcome = work
+            .receivers
             .sessions
             .change(open.worker, |session| session.outbound.pubrec(open.packet_id, ReasonCode::Success));
         if let Some(AckOutcome::Received(handle)) = outcome {
-            broker.messages.release(handle, effects);
+            work.store.messages.release(handle, effects);
         }
     }
     if action == JobAction::Purge {
-        return broker
+        return work
             .change_line(name, Line::finish)?
-            .inspect(|job| broker.messages.release(job.handle, effects));
+            .inspect(|job| work.store.messages.release(job.handle, effects));
     }
-    broker.change_line(name, |line| line.handling.since = None);
-    broker.end_attempt(name, Stage::Ready, effects);
+    work.change_line(name, |line| line.handling.since = None);
+    work.end_attempt(name, Stage::Ready, effects);
     None
 }
 
-fn purge_line(broker: &mut Broker, name: LineName, effects: &mut Effects) -> u64 {
+fn purge_line(work: &mut WorkQueues<'_>, name: LineName, effects: &mut Effects) -> u64 {
     let behind = |line: &mut Line| {
         (
             Vec::from_iter(core::iter::from_fn(|| line.remove(1))),
             line.backlog.take().map(|backlog| backlog.size()).unwrap_or_default(),
         )
     };
-    let (jobs, on_disk) = broker.change_line(name, behind).unwrap_or_default();
-    jobs.iter().for_each(|job| broker.messages.release(job.handle, effects));
-    broker.room.free(on_disk);
+    let (jobs, on_disk) = work.change_line(name, behind).unwrap_or_default();
+    jobs.iter().for_each(|job| work.store.messages.release(job.handle, effects));
+    work.store.room.free(on_disk);
     length(jobs.len())
         + on_disk.messages
-        + u64::from(change_current(broker, name, JobAction::Purge, effects).is_some())
+        + u64::from(change_current(work, name, JobAction::Purge, effects).is_some())
 }
 
 /// Deletes the jobs that are in no line yet.
-fn purge_new(broker: &mut Broker, slot: SessionSlot, effects: &mut Effects) -> u64 {
+fn purge_new(work: &mut WorkQueues<'_>, slot: SessionSlot, effects: &mut Effects) -> u64 {
     let name = QueueName::Session(slot);
-    let jobs = broker
+    let jobs = work
+        .receivers
         .change_queue(name, |queue| Vec::from_iter(core::iter::from_fn(|| queue.pop())))
         .unwrap_or_default();
-    jobs.iter().for_each(|job| broker.messages.release(job.handle(), effects));
-    length(jobs.len()) + broker.drop_from_backlog(name, Queue::drop_backlog)
+    jobs.iter().for_each(|job| work.store.messages.release(job.handle(), effects));
+    length(jobs.len()) + work.queues().drop_from_backlog(name, Queue::drop_backlog)
 }
 
-fn purge_failed(broker: &mut Broker, slot: SessionSlot) -> u64 {
-    let dropped = broker
+fn purge_failed(work: &mut WorkQueues<'_>, slot: SessionSlot) -> u64 {
+    let dropped = work
+        .receivers
         .collectors
         .queue_mut(slot)
         .and_then(|queue| Some(queue.failed.as_mut()?.clear()))
         .unwrap_or_default();
-    broker.room.free(dropped);
+    work.store.room.free(dropped);
     dropped.messages
 }

@@ -8,11 +8,10 @@ use alloc::vec::Vec;
 
 use quartet_packet::{Topic, TopicFilter, matches};
 
-use super::worker_filter;
+use crate::cluster::ClusterState;
 use crate::stored::digest::length;
-use crate::{
-    Broker, Delivery, Effects, QueueItem, QueueName, SessionSlot, Subscription, Weakness, WorkQueue,
-};
+use crate::views::WorkQueues;
+use crate::{Delivery, Effects, QueueItem, QueueName, Receivers, SessionSlot, Weakness, WorkQueue};
 
 /// Most former filters of a queue. Each entry looks for the members of all of them.
 const FORMER_FILTERS: usize = 8;
@@ -43,27 +42,37 @@ impl WorkQueue {
     }
 }
 
-impl Broker {
+impl Receivers {
     /// Whether a work queue takes a message in place of this shared subscription.
-    pub(crate) fn is_taken_by_queue(&self, share: &TopicFilter, topic: &Topic) -> bool {
-        self.mends(Weakness::ShareBesideQueue)
+    pub(crate) fn is_taken_by_queue(
+        &self,
+        cluster: &ClusterState,
+        share: &TopicFilter,
+        topic: &Topic,
+    ) -> bool {
+        cluster.mends(Weakness::ShareBesideQueue)
             && self
                 .collectors
                 .queues()
                 .any(|(_, queue)| queue.stands_in_for(share) && matches(&queue.rules.filter, topic))
     }
+}
 
+impl WorkQueues<'_> {
     /// Makes what waits for a shared subscription the first jobs of its new queue. Its backlog moves unread, so these jobs have no keys.
     pub(crate) fn inherit_backlog(&mut self, slot: SessionSlot, effects: &mut Effects) {
-        let Some(id) =
-            self.collectors.queue(slot).and_then(|queue| self.groups.find(&queue.shares().next()?))
+        let Some(id) = self
+            .receivers
+            .collectors
+            .queue(slot)
+            .and_then(|queue| self.receivers.groups.find(&queue.shares().next()?))
         else {
             return;
         };
-        let taken = self.groups.change(id, |group| {
+        let taken = self.receivers.groups.change(id, |group| {
             (Vec::from_iter(core::iter::from_fn(|| group.pop())), group.queue_mut().take_backlog())
         });
-        let ((head, backlog), now) = (taken.unwrap_or_default(), self.time);
+        let ((head, backlog), now) = (taken.unwrap_or_default(), self.cluster.time);
         // The head must end where the backlog begins. Messages that members have given back may leave too few places for that.
         let places = backlog.as_ref().map_or(length(head.len()), |backlog| backlog.first());
         let mut jobs = head.into_iter().map(|job| Delivery { link_time: now, ..job });
@@ -73,30 +82,9 @@ impl Broker {
             self.put_in_line(slot, job, effects);
         }
         let first = places - length(jobs.len());
-        self.change_queue(QueueName::Session(slot), |queue| {
+        self.receivers.change_queue(QueueName::Session(slot), |queue| {
             jobs.for_each(|job| queue.push(first, QueueItem::Message(job)));
             backlog.into_iter().for_each(|backlog| queue.adopt_backlog(backlog));
         });
-    }
-
-    /// Before behaviour 5 a member's filter was replaced by `$queue/NAME/share`. It gets its own back when the queue is removed.
-    pub(crate) fn restore_members(&mut self, queue: &WorkQueue, effects: &mut Effects) {
-        let Some((old, share)) = worker_filter(&queue.name, true).zip(queue.shares().next()) else { return };
-        let mut members = Vec::new();
-        self.subscriptions.matching_levels(
-            old.as_bytes().split(|byte| *byte == b'/'),
-            |slot, _: &Subscription| members.push(slot),
-            |_, _| {},
-        );
-        members.sort_unstable();
-        for slot in members {
-            let session =
-                self.sessions.get(slot).filter(|session| !session.ending && session.kind().is_of_clients());
-            if let Some(subscription) = session.and_then(|session| session.filters.get(&old)).copied() {
-                self.remove_subscription(slot, old.as_bytes(), effects);
-                self.add_subscription(slot, share.clone(), subscription, effects);
-                self.pump(slot, effects);
-            }
-        }
     }
 }

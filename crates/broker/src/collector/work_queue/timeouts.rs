@@ -9,7 +9,8 @@ use quartet_packet::{PacketId, QoS};
 
 use super::answers::Retry;
 use super::{ALL_IDS, LineName};
-use crate::{Broker, Effects, JobFailure, Line, OpenJob, SessionSlot, Stage, Timestamp, Weakness};
+use crate::views::WorkQueues;
+use crate::{Effects, JobFailure, Line, OpenJob, SessionSlot, Stage, Timestamp, Weakness};
 
 impl Line {
     fn set_deadline(&mut self, at: Option<Timestamp>) {
@@ -19,12 +20,12 @@ impl Line {
     }
 }
 
-impl Broker {
+impl WorkQueues<'_> {
     /// A worker has answered the message with this identifier and this number among its first sends.
     pub(super) fn restart_next_clock(&mut self, worker: SessionSlot, (id, sequence): (PacketId, u64)) {
-        let (now, Some(session)) = (self.time, self.sessions.get(worker)) else { return };
+        let (now, Some(session)) = (self.cluster.time, self.receivers.sessions.get(worker)) else { return };
         // Jobs at QoS 2 have no deadline to hand on, so each QoS has its own next job.
-        let lanes = self.collectors.queues().flat_map(|(slot, queue)| {
+        let lanes = self.receivers.collectors.queues().flat_map(|(slot, queue)| {
             let counts =
                 [QoS::AtLeastOnce, QoS::ExactlyOnce].into_iter().zip(queue.indexes.open_counts(worker));
             counts.filter(|(_, count)| *count > 0).map(move |(qos, _)| (slot, queue, qos))
@@ -42,7 +43,7 @@ impl Broker {
             ))
         });
         for (slot, key) in Vec::from_iter(next) {
-            let Some(queue) = self.collectors.queue_mut(slot) else { continue };
+            let Some(queue) = self.receivers.collectors.queue_mut(slot) else { continue };
             let deadline = queue.rules.deadline(now);
             queue.change(key, |line| {
                 line.set_deadline(deadline);
@@ -56,13 +57,13 @@ impl Broker {
     /// Ends pauses, and attempts without an answer.
     pub(super) fn follow_job_deadlines(&mut self, slot: SessionSlot, steps: &mut u32, effects: &mut Effects) {
         while *steps > 0
-            && let Some(queue) = self.collectors.queue(slot)
+            && let Some(queue) = self.receivers.collectors.queue(slot)
             && let Some((_, key)) =
-                queue.indexes.deadlines.first().copied().filter(|(at, _)| *at <= self.time)
+                queue.indexes.deadlines.first().copied().filter(|(at, _)| *at <= self.cluster.time)
         {
             *steps -= 1;
             match queue.lines.get(&key).map(|line| line.stage) {
-                Some(Stage::Open(open)) if self.mends(Weakness::TimeoutWhileAnswering) => {
+                Some(Stage::Open(open)) if self.cluster.mends(Weakness::TimeoutWhileAnswering) => {
                     self.judge_clocks(slot, open.worker, steps, effects)
                 }
                 Some(Stage::Open(open)) => self.time_out((slot, key), open, effects),
@@ -84,7 +85,9 @@ impl Broker {
         steps: &mut u32,
         effects: &mut Effects,
     ) {
-        let Some((queue, session)) = self.collectors.queue(slot).zip(self.sessions.get(worker)) else {
+        let Some((queue, session)) =
+            self.receivers.collectors.queue(slot).zip(self.receivers.sessions.get(worker))
+        else {
             return;
         };
         let mut jobs =
@@ -94,7 +97,7 @@ impl Broker {
         for (key, open) in jobs {
             *steps = steps.saturating_sub(1);
             deadline = deadline.max(open.deadline);
-            if deadline <= Some(self.time) {
+            if deadline <= Some(self.cluster.time) {
                 self.time_out((slot, key), open, effects);
             } else if deadline != open.deadline {
                 self.change_line((slot, key), |line| line.set_deadline(deadline));
@@ -104,8 +107,8 @@ impl Broker {
 
     /// The worker keeps such a job in its window, and may still acknowledge it.
     fn time_out(&mut self, name: LineName, open: OpenJob, effects: &mut Effects) {
-        if self.mends(Weakness::LateAnswerIgnored)
-            && let Some(queue) = self.collectors.queue_mut(name.0)
+        if self.cluster.mends(Weakness::LateAnswerIgnored)
+            && let Some(queue) = self.receivers.collectors.queue_mut(name.0)
         {
             let attempt = (open.worker, open.packet_id);
             queue.unanswered.insert(attempt, None);

@@ -7,7 +7,7 @@ use quartet_packet::{PacketId, TopicFilter, Utf8String};
 
 use crate::stored::digest::length;
 use crate::{
-    Broker, CollectorKind, Delivery, Line, QueueName, RefillRequest, Stage, Timestamp, Undelivered,
+    CollectorKind, Delivery, Inspector, Line, QueueName, RefillRequest, Stage, Timestamp, Undelivered,
     WorkProgress, WorkQueue, WorkRules,
 };
 
@@ -72,17 +72,22 @@ pub enum Stall {
     NoWorker,
 }
 
-impl Broker {
+impl Inspector<'_> {
     /// The work queue with this name. It looks at each of its lines and workers.
     #[must_use]
-    pub fn work_view(&self, name: &str) -> Option<WorkView> {
-        let (queue, link) = (self.work_queue(name)?, self.link(&CollectorKind::Queue.link(name))?);
-        let (workers, lines) = (self.workers(queue), || queue.lines.values());
+    pub fn work_view(self, name: &str) -> Option<WorkView> {
+        let (queue, link) = (self.receivers.work_queue(name)?, self.link(&CollectorKind::Queue.link(name))?);
+        let (workers, lines) =
+            (self.receivers.workers(self.cluster, self.rights, queue), || queue.lines.values());
         let named = workers.iter().take(NAMED).filter_map(|worker| {
             let open = queue.indexes.open.range((worker.slot, PacketId::MIN)..=(worker.slot, PacketId::MAX));
-            Some((self.sessions.get(worker.slot)?.client_id.clone(), length(open.count()), worker.timed_out))
+            Some((
+                self.receivers.sessions.get(worker.slot)?.client_id.clone(),
+                length(open.count()),
+                worker.timed_out,
+            ))
         });
-        let undelivered = self.sessions.get(link.slot)?.undelivered.as_deref();
+        let undelivered = self.receivers.sessions.get(link.slot)?.undelivered.as_deref();
         let oldest = lines()
             .filter_map(|line| Some(line.jobs.front()?.link_time))
             .chain(self.oldest_of_link(&link))
@@ -107,19 +112,19 @@ impl Broker {
         })
     }
 
-    fn is_overdue(&self, queue: &WorkQueue, since: Option<Timestamp>) -> bool {
-        since.and_then(|since| queue.rules.deadline(since)).is_some_and(|at| at <= self.time)
+    fn is_overdue(self, queue: &WorkQueue, since: Option<Timestamp>) -> bool {
+        since.and_then(|since| queue.rules.deadline(since)).is_some_and(|at| at <= self.cluster.time)
     }
 
-    fn stalled_job(&self, queue: &WorkQueue) -> Option<Stall> {
+    fn stalled_job(self, queue: &WorkQueue) -> Option<Stall> {
         // A worker's later jobs only wait for its first one.
         let (mut stalled, mut firsts) = (Vec::new(), BTreeMap::new());
         for line in queue.lines.values() {
             match line.stage {
                 Stage::Open(open) => {
-                    let session = self.sessions.get(open.worker)?;
+                    let session = self.receivers.sessions.get(open.worker)?;
                     let sent = session.outbound.sequence_of(open.packet_id);
-                    if self.live(session).is_none() {
+                    if self.cluster.live(session).is_none() {
                         stalled.push(line);
                     } else if firsts.get(&open.worker).is_none_or(|(first, _)| sent < *first) {
                         firsts.insert(open.worker, (sent, line));
@@ -141,25 +146,25 @@ impl Broker {
         Some(Stall::Job(self.job_view(oldest)?, length(stalled.len())))
     }
 
-    fn job_view(&self, line: &Line) -> Option<JobView> {
+    fn job_view(self, line: &Line) -> Option<JobView> {
         let holder = if let Stage::Open(open) = line.stage {
             Some(open.worker)
         } else {
             line.handling.late.last().map(|(worker, _)| *worker)
         };
-        let holder = holder.and_then(|slot| self.sessions.get(slot));
+        let holder = holder.and_then(|slot| self.receivers.sessions.get(slot));
         Some(JobView {
             job: line.jobs.front()?.clone(),
             stage: line.stage,
             attempts: line.attempts,
-            holder: holder.map(|session| (session.client_id.clone(), self.live(session).is_some())),
+            holder: holder.map(|session| (session.client_id.clone(), self.cluster.live(session).is_some())),
             behind: line.in_memory().plus(line.on_disk()).messages - 1,
         })
     }
 
     /// Up to `most` first jobs of lines whose message numbers are `wanted`, the oldest first.
-    pub fn current_jobs(&self, name: &str, wanted: impl Fn(u64) -> bool, most: usize) -> Vec<JobView> {
-        let lines = self.work_queue(name).into_iter().flat_map(|queue| queue.lines.values());
+    pub fn current_jobs(self, name: &str, wanted: impl Fn(u64) -> bool, most: usize) -> Vec<JobView> {
+        let lines = self.receivers.work_queue(name).into_iter().flat_map(|queue| queue.lines.values());
         let numbered = lines.filter_map(|line| Some((line.jobs.front()?.handle.number(), line)));
         let mut numbered = Vec::from_iter(numbered.filter(|(number, _)| wanted(*number)));
         numbered.sort_unstable_by_key(|(number, _)| *number);
@@ -168,9 +173,9 @@ impl Broker {
 
     /// Where the next failed jobs are on disk: up to `most`, from a place on.
     #[must_use]
-    pub fn failed_jobs(&self, name: &str, from: u64, most: u64) -> Option<RefillRequest> {
-        let slot = self.collector_slot(CollectorKind::Queue, name)?;
-        let failed = self.collectors.queue(slot)?.failed.as_ref()?;
+    pub fn failed_jobs(self, name: &str, from: u64, most: u64) -> Option<RefillRequest> {
+        let slot = self.receivers.collector_slot(CollectorKind::Queue, name)?;
+        let failed = self.receivers.collectors.queue(slot)?.failed.as_ref()?;
         let places = failed.runs().iter().map(|run| run.places()).find(|places| places.end > from)?;
         let from = from.max(places.start);
         Some(RefillRequest {

@@ -5,10 +5,12 @@ use alloc::vec::Vec;
 use quartet_packet::{QoS, TopicFilter};
 
 use super::{ALL_IDS, worker_filter};
+use crate::cluster::ClusterState;
+use crate::routing::access::Rights;
 use crate::session::Session;
 use crate::session::slab::Sessions;
 use crate::stored::digest::length;
-use crate::{Broker, ConnectionId, JobKey, SessionSlot, Subscription, Weakness, WorkQueue};
+use crate::{ConnectionId, JobKey, Receivers, SessionSlot, Subscription, Weakness, WorkQueue};
 
 /// A connected session that may take jobs.
 #[derive(Clone, Copy)]
@@ -69,20 +71,29 @@ impl WorkQueue {
     }
 }
 
-impl Broker {
+impl Receivers {
     /// The connected workers of a queue that may read all of its topics, ascending.
-    pub(super) fn workers(&self, queue: &WorkQueue) -> Vec<Worker> {
+    pub(super) fn workers(
+        &self,
+        cluster: &ClusterState,
+        rights: Rights<'_>,
+        queue: &WorkQueue,
+    ) -> Vec<Worker> {
         let mut workers = Vec::new();
         for is_shared in [false, true] {
             let Some(filter) = worker_filter(&queue.name, is_shared) else { continue };
-            let add = |slot, _: &Subscription| workers.extend(self.worker(queue, slot, &filter, is_shared));
+            let add = |slot, _: &Subscription| {
+                workers.extend(self.worker(cluster, rights, queue, slot, &filter, is_shared))
+            };
             self.subscriptions.matching_levels(filter.as_bytes().split(|byte| *byte == b'/'), add, |_, _| {});
         }
-        if self.groups.len() > 0 && self.mends(Weakness::ShareBesideQueue) {
+        if self.groups.len() > 0 && cluster.mends(Weakness::ShareBesideQueue) {
             for share in queue.shares() {
                 let members =
                     self.sessions.consumers().of(&share).into_iter().flat_map(|members| members.attached());
-                workers.extend(members.filter_map(|slot| self.worker(queue, slot, &share, true)));
+                workers.extend(
+                    members.filter_map(|slot| self.worker(cluster, rights, queue, slot, &share, true)),
+                );
             }
         }
         workers.sort_by_key(|worker| worker.slot);
@@ -91,6 +102,8 @@ impl Broker {
 
     fn worker(
         &self,
+        cluster: &ClusterState,
+        rights: Rights<'_>,
         queue: &WorkQueue,
         slot: SessionSlot,
         filter: &TopicFilter,
@@ -100,7 +113,9 @@ impl Broker {
         // An older release has let clients subscribe to anything under `$queue`.
         let subscription =
             *session.filters.get(filter).filter(|subscription| subscription.options.qos > QoS::AtMostOnce)?;
-        let connection = self.live(session).filter(|_| self.may_work(session, queue))?;
+        let connection = cluster.live(session).filter(|_| {
+            rights.works(session.client(), queue, cluster.mends(Weakness::WorkerRightsPartial))
+        })?;
         let mut worker = Worker {
             slot,
             connection,
@@ -115,13 +130,13 @@ impl Broker {
             let counts = self.collectors.queues().map(|(_, queue)| queue.indexes.open_counts(slot));
             let [at_qos1, at_qos2] =
                 counts.fold([0, 0], |sums, counts| [sums[0] + counts[0], sums[1] + counts[1]]);
-            if self.mends(Weakness::SecondQueueStarves) {
+            if cluster.mends(Weakness::SecondQueueStarves) {
                 worker.elsewhere = at_qos1 + at_qos2 - here;
             }
-            if self.mends(Weakness::StuckWorkerKept) {
+            if cluster.mends(Weakness::StuckWorkerKept) {
                 worker.timed_out = session.outbound.held().jobs_at_qos1.saturating_sub(at_qos1);
             }
-            if worker.timed_out > 0 && self.mends(Weakness::TimeoutsOfOtherQueues) {
+            if worker.timed_out > 0 && cluster.mends(Weakness::TimeoutsOfOtherQueues) {
                 let others = self.collectors.queues().filter(|(_, other)| other.name != queue.name);
                 worker.timed_out_elsewhere =
                     length(others.flat_map(|(_, other)| other.unanswered_at(slot, ALL_IDS)).count());

@@ -63,9 +63,9 @@ impl SessionSearch {
         let Some(after) = self.after.take() else { return false };
         let (mut work, mut buffer) = (0, String::new());
         for (client_id, slot) in
-            broker.sessions.clients().range::<[u8], _>((Excluded(after.as_bytes()), Unbounded))
+            broker.receivers.sessions.clients().range::<[u8], _>((Excluded(after.as_bytes()), Unbounded))
         {
-            let Some(session) = broker.sessions.get(*slot) else { continue };
+            let Some(session) = broker.receivers.sessions.get(*slot) else { continue };
             let SessionQuery { text, connected, order, most } = &self.query;
             let value = match order {
                 None => 1,
@@ -75,13 +75,13 @@ impl SessionSearch {
             };
             let names = [client_id, &session.principal.0];
             if value > self.threshold
-                && (!connected || broker.live(session).is_some())
+                && (!connected || broker.cluster.live(session).is_some())
                 && (text.is_empty()
                     || names
                         .iter()
                         .any(|name| lower_case(name.as_str(), &mut buffer).contains(text.as_str())))
             {
-                self.found.extend(broker.summary(client_id).map(|summary| (value, summary)));
+                self.found.extend(broker.inspect().summary(client_id).map(|summary| (value, summary)));
             }
             work += SESSION_BYTES + names.iter().map(|name| name.as_bytes().len()).sum::<usize>();
             let is_full = order.is_none() && self.found.len() >= *most;

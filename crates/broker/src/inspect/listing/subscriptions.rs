@@ -8,7 +8,7 @@ use core::ops::Bound::{Included, Unbounded};
 use quartet_packet::{Topic, TopicFilter, Utf8String, matches};
 
 use super::{Page, STEPS};
-use crate::{Broker, ConnectionId, GroupView, Principal, ReceiverKind, Subscription};
+use crate::{ConnectionId, GroupView, Inspector, Principal, ReceiverKind, Subscription};
 
 /// The summary of a subscription.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,12 +29,12 @@ pub struct SubscriptionSummary {
     pub group: Option<GroupView>,
 }
 
-impl Broker {
+impl Inspector<'_> {
     /// Subscriptions ordered by client id and filter, from where the page before ended (`""`: from the first); at most `most`. With a
     /// topic, only those whose filter matches it; of shared ones the pattern counts.
     #[must_use]
     pub fn subscription_page(
-        &self,
+        self,
         topic: Option<&Topic>,
         from: &str,
         most: usize,
@@ -42,12 +42,14 @@ impl Broker {
         let (client, filter) = position(from);
         let mut items = Vec::new();
         let mut steps = 0..most.saturating_mul(STEPS);
-        let clients = self.sessions.clients().range::<[u8], _>((Included(client.as_bytes()), Unbounded));
+        let clients =
+            self.receivers.sessions.clients().range::<[u8], _>((Included(client.as_bytes()), Unbounded));
         for (client_id, slot) in clients {
             if steps.next().is_none() {
                 return Page { items, next: Some(position_text(client_id, "")) };
             }
-            let session = self.sessions.get(*slot).filter(|session| !session.expired(self.time));
+            let session =
+                self.receivers.sessions.get(*slot).filter(|session| !session.expired(self.cluster.time));
             let Some(session) = session else { continue };
             let first = if client_id.as_str() == client { filter } else { "" };
             for (filter, subscription) in session.filters.beginning_with(first) {
@@ -59,7 +61,7 @@ impl Broker {
                         client_id: client_id.clone(),
                         kind: session.kind(),
                         principal: session.kind().is_of_clients().then(|| session.principal.clone()),
-                        connection: self.live(session),
+                        connection: self.cluster.live(session),
                         filter: filter.clone(),
                         subscription: *subscription,
                         group: self.group(filter),
@@ -99,12 +101,16 @@ mod tests {
         for client in ["a", "b:1", "c", "d"] {
             let client_id = Utf8String::try_from(client).expect("an id");
             let principal = Principal(Utf8String::default());
-            let slot = broker.sessions.insert(Session::new(1, client_id, principal, Version::V5, 1));
+            let slot =
+                broker.receivers.sessions.insert(Session::new(1, client_id, principal, Version::V5, 1));
             for (_, filter) in wanted.iter().filter(|(of, _)| *of == client) {
                 let filter = TopicFilter::try_from(*filter).expect("a filter");
                 let options = SubscriptionOptions::new(QoS::AtLeastOnce);
                 let subscription = Subscription { options, identifier: None };
-                broker.sessions.change(slot, |session| session.filters.insert(filter, subscription));
+                broker
+                    .receivers
+                    .sessions
+                    .change(slot, |session| session.filters.insert(filter, subscription));
             }
         }
         let topic = Topic::try_from("t/x").expect("a topic");
@@ -112,7 +118,7 @@ mod tests {
         for (topic, expected) in [(None, &wanted[..]), (Some(&topic), &matching)] {
             let (mut found, mut from) = (Vec::new(), String::new());
             loop {
-                let page = broker.subscription_page(topic, &from, 1);
+                let page = broker.inspect().subscription_page(topic, &from, 1);
                 let names = |one: &SubscriptionSummary| {
                     (one.client_id.as_str().to_owned(), one.filter.as_str().to_owned())
                 };

@@ -50,7 +50,7 @@ pub(super) fn load_counts(broker: &Broker) -> [u64; LOADS] {
 
 /// PUBLISH packets dropped because of a limit, by nodes and by the state.
 fn dropped(broker: &Broker) -> u64 {
-    broker.system.totals.publishes_dropped.saturating_add(broker.counters.overflowed)
+    broker.system.totals.publishes_dropped.saturating_add(broker.tally.counters.overflowed)
 }
 
 /// The current tree.
@@ -81,14 +81,14 @@ pub(super) fn tree(broker: &Broker) -> BTreeMap<Topic, Bytes> {
 /// The nodes that are alive and have reported in their current boot.
 fn living(broker: &Broker) -> impl Iterator<Item = (NodeId, &NodeReport)> {
     let nodes = broker.system.nodes.iter().map(|(node, report)| (*node, report));
-    nodes.filter(|(node, report)| broker.streams.alive(Origin { node: *node, boot: report.boot }))
+    nodes.filter(|(node, report)| broker.cluster.streams.alive(Origin { node: *node, boot: report.boot }))
 }
 
 fn put_cluster(tree: &mut Tree, broker: &Broker) {
     let statistics = broker.statistics();
     let system = &broker.system;
     let totals = &system.totals;
-    let online = broker.time.0.saturating_sub(system.online_since.0) / 1000;
+    let online = broker.cluster.time.0.saturating_sub(system.online_since.0) / 1000;
     tree.put("broker/uptime", format_args!("{online} seconds"));
     let disconnected = statistics.sessions.saturating_sub(statistics.connected);
     tree.put("broker/clients/total", statistics.sessions);
@@ -100,7 +100,7 @@ fn put_cluster(tree: &mut Tree, broker: &Broker) {
     for name in ["connected", "active"] {
         tree.put(&format!("broker/clients/{name}"), statistics.connected);
     }
-    tree.put("broker/clients/expired", broker.counters.sessions_expired);
+    tree.put("broker/clients/expired", broker.tally.counters.sessions_expired);
     for (name, loads) in LOAD_NAMES.iter().zip(&system.loads.per_minute) {
         for (minutes, load) in [1, 5, 15].into_iter().zip(loads) {
             let hundredths = load.saturating_add(5_000) / 10_000;
@@ -113,7 +113,7 @@ fn put_cluster(tree: &mut Tree, broker: &Broker) {
     }
     tree.put(
         "broker/store/messages/bytes",
-        broker.messages.bytes().saturating_sub(broker.retained.system_bytes()),
+        broker.store.messages.bytes().saturating_sub(broker.store.retained.system_bytes()),
     );
     tree.put("broker/subscriptions/count", statistics.subscriptions.saturating_sub(statistics.shared));
     tree.put("broker/shared_subscriptions/count", statistics.shared);

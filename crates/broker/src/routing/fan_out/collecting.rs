@@ -30,26 +30,29 @@ impl Matched {
         (publisher, by): (Option<SessionSlot>, Option<&PublishedBy>),
     ) {
         let client_id =
-            publisher.and_then(|slot| broker.sessions.get(slot)).map(|session| &session.client_id);
+            publisher.and_then(|slot| broker.receivers.sessions.get(slot)).map(|session| &session.client_id);
         let client_id = by.map(|by| &by.client_id).or(client_id).map_or(&[][..], |id| id.as_bytes());
         let mut readers = Vec::new();
-        self.sessions.retain(|(slot, _, kind)| match broker.collectors.get(*slot) {
+        self.sessions.retain(|(slot, _, kind)| match broker.receivers.collectors.get(*slot) {
             Some(Collector::Queue(queue)) => {
-                *kind = CopyKind::Job(queue.rules.key.of(broker.seed, topic, client_id));
+                *kind = CopyKind::Job(queue.rules.key.of(broker.cluster.seed, topic, client_id));
                 true
             }
             Some(Collector::Stream(stream)) => {
                 let (mut found, name) = (MatchedSubscriptions::new(), [b"$stream", stream.name.as_bytes()]);
                 let levels = name.into_iter().chain(topic.as_bytes().split(|byte| *byte == b'/'));
-                broker.subscriptions.matching_levels(
+                broker.receivers.subscriptions.matching_levels(
                     levels,
                     |reader, subscription| found.push((reader, *subscription)),
                     |_, _| {},
                 );
-                merge(&mut found, publisher, broker.settings.copy_for_each_identifier, |reader, copy| {
-                    readers.push((reader, copy, CopyKind::Read(*slot), &*stream.name))
-                });
-                self.streams.push((*slot, TopicSignature::of(broker.seed, topic)));
+                merge(
+                    &mut found,
+                    publisher,
+                    broker.cluster.settings.copy_for_each_identifier,
+                    |reader, copy| readers.push((reader, copy, CopyKind::Read(*slot), &*stream.name)),
+                );
+                self.streams.push((*slot, TopicSignature::of(broker.cluster.seed, topic)));
                 false
             }
             None => true,
@@ -59,9 +62,11 @@ impl Matched {
         }
         for (slot, copy, kind, stream) in readers {
             let is_reader = |session: &&crate::session::Session| {
-                !session.ending && !session.expired(broker.time) && broker.collectors.get(slot).is_none()
+                !session.ending
+                    && !session.expired(broker.cluster.time)
+                    && broker.receivers.collectors.get(slot).is_none()
             };
-            match broker.sessions.get(slot).filter(is_reader) {
+            match broker.receivers.sessions.get(slot).filter(is_reader) {
                 Some(session)
                     if broker.rights().receives(session.client(), topic)
                         && broker.rights().reads(session.client(), stream) =>
@@ -79,47 +84,45 @@ impl Matched {
 impl FanOutRun<'_> {
     /// Whether streams take it. A QoS 0 message cannot be refused, and would fill a disk that is short.
     fn is_kept(&self) -> bool {
-        !self.system && (self.qos > QoS::AtMostOnce || !self.broker.streams.short_of_disk())
+        !self.system && (self.qos > QoS::AtMostOnce || !self.broker.cluster.streams.short_of_disk())
     }
 
     pub(super) fn append(&mut self, slot: SessionSlot, signature: TopicSignature) {
         if self.is_kept() {
-            let (handle, link_time) = (self.store_for_backlogs(), self.broker.time);
+            let (handle, link_time) = (self.store_for_backlogs(), self.broker.cluster.time);
+            let item = Delivery { handle, link_time, mark: Mark::Topic(signature), ..self.as_published() };
             self.is_taken = true;
-            self.broker.append(
-                slot,
-                Delivery { handle, link_time, mark: Mark::Topic(signature), ..self.as_published() },
-                self.effects,
-            );
+            self.broker.queues().append(slot, item, self.effects);
         } else if !self.system {
-            self.broker.count_matched(1);
+            self.broker.queues().count_matched(1);
             self.drop_qos0(QueueName::Session(slot), Undelivered::ShortOfDisk);
         }
     }
 
     /// A reader gets it at the QoS of its subscription, and in its order even at QoS 0.
     pub(super) fn give_to_reader(&mut self, slot: SessionSlot, merged: MessageCopy, stream: SessionSlot) {
-        let stream = self.broker.collectors.stream(stream).filter(|_| self.is_kept());
+        let stream = self.broker.receivers.collectors.stream(stream).filter(|_| self.is_kept());
         let Some((stream, position)) = stream.map(|stream| (stream.items.id, stream.positions().end - 1))
         else {
             return;
         };
         let Some((mark, session)) = self
             .make_room_for_reader(slot, merged.qos, (stream, position))
-            .zip(self.broker.sessions.get(slot))
+            .zip(self.broker.receivers.sessions.get(slot))
         else {
             return;
         };
         let (to, outbound, maximum_packet_size) =
-            (self.broker.live(session), &session.outbound, session.maximum_packet_size);
+            (self.broker.cluster.live(session), &session.outbound, session.maximum_packet_size);
         let (qos, held_qos0) = (outbound.qos(QoS::ExactlyOnce, merged.qos), outbound.holds_qos0());
         let is_first = outbound.queue().is_empty() && outbound.replays().is_empty();
-        self.broker.count_matched(1);
+        self.broker.queues().count_matched(1);
         if let Some(to) = to.filter(|_| qos == QoS::AtMostOnce && is_first) {
-            return self.send_once(to, merged, Label::Position(position, self.broker.time));
+            return self.send_once(to, merged, Label::Position(position, self.broker.cluster.time));
         }
         self.deliver(slot, to, (qos, mark), merged);
-        let holds_qos0 = self.broker.sessions.get(slot).is_some_and(|session| session.outbound.holds_qos0());
+        let holds_qos0 =
+            self.broker.receivers.sessions.get(slot).is_some_and(|session| session.outbound.holds_qos0());
         if let Some(connection) = to.filter(|_| holds_qos0 && !held_qos0) {
             self.effects.push(Effect::Route(RouteChange::Attached {
                 session: slot,
@@ -137,13 +140,15 @@ impl FanOutRun<'_> {
         granted: QoS,
         (stream, position): (BacklogId, u64),
     ) -> Option<Mark> {
-        let (name, session) = (QueueName::Session(slot), self.broker.sessions.get(slot)?);
+        let (name, session) = (QueueName::Session(slot), self.broker.receivers.sessions.get(slot)?);
         let outbound = Some(&session.outbound).filter(|outbound| !outbound.cursors.is_behind(stream))?;
         let needs_no_place = outbound.qos(QoS::ExactlyOnce, granted) == QoS::AtMostOnce
             && outbound.queue().is_empty()
             && outbound.replays().is_empty();
-        let is_sent = self.broker.live(session).is_some() && (outbound.sends_at_once() || needs_no_place);
-        if !self.broker.mends(Weakness::ReaderQueueDrops) || is_sent && outbound.cursors.0.is_empty() {
+        let is_sent =
+            self.broker.cluster.live(session).is_some() && (outbound.sends_at_once() || needs_no_place);
+        if !self.broker.cluster.mends(Weakness::ReaderQueueDrops) || is_sent && outbound.cursors.0.is_empty()
+        {
             return Some(Mark::Position(position));
         }
         let ledger = self.broker.ledger();
@@ -154,8 +159,12 @@ impl FanOutRun<'_> {
         let is_full = !is_sent
             && (ledger.excess(name, self.load(), 0).is_some_and(|excess| drops_own(excess.limit))
                 || self.limit(name).is_some());
-        let is_live =
-            self.broker.sessions.get(slot).is_some_and(|session| self.broker.live(session).is_some());
+        let is_live = self
+            .broker
+            .receivers
+            .sessions
+            .get(slot)
+            .is_some_and(|session| self.broker.cluster.live(session).is_some());
         let follow = |session: &mut crate::session::Session| {
             let place = session.outbound.next_place();
             let is_sent = is_sent || is_live && session.outbound.sends_at_once();
@@ -172,6 +181,6 @@ impl FanOutRun<'_> {
             }
             Some(Mark::Live(position, Cursor::tag(stream)))
         };
-        self.broker.sessions.change(slot, follow)?
+        self.broker.receivers.sessions.change(slot, follow)?
     }
 }

@@ -26,7 +26,7 @@ pub(super) enum ShareReceiver {
 }
 
 pub(super) fn receiver(broker: &Broker, filter: &TopicFilter, share: &Share, topic: &Topic) -> ShareReceiver {
-    if broker.is_taken_by_queue(filter, topic) {
+    if broker.receivers.is_taken_by_queue(&broker.cluster, filter, topic) {
         return ShareReceiver::WorkQueue;
     }
     if !broker.filters_only() {
@@ -34,8 +34,11 @@ pub(super) fn receiver(broker: &Broker, filter: &TopicFilter, share: &Share, top
     }
     let mut allowed = Vec::new();
     for (slot, subscription) in &share.consumers {
-        let session =
-            broker.sessions.get(*slot).filter(|session| !session.ending && !session.expired(broker.time));
+        let session = broker
+            .receivers
+            .sessions
+            .get(*slot)
+            .filter(|session| !session.ending && !session.expired(broker.cluster.time));
         let Some(session) = session.filter(|session| broker.rights().receives(session.client(), topic))
         else {
             continue;
@@ -43,13 +46,13 @@ pub(super) fn receiver(broker: &Broker, filter: &TopicFilter, share: &Share, top
         if broker.rights().shares(session.client(), filter) {
             return ShareReceiver::Group;
         }
-        allowed.push((*slot, subscription, broker.live(session).is_some()));
+        allowed.push((*slot, subscription, broker.cluster.live(session).is_some()));
     }
     if allowed.iter().any(|(_, _, is_connected)| *is_connected) {
         allowed.retain(|(_, _, is_connected)| *is_connected);
     }
     // The handles of messages count up alike on all nodes, so they give the turn.
-    let turn = broker.messages.next().0.checked_rem(length(allowed.len()));
+    let turn = broker.store.messages.next().0.checked_rem(length(allowed.len()));
     let Some((slot, subscription, _)) = turn.and_then(|turn| allowed.get(usize::try_from(turn).ok()?)) else {
         return ShareReceiver::Nobody;
     };

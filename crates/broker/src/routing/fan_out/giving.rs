@@ -16,17 +16,17 @@ use crate::{
 };
 impl FanOutRun<'_> {
     pub(super) fn give(&mut self, slot: SessionSlot, merged: MessageCopy, mark: Mark) {
-        let owner = self.broker.sessions.get(slot);
-        let to = owner.and_then(|session| self.broker.live(session));
+        let owner = self.broker.receivers.sessions.get(slot);
+        let to = owner.and_then(|session| self.broker.cluster.live(session));
         let qos = owner.map_or(QoS::AtMostOnce, |session| session.outbound.qos(self.qos, merged.qos));
         // It gets the retained value when it is resumed.
         if to.is_none() && self.system {
             return;
         }
-        self.broker.count_matched(1);
+        self.broker.queues().count_matched(1);
         match (qos, to) {
             // A QoS 0 message for a link cannot be refused, and would fill the disk.
-            _ if qos > self.qos && self.broker.streams.short_of_disk() => {
+            _ if qos > self.qos && self.broker.cluster.streams.short_of_disk() => {
                 self.drop_qos0(QueueName::Session(slot), Undelivered::ShortOfDisk)
             }
             (qos @ QoS::AtMostOnce, to) if self.keeps_qos0(slot, to) => {
@@ -39,27 +39,27 @@ impl FanOutRun<'_> {
     }
 
     pub(super) fn drop_copy(&mut self, receiver: QueueName, reason: Undelivered) {
-        self.broker.count_undelivered(receiver, reason, 1, self.effects);
+        self.broker.queues().count_undelivered(receiver, reason, 1, self.effects);
     }
 
     pub(super) fn drop_qos0(&mut self, receiver: QueueName, reason: Undelivered) {
-        self.broker.counters.unsent += 1;
+        self.broker.tally.counters.unsent += 1;
         self.drop_copy(receiver, reason);
     }
 
     fn overflow(&mut self, receiver: QueueName, limit: Limit) {
-        self.broker.count_overflow(receiver, limit, 1);
+        self.broker.queues().count_overflow(receiver, limit, 1);
         self.drop_copy(receiver, Undelivered::QueueFull);
     }
 
     /// Whether a QoS 0 message goes into this session's queue: because its client is away and the settings say so, or because
     /// others wait there, which it must not overtake.
     fn keeps_qos0(&self, slot: SessionSlot, to: Option<ConnectionId>) -> bool {
-        self.broker.sessions.get(slot).is_some_and(|session| match to {
+        self.broker.receivers.sessions.get(slot).is_some_and(|session| match to {
             Some(_) => session.outbound.holds_qos0(),
             None => {
-                let queues = self.broker.settings.queue_qos0_messages && session.session_expiry > 0;
-                queues && !self.broker.streams.short_of_disk()
+                let queues = self.broker.cluster.settings.queue_qos0_messages && session.session_expiry > 0;
+                queues && !self.broker.cluster.streams.short_of_disk()
             }
         })
     }
@@ -67,7 +67,7 @@ impl FanOutRun<'_> {
     /// Sends it at QoS 0 to a connected subscriber.
     pub(super) fn send_once(&mut self, to: ConnectionId, merged: MessageCopy, label: Label) {
         self.store();
-        self.broker.count_delivered(1);
+        self.broker.queues().count_delivered(1);
         let packet = ServerPacket::Publish {
             handle: self.handle,
             packet_id: None,
@@ -88,9 +88,11 @@ impl FanOutRun<'_> {
         (qos, mark): (QoS, Mark),
         merged: MessageCopy,
     ) {
-        let now = self.broker.time;
+        let now = self.broker.cluster.time;
         let broker = &mut *self.broker;
-        let Some(session) = broker.faults.expect(broker.sessions.get(slot), FaultKind::Session) else {
+        let Some(session) =
+            broker.tally.faults.expect(broker.receivers.sessions.get(slot), FaultKind::Session)
+        else {
             return;
         };
         let link_time = if let Mark::Position(_) | Mark::Live(..) = mark {
@@ -99,8 +101,8 @@ impl FanOutRun<'_> {
             session.outbound.link_time(self.link_time.unwrap_or(now))
         };
         let waits = to.is_none() || !session.outbound.sends_at_once();
-        if waits && self.broker.expires_at_once(self.expires_at) {
-            return self.broker.count_expired(QueueName::Session(slot), 1, self.effects);
+        if waits && self.broker.cluster.expires_at_once(self.expires_at) {
+            return self.broker.queues().count_expired(QueueName::Session(slot), 1, self.effects);
         }
         let name = QueueName::Session(slot);
         // `give_to_reader` has made room for a live message.
@@ -120,7 +122,7 @@ impl FanOutRun<'_> {
         };
         let in_memory = if waits { self.queue(name, delivery) } else { Some(self.refer(delivery)) };
         if let Some(delivery) = in_memory {
-            self.broker.sessions.deliver(slot, delivery, to, now, self.effects);
+            self.broker.receivers.sessions.deliver(slot, delivery, to, now, self.effects);
         }
     }
 
@@ -129,28 +131,34 @@ impl FanOutRun<'_> {
         // A queue that gives way may drop a copy that it has just got, so the references must be counted by then.
         if self.references > 0 {
             let own = u32::from(!core::mem::replace(&mut self.holds_reference, true));
-            self.broker.messages.refer(self.handle, self.size, core::mem::take(&mut self.references) + own);
+            self.broker.store.messages.refer(
+                self.handle,
+                self.size,
+                core::mem::take(&mut self.references) + own,
+            );
         }
         if self.broker.ledger().limits(name).when_full != WhenQueueFull::Keep {
-            return self.broker.queue_limit(name, self.load(), 0, self.effects);
+            let load = self.load();
+            return self.broker.queues().queue_limit(name, load, 0, self.effects);
         }
         let was_asked =
             self.admitted.is_some_and(|admitted| admitted.exempt.map(QueueName::Session) != Some(name));
         // Wills and the like cannot be refused. They have the reserve.
         let load = QueueLoad { takes_reserve: self.qos > QoS::AtMostOnce, ..self.load() };
-        (!was_asked).then(|| self.broker.queue_limit(name, load, 0, self.effects)).flatten()
+        (!was_asked).then(|| self.broker.queues().queue_limit(name, load, 0, self.effects)).flatten()
     }
 
     /// Lets a copy wait. It goes to the queue's backlog, or is returned to be queued in memory.
     fn queue(&mut self, name: QueueName, delivery: Delivery) -> Option<Delivery> {
-        let delivery = delivery.with_age_limit(self.broker.time, self.broker.ledger().limits(name).age);
-        let delivery = self.broker.as_waiting(name, delivery);
-        if !self.broker.spills(name) {
+        let delivery =
+            delivery.with_age_limit(self.broker.cluster.time, self.broker.ledger().limits(name).age);
+        let delivery = self.broker.receivers.as_waiting(&self.broker.cluster, name, delivery);
+        if !self.broker.ledger().spills(name) {
             return Some(self.refer(delivery));
         }
         let handle = self.store_for_backlogs();
         self.is_taken |= delivery.qos > QoS::AtMostOnce;
-        self.broker.spill(name, Delivery { handle, ..delivery }, self.effects);
+        self.broker.queues().spill(name, Delivery { handle, ..delivery }, self.effects);
         None
     }
 
@@ -169,14 +177,14 @@ impl FanOutRun<'_> {
         }
         let handle = if self.is_new {
             let handle = self.handle.in_backlog();
-            self.broker.room.add(self.size.into());
+            self.broker.store.room.add(self.size.into());
             self.effects.push(match self.unstored.clone() {
                 Some(message) => Effect::Store { handle, message },
                 None => Effect::Copy { from: self.handle, to: handle },
             });
             handle
         } else {
-            self.broker.copy_for_backlogs(self.handle, self.size, self.effects)
+            self.broker.queues().copy_for_backlogs(self.handle, self.size, self.effects)
         };
         *self.in_backlogs.insert(handle)
     }
@@ -190,40 +198,43 @@ impl FanOutRun<'_> {
     pub(super) fn share(&mut self, id: GroupId) {
         let name = QueueName::Group(id);
         // Before behaviour 4 room was made also for a message that does not wait.
-        let early = (self.broker.behaviour < BACKLOG_SINCE).then(|| self.limit(name));
+        let early = (self.broker.cluster.behaviour < BACKLOG_SINCE).then(|| self.limit(name));
         let broker = &mut *self.broker;
-        let group = broker.faults.expect(broker.groups.get(id), FaultKind::Group);
+        let group = broker.tally.faults.expect(broker.receivers.groups.get(id), FaultKind::Group);
         let Some(waits) = group.map(|group| group.waits()) else {
             return;
         };
-        broker.count_matched(1);
-        match (broker.choose_consumer(id, self.qos), waits) {
+        broker.queues().count_matched(1);
+        match (broker.shared_groups().choose_consumer(id, self.qos), waits) {
             (ConsumerChoice::Nobody, _) => self.drop_qos0(QueueName::Group(id), Undelivered::AwayAtQos0),
             (ConsumerChoice::Once(slot), _) => {
-                let slot = broker.consumer_for_qos0(id, slot, self.size).unwrap_or(slot);
+                let slot = broker.shared_groups().consumer_for_qos0(id, slot, self.size).unwrap_or(slot);
                 self.send_once_to_consumer(id, slot);
             }
             (ConsumerChoice::Begin(slot), false) => {
                 let delivery = self.refer(self.as_published());
-                self.broker.begin_with_consumer(id, slot, delivery, self.effects);
+                self.broker.shared_groups().begin_with_consumer(id, slot, delivery, self.effects);
             }
             (ConsumerChoice::Begin(_) | ConsumerChoice::Wait, _)
-                if broker.expires_at_once(self.expires_at) =>
+                if broker.cluster.expires_at_once(self.expires_at) =>
             {
-                broker.count_expired(QueueName::Group(id), 1, self.effects);
+                broker.queues().count_expired(QueueName::Group(id), 1, self.effects);
             }
             (ConsumerChoice::Begin(_) | ConsumerChoice::Wait, _) => {
                 if let Some(limit) = early.unwrap_or_else(|| self.limit(name)) {
                     return self.overflow(name, limit);
                 }
                 if let Some(delivery) = self.queue(name, self.as_published()) {
-                    self.broker.groups.change(id, |group| group.push(delivery));
+                    self.broker.receivers.groups.change(id, |group| group.push(delivery));
                 }
                 // Making room may have taken away what a free consumer was waiting for.
                 if early.is_none()
-                    && matches!(self.broker.choose_consumer(id, self.qos), ConsumerChoice::Begin(_))
+                    && matches!(
+                        self.broker.shared_groups().choose_consumer(id, self.qos),
+                        ConsumerChoice::Begin(_)
+                    )
                 {
-                    self.broker.groups.change(id, |group| group.unpumped = true);
+                    self.broker.receivers.groups.change(id, |group| group.unpumped = true);
                 }
             }
         }
@@ -239,15 +250,15 @@ impl FanOutRun<'_> {
     }
 
     fn send_once_to_consumer(&mut self, id: GroupId, slot: SessionSlot) {
-        let filter = self.broker.groups.change(id, |group| {
+        let filter = self.broker.receivers.groups.change(id, |group| {
             group.cursor = slot;
             group.filter.clone()
         });
-        let session = self.broker.sessions.get(slot);
-        let to = session.and_then(|session| self.broker.live(session));
+        let session = self.broker.receivers.sessions.get(slot);
+        let to = session.and_then(|session| self.broker.cluster.live(session));
         let subscription = session.zip(filter).and_then(|(session, filter)| session.filters.get(&filter));
         let consumer = to.zip(subscription.copied());
-        if let Some((to, subscription)) = self.broker.faults.expect(consumer, FaultKind::Group) {
+        if let Some((to, subscription)) = self.broker.tally.faults.expect(consumer, FaultKind::Group) {
             let retain_as_published = subscription.options.retain_as_published;
             let subscription_identifiers = subscription.identifier.iter().map(|id| id.get()).collect();
             let qos = QoS::AtMostOnce;
@@ -263,23 +274,23 @@ impl FanOutRun<'_> {
     pub(super) fn retain(&mut self, retention: Retention) -> Option<MessageHandle> {
         let (topic, publisher, user) = match retention {
             Retention::Unchanged => return None,
-            Retention::Deleted(topic) => return self.broker.retained.remove(&topic),
+            Retention::Deleted(topic) => return self.broker.store.retained.remove(&topic),
             Retention::Set { topic, publisher, user } => (topic, publisher, user),
         };
-        let short = self.broker.streams.short_of_disk();
-        let limit = self.broker.retained_limit(&topic, self.size, user, self.effects);
-        let grows = || short && self.broker.retained.grows_by(&topic, self.size);
+        let short = self.broker.cluster.streams.short_of_disk();
+        let limit = self.broker.queues().retained_limit(&topic, self.size, user, self.effects);
+        let grows = || short && self.broker.store.retained.grows_by(&topic, self.size);
         if let Some(limit) = limit.or_else(|| grows().then_some(Limit::DiskReserve)) {
-            self.broker.counters.retained_refused += 1;
-            self.broker.counters.reached.count(limit);
+            self.broker.tally.counters.retained_refused += 1;
+            self.broker.tally.counters.reached.count(limit);
             return None;
         }
         self.store();
         self.references += 1;
         let (handle, qos, expires_at, size) = (self.handle, self.qos, self.expires_at, self.size);
-        let number = self.broker.retained.number();
+        let number = self.broker.store.retained.number();
         let retained = RetainedMessage { handle, qos, expires_at, size, number, publisher, user };
-        self.broker.retained.set(&topic, retained)
+        self.broker.store.retained.set(&topic, retained)
     }
 
     fn store(&mut self) {
@@ -292,7 +303,7 @@ impl FanOutRun<'_> {
     /// Updates the references: a new message that was stored gets its handle, a kept one loses the reference that it had.
     pub(super) fn finish(self) {
         let (handle, size, is_new, messages) =
-            (self.handle, self.size, self.is_new, &mut self.broker.messages);
+            (self.handle, self.size, self.is_new, &mut self.broker.store.messages);
         if is_new && (self.unstored.is_none() || self.in_backlogs.is_some()) {
             messages.name();
         }

@@ -33,24 +33,26 @@ pub(super) fn matching(
 ) -> Matched {
     let mut found = MatchedSubscriptions::new();
     let (mut matched, mut consumers) = (Matched::default(), Vec::new());
-    broker.subscriptions.matching(
+    broker.receivers.subscriptions.matching(
         topic,
         |slot, subscription| found.push((slot, *subscription)),
         |filter, share| match filtered_share::receiver(broker, filter, share, topic) {
             ShareReceiver::WorkQueue => {}
             // A share whose consumers have all ended is in the trie until they are removed, but has no group any more.
-            ShareReceiver::Group => matched.groups.extend(broker.groups.find(filter)),
+            ShareReceiver::Group => matched.groups.extend(broker.receivers.groups.find(filter)),
             ShareReceiver::Consumer(slot, copy) => consumers.push((slot, filter.clone(), copy)),
-            ShareReceiver::Nobody => matched.denied.extend(broker.groups.find(filter).map(QueueName::Group)),
+            ShareReceiver::Nobody => {
+                matched.denied.extend(broker.receivers.groups.find(filter).map(QueueName::Group))
+            }
         },
     );
     matched.groups.sort_unstable();
     matched.denied.sort_unstable();
     matched.sessions.reserve(found.len());
-    let copies = broker.settings.copy_for_each_identifier;
+    let copies = broker.cluster.settings.copy_for_each_identifier;
     merge(&mut found, publisher, copies, |slot, merged| {
-        let session = matched.faults.expect(broker.sessions.get(slot), FaultKind::Subscription);
-        match session.filter(|session| !session.ending && !session.expired(broker.time)) {
+        let session = matched.faults.expect(broker.receivers.sessions.get(slot), FaultKind::Subscription);
+        match session.filter(|session| !session.ending && !session.expired(broker.cluster.time)) {
             Some(session) if broker.rights().receives(session.client(), topic) => {
                 matched.has_link |= session.link.is_some();
                 matched.sessions.push((slot, merged, CopyKind::Plain))
@@ -65,7 +67,7 @@ pub(super) fn matching(
         matched.sessions.extend(consumers.into_iter().map(|(slot, _, copy)| (slot, copy, CopyKind::Plain)));
         matched.sessions.sort_by_key(|(slot, ..)| *slot);
     }
-    if matched.has_link && !broker.collectors.is_empty() {
+    if matched.has_link && !broker.receivers.collectors.is_empty() {
         matched.collect(broker, topic, (publisher, by));
     }
     matched

@@ -30,11 +30,12 @@ impl FanOut {
         broker: &mut Broker,
         effects: &mut Effects,
     ) -> QueueAdmission {
-        if !(broker.awaits_full_queues() || broker.may_keep()) || self.qos == QoS::AtMostOnce {
+        if !(broker.cluster.awaits_full_queues() || broker.ledger().may_keep()) || self.qos == QoS::AtMostOnce
+        {
             return QueueAdmission::Free;
         }
         let can_be_refused = publisher
-            .and_then(|slot| broker.sessions.get(slot))
+            .and_then(|slot| broker.receivers.sessions.get(slot))
             .is_none_or(|session| session.version.is_v5());
         // A client whose socket is not read cannot acknowledge either: before 5.0 a publisher does not wait for its own queue.
         let exempt = publisher.filter(|_| !can_be_refused);
@@ -44,11 +45,11 @@ impl FanOut {
                 QueueAdmission::Free
             }
             Some(limit) if can_be_refused => {
-                broker.count_refused(limit);
+                broker.queues().count_refused(limit);
                 QueueAdmission::Full(limit)
             }
             Some(limit) => {
-                broker.counters.reached.count(limit);
+                broker.tally.counters.reached.count(limit);
                 self.takes_reserve = true;
                 QueueAdmission::Reserve
             }
@@ -63,7 +64,7 @@ impl FanOut {
     /// The limit that a keeping receiver of this topic has passed already. Due messages may pass it, so no further ones are delayed for it.
     pub(crate) fn passed_limit(topic: &Topic, broker: &Broker) -> Option<Limit> {
         let (ledger, matched) =
-            (broker.ledger(), broker.may_keep().then(|| matching(broker, topic, (None, None)))?);
+            (broker.ledger(), broker.ledger().may_keep().then(|| matching(broker, topic, (None, None)))?);
         let sessions = matched.sessions.iter().map(|(slot, ..)| QueueName::Session(*slot));
         let all = sessions.chain(matched.groups.iter().copied().map(QueueName::Group));
         let nothing = QueueLoad { count: 0, size: 0, takes_reserve: false };
@@ -90,7 +91,10 @@ impl FanOut {
         broker: &mut Broker,
         effects: &mut Effects,
     ) -> Option<Limit> {
-        if broker.expires_at_once(self.message_expiry.map(|seconds| broker.time.plus_seconds(seconds))) {
+        if broker
+            .cluster
+            .expires_at_once(self.message_expiry.map(|seconds| broker.cluster.time.plus_seconds(seconds)))
+        {
             return None;
         }
         let is_asked = |broker: &Broker, name| match broker.ledger().limits(name).when_full {
@@ -106,7 +110,7 @@ impl FanOut {
             else {
                 continue;
             };
-            let is_link = broker.sessions.get(*slot).is_some_and(|session| session.link.is_some());
+            let is_link = broker.receivers.sessions.get(*slot).is_some_and(|session| session.link.is_some());
             let keeps = broker.ledger().limits(QueueName::Session(*slot)).when_full == WhenQueueFull::Keep;
             // A link acknowledges every message, whatever its filter asks for.
             let kept =
@@ -121,13 +125,16 @@ impl FanOut {
         }
         self.matched.groups.iter().find_map(|id| {
             let name = Some(QueueName::Group(*id)).filter(|name| is_asked(broker, *name))?;
-            let has_to_wait = match broker.choose_consumer(*id, self.qos) {
+            let has_to_wait = match broker.shared_groups().choose_consumer(*id, self.qos) {
                 // New messages go behind those that wait.
-                ConsumerChoice::Begin(_) if broker.may_keep() => broker.groups.get(*id)?.waits(),
+                ConsumerChoice::Begin(_) if broker.ledger().may_keep() => {
+                    broker.receivers.groups.get(*id)?.waits()
+                }
                 ConsumerChoice::Begin(_) | ConsumerChoice::Wait => true,
                 ConsumerChoice::Once(_) | ConsumerChoice::Nobody => false,
             };
-            let limit = has_to_wait.then(|| broker.queue_limit(name, self.load(1), 0, effects))??;
+            let limit =
+                has_to_wait.then(|| broker.queues().queue_limit(name, self.load(1), 0, effects))??;
             self.is_awaited(name, limit, 1, broker).then_some(limit)
         })
     }
@@ -136,7 +143,7 @@ impl FanOut {
     fn is_awaited(&self, name: QueueName, limit: Limit, count: u64, broker: &mut Broker) -> bool {
         let could_take = broker.ledger().could_take(name, self.load(count));
         if broker.ledger().limits(name).when_full != WhenQueueFull::Keep {
-            return could_take && broker.awaits(name);
+            return could_take && broker.queues().awaits(name);
         }
         // An empty queue takes one message that is larger than its limit. It would be refused for ever.
         could_take || limit == Limit::BacklogBudget || broker.ledger().size(name).messages > 0
@@ -151,14 +158,14 @@ impl FanOut {
         broker: &mut Broker,
         effects: &mut Effects,
     ) -> Option<Limit> {
-        let session = broker.sessions.get(slot)?;
-        let live = broker.live(session).is_some();
+        let session = broker.receivers.sessions.get(slot)?;
+        let live = broker.cluster.live(session).is_some();
         let count = if live { session.outbound.would_wait(copies) } else { copies };
         if count == 0 {
             return None;
         }
         let others = others.entry(session.user).or_default();
-        let limit = broker.queue_limit(QueueName::Session(slot), self.load(count), *others, effects);
+        let limit = broker.queues().queue_limit(QueueName::Session(slot), self.load(count), *others, effects);
         *others += if limit.is_none() { count } else { 0 };
         limit
     }

@@ -13,9 +13,11 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
+use crate::cluster::ClusterState;
 use crate::faults::FaultKind;
 use crate::stored::digest::{DigestHasher, DigestKind};
-use crate::{Broker, GroupId, Limit, SessionSlot, Timestamp, WhenQueueFull};
+use crate::views::Queues;
+use crate::{GroupId, Limit, SessionSlot, Timestamp, WhenQueueFull};
 
 /// Seconds that publishers wait for a client that takes nothing. A lost node is noticed within ten, and its clients need some more to
 /// reconnect.
@@ -88,18 +90,20 @@ impl FullQueues {
     }
 }
 
-impl Broker {
+impl ClusterState {
     /// Whether publishers are refused for full queues at all.
     pub(crate) fn awaits_full_queues(&self) -> bool {
         self.settings.when_queue_full == WhenQueueFull::Refuse
     }
+}
 
+impl Queues<'_> {
     /// Whether publishers wait for this full queue.
     pub(crate) fn awaits(&mut self, name: QueueName) -> bool {
         let found = self.attendance(name);
         let (attendance, taken) =
-            self.faults.expect(found, FaultKind::Queue).unwrap_or((Attendance::Away, 0));
-        let (now, known) = (self.time, self.full_queues.by_name.get(&name).copied());
+            self.tally.faults.expect(found, FaultKind::Queue).unwrap_or((Attendance::Away, 0));
+        let (now, known) = (self.cluster.time, self.receivers.full_queues.by_name.get(&name).copied());
         let since = match (known, attendance) {
             (Some(full), _) if full.taken == taken => full.since,
             (_, Attendance::Connected) => now,
@@ -111,7 +115,7 @@ impl Broker {
             if known.is_none() && !(waits && self.has_room_for(name)) {
                 return false;
             }
-            self.full_queues.by_name.insert(name, full);
+            self.receivers.full_queues.by_name.insert(name, full);
         }
         waits
     }
@@ -120,19 +124,23 @@ impl Broker {
     /// such queue.
     fn attendance(&self, name: QueueName) -> Option<(Attendance, u64)> {
         match name {
-            QueueName::Session(slot) => self.sessions.get(slot).map(|session| {
-                let over =
-                    session.connection.and_then(|connection| self.ended_boots.get(&connection.origin()));
-                let attendance = match (self.live(session), session.left_at.or(over.copied())) {
+            QueueName::Session(slot) => self.receivers.sessions.get(slot).map(|session| {
+                let over = session
+                    .connection
+                    .and_then(|connection| self.cluster.ended_boots.get(&connection.origin()));
+                let attendance = match (self.cluster.live(session), session.left_at.or(over.copied())) {
                     (Some(_), _) => Attendance::Connected,
                     (None, Some(at)) => Attendance::Left(at),
                     (None, None) => Attendance::Away,
                 };
                 (attendance, session.outbound.next_sequence())
             }),
-            QueueName::Group(id) => self.groups.get(id).map(|group| {
-                let attendance =
-                    if self.has_attached_consumer(id) { Attendance::Connected } else { Attendance::Away };
+            QueueName::Group(id) => self.receivers.groups.get(id).map(|group| {
+                let attendance = if self.receivers.has_attached_consumer(self.cluster, id) {
+                    Attendance::Connected
+                } else {
+                    Attendance::Away
+                };
                 (attendance, group.queue().passed())
             }),
         }
@@ -141,7 +149,7 @@ impl Broker {
     /// Whether one more full queue can be kept. At the limit it replaces its neighbour, if publishers no longer wait for that one and would
     /// not wait again.
     fn has_room_for(&mut self, name: QueueName) -> bool {
-        let queues = &self.full_queues.by_name;
+        let queues = &self.receivers.full_queues.by_name;
         if queues.len() < MAXIMUM_AWAITED {
             return true;
         }
@@ -150,21 +158,21 @@ impl Broker {
             return false;
         };
         let found = self.attendance(neighbour);
-        let begins_again = match self.faults.expect(found, FaultKind::Queue) {
+        let begins_again = match self.tally.faults.expect(found, FaultKind::Queue) {
             Some((Attendance::Connected, taken)) => taken == full.taken,
-            Some((Attendance::Left(at), _)) => self.time < at.plus_seconds(PATIENCE),
+            Some((Attendance::Left(at), _)) => self.cluster.time < at.plus_seconds(PATIENCE),
             Some((Attendance::Away, _)) | None => true,
         };
-        let is_over = full.since.plus_seconds(PATIENCE) <= self.time && !begins_again;
+        let is_over = full.since.plus_seconds(PATIENCE) <= self.cluster.time && !begins_again;
         if is_over {
-            self.full_queues.by_name.remove(&neighbour);
+            self.receivers.full_queues.by_name.remove(&neighbour);
         }
         is_over
     }
 
     /// A message was refused for a full queue.
     pub(crate) fn count_refused(&mut self, limit: Limit) {
-        self.counters.newer.refused_for_full_queue += 1;
-        self.counters.reached.count(limit);
+        self.tally.counters.newer.refused_for_full_queue += 1;
+        self.tally.counters.reached.count(limit);
     }
 }

@@ -2,7 +2,8 @@
 //! queue may give way (`backlog/giving_way.rs`).
 
 use crate::backlog::summary::Amount;
-use crate::{BACKLOG_SINCE, Broker, Effects, Limit, QueueName};
+use crate::views::Queues;
+use crate::{BACKLOG_SINCE, Effects, Limit, QueueName};
 
 /// Most times that others give way for one message. Later messages continue the work.
 pub(crate) const GIVING_WAY: u32 = 64;
@@ -38,7 +39,7 @@ impl QueueLoad {
     }
 }
 
-impl Broker {
+impl Queues<'_> {
     /// The limit that keeps messages out of a queue, after room was made. `others` counts messages that other sessions of the same user
     /// are about to get.
     pub(crate) fn queue_limit(
@@ -52,15 +53,15 @@ impl Broker {
         loop {
             let excess = self.ledger().excess(name, load, others)?;
             // For a limit of many queues, an expired message may be in another one.
-            let expires = |broker: &mut Self, effects: &mut Effects| match (name, excess.limit) {
-                (QueueName::Session(slot), Limit::SessionQueue) => broker.expire_of_session(slot, effects),
-                (QueueName::Group(id), Limit::SharedQueue) => broker.expire_of_group(id, effects),
-                _ => broker.expire_next(effects),
+            let expires = |queues: &mut Self, effects: &mut Effects| match (name, excess.limit) {
+                (QueueName::Session(slot), Limit::SessionQueue) => queues.expire_of_session(slot, effects),
+                (QueueName::Group(id), Limit::SharedQueue) => queues.expire_of_group(id, effects),
+                _ => queues.expire_next(effects),
             };
             if given_way == 0 && self.may_make_room(&mut steps) && expires(self, effects) {
                 continue;
             }
-            if self.behaviour < BACKLOG_SINCE
+            if self.cluster.behaviour < BACKLOG_SINCE
                 || !self.ledger().could_take(name, load)
                 || !self.give_way(name, excess, effects)
             {
@@ -80,18 +81,20 @@ impl Broker {
             *steps -= 1;
             return true;
         }
-        let left = self.spare.checked_sub(1);
-        self.spare = left.unwrap_or(0);
+        let left = self.tally.spare.checked_sub(1);
+        self.tally.spare = left.unwrap_or(0);
         left.is_some()
     }
 
     /// So many messages were dropped because of this limit.
     pub(crate) fn count_overflow(&mut self, queue: QueueName, limit: Limit, count: u64) {
-        self.counters.overflowed += count;
-        self.counters.reached.count(limit);
+        self.tally.counters.overflowed += count;
+        self.tally.counters.reached.count(limit);
         match queue {
-            QueueName::Session(slot) => self.sessions.change(slot, |session| session.overflowed += count),
-            QueueName::Group(id) => self.groups.change(id, |group| group.overflowed += count),
+            QueueName::Session(slot) => {
+                self.receivers.sessions.change(slot, |session| session.overflowed += count)
+            }
+            QueueName::Group(id) => self.receivers.groups.change(id, |group| group.overflowed += count),
         };
     }
 }

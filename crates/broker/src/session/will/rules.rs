@@ -21,14 +21,14 @@ impl Broker {
         let Some(Will { mut message, delay_interval }) = will else {
             return;
         };
-        if !self.links.is_empty() && self.behaviour >= crate::RELAY_SINCE {
-            message.published_by = self.sessions.get(slot).map(|session| session.as_publisher());
+        if !self.receivers.links.is_empty() && self.cluster.behaviour >= crate::RELAY_SINCE {
+            message.published_by = self.receivers.sessions.get(slot).map(|session| session.as_publisher());
         }
-        let handle = self.messages.name();
+        let handle = self.store.messages.name();
         let stored = StoredMessage::new(handle, &message);
-        self.messages.refer(handle, stored.size, 1);
+        self.store.messages.refer(handle, stored.size, 1);
         effects.push(Effect::Store { handle, message });
-        self.sessions.change(slot, |session| {
+        self.receivers.sessions.change(slot, |session| {
             session.will = Some(Box::new(SessionWill { message: stored, delay_interval, due_at: None }));
         });
     }
@@ -36,17 +36,17 @@ impl Broker {
     /// Drops the will ([MQTT-3.14.4-3], [MQTT-3.1.3-9]).
     pub(crate) fn drop_will(&mut self, slot: SessionSlot, effects: &mut Effects) {
         if let Some(will) = self.take_will(slot) {
-            self.messages.release(will.message.handle, effects);
+            self.store.messages.release(will.message.handle, effects);
         }
     }
 
     /// The connection ended without DISCONNECT at the time `at`: the will is due after its delay, or when the session ends, if that is
     /// earlier ([MQTT-3.1.2-8]). Call it after the session's expiry is set. Returns the work that publishing cost.
     pub(crate) fn arm_will(&mut self, slot: SessionSlot, at: Timestamp, effects: &mut Effects) -> u32 {
-        if self.sessions.get(slot).is_none_or(|session| session.will.is_none()) {
+        if self.receivers.sessions.get(slot).is_none_or(|session| session.will.is_none()) {
             return 0;
         }
-        self.sessions.change(slot, |session| {
+        self.receivers.sessions.change(slot, |session| {
             let ends = session.expires_at;
             if let Some(will) = &mut session.will {
                 let due_at = at.plus_seconds(will.delay_interval);
@@ -58,8 +58,8 @@ impl Broker {
 
     /// Publishes the will if it is due. Returns the work that this cost.
     pub(crate) fn publish_due_will(&mut self, slot: SessionSlot, effects: &mut Effects) -> u32 {
-        let due = self.sessions.get(slot).and_then(|session| session.will.as_ref()?.due_at);
-        if due.is_some_and(|at| at <= self.time) { self.publish_will(slot, effects) } else { 0 }
+        let due = self.receivers.sessions.get(slot).and_then(|session| session.will.as_ref()?.due_at);
+        if due.is_some_and(|at| at <= self.cluster.time) { self.publish_will(slot, effects) } else { 0 }
     }
 
     /// Publishes the will, if there is one. Returns the work that this cost: one for each receiver.
@@ -70,28 +70,28 @@ impl Broker {
         // The access list may have changed since CONNECT, or was not asked then.
         let handle = will.message.handle;
         let Ok(work) = self.publish(Publisher::Will(slot), Content::Stored(will.message), effects) else {
-            self.counters.wills_denied += 1;
-            self.messages.release(handle, effects);
+            self.tally.counters.wills_denied += 1;
+            self.store.messages.release(handle, effects);
             return 0;
         };
-        self.counters.wills_published += 1;
+        self.tally.counters.wills_published += 1;
         work
     }
 
     /// Publishes delayed wills that are due, within the budget.
     pub(crate) fn publish_due_wills(&mut self, budget: &mut u32, effects: &mut Effects) {
-        while let Some((at, slot)) = self.sessions.indexes().first_will() {
-            if at > self.time || *budget == 0 {
+        while let Some((at, slot)) = self.receivers.sessions.indexes().first_will() {
+            if at > self.cluster.time || *budget == 0 {
                 return;
             }
-            let is_there = self.sessions.get(slot).is_some_and(|session| session.will.is_some());
-            self.faults.require(is_there, FaultKind::Index);
+            let is_there = self.receivers.sessions.get(slot).is_some_and(|session| session.will.is_some());
+            self.tally.faults.require(is_there, FaultKind::Index);
             *budget = budget.saturating_sub(1 + self.publish_will(slot, effects));
         }
     }
 
     fn take_will(&mut self, slot: SessionSlot) -> Option<Box<SessionWill>> {
-        self.sessions.get(slot)?.will.as_ref()?;
-        self.sessions.change(slot, |session| session.will.take()).flatten()
+        self.receivers.sessions.get(slot)?.will.as_ref()?;
+        self.receivers.sessions.change(slot, |session| session.will.take()).flatten()
     }
 }

@@ -41,7 +41,7 @@ impl ReplayedState {
         let (term, index) = replay.last().unwrap_or_default();
         let members = replay.members();
         let session = client.map(|client| {
-            let view = broker.session(client);
+            let view = broker.inspect().session(client);
             let queue = view.as_ref().and_then(|view| broker.ledger().holding(QueueName::Session(view.slot)));
             (
                 client.to_owned(),

@@ -50,7 +50,7 @@ fn owned(task: &Task) -> impl Future<Output = Option<SessionSlot>> + Send + use<
     async move {
         let client_id = client_id?;
         let look = move |broker: &Broker| {
-            let session = broker.session(client_id.as_str())?;
+            let session = broker.inspect().session(client_id.as_str())?;
             (session.connection == Some(id)).then_some(session.slot)
         };
         replica.inspect(look).await

@@ -15,8 +15,8 @@ pub(super) struct BudgetRise(Option<(Instant, BudgetBasis)>);
 impl BudgetRise {
     /// Proposes a higher budget if one is due. A proposal that is lost is made again by a later call.
     pub(super) fn look(&mut self, replica: &Replica) {
-        let (is_first, higher) =
-            replica.read(|broker| (broker.budget_basis().is_none(), broker.higher_budget_basis()));
+        let (is_first, higher) = replica
+            .read(|broker| (broker.ledger().budget_basis().is_none(), broker.ledger().higher_budget_basis()));
         // The status costs more than these questions, and is seldom needed.
         let higher = higher.and_then(|_| higher_basis(replica));
         if let Some(basis) = if is_first { higher } else { self.steady(higher, Instant::now()) } {
@@ -34,8 +34,8 @@ impl BudgetRise {
 fn higher_basis(replica: &Replica) -> Option<BudgetBasis> {
     let status = Some(replica.status()).filter(|status| status.role == Role::Leader)?;
     replica.read(|broker| {
-        let all_reported = status.members.iter().all(|member| broker.room_of(member.node).is_some());
-        broker.higher_budget_basis().filter(|_| all_reported)
+        let all_reported = status.members.iter().all(|member| broker.ledger().room_of(member.node).is_some());
+        broker.ledger().higher_budget_basis().filter(|_| all_reported)
     })
 }
 

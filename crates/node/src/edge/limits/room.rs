@@ -26,12 +26,15 @@ impl RoomReports {
     pub(super) async fn look(&mut self, replica: &Replica, origin: Origin, memory: &MemoryMark, disk: u64) {
         let (short_of_memory, measure) = (memory.is_far_above(), replica.backlog_files().measure);
         let look = move |broker: &Broker| {
-            let disk = broker.disk_to_report(disk);
-            let measured = measure.filter(|measure| broker.is_corrected_by(*measure));
+            let disk = broker.ledger().disk_to_report(disk);
+            let measured = measure.filter(|measure| broker.ledger().is_corrected_by(*measure));
             let is_news = measured.is_some()
-                || differs(broker.room_of(origin.node), NodeRoom { disk, short_of_memory });
+                || differs(broker.ledger().room_of(origin.node), NodeRoom { disk, short_of_memory });
             let report = ReportRoom { origin, disk, short_of_memory, measured };
-            (broker.is_short_of_memory(), (is_news && broker.behaviour() >= BACKLOG_SINCE).then_some(report))
+            (
+                broker.ledger().is_short_of_memory(),
+                (is_news && broker.behaviour() >= BACKLOG_SINCE).then_some(report),
+            )
         };
         let (cluster_is_short, news) = replica.inspect(look).await;
         memory.set_cluster_short(cluster_is_short);

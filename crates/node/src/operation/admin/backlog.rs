@@ -33,7 +33,7 @@ impl Perform<GetBacklog> for Service {
 
 impl Perform<ListQueueRules> for Service {
     async fn perform(&self, _: ListQueueRules) -> Result<QueueRules, Status> {
-        let rules = self.replica().read(|broker| broker.queue_rules().clone());
+        let rules = self.replica().read(|broker| broker.receivers().queue_rules().clone());
         Ok(QueueRules { limits: rules.iter().map(|(holder, rule)| shown(holder, *rule)).collect() })
     }
 }
@@ -76,7 +76,8 @@ impl Service {
         let until_done = async {
             let mut proposed = None;
             loop {
-                let (read_at, rules) = replica.read(|broker| (broker.index(), broker.queue_rules().clone()));
+                let (read_at, rules) =
+                    replica.read(|broker| (broker.index(), broker.receivers().queue_rules().clone()));
                 let before = rules.get(holder);
                 if proposed == Some(before.unwrap_or_default()) {
                     return Ok(before.unwrap_or_default());
@@ -95,7 +96,7 @@ impl Service {
                 proposed = Some(rule);
                 let command =
                     ClusterCommand::SetQueueRule(SetQueueRule { holder: holder.clone(), rule, read_at });
-                let is_decided = |broker: &Broker| broker.queue_rules().changed_at > read_at;
+                let is_decided = |broker: &Broker| broker.receivers().queue_rules().changed_at > read_at;
                 replica.propose_until(&command, is_decided).await.map_err(refused)?;
             }
         };
@@ -122,9 +123,9 @@ fn holder(kind: Holder, name: &str) -> Result<RuleHolder, Status> {
 /// A rule goes with its link, so one for a misspelt link would stay for ever.
 fn check_link(broker: &Broker, holder: &RuleHolder) -> Result<(), Status> {
     let RuleHolder::Session(id) = holder else { return Ok(()) };
-    match link_name(id.as_str())
-        .filter(|name| broker.link(name).is_none() && broker.queue_rules().get(holder).is_none())
-    {
+    match link_name(id.as_str()).filter(|name| {
+        broker.inspect().link(name).is_none() && broker.receivers().queue_rules().get(holder).is_none()
+    }) {
         Some(name) => Err(match Receiver::of_link(name) {
             Receiver { kind: ReceiverKind::WorkQueue, name } => {
                 not_found(CollectorKind::Queue, name.as_str())

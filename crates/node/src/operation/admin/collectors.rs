@@ -19,7 +19,7 @@ impl Service {
     pub(super) async fn add_collector(&self, name: &str, rules: CollectorRules) -> Result<(), Status> {
         let (kind, word) = (rules.kind(), rules.kind().name());
         quartet_link::check_name(word, name).map_err(Status::invalid_argument)?;
-        self.change_collector(kind, name, |broker| match broker.collector(kind, name) {
+        self.change_collector(kind, name, |broker| match broker.receivers().collector(kind, name) {
             Some(old) if old.rules() != rules => {
                 Err(refused(format!("the {word} {name} exists with other rules; see quartet {word} change")))
             }
@@ -40,19 +40,20 @@ impl Service {
         self.check_serving()?;
         check_behaviour(replica, COLLECTORS_SINCE, "streams and work queues")?;
         let (read_at, before, change) =
-            replica.read(|broker| (broker.index(), broker.link(&link), plan(broker)));
+            replica.read(|broker| (broker.index(), broker.inspect().link(&link), plan(broker)));
         commit(replica, &link, (read_at, before.as_ref()), change?).await
     }
 }
 
 fn check_room(broker: &Broker, kind: CollectorKind, name: &str) -> Result<(), Status> {
-    let all = [CollectorKind::Stream, CollectorKind::Queue].map(|kind| broker.collector_names(kind).count());
+    let all = [CollectorKind::Stream, CollectorKind::Queue]
+        .map(|kind| broker.receivers().collector_names(kind).count());
     if all.iter().sum::<usize>() >= MAXIMUM_COLLECTORS {
         return Err(refused(format!(
             "a cluster has at most {MAXIMUM_COLLECTORS} streams and work queues; use wildcards, or remove one"
         )));
     }
-    match link_client_id(&kind.link(name)).filter(|id| broker.last_connect(id.as_str()).is_some()) {
+    match link_client_id(&kind.link(name)).filter(|id| broker.inspect().last_connect(id.as_str()).is_some()) {
         Some(id) => Err(refused(format!(
             "a client has the session {id}; choose another name, or delete that session"
         ))),
@@ -62,7 +63,11 @@ fn check_room(broker: &Broker, kind: CollectorKind, name: &str) -> Result<(), St
 
 /// Whether the link with this name belongs to a collector with these rules.
 pub(super) fn has_rules(broker: &Broker, link: &str, rules: &CollectorRules) -> bool {
-    broker.collector(rules.kind(), Receiver::of_link(link).name.as_str()).map(Collector::rules).as_ref()
+    broker
+        .receivers()
+        .collector(rules.kind(), Receiver::of_link(link).name.as_str())
+        .map(Collector::rules)
+        .as_ref()
         == Some(rules)
 }
 

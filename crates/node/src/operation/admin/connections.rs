@@ -65,7 +65,8 @@ impl Perform<KickClient> for Service {
 impl Perform<KickHere> for Service {
     async fn perform(&self, KickHere { client_id }: KickHere) -> Result<Kick, Status> {
         let (context, asked) = (&self.handle.context, client_id.clone());
-        let find = move |broker: &Broker| broker.session(&asked).and_then(|session| session.connection);
+        let find =
+            move |broker: &Broker| broker.inspect().session(&asked).and_then(|session| session.connection);
         let owner = self.replica().inspect(find).await;
         let closed = owner.is_some_and(|owner| context.origin() == Some(owner.origin()));
         if let Some(owner) = owner.filter(|_| closed) {

@@ -40,7 +40,8 @@ impl Perform<ListJobs> for Service {
         };
         let (current, place) = match from {
             JobId::Current(first) => (
-                self.replica().read(|broker| broker.current_jobs(&name, |number| number >= first, most + 1)),
+                self.replica()
+                    .read(|broker| broker.inspect().current_jobs(&name, |number| number >= first, most + 1)),
                 0,
             ),
             JobId::Failed(place) => (Vec::new(), place),
@@ -97,8 +98,8 @@ impl Perform<PurgeJobs> for Service {
             }
         };
         let removed = |broker: &Broker| {
-            let session =
-                link_client_id(&CollectorKind::Queue.link(&name)).and_then(|id| broker.session(id.as_str()));
+            let session = link_client_id(&CollectorKind::Queue.link(&name))
+                .and_then(|id| broker.inspect().session(id.as_str()));
             session.map_or(0, |session| session.undelivered.of(Undelivered::Removed))
         };
         let (seen, before) = (self.see(&name)?, self.replica().read(removed));
@@ -110,7 +111,7 @@ impl Perform<PurgeJobs> for Service {
 impl Service {
     fn of_queue<R>(&self, name: &str, read: impl FnOnce(&WorkQueue) -> R) -> Result<R, Status> {
         self.replica()
-            .read(|broker| broker.work_queue(name).map(read))
+            .read(|broker| broker.receivers().work_queue(name).map(read))
             .ok_or_else(|| not_found(CollectorKind::Queue, name))
     }
 
@@ -119,7 +120,9 @@ impl Service {
         self.check_serving()?;
         check_behaviour(self.replica(), RECEIVERS_SINCE, "changes of jobs")?;
         self.of_queue(name, |_| ())?;
-        Ok(self.replica().read(|broker| (broker.index(), broker.link(&CollectorKind::Queue.link(name)))))
+        Ok(self
+            .replica()
+            .read(|broker| (broker.index(), broker.inspect().link(&CollectorKind::Queue.link(name)))))
     }
 
     async fn change_jobs(&self, name: &str, (read_at, link): Seen, change: JobChange) -> Result<(), Status> {
@@ -138,7 +141,7 @@ impl Service {
         while jobs.len() < most
             && let Some(request) = self
                 .replica()
-                .read(|broker| broker.failed_jobs(name, places.start, (most - jobs.len()) as u64))
+                .read(|broker| broker.inspect().failed_jobs(name, places.start, (most - jobs.len()) as u64))
             && request.from < places.end
         {
             let items = self.replica().read_items(request).await.map_err(refused)?;
@@ -179,7 +182,7 @@ impl Service {
         let ids = ids.iter().map(|id| job_id(id)).collect::<Result<BTreeSet<_>, _>>()?;
         let (seen, mut failed, mut numbers) = (self.see(name)?, Vec::new(), Vec::new());
         let current = self.replica().read(|broker| {
-            broker.current_jobs(name, |number| ids.contains(&JobId::Current(number)), MAXIMUM_IDS)
+            broker.inspect().current_jobs(name, |number| ids.contains(&JobId::Current(number)), MAXIMUM_IDS)
         });
         for id in &ids {
             let missing = || {

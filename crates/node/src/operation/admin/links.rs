@@ -163,7 +163,7 @@ pub(super) fn look_up(handle: &Handle, name: &str) -> Result<(LogIndex, Option<L
     }
     // The queues of refused messages have names that no operator can give.
     let is_name = quartet_link::check_name("link", name).is_ok();
-    Ok(handle.replica.read(|broker| (broker.index(), broker.link(name).filter(|_| is_name))))
+    Ok(handle.replica.read(|broker| (broker.index(), broker.inspect().link(name).filter(|_| is_name))))
 }
 
 pub(super) fn no_such_link(name: &str) -> Status {
@@ -185,7 +185,8 @@ pub(super) async fn commit(
             change: change.clone(),
         });
         let seen = before.map(|view| view.link.changed_at);
-        let is_decided = |broker: &Broker| broker.link(name).map(|view| view.link.changed_at) != seen;
+        let is_decided =
+            |broker: &Broker| broker.inspect().link(name).map(|view| view.link.changed_at) != seen;
         let decided = tokio::time::timeout(ANSWER_TIMEOUT, replica.propose_until(&command, is_decided)).await;
         decided
             .map_err(|_| {
@@ -213,7 +214,7 @@ pub(super) async fn commit(
 }
 
 fn is_done(change: &LinkChange, broker: &Broker, name: &str) -> bool {
-    let view = broker.link(name);
+    let view = broker.inspect().link(name);
     match change {
         LinkChange::Collect(rules) => has_rules(broker, name, rules),
         LinkChange::Define { definition, .. } => view.is_some_and(|view| view.link.definition == *definition),
@@ -221,6 +222,7 @@ fn is_done(change: &LinkChange, broker: &Broker, name: &str) -> bool {
         LinkChange::Resume => view.is_some_and(|view| !view.link.paused),
         LinkChange::Remove => view.is_none(),
         LinkChange::Jobs(request, _) => broker
+            .receivers()
             .work_queue(Receiver::of_link(name).name.as_str())
             .is_some_and(|queue| queue.progress.last_request == *request),
         LinkChange::Skip(until) => view.is_some_and(|view| view.link.marks.skipped == *until),
@@ -289,12 +291,12 @@ fn stream_filter(broker: &Broker, name: &str, plan: &LinkPlan) -> Result<TopicFi
 }
 
 fn check_room(broker: &Broker, name: &str) -> Result<(), Status> {
-    if broker.link_count() >= MAXIMUM_LINKS {
+    if broker.receivers().link_count() >= MAXIMUM_LINKS {
         return Err(refused(format!(
             "a cluster has at most {MAXIMUM_LINKS} links; one link can have several filters"
         )));
     }
-    match link_client_id(name).filter(|id| broker.last_connect(id.as_str()).is_some()) {
+    match link_client_id(name).filter(|id| broker.inspect().last_connect(id.as_str()).is_some()) {
         Some(id) => Err(refused(format!(
             "a client has the session {id}; choose another name, or delete that session"
         ))),

@@ -34,7 +34,7 @@ impl Service {
         Ok((
             read_at,
             link.ok_or_else(|| no_such_link(name))?,
-            self.replica().read(|broker| broker.link(&refused_queue_name(name))),
+            self.replica().read(|broker| broker.inspect().link(&refused_queue_name(name))),
         ))
     }
 }
@@ -46,7 +46,7 @@ impl Perform<ListRefused> for Service {
     ) -> Result<RefusedMessages, Status> {
         let (replica, (_, link, _)) = (self.replica(), self.with_refused(&name)?);
         let most = if limit == 0 { USUAL_PAGE } else { LARGEST_PAGE.min(limit as usize) };
-        let mut page = replica.read(|broker| broker.refused_page(&name, from, most));
+        let mut page = replica.read(|broker| broker.inspect().refused_page(&name, from, most));
         if let Some(request) = page.on_disk {
             page.handles
                 .extend(replica.read_items(request).await.map_err(refused)?.iter().map(|item| item.handle));

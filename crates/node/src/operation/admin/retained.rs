@@ -19,7 +19,8 @@ impl Perform<ListRetained> for Service {
     async fn perform(&self, request: ListRetained) -> Result<Retained, Status> {
         let filter = topic_filter(if request.filter.is_empty() { "#" } else { &request.filter })?;
         let (index, now) = self.replica().read(|broker| (broker.index(), broker.time()));
-        let look = move |broker: &Broker, from: &str, most| broker.retained_page(&filter, from, most);
+        let look =
+            move |broker: &Broker, from: &str, most| broker.inspect().retained_page(&filter, from, most);
         let page = scan::fill(self.replica(), request.from, page_size(request.limit), look).await?;
         let messages = page.items.iter().map(|message| RetainedSummary {
             topic: message.topic.as_str().to_owned(),
@@ -64,8 +65,10 @@ impl Perform<RemoveRetained> for Service {
             ));
         }
         let asked = topic_filter(&filter)?;
-        let page =
-            self.replica().inspect(move |broker| broker.retained_page(&asked, &from, page_size(limit))).await;
+        let page = self
+            .replica()
+            .inspect(move |broker| broker.inspect().retained_page(&asked, &from, page_size(limit)))
+            .await;
         let messages: Vec<_> =
             page.items.into_iter().map(|message| (message.topic, message.number)).collect();
         let removed = messages.len() as u64;

@@ -230,7 +230,7 @@ mod tests {
     #[test]
     fn a_session_with_every_kind_of_handshake() {
         let broker = broker();
-        let view = broker.session("alice").expect("there");
+        let view = broker.inspect().session("alice").expect("there");
         let session = session(&view, None, broker.time(), &members());
         let connection = session.connection.expect("connected");
         assert_eq!((connection.node.as_str(), connection.since), ("node-2", 3));
@@ -259,7 +259,7 @@ mod tests {
         let gone = Disconnect::lost(ALICE, SLOT);
         broker.apply(ConnectionCommand::Disconnect(gone), &mut Effects::all());
         broker.end_entry(&mut Effects::all());
-        let view = broker.session("alice").expect("there");
+        let view = broker.inspect().session("alice").expect("there");
         let session = session(&view, None, Timestamp(12_000), &[]);
         assert!(session.connection.is_none());
         assert_eq!(session.expires_in_milliseconds, Some(50_000));

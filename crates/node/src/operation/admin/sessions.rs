@@ -76,7 +76,7 @@ fn summary(
 impl Perform<FindSession> for Service {
     async fn perform(&self, request: FindSession) -> Result<FoundSession, Status> {
         let read = move |broker: &Broker| {
-            let view = broker.session(&request.client_id);
+            let view = broker.inspect().session(&request.client_id);
             let queue = view.as_ref().and_then(|view| broker.ledger().holding(QueueName::Session(view.slot)));
             (broker.index(), broker.time(), view, queue)
         };
@@ -95,7 +95,7 @@ impl Perform<GetSession> for Service {
 
 impl Perform<EndSession> for Service {
     async fn perform(&self, EndSession { client_id }: EndSession) -> Result<Ended, Status> {
-        if let Some(receiver) = self.replica().read(|broker| broker.receiver(&client_id))
+        if let Some(receiver) = self.replica().read(|broker| broker.receivers().receiver(&client_id))
             && let Some(command) = removal(&receiver)
         {
             return Err(refused(format!(
@@ -128,8 +128,9 @@ impl Perform<ListSubscriptions> for Service {
         let topic = (!topic.is_empty()).then(|| topic_name(&topic)).transpose()?;
         let (index, list) = self.replica().read(|broker| (broker.index(), broker.access().list.clone()));
         let asked = topic.clone();
-        let look =
-            move |broker: &Broker, from: &str, most| broker.subscription_page(asked.as_ref(), from, most);
+        let look = move |broker: &Broker, from: &str, most| {
+            broker.inspect().subscription_page(asked.as_ref(), from, most)
+        };
         let page = scan::fill(self.replica(), from, page_size(limit), look).await?;
         let members = self.replica().status().members;
         let replica = self.replica().clone();

@@ -59,6 +59,7 @@ impl Perform<RemoveStream> for Service {
         let last_seen = self.perform(GetStream { name: name.clone() }).await?;
         let reads_it = |definition: LinkDefinition| definition.from_stream.as_ref() == Some(&name);
         let plan = |broker: &Broker| match broker
+            .inspect()
             .links()
             .find(|view| LinkDefinition::from_json(&view.link.definition).is_ok_and(reads_it))
         {
@@ -80,14 +81,15 @@ impl Perform<RemoveStream> for Service {
 
 fn all(broker: &Broker, clock: Clock) -> Vec<Stream> {
     broker
+        .receivers()
         .collector_names(KIND)
-        .filter_map(|name| broker.stream(name))
+        .filter_map(|name| broker.receivers().stream(name))
         .map(|stream| shown(stream, clock))
         .collect()
 }
 
 pub(super) fn find<'a>(broker: &'a Broker, name: &str) -> Result<&'a MessageStream, Status> {
-    broker.stream(name).ok_or_else(|| not_found(KIND, name))
+    broker.receivers().stream(name).ok_or_else(|| not_found(KIND, name))
 }
 
 /// The rules with the values that are written.

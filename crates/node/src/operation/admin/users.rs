@@ -121,7 +121,7 @@ impl Perform<RemoveUser> for Service {
             || self.handle.context.authentication.has_file_user(&name);
         let change = (RegistryChange::RemoveUser(name.as_str().into()), Reach::Withdraws);
         self.change_registry(("user remove", &name), change, |_| missing(&name)).await?;
-        let (sessions, _) = self.replica().read(|broker| broker.sessions_of(&name));
+        let (sessions, _) = self.replica().read(|broker| broker.inspect().sessions_of(&name));
         let warnings = [
             has_other_source.then(|| "a certificate, a JWT or a file may still prove this name; quartet ban add --user keeps it out".to_owned()),
             (sessions > 0).then(|| {

@@ -63,7 +63,9 @@ impl Perform<MishapsHere> for Service {
             filters.iter().take(MOST_FILTERS).filter_map(|text| TopicFilter::try_from(text.as_str()).ok());
         let filters: Vec<_> = filters.collect();
         in_turn(move || {
-            let owner = context.replica.read(|broker| broker.owner_of(&client_id.as_str().try_into().ok()?));
+            let owner = context
+                .replica
+                .read(|broker| broker.inspect().owner_of(&client_id.as_str().try_into().ok()?));
             let mailbox = owner.filter(|owner| context.origin() == Some(owner.origin()));
             let mailbox = mailbox.and_then(|owner| context.mailboxes.get(owner.serial));
             let connected = mailbox.as_ref().and_then(|mailbox| mailbox.view());

@@ -31,7 +31,8 @@ const USUAL_TIMEOUT: u32 = 300;
 impl Perform<ListWorkQueues> for Service {
     async fn perform(&self, _: ListWorkQueues) -> Result<WorkQueues, Status> {
         let replica = self.replica().clone();
-        let names = replica.read(|broker| Vec::from_iter(broker.collector_names(KIND).map(str::to_owned)));
+        let names = replica
+            .read(|broker| Vec::from_iter(broker.receivers().collector_names(KIND).map(str::to_owned)));
         // A queue that was removed meanwhile is left out.
         in_turn(move || WorkQueues {
             queues: names.iter().filter_map(|name| shown(&replica, name).ok()).collect(),
@@ -55,6 +56,7 @@ impl Perform<AddWorkQueue> for Service {
         // A request that is repeated after an upgrade must find the rules that it has made.
         let one_in_doubt = self.replica().read(|broker| {
             broker
+                .receivers()
                 .work_queue(&name)
                 .map_or(broker.behaviour() >= RECEIVERS_SINCE, |queue| queue.rules.one_in_doubt)
         });
@@ -80,7 +82,7 @@ impl Perform<AddWorkQueue> for Service {
 impl Perform<ChangeWorkQueue> for Service {
     async fn perform(&self, ChangeWorkQueue { name, body }: ChangeWorkQueue) -> Result<WorkQueue, Status> {
         let plan = |broker: &Broker| {
-            let queue = broker.work_queue(&name).ok_or_else(|| not_found(KIND, &name))?;
+            let queue = broker.receivers().work_queue(&name).ok_or_else(|| not_found(KIND, &name))?;
             changed(queue.rules.clone(), &body).map(LinkChange::Collect)
         };
         self.change_collector(KIND, &name, plan).await?;
@@ -157,7 +159,7 @@ fn changed(mut rules: WorkRules, values: &WorkValues) -> Result<CollectorRules, 
 }
 
 fn shown(replica: &Replica, name: &str) -> Result<WorkQueue, Status> {
-    let (view, now) = replica.read(|broker| (broker.work_view(name), broker.time()));
+    let (view, now) = replica.read(|broker| (broker.inspect().work_view(name), broker.time()));
     let view = view.ok_or_else(|| not_found(KIND, name))?;
     let (rules, limited) = (&view.rules, |number: u32| Some(number).filter(|number| *number < u32::MAX));
     Ok(WorkQueue {

@@ -10,9 +10,13 @@ const NAMED: usize = 5;
 
 /// The loss in words; `None` if these settings do not lower the budget, or if it costs no stored message.
 pub(in crate::operation) fn loss(broker: &Broker, wanted: &Settings) -> Option<String> {
-    let now = broker.backlog_use();
-    let budget =
-        broker.backlog_use_with(wanted).budget.filter(|budget| *budget < now.budget.unwrap_or(u64::MAX))?;
+    let now = broker.ledger().usage();
+    let budget = broker
+        .ledger()
+        .with(wanted)
+        .usage()
+        .budget
+        .filter(|budget| *budget < now.budget.unwrap_or(u64::MAX))?;
     let (missing, losers) = broker.ledger().with(wanted).at_risk()?;
     let largest = losers.iter().take(NAMED).map(|loser| {
         let (kind, name) = key(&loser.owner);

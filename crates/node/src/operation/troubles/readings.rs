@@ -38,12 +38,13 @@ pub(super) fn of(handle: &Handle, node: &str) -> Vec<Reading> {
 }
 
 pub(super) fn queue_names(replica: &Replica) -> Vec<String> {
-    replica.read(|broker| broker.collector_names(CollectorKind::Queue).map(str::to_owned).collect())
+    replica
+        .read(|broker| broker.receivers().collector_names(CollectorKind::Queue).map(str::to_owned).collect())
 }
 
 /// A stall has a position, so that a worker which reconnects soon causes no trouble. This may read the disk.
 pub(super) fn stalled(replica: &Replica, name: &str) -> Option<(Trouble, u64)> {
-    let queue = replica.read(|broker| broker.work_view(name))?;
+    let queue = replica.read(|broker| broker.inspect().work_view(name))?;
     let (cause, remedy) = stalls::in_words(replica, name, &queue)?;
     let position = match queue.stall? {
         Stall::Job(view, _) => view.job.handle.number(),
@@ -54,8 +55,9 @@ pub(super) fn stalled(replica: &Replica, name: &str) -> Option<(Trouble, u64)> {
 }
 
 fn failed_jobs(replica: &Replica, name: &str) -> Option<Reading> {
-    let total =
-        replica.read(|broker| Some(broker.work_queue(name)?.ever_kept())).filter(|total| *total > 0)?;
+    let total = replica
+        .read(|broker| Some(broker.receivers().work_queue(name)?.ever_kept()))
+        .filter(|total| *total > 0)?;
     let cause = format!("jobs whose last attempt has failed, and that the work queue {name} keeps");
     Some(Reading::Count(
         Trouble::new(
@@ -69,7 +71,10 @@ fn failed_jobs(replica: &Replica, name: &str) -> Option<Reading> {
 }
 
 fn streams_giving_way(broker: &Broker) -> Vec<Reading> {
-    let streams = broker.collector_names(CollectorKind::Stream).filter_map(|name| broker.stream(name));
+    let streams = broker
+        .receivers()
+        .collector_names(CollectorKind::Stream)
+        .filter_map(|name| broker.receivers().stream(name));
     let reading = |stream: &MessageStream| {
         let cause = format!(
             "messages that the stream {} deleted before their time, since the budget was used up",

@@ -137,7 +137,8 @@ impl Living {
     fn acknowledge(&mut self, at: usize) {
         let (connection, session) = self.sessions[at];
         let client = format!("client-{}", at + 1);
-        let inflight = self.applier.lock().broker.session(&client).map(|session| session.inflight).unwrap();
+        let inflight =
+            self.applier.lock().broker.inspect().session(&client).map(|session| session.inflight).unwrap();
         let acks = inflight.iter().map(|(packet_id, message)| Ack {
             kind: match &message.step {
                 quartet_broker::Inflight::AwaitingPubAck(_) => AckKind::PubAck,

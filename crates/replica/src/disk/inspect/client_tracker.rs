@@ -52,7 +52,7 @@ impl ClientTracker {
         }
         let mut from = Some(String::new());
         while let Some(after) = from {
-            let page = broker.session_page(&after, PAGE, true);
+            let page = broker.inspect().session_page(&after, PAGE, true);
             for session in page.items {
                 if let Some(connection) = session.connection {
                     tracker.knows(connection, &session.client_id);

@@ -84,7 +84,8 @@ pub(super) fn grants(broker: &Broker, edit: &UserEdit) -> bool {
     let restricts = edit.is_disabled == Some(true)
         || edit.until.flatten().is_some()
         || edit.only_own_client_ids == Some(true);
-    let takes_a_client_id = edit.client_ids.iter().flatten().any(|id| broker.last_connect(id).is_some());
+    let takes_a_client_id =
+        edit.client_ids.iter().flatten().any(|id| broker.inspect().last_connect(id).is_some());
     !restricts && !takes_a_client_id && broker.registry().users().get(&edit.name).is_none()
 }
 

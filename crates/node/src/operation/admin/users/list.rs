@@ -81,7 +81,11 @@ fn matches(request: &ListUsers, user: &state::User) -> bool {
 
 impl Found {
     fn of(broker: &Broker, user: &Arc<state::User>) -> Self {
-        Self { user: Arc::clone(user), now: broker.time(), sessions: broker.sessions_of(&user.name) }
+        Self {
+            user: Arc::clone(user),
+            now: broker.time(),
+            sessions: broker.inspect().sessions_of(&user.name),
+        }
     }
 
     fn shown(&self, clock: Clock) -> User {

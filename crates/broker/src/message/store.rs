@@ -1,0 +1,16 @@
+//! [`Store`]: the messages that the state knows, apart from their places in queues.
+
+use crate::message::publish_keys::PublishKeys;
+use crate::message::references::Messages;
+use crate::message::retained::RetainedMessages;
+use crate::{DelayedMessages, Room};
+
+/// Which messages are stored, and how much room they take. Their bytes are with the node.
+#[derive(Clone, Debug)]
+pub(crate) struct Store {
+    pub(crate) messages: Messages,
+    pub(crate) retained: RetainedMessages,
+    pub(crate) delayed: DelayedMessages,
+    pub(crate) room: Room,
+    pub(crate) publish_keys: PublishKeys,
+}
