@@ -12,6 +12,7 @@ use crate::cluster::ClusterState;
 use crate::message::store::Store;
 use crate::session::Session;
 use crate::session::queue::Queue;
+use crate::shared::group::Group;
 use crate::{
     BacklogUse, BudgetBasis, MessageStream, QueueName, ReceiverKind, Receivers, Settings, Weakness, WorkQueue,
 };
@@ -50,7 +51,14 @@ impl<'a> Ledger<'a> {
     /// All that a receiver owns.
     pub(crate) fn size(&self, name: QueueName) -> Amount {
         let queued = self.receivers.queue(name).map(Queue::size).unwrap_or_default();
-        let QueueName::Session(slot) = name else { return queued };
+        let slot = match name {
+            QueueName::Session(slot) => slot,
+            QueueName::Group(id) => {
+                let group =
+                    self.receivers.groups.get(id).filter(|_| self.cluster.mends(Weakness::ReturnedUnowned));
+                return group.map_or(queued, Group::size);
+            }
+        };
         let beside = match self.kind(name) {
             ReceiverKind::Client
             | ReceiverKind::SharedGroup

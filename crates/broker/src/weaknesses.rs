@@ -87,6 +87,8 @@ weaknesses! {
         27 DiskLowersBudget,
         /// Jobs in the lines of their keys count towards no limit.
         27 LinesUncounted,
+        /// The messages that consumers return to their group have no owner.
+        27 ReturnedUnowned,
         /// Delayed messages count towards no user's limit.
         27 DelayedUnowned,
         /// A stream gives way although a session is larger.

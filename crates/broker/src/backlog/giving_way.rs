@@ -6,7 +6,7 @@ use crate::session::queue::Queue;
 use crate::session::queue::room::Excess;
 use crate::views::Queues;
 use crate::{
-    Effect, Effects, Limit, Loss, MessageHandle, QueueName, ReceiverKind, RouteChange, SessionSlot,
+    Effect, Effects, GroupId, Limit, Loss, MessageHandle, QueueName, ReceiverKind, RouteChange, SessionSlot,
     Undelivered, Weakness, WhenQueueFull,
 };
 
@@ -47,8 +47,9 @@ impl Queues<'_> {
     /// Drops some messages of a receiver, by its own rule.
     fn shed(&mut self, loser: QueueName, excess: Excess, effects: &mut Effects) -> bool {
         let is_oldest = self.ledger().limits(loser).when_full == WhenQueueFull::DropOldest;
-        let of_lines = match loser {
-            QueueName::Group(_) => None,
+        let beside_queue = match loser {
+            QueueName::Group(_) if excess.limit != Limit::BacklogBudget => None,
+            QueueName::Group(id) => self.shed_returned(id, is_oldest, effects),
             QueueName::Session(slot) => match self.ledger().kind(loser) {
                 ReceiverKind::Client
                 | ReceiverKind::SharedGroup
@@ -58,7 +59,7 @@ impl Queues<'_> {
                 ReceiverKind::WorkQueue => self.shed_line(slot, is_oldest, excess.by, effects),
             },
         };
-        let dropped = of_lines.unwrap_or_else(|| self.shed_queue(loser, is_oldest, excess, effects));
+        let dropped = beside_queue.unwrap_or_else(|| self.shed_queue(loser, is_oldest, excess, effects));
         if dropped > 0 && !self.cluster.weaknesses.has(Weakness::GivingWayUncounted) {
             self.count_overflow(loser, excess.limit, dropped);
             self.count_undelivered(loser, Undelivered::QueueFull, dropped, effects);
@@ -83,6 +84,15 @@ impl Queues<'_> {
         job.iter().for_each(|job| self.store.messages.release(job.handle, effects));
         self.store.room.free(on_disk);
         Some(on_disk.messages + u64::from(job.is_some()))
+    }
+
+    /// Drops a message that a consumer has returned to its group, unless it is the turn of the group's queue.
+    fn shed_returned(&mut self, id: GroupId, is_oldest: bool, effects: &mut Effects) -> Option<u64> {
+        if !self.cluster.mends(Weakness::ReturnedUnowned) {
+            return None;
+        }
+        self.store.messages.release(self.receivers.groups.remove_returned(id, is_oldest)?, effects);
+        Some(1)
     }
 
     fn shed_queue(

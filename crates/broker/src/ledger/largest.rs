@@ -62,14 +62,15 @@ impl Ledger<'_> {
             .take(ASKED)
             .take_while(|name| weight(name) > least)
             .find(|name| self.may_lose(*name));
-        let collectors =
-            self.collector_queues().filter(|_| self.cluster.mends(Weakness::SmallerStreamGivesWay));
-        collectors.filter(|name| weight(name) > least && self.may_lose(*name)).chain(queue).max_by_key(weight)
+        let others = self.beyond_queues(1).filter(|_| self.cluster.mends(Weakness::SmallerStreamGivesWay));
+        others.filter(|name| weight(name) > least && self.may_lose(*name)).chain(queue).max_by_key(weight)
     }
 
-    /// The streams and work queues. They are few, and the index of sizes knows only their queues.
-    pub(super) fn collector_queues(&self) -> impl Iterator<Item = QueueName> {
-        self.receivers.collectors.iter().map(|(slot, _)| QueueName::Session(slot))
+    /// The receivers that own more than their queues, which are all that the index of sizes knows: all streams and work queues, and so
+    /// many of the largest groups.
+    pub(super) fn beyond_queues(&self, groups: usize) -> impl Iterator<Item = QueueName> {
+        let collectors = self.receivers.collectors.iter().map(|(slot, _)| QueueName::Session(slot));
+        collectors.chain(self.receivers.groups.with_returned().take(groups).map(QueueName::Group))
     }
 
     fn may_lose(&self, name: QueueName) -> bool {

@@ -95,7 +95,7 @@ impl Ledger<'_> {
 
     /// The first limit that a receiver would pass. `others` counts messages that other sessions of its user are about to get.
     pub(crate) fn excess(&self, name: QueueName, load: QueueLoad, others: u64) -> Option<Excess> {
-        self.receivers.queue(name)?;
+        let queue = self.receivers.queue(name)?;
         let (limits, size) = (self.limits(name), self.size(name));
         let most = (limits.messages, limits.bytes);
         let own = match self.session(name) {
@@ -116,7 +116,8 @@ impl Ledger<'_> {
                     )
                 })
             }
-            None => load.over(Limit::SharedQueue, size, most),
+            // A message that a consumer returns has had its place in the queue.
+            None => load.over(Limit::SharedQueue, queue.size(), most),
         };
         own.or_else(|| self.over_budget(load, size.weight() / LEFT_FOR_OTHERS))
     }

@@ -49,7 +49,7 @@ impl Ledger<'_> {
     pub fn largest(&self, most: usize) -> Vec<Holding> {
         // The index is coarse, so some more are compared.
         let receivers =
-            BTreeSet::from_iter(self.longest().take(most.saturating_mul(4)).chain(self.collector_queues()));
+            BTreeSet::from_iter(self.longest().take(most.saturating_mul(4)).chain(self.beyond_queues(most)));
         let delayed = self.store.delayed.largest_users().take(most).map(|user| {
             let Amount { messages, bytes } = self.store.delayed.of_user(user);
             Holding {

@@ -22,6 +22,7 @@ use alloc::vec::Vec;
 
 use quartet_packet::{QoS, TopicFilter};
 
+use crate::backlog::summary::Amount;
 use crate::message::accounts::mix_counts;
 use crate::session::queue::{Delivery, ExpiryChange, Queue, QueueItem};
 use crate::stored::digest::{DigestHasher, DigestKind};
@@ -207,6 +208,11 @@ impl Group {
         (self.queue.len() + returned, self.queue.bytes() + self.returned_bytes)
     }
 
+    pub(crate) fn size(&self) -> Amount {
+        let (messages, bytes) = self.waiting();
+        Amount { messages, bytes }
+    }
+
     pub(crate) fn queue(&self) -> &Queue {
         &self.queue
     }
@@ -215,7 +221,7 @@ impl Group {
         &mut self.queue
     }
 
-    pub(crate) fn returned(&self) -> impl Iterator<Item = &Delivery> {
+    pub(crate) fn returned(&self) -> impl DoubleEndedIterator<Item = &Delivery> {
         self.returned.values()
     }
 

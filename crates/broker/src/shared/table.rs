@@ -49,6 +49,8 @@ struct Facets {
     unpumped: bool,
     is_hungry: bool,
     size_class: u32,
+    /// Its weight, if consumers have returned messages to it.
+    with_returned: Option<u64>,
     waiting: (u64, u64),
     on_disk: Amount,
 }
@@ -60,6 +62,11 @@ impl Facets {
             unpumped: group.unpumped,
             is_hungry: group.is_hungry(),
             size_class: if group.abandoned { 0 } else { size_class(group.queue(), true) },
+            with_returned: group
+                .returned()
+                .next()
+                .filter(|_| !group.abandoned)
+                .map(|_| group.size().weight()),
             waiting: group.waiting(),
             on_disk: group.queue().on_disk(),
         }
@@ -77,6 +84,8 @@ pub(crate) struct Groups {
     unpumped: BTreeSet<GroupId>,
     hungry: BTreeSet<GroupId>,
     by_size: BTreeSet<(u32, GroupId)>,
+    /// The groups with returned messages, by their weight. `by_size` knows only their queues.
+    with_returned: BTreeSet<(u64, GroupId)>,
     /// When the first message of each group expires.
     expiries: BTreeSet<(Timestamp, GroupId)>,
     /// Number and bytes of the messages that wait in all groups.
@@ -101,6 +110,7 @@ impl Groups {
             expiries: BTreeSet::new(),
             hungry: BTreeSet::new(),
             by_size: BTreeSet::new(),
+            with_returned: BTreeSet::new(),
             waiting: (0, 0),
             on_disk: Amount::default(),
             digest: 0,
@@ -214,6 +224,18 @@ impl Groups {
     /// Removes a message of the group's queue that is in memory.
     pub(crate) fn remove_queued(&mut self, id: GroupId, place: u64) -> Option<MessageHandle> {
         self.remove_at(id, GroupPosition::Queued(place))
+    }
+
+    /// Removes the oldest or the newest message of a group, if that is a returned one.
+    pub(crate) fn remove_returned(&mut self, id: GroupId, is_oldest: bool) -> Option<MessageHandle> {
+        let group = self.get(id).filter(|group| is_oldest || group.queue().is_empty())?;
+        let handle = if is_oldest { group.returned().next() } else { group.returned().next_back() }?.handle;
+        self.remove_at(id, GroupPosition::Returned(handle))
+    }
+
+    /// The groups with returned messages, the largest first.
+    pub(crate) fn with_returned(&self) -> impl Iterator<Item = GroupId> {
+        self.with_returned.iter().rev().map(|(_, id)| *id)
     }
 
     /// See [`Group::pull`].
@@ -395,6 +417,7 @@ impl Groups {
             &mut self.by_size,
             [before, after].map(|facets| (facets.size_class > 0).then_some((facets.size_class, id))),
         );
+        replace(&mut self.with_returned, [before, after].map(|facets| Some((facets.with_returned?, id))));
         self.on_disk.follow(before.on_disk, after.on_disk);
         let (messages, bytes) = self.waiting;
         self.waiting =

@@ -24,6 +24,9 @@ use quartet_broker::Weaknesses;
 /// They take a few seconds.
 const USUAL_HISTORIES: u64 = 1000;
 
+/// Histories of longer runs that have found a fault.
+const RARE: [u64; 1] = [28_091];
+
 fn number(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|text| text.parse().expect("a number"))
 }
@@ -36,7 +39,8 @@ fn the_broker_does_what_the_manual_says() {
     }
     let mut pairs = Pairs::default();
     let first = number("QUARTET_FIRST_HISTORY").unwrap_or(0);
-    for seed in first..first + number("QUARTET_HISTORIES").unwrap_or(USUAL_HISTORIES) {
+    for seed in RARE.into_iter().chain(first..first + number("QUARTET_HISTORIES").unwrap_or(USUAL_HISTORIES))
+    {
         match History::play(seed, Weaknesses::default(), false) {
             Ok(model) => model.met.values().for_each(|met| pairs.count(*met)),
             Err(finding) => panic!("{finding}\nQUARTET_HISTORY={seed} cargo test --test reference"),
@@ -55,8 +59,11 @@ fn each_planted_fault_is_found() {
         Weakness::ALL.iter().filter(|(.., invariant)| *invariant >= Weakness::FIRST_OF_REFERENCE_MODEL)
     {
         let play = |seed| Some((seed, History::play(seed, Weaknesses::default().with(*fault), false).err()?));
-        let (seed, finding) =
-            (0..10 * USUAL_HISTORIES).find_map(play).unwrap_or_else(|| panic!("{fault:?} is not found"));
+        let (seed, finding) = RARE
+            .into_iter()
+            .chain(0..10 * USUAL_HISTORIES)
+            .find_map(play)
+            .unwrap_or_else(|| panic!("{fault:?} is not found"));
         eprintln!("{fault:?}, in history {seed}: {}", finding.split(':').next().unwrap_or_default());
     }
 }
