@@ -11,6 +11,7 @@ use crate::cluster::behaviour::FIRST_BEHAVIOUR;
 use crate::cluster::stream::Streams;
 use crate::cluster::votes::Votes;
 use crate::collector::Collectors;
+use crate::counts::Counts;
 use crate::delayed::table::DelayedMessages;
 use crate::faults::Faults;
 use crate::inspect::system::SysState;
@@ -26,7 +27,6 @@ use crate::session::queue::full::FullQueues;
 use crate::session::slab::Sessions;
 use crate::shared::table::Groups;
 use crate::stored::digest::{DigestHasher, DigestKind, length};
-use crate::tally::Tally;
 use crate::weaknesses::Weaknesses;
 use crate::{
     Admission, Boot, CloseReason, ClusterCommand, Command, CommandNumber, ConnectionCommand, ConnectionId,
@@ -45,7 +45,7 @@ pub struct Broker {
     pub(crate) acl: Acl,
     pub(crate) registry: Registry,
     pub(crate) system: SysState,
-    pub(crate) tally: Tally,
+    pub(crate) counts: Counts,
 }
 
 impl Broker {
@@ -53,7 +53,7 @@ impl Broker {
     #[must_use]
     pub fn new(seed: u64, settings: Settings) -> Self {
         Self {
-            tally: Tally {
+            counts: Counts {
                 counters: EventCounters::default(),
                 faults: Faults::default(),
                 spare: settings.work_per_entry,
@@ -103,8 +103,8 @@ impl Broker {
     pub fn begin_entry(&mut self, index: LogIndex, time: Timestamp) {
         self.cluster.index = self.cluster.index.max(index);
         self.cluster.time = self.cluster.time.max(time);
-        self.tally.spare = self.cluster.settings.work_per_entry;
-        self.tally.filter_steps = FILTER_STEPS;
+        self.counts.spare = self.cluster.settings.work_per_entry;
+        self.counts.filter_steps = FILTER_STEPS;
     }
 
     /// Checks `number` against the cursor of `origin`. After [`Admission::Next`] the cursor has moved and the command must be applied
@@ -162,7 +162,7 @@ impl Broker {
 
     /// Replaces [`apply`](Self::apply) for a command that makes it panic: counts it and closes its connection.
     pub fn poisoned(&mut self, connection: Option<ConnectionId>, effects: &mut Effects) {
-        self.tally.counters.poisoned += 1;
+        self.counts.counters.poisoned += 1;
         if let Some(connection) = connection {
             self.close(connection, CloseReason::Poisoned, effects);
         }
@@ -174,7 +174,7 @@ impl Broker {
     pub fn faults(&self) -> Faults {
         let parts =
             [&self.store.messages.faults, &self.receivers.sessions.faults, &self.receivers.groups.faults];
-        let mut faults = self.tally.faults.clone();
+        let mut faults = self.counts.faults.clone();
         for part in parts.into_iter().chain([&self.receivers.ends.faults, &self.store.retained.faults]) {
             faults.add(part);
         }
@@ -188,7 +188,7 @@ impl Broker {
             &mut self.receivers.sessions.faults,
             &mut self.receivers.groups.faults,
         ];
-        let mut faults = self.tally.faults.take();
+        let mut faults = self.counts.faults.take();
         for part in
             parts.into_iter().chain([&mut self.receivers.ends.faults, &mut self.store.retained.faults])
         {
@@ -448,7 +448,7 @@ impl Broker {
             .word(self.store.retained.next_number())
             .word(retained)
             .word(self.cluster.settings.element())
-            .word(self.tally.counters.element())
+            .word(self.counts.counters.element())
             .word(self.system.element())
             .word(access)
             .optional(self.acl.recheck_from.map(|id| id.0))
@@ -482,7 +482,7 @@ impl Broker {
     /// The events counted since the cluster was formed.
     #[must_use]
     pub fn counters(&self) -> &EventCounters {
-        &self.tally.counters
+        &self.counts.counters
     }
 
     /// Numbers about the state.
@@ -510,7 +510,7 @@ impl Broker {
             replays: totals.replays,
             messages: length(self.store.messages.len()),
             remembered_ends: length(self.receivers.ends.len()),
-            counters: self.tally.counters,
+            counters: self.counts.counters,
         }
     }
 }
@@ -519,7 +519,7 @@ impl PartialEq for Broker {
     fn eq(&self, other: &Self) -> bool {
         self.cluster == other.cluster
             && self.receivers.ends == other.receivers.ends
-            && self.tally.counters == other.tally.counters
+            && self.counts.counters == other.counts.counters
             && self.store.messages.next() == other.store.messages.next()
             && self.store.retained == other.store.retained
             && self.system == other.system

@@ -99,6 +99,16 @@ impl<'a> Ledger<'a> {
         queues.map(|(_, queue)| queue.in_memory()).fold(Amount::default(), Amount::plus)
     }
 
+    /// What ended sessions and groups still have in memory. It is released in steps, and nobody has to give way for it meanwhile.
+    fn ended_bytes(&self) -> u64 {
+        let Receivers { sessions, groups, .. } = self.receivers;
+        if self.cluster.mends(Weakness::EndedQueuesCounted) {
+            sessions.indexes().totals().ended_bytes + groups.abandoned_bytes()
+        } else {
+            0
+        }
+    }
+
     /// The basis of the budget; `None` until it is found.
     #[must_use]
     pub fn budget_basis(&self) -> Option<BudgetBasis> {
@@ -115,8 +125,8 @@ impl<'a> Ledger<'a> {
         let (in_memory, on_disk) = (self.in_memory().plus(self.lines_in_memory()), self.on_disk());
         let kept = on_disk.plus(self.receivers.collectors.on_disk()).plus(self.store.delayed.size());
         // Sums over queues are too high where queues share messages, and the other two while they lag behind.
-        let used =
-            in_memory.bytes.min(self.store.messages.bytes()) + kept.weight().min(self.store.room.estimate());
+        let used = in_memory.bytes.saturating_sub(self.ended_bytes()).min(self.store.messages.bytes())
+            + kept.weight().min(self.store.room.estimate());
         let (set, percent) =
             (self.settings.backlog_budget, u64::from(self.settings.backlog_disk_percent).min(100));
         let share = |basis: BudgetBasis| basis.disk / 100 * percent;

@@ -9,9 +9,9 @@
 //! ```
 
 use crate::cluster::ClusterState;
+use crate::counts::Counts;
 use crate::message::store::Store;
 use crate::routing::access::Rights;
-use crate::tally::Tally;
 use crate::{Broker, Ledger, Receivers};
 
 /// Queues messages, drops them, and counts that. It knows neither users nor the ACL.
@@ -19,7 +19,7 @@ pub(crate) struct Queues<'a> {
     pub(crate) cluster: &'a ClusterState,
     pub(crate) receivers: &'a mut Receivers,
     pub(crate) store: &'a mut Store,
-    pub(crate) tally: &'a mut Tally,
+    pub(crate) counts: &'a mut Counts,
 }
 
 /// Moves jobs between their lines and their workers.
@@ -27,7 +27,7 @@ pub(crate) struct WorkQueues<'a> {
     pub(crate) cluster: &'a ClusterState,
     pub(crate) receivers: &'a mut Receivers,
     pub(crate) store: &'a mut Store,
-    pub(crate) tally: &'a mut Tally,
+    pub(crate) counts: &'a mut Counts,
     pub(crate) rights: Rights<'a>,
 }
 
@@ -36,7 +36,7 @@ pub(crate) struct SharedGroups<'a> {
     pub(crate) cluster: &'a ClusterState,
     pub(crate) receivers: &'a mut Receivers,
     pub(crate) store: &'a mut Store,
-    pub(crate) tally: &'a mut Tally,
+    pub(crate) counts: &'a mut Counts,
     pub(crate) rights: Rights<'a>,
 }
 
@@ -79,18 +79,18 @@ impl Broker {
     }
 
     pub(crate) fn queues(&mut self) -> Queues<'_> {
-        let Self { cluster, receivers, store, tally, .. } = self;
-        Queues { cluster, receivers, store, tally }
+        let Self { cluster, receivers, store, counts, .. } = self;
+        Queues { cluster, receivers, store, counts }
     }
 
     pub(crate) fn work_queues(&mut self) -> WorkQueues<'_> {
-        let Self { cluster, receivers, store, tally, acl, registry, .. } = self;
-        WorkQueues { cluster, receivers, store, tally, rights: acl.rights(registry, cluster) }
+        let Self { cluster, receivers, store, counts, acl, registry, .. } = self;
+        WorkQueues { cluster, receivers, store, counts, rights: acl.rights(registry, cluster) }
     }
 
     pub(crate) fn shared_groups(&mut self) -> SharedGroups<'_> {
-        let Self { cluster, receivers, store, tally, acl, registry, .. } = self;
-        SharedGroups { cluster, receivers, store, tally, rights: acl.rights(registry, cluster) }
+        let Self { cluster, receivers, store, counts, acl, registry, .. } = self;
+        SharedGroups { cluster, receivers, store, counts, rights: acl.rights(registry, cluster) }
     }
 }
 
@@ -102,13 +102,13 @@ impl Queues<'_> {
 
 impl WorkQueues<'_> {
     pub(crate) fn queues(&mut self) -> Queues<'_> {
-        Queues { cluster: self.cluster, receivers: self.receivers, store: self.store, tally: self.tally }
+        Queues { cluster: self.cluster, receivers: self.receivers, store: self.store, counts: self.counts }
     }
 }
 
 impl SharedGroups<'_> {
     pub(crate) fn queues(&mut self) -> Queues<'_> {
-        Queues { cluster: self.cluster, receivers: self.receivers, store: self.store, tally: self.tally }
+        Queues { cluster: self.cluster, receivers: self.receivers, store: self.store, counts: self.counts }
     }
 
     pub(crate) fn ledger(&self) -> Ledger<'_> {

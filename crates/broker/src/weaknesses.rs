@@ -87,6 +87,8 @@ weaknesses! {
         27 DiskLowersBudget,
         /// Jobs in the lines of their keys count towards no limit.
         27 LinesUncounted,
+        /// The queue of a session that has ended takes room until it is released.
+        27 EndedQueuesCounted,
         /// The messages that consumers return to their group have no owner.
         27 ReturnedUnowned,
         /// Delayed messages count towards no user's limit.

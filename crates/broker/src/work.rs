@@ -16,7 +16,7 @@ impl Broker {
     pub fn end_entry(&mut self, effects: &mut Effects) {
         // At least one, so that a setting of 0 does not stop the work for ever.
         let mut budget = self.cluster.settings.work_per_entry.max(1);
-        self.tally.spare = 0;
+        self.counts.spare = 0;
         self.detach_ended_boots(&mut budget, effects);
         self.withdraw(&mut budget, effects);
         self.expire_sessions(&mut budget, effects);
@@ -57,7 +57,7 @@ impl Broker {
             if at > self.cluster.time || *budget == 0 {
                 return;
             }
-            self.tally.counters.sessions_expired += 1;
+            self.counts.counters.sessions_expired += 1;
             *budget = budget.saturating_sub(1 + self.end_session(slot, SessionEnd::Expired, effects));
             self.queues().release_content(slot, budget, effects);
         }
@@ -79,7 +79,7 @@ impl Queues<'_> {
             && let Some(handle) = self.store.retained.expire(self.cluster.time)
         {
             *budget -= 1;
-            self.tally.counters.retained_expired += 1;
+            self.counts.counters.retained_expired += 1;
             self.store.messages.release(handle, effects);
         }
     }
@@ -97,7 +97,7 @@ impl Queues<'_> {
     pub(crate) fn release_content(&mut self, slot: SessionSlot, budget: &mut u32, effects: &mut Effects) {
         let (groups, messages, subscriptions) =
             (&mut self.receivers.groups, &mut self.store.messages, &mut self.receivers.subscriptions);
-        let (faults, mut without_group) = (&mut self.tally.faults, 0);
+        let (faults, mut without_group) = (&mut self.counts.faults, 0);
         let released = self.receivers.sessions.change(slot, |session| {
             while *budget > 0 && !session.is_released() {
                 *budget -= 1;

@@ -75,7 +75,7 @@ impl RefillPart {
         items.truncate(usize::try_from(wanted.count).unwrap_or(usize::MAX));
         let next = broker.store.messages.next();
         if !items.iter().all(|item| item.handle.is_in_backlog() && item.handle < next) {
-            return broker.tally.faults.count(FaultKind::Queue);
+            return broker.counts.faults.count(FaultKind::Queue);
         }
         items.iter().for_each(|item| broker.store.messages.refer(item.handle, item.size, 1));
         if let QueueName::Session(slot) = queue

@@ -258,7 +258,7 @@ impl LoadAccess {
             broker.cluster.behaviour >= REGISTRY_SINCE || list.undeclared_groups().is_empty()
         };
         let Some(list) = AccessList::restore(&self.text).ok().filter(is_known) else {
-            broker.tally.counters.refused += 1;
+            broker.counts.counters.refused += 1;
             return;
         };
         let file = if self.from_file { Some(text_digest(&self.text)) } else { broker.acl.access.file };

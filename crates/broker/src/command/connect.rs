@@ -68,27 +68,27 @@ impl Connect {
         if !broker.cluster.streams.alive(self.connection.origin())
             && !broker.cluster.weaknesses.has(Weakness::NoFencing)
         {
-            broker.tally.counters.fenced += 1;
+            broker.counts.counters.fenced += 1;
             return;
         }
         if broker.receivers.sessions.indexes().owned_by(self.connection).is_some() {
             // A second CONNECT on one connection [MQTT-3.1.0-2]. The front end should have closed the connection already.
-            broker.tally.counters.refused += 1;
+            broker.counts.counters.refused += 1;
             broker.close(self.connection, CloseReason::ProtocolError, effects);
             return;
         }
         let held = self.living_session(broker, effects);
         match self.refusal(broker, held) {
             Some(CloseReason::Superseded) => {
-                broker.tally.counters.superseded += 1;
+                broker.counts.counters.superseded += 1;
                 let (connection, reason) = (self.connection, CloseReason::Superseded);
                 effects.push(Effect::Close { connection, reason });
                 return;
             }
             Some(reason) => {
-                broker.tally.counters.refused += 1;
+                broker.counts.counters.refused += 1;
                 if let CloseReason::QuotaExceeded(limit) = reason {
-                    broker.tally.counters.reached.count(limit);
+                    broker.counts.counters.reached.count(limit);
                 }
                 let connection = self.connection;
                 effects.push(Effect::Close { connection, reason });
@@ -131,7 +131,7 @@ impl Connect {
         // The session may have ended with its connection, and its slot may be free.
         let session = broker.receivers.sessions.get(slot).filter(|session| !session.ending)?;
         if session.expired(broker.cluster.time) {
-            broker.tally.counters.sessions_expired += 1;
+            broker.counts.counters.sessions_expired += 1;
             broker.end_session(slot, SessionEnd::Expired, effects);
             broker.queues().release_session(slot, effects);
             return None;

@@ -199,12 +199,12 @@ impl Publish {
         {
             None | Some(Recognised::Open) => Arrival::Known,
             Some(Recognised::Repeated) => {
-                broker.tally.counters.newer.repetitions += 1;
+                broker.counts.counters.newer.repetitions += 1;
                 Arrival::Known
             }
             Some(Recognised::New(message)) => Arrival::New(Memory::Message(message)),
             Some(Recognised::Replacing(message)) => {
-                broker.tally.counters.held_identifiers_reused += 1;
+                broker.counts.counters.held_identifiers_reused += 1;
                 Arrival::New(Memory::Message(message))
             }
         }
@@ -233,7 +233,7 @@ impl Publish {
         let content = recognises.then(|| repetitions::content(broker.cluster.seed, &self.message));
         let repeats = |inbound: &mut Inbound| inbound.take_back(packet_id, content, connected);
         if broker.receivers.sessions.change_inbound(self.session, repeats) == Some(true) {
-            broker.tally.counters.newer.repetitions += 1;
+            broker.counts.counters.newer.repetitions += 1;
             return Arrival::Known;
         }
         Arrival::New(content.map_or(Memory::Nothing, Memory::BeforeDoubts))
@@ -258,7 +258,7 @@ fn reason_code(refusal: Refusal, is_v5: bool, broker: &mut Broker) -> ReasonCode
     match refusal {
         Refusal::Denied => ReasonCode::NotAuthorized,
         Refusal::Limit(limit) => {
-            broker.tally.counters.retained_refused += u64::from(limit != Limit::DiskReserve);
+            broker.counts.counters.retained_refused += u64::from(limit != Limit::DiskReserve);
             ReasonCode::QuotaExceeded
         }
         // Before 5.0 the other code would count as success. This one closes the connection.

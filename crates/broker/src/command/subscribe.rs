@@ -117,7 +117,7 @@ fn subscribe(
         (filter, collecting.as_ref().map_or_else(|| filter.detach(), |collecting| collecting.filter.clone()));
     let session = broker.receivers.sessions.get(slot);
     if let Some(limit) = session.and_then(|session| limit(broker, session, &filter)) {
-        broker.tally.counters.reached.count(limit);
+        broker.counts.counters.reached.count(limit);
         return ReasonCode::QuotaExceeded;
     }
     if let Some(older_form) = older_form {

@@ -83,7 +83,7 @@ impl Broker {
     ) -> Option<bool> {
         let filter = self.receivers.sessions.unsubscribe(slot, filter)?;
         let removed = self.receivers.subscriptions.remove(&filter, slot);
-        self.tally.faults.require(removed, FaultKind::Subscription);
+        self.counts.faults.require(removed, FaultKind::Subscription);
         let had_replay = self.receivers.sessions.change(slot, |session| session.outbound.end_replay(&filter));
         if filter.is_shared() {
             self.shared_groups().settle_group(&filter);

@@ -152,7 +152,7 @@ impl Broker {
                     .limited_user(publisher, message.qos)
                     .and_then(|user| self.message_limit(&message, user, effects))
                 {
-                    self.tally.counters.reached.count(limit);
+                    self.counts.counters.reached.count(limit);
                     return Err(Refusal::Limit(limit));
                 }
                 if matches!(publisher, Publisher::Client(_) | Publisher::Http)

@@ -257,10 +257,10 @@ impl Broker {
         let (statistics, retained) = (self.statistics(), &self.store.retained);
         let are_parts =
             statistics.connected <= statistics.sessions && statistics.shared <= statistics.subscriptions;
-        self.tally.faults.require(are_parts, FaultKind::Index);
+        self.counts.faults.require(are_parts, FaultKind::Index);
         let are_stored = self.store.messages.len() >= retained.system()
             && self.store.messages.bytes() >= retained.system_bytes();
-        self.tally.faults.require(are_stored, FaultKind::Message);
+        self.counts.faults.require(are_stored, FaultKind::Message);
     }
 
     /// Marks the whole tree to be deleted.

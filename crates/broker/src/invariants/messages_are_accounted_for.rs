@@ -8,7 +8,7 @@ use crate::{ACCOUNTS_SINCE, Accounts, Broker, UndeliveredCounts};
 pub(super) const INVARIANT: Invariant = Invariant { id: "messages-are-accounted-for", check };
 
 fn check(broker: &Broker) -> Result<(), Violation> {
-    let (accounts, waiting) = (broker.tally.counters.accounts, broker.receivers.waiting());
+    let (accounts, waiting) = (broker.counts.counters.accounts, broker.receivers.waiting());
     let is_right = match broker.cluster.behaviour >= ACCOUNTS_SINCE {
         true => accounts.balance() == Some(waiting),
         false => accounts == Accounts::default(),

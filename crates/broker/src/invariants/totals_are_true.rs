@@ -16,6 +16,7 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         let outbound = &session.outbound;
         sums.queued += outbound.queue().len();
         sums.queued_bytes += outbound.queue().bytes();
+        sums.ended_bytes += if session.ending { outbound.queue().bytes() } else { 0 };
         sums.on_disk.follow(Default::default(), outbound.queue().on_disk());
         sums.waiting += session.waiting();
         sums.inflight += length(outbound.inflight().len());

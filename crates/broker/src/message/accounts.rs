@@ -59,11 +59,11 @@ impl Receivers {
 impl Queues<'_> {
     /// Begins the accounts of a state that has none.
     pub(crate) fn open_accounts(&mut self) {
-        self.tally.counters.accounts = Accounts { matched: self.receivers.waiting(), ..Accounts::default() };
+        self.counts.counters.accounts = Accounts { matched: self.receivers.waiting(), ..Accounts::default() };
     }
 
     fn accounts(&mut self) -> Option<&mut Accounts> {
-        (self.cluster.behaviour >= ACCOUNTS_SINCE).then_some(&mut self.tally.counters.accounts)
+        (self.cluster.behaviour >= ACCOUNTS_SINCE).then_some(&mut self.counts.counters.accounts)
     }
 
     pub(crate) fn count_matched(&mut self, count: u64) {
@@ -80,7 +80,7 @@ impl Queues<'_> {
 
     /// A message was acknowledged to a publisher that may not publish it. It counts as one copy, of no receiver.
     pub(crate) fn count_publisher_denied(&mut self) {
-        self.tally.counters.newer.publishes_denied += 1;
+        self.counts.counters.newer.publishes_denied += 1;
         if let Some(accounts) = self.accounts() {
             accounts.matched += 1;
             accounts.undelivered.add(Undelivered::PublisherDenied, 1);
@@ -116,7 +116,7 @@ impl Queues<'_> {
 
     /// So many copies have expired before they were sent.
     pub(crate) fn count_expired(&mut self, receiver: QueueName, count: u64, effects: &mut Effects) {
-        self.tally.counters.expired += count;
+        self.counts.counters.expired += count;
         // The queue of a session that has ended was counted then.
         let has_ended = |slot| self.receivers.sessions.get(slot).is_none_or(|session| session.ending);
         if count > 0 && !matches!(receiver, QueueName::Session(slot) if has_ended(slot)) {

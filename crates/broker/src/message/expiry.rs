@@ -96,9 +96,9 @@ impl Queues<'_> {
             return Some(limit);
         }
         // One expired message makes room for one of its size. A larger one may use this entry's spare work to remove more.
-        let mut budget = self.tally.spare.max(1);
+        let mut budget = self.counts.spare.max(1);
         self.expire_retained(&mut budget, effects);
-        self.tally.spare = self.tally.spare.min(budget);
+        self.counts.spare = self.counts.spare.min(budget);
         self.store.retained.limit(topic, size, user, &self.cluster.settings)
     }
 

@@ -73,14 +73,14 @@ impl Broker {
     pub(super) fn judge_user(&mut self, name: &str, unproved: Option<Withdrawal>, effects: &mut Effects) {
         let (user, mut from) = (user(self.cluster.seed, name.as_bytes()), SessionSlot(0));
         while let Some(slot) = self.receivers.sessions.indexes().connected_of(user, from) {
-            if self.tally.spare == 0 {
+            if self.counts.spare == 0 {
                 return self.begin_sweep();
             }
             let unproved = unproved.filter(|_| {
                 self.receivers.sessions.get(slot).is_some_and(|session| session.login.secret.is_none())
             });
             let work = self.close_for(slot, self.withdrawal(slot).or(unproved), effects).max(1);
-            self.tally.spare = self.tally.spare.saturating_sub(work);
+            self.counts.spare = self.counts.spare.saturating_sub(work);
             from = SessionSlot(slot.0 + 1);
         }
     }
@@ -88,11 +88,11 @@ impl Broker {
     /// Judges the connection of a client id after a change.
     pub(super) fn judge_client(&mut self, client_id: &str, effects: &mut Effects) {
         let Some(slot) = self.receivers.sessions.find(client_id.as_bytes()) else { return };
-        if self.tally.spare == 0 {
+        if self.counts.spare == 0 {
             return self.begin_sweep();
         }
         let work = self.judge(slot, effects);
-        self.tally.spare = self.tally.spare.saturating_sub(work);
+        self.counts.spare = self.counts.spare.saturating_sub(work);
     }
 
     pub(super) fn begin_sweep(&mut self) {
@@ -112,13 +112,13 @@ impl Broker {
         {
             let (before, user) = (Arc::clone(user), Arc::new(User::clone(user).at(self.cluster.time)));
             self.registry.put(RegistryRow::User(Arc::clone(&user)));
-            self.tally.spare = *budget - 1;
+            self.counts.spare = *budget - 1;
             self.judge_user(
                 &user.name,
                 user.lacks_a_secret_of(&before).then_some(Withdrawal::SecretEnded),
                 effects,
             );
-            *budget = core::mem::take(&mut self.tally.spare);
+            *budget = core::mem::take(&mut self.counts.spare);
         }
         self.continue_sweep(budget, effects);
         self.registry.forget(self.cluster.time, budget);

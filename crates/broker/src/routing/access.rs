@@ -228,7 +228,7 @@ impl Broker {
             jobs => (filter, jobs.as_ref()),
         };
         let decision =
-            rights.of(session.client())?.subscribe_within(filter, jobs, &mut self.tally.filter_steps);
+            rights.of(session.client())?.subscribe_within(filter, jobs, &mut self.counts.filter_steps);
         (!decision.allowed).then_some(ReasonCode::NotAuthorized)
     }
 

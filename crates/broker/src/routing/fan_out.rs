@@ -188,7 +188,7 @@ impl FanOut {
             MessageBytes::Stored(handle) => (handle, None, false),
         };
         if !self.matched.faults.is_empty() {
-            broker.tally.faults.add(&self.matched.faults);
+            broker.counts.faults.add(&self.matched.faults);
         }
         let mut run = FanOutRun {
             broker: &mut *broker,

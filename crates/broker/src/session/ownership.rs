@@ -37,7 +37,7 @@ impl Broker {
     pub(crate) fn admits(&mut self, connection: ConnectionId, slot: SessionSlot) -> bool {
         let owns = self.receivers.owns(&self.cluster, connection, slot);
         if !owns {
-            self.tally.counters.fenced += 1;
+            self.counts.counters.fenced += 1;
         }
         owns
     }
@@ -132,7 +132,7 @@ impl Broker {
 
     /// Fills the window of an attached session, also with its groups' messages, with this entry's spare work.
     pub(crate) fn pump(&mut self, slot: SessionSlot, effects: &mut Effects) {
-        self.tally.spare = self.fill(slot, self.tally.spare, effects);
+        self.counts.spare = self.fill(slot, self.counts.spare, effects);
     }
 
     /// Fills the window of a session if it is attached, and returns the rest of the budget. Marks it as unpumped if that runs out before.
@@ -198,8 +198,8 @@ impl Inspector<'_> {
 impl Queues<'_> {
     /// Releases the content of an ended session with this entry's spare work.
     pub(crate) fn release_session(&mut self, slot: SessionSlot, effects: &mut Effects) {
-        let mut spare = self.tally.spare;
+        let mut spare = self.counts.spare;
         self.release_content(slot, &mut spare, effects);
-        self.tally.spare = spare;
+        self.counts.spare = spare;
     }
 }

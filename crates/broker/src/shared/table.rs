@@ -86,6 +86,8 @@ pub(crate) struct Groups {
     by_size: BTreeSet<(u32, GroupId)>,
     /// The groups with returned messages, by their weight. `by_size` knows only their queues.
     with_returned: BTreeSet<(u64, GroupId)>,
+    /// What abandoned groups still have in memory.
+    abandoned_bytes: u64,
     /// When the first message of each group expires.
     expiries: BTreeSet<(Timestamp, GroupId)>,
     /// Number and bytes of the messages that wait in all groups.
@@ -111,6 +113,7 @@ impl Groups {
             hungry: BTreeSet::new(),
             by_size: BTreeSet::new(),
             with_returned: BTreeSet::new(),
+            abandoned_bytes: 0,
             waiting: (0, 0),
             on_disk: Amount::default(),
             digest: 0,
@@ -257,6 +260,10 @@ impl Groups {
 
     pub(crate) fn on_disk(&self) -> Amount {
         self.on_disk
+    }
+
+    pub(crate) fn abandoned_bytes(&self) -> u64 {
+        self.abandoned_bytes
     }
 
     fn remove_at(&mut self, id: GroupId, position: GroupPosition) -> Option<MessageHandle> {
@@ -418,6 +425,9 @@ impl Groups {
             [before, after].map(|facets| (facets.size_class > 0).then_some((facets.size_class, id))),
         );
         replace(&mut self.with_returned, [before, after].map(|facets| Some((facets.with_returned?, id))));
+        let [had, has] = [before, after]
+            .map(|facets| if facets.abandoned { facets.waiting.1 - facets.on_disk.bytes } else { 0 });
+        self.abandoned_bytes = self.abandoned_bytes + has - had;
         self.on_disk.follow(before.on_disk, after.on_disk);
         let (messages, bytes) = self.waiting;
         self.waiting =

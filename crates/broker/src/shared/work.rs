@@ -16,7 +16,7 @@ impl SharedGroups<'_> {
     /// The consumer that gets the next message of this QoS. The group must have consumers.
     pub(crate) fn choose_consumer(&mut self, id: GroupId, qos: QoS) -> ConsumerChoice {
         let choice = self.receivers.find_consumer(self.cluster, self.rights, id, qos);
-        self.tally.faults.expect(choice, FaultKind::Group).unwrap_or(ConsumerChoice::Nobody)
+        self.counts.faults.expect(choice, FaultKind::Group).unwrap_or(ConsumerChoice::Nobody)
     }
 
     /// Begins a group's message with a consumer that is free. Its reference to the message moves along.
@@ -32,7 +32,7 @@ impl SharedGroups<'_> {
             group.filter.clone()
         });
         let to = self.receivers.sessions.get(slot).and_then(|session| self.cluster.live(session));
-        let Some((filter, to)) = self.tally.faults.expect(filter.zip(to), FaultKind::Group) else {
+        let Some((filter, to)) = self.counts.faults.expect(filter.zip(to), FaultKind::Group) else {
             return;
         };
         let now = self.cluster.time;
@@ -43,7 +43,7 @@ impl SharedGroups<'_> {
             session.outbound.begin(delivery, Some(from), to, now, effects);
             Some(())
         });
-        self.tally.faults.expect(begun.flatten(), FaultKind::Subscription);
+        self.counts.faults.expect(begun.flatten(), FaultKind::Subscription);
     }
 
     /// Removes an ended session from its groups.
@@ -60,7 +60,7 @@ impl SharedGroups<'_> {
     pub(crate) fn settle_group(&mut self, filter: &TopicFilter) {
         let consumers = self.receivers.sessions.consumers().of(filter);
         let (consumers, keeping) = consumers.map_or((0, 0), |consumers| consumers.counts());
-        let Some(id) = self.tally.faults.expect(self.receivers.groups.find(filter), FaultKind::Group) else {
+        let Some(id) = self.counts.faults.expect(self.receivers.groups.find(filter), FaultKind::Group) else {
             return;
         };
         let waits = self.receivers.groups.get(id).is_some_and(|group| group.waits());
@@ -105,7 +105,7 @@ impl SharedGroups<'_> {
                 }
                 *budget -= 1;
                 let popped = self.receivers.groups.change(id, |group| group.pop()).flatten();
-                let Some(delivery) = self.tally.faults.expect(popped, FaultKind::Queue) else {
+                let Some(delivery) = self.counts.faults.expect(popped, FaultKind::Queue) else {
                     break;
                 };
                 if expired {
@@ -123,7 +123,7 @@ impl SharedGroups<'_> {
     pub(crate) fn release_abandoned(&mut self, budget: &mut u32, effects: &mut Effects) {
         while let Some(id) = self.receivers.groups.first_abandoned() {
             let on_disk = self.queues().drop_from_backlog(QueueName::Group(id), Queue::drop_backlog);
-            self.tally.counters.abandoned += on_disk;
+            self.counts.counters.abandoned += on_disk;
             self.queues().count_undelivered(QueueName::Group(id), Undelivered::NoMember, on_disk, effects);
             while let Some(delivery) = {
                 if *budget == 0 {
@@ -132,7 +132,7 @@ impl SharedGroups<'_> {
                 self.receivers.groups.change(id, |group| group.pop()).flatten()
             } {
                 *budget -= 1;
-                self.tally.counters.abandoned += 1;
+                self.counts.counters.abandoned += 1;
                 self.queues().count_undelivered(QueueName::Group(id), Undelivered::NoMember, 1, effects);
                 self.store.messages.release(delivery.handle, effects);
             }

@@ -53,7 +53,7 @@ impl BrokerBuilder {
         broker.store.messages = Messages::new(header.next_message);
         broker.receivers.groups = Groups::new(header.next_group);
         broker.store.retained = RetainedMessages::with_next_number(header.next_retained);
-        broker.tally.counters = header.counters;
+        broker.counts.counters = header.counters;
         broker.system = *header.system;
         broker.acl.recheck_from = header.recheck_from;
         broker.receivers.full_queues = FullQueues::restored(header.full_queues);

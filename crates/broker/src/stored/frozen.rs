@@ -70,7 +70,7 @@ impl Broker {
             next_group: self.receivers.groups.next(),
             next_retained: self.store.retained.next_number(),
             horizon: self.receivers.ends.horizon(),
-            counters: self.tally.counters,
+            counters: self.counts.counters,
             streams: self.cluster.streams.iter().collect(),
             ended_boots: self.cluster.ended_boots.iter().map(|(k, v)| (*k, *v)).collect(),
             votes: self.cluster.votes.iter().collect(),

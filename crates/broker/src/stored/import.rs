@@ -244,7 +244,7 @@ impl Import {
             let message = self.messages[message].1.clone();
             let published =
                 self.broker.publish(Publisher::Imported(publisher), Content::New(message), &mut effects);
-            self.broker.tally.faults.require(published.is_ok(), FaultKind::Message);
+            self.broker.counts.faults.require(published.is_ok(), FaultKind::Message);
         }
         for effect in effects.drain() {
             if let Effect::Store { handle, message } = effect {

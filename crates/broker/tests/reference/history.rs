@@ -221,6 +221,12 @@ impl History {
         }
         let all = self.subject.apply(command, self.model.now);
         all.iter().filter(|_| self.is_traced).for_each(|(client, seen)| eprintln!("    {client} {seen:?}"));
+        if self.is_traced {
+            let ledger = self.subject.broker.ledger();
+            let owners =
+                Vec::from_iter(ledger.largest(usize::MAX).into_iter().map(|one| (one.owner, one.bytes)));
+            eprintln!("    {} of {} bytes are used: {owners:?}", ledger.usage().used, self.model.budget);
+        }
         judge(self, all.iter().any(|(_, seen)| matches!(seen, Seen::Accepted(true))))?;
         for (client, seen) in all {
             match seen {

@@ -25,7 +25,7 @@ use quartet_broker::Weaknesses;
 const USUAL_HISTORIES: u64 = 1000;
 
 /// Histories of longer runs that have found a fault.
-const RARE: [u64; 1] = [28_091];
+const RARE: [u64; 2] = [28_091, 82_613];
 
 fn number(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|text| text.parse().expect("a number"))

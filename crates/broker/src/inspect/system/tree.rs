@@ -50,7 +50,7 @@ pub(super) fn load_counts(broker: &Broker) -> [u64; LOADS] {
 
 /// PUBLISH packets dropped because of a limit, by nodes and by the state.
 fn dropped(broker: &Broker) -> u64 {
-    broker.system.totals.publishes_dropped.saturating_add(broker.tally.counters.overflowed)
+    broker.system.totals.publishes_dropped.saturating_add(broker.counts.counters.overflowed)
 }
 
 /// The current tree.
@@ -100,7 +100,7 @@ fn put_cluster(tree: &mut Tree, broker: &Broker) {
     for name in ["connected", "active"] {
         tree.put(&format!("broker/clients/{name}"), statistics.connected);
     }
-    tree.put("broker/clients/expired", broker.tally.counters.sessions_expired);
+    tree.put("broker/clients/expired", broker.counts.counters.sessions_expired);
     for (name, loads) in LOAD_NAMES.iter().zip(&system.loads.per_minute) {
         for (minutes, load) in [1, 5, 15].into_iter().zip(loads) {
             let hundredths = load.saturating_add(5_000) / 10_000;

@@ -43,7 +43,7 @@ impl FanOutRun<'_> {
     }
 
     pub(super) fn drop_qos0(&mut self, receiver: QueueName, reason: Undelivered) {
-        self.broker.tally.counters.unsent += 1;
+        self.broker.counts.counters.unsent += 1;
         self.drop_copy(receiver, reason);
     }
 
@@ -91,7 +91,7 @@ impl FanOutRun<'_> {
         let now = self.broker.cluster.time;
         let broker = &mut *self.broker;
         let Some(session) =
-            broker.tally.faults.expect(broker.receivers.sessions.get(slot), FaultKind::Session)
+            broker.counts.faults.expect(broker.receivers.sessions.get(slot), FaultKind::Session)
         else {
             return;
         };
@@ -200,7 +200,7 @@ impl FanOutRun<'_> {
         // Before behaviour 4 room was made also for a message that does not wait.
         let early = (self.broker.cluster.behaviour < BACKLOG_SINCE).then(|| self.limit(name));
         let broker = &mut *self.broker;
-        let group = broker.tally.faults.expect(broker.receivers.groups.get(id), FaultKind::Group);
+        let group = broker.counts.faults.expect(broker.receivers.groups.get(id), FaultKind::Group);
         let Some(waits) = group.map(|group| group.waits()) else {
             return;
         };
@@ -258,7 +258,7 @@ impl FanOutRun<'_> {
         let to = session.and_then(|session| self.broker.cluster.live(session));
         let subscription = session.zip(filter).and_then(|(session, filter)| session.filters.get(&filter));
         let consumer = to.zip(subscription.copied());
-        if let Some((to, subscription)) = self.broker.tally.faults.expect(consumer, FaultKind::Group) {
+        if let Some((to, subscription)) = self.broker.counts.faults.expect(consumer, FaultKind::Group) {
             let retain_as_published = subscription.options.retain_as_published;
             let subscription_identifiers = subscription.identifier.iter().map(|id| id.get()).collect();
             let qos = QoS::AtMostOnce;
@@ -281,8 +281,8 @@ impl FanOutRun<'_> {
         let limit = self.broker.queues().retained_limit(&topic, self.size, user, self.effects);
         let grows = || short && self.broker.store.retained.grows_by(&topic, self.size);
         if let Some(limit) = limit.or_else(|| grows().then_some(Limit::DiskReserve)) {
-            self.broker.tally.counters.retained_refused += 1;
-            self.broker.tally.counters.reached.count(limit);
+            self.broker.counts.counters.retained_refused += 1;
+            self.broker.counts.counters.reached.count(limit);
             return None;
         }
         self.store();

@@ -49,7 +49,7 @@ impl FanOut {
                 QueueAdmission::Full(limit)
             }
             Some(limit) => {
-                broker.tally.counters.reached.count(limit);
+                broker.counts.counters.reached.count(limit);
                 self.takes_reserve = true;
                 QueueAdmission::Reserve
             }

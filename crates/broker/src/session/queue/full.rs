@@ -102,7 +102,7 @@ impl Queues<'_> {
     pub(crate) fn awaits(&mut self, name: QueueName) -> bool {
         let found = self.attendance(name);
         let (attendance, taken) =
-            self.tally.faults.expect(found, FaultKind::Queue).unwrap_or((Attendance::Away, 0));
+            self.counts.faults.expect(found, FaultKind::Queue).unwrap_or((Attendance::Away, 0));
         let (now, known) = (self.cluster.time, self.receivers.full_queues.by_name.get(&name).copied());
         let since = match (known, attendance) {
             (Some(full), _) if full.taken == taken => full.since,
@@ -158,7 +158,7 @@ impl Queues<'_> {
             return false;
         };
         let found = self.attendance(neighbour);
-        let begins_again = match self.tally.faults.expect(found, FaultKind::Queue) {
+        let begins_again = match self.counts.faults.expect(found, FaultKind::Queue) {
             Some((Attendance::Connected, taken)) => taken == full.taken,
             Some((Attendance::Left(at), _)) => self.cluster.time < at.plus_seconds(PATIENCE),
             Some((Attendance::Away, _)) | None => true,
@@ -172,7 +172,7 @@ impl Queues<'_> {
 
     /// A message was refused for a full queue.
     pub(crate) fn count_refused(&mut self, limit: Limit) {
-        self.tally.counters.newer.refused_for_full_queue += 1;
-        self.tally.counters.reached.count(limit);
+        self.counts.counters.newer.refused_for_full_queue += 1;
+        self.counts.counters.reached.count(limit);
     }
 }

@@ -81,15 +81,15 @@ impl Queues<'_> {
             *steps -= 1;
             return true;
         }
-        let left = self.tally.spare.checked_sub(1);
-        self.tally.spare = left.unwrap_or(0);
+        let left = self.counts.spare.checked_sub(1);
+        self.counts.spare = left.unwrap_or(0);
         left.is_some()
     }
 
     /// So many messages were dropped because of this limit.
     pub(crate) fn count_overflow(&mut self, queue: QueueName, limit: Limit, count: u64) {
-        self.tally.counters.overflowed += count;
-        self.tally.counters.reached.count(limit);
+        self.counts.counters.overflowed += count;
+        self.counts.counters.reached.count(limit);
         match queue {
             QueueName::Session(slot) => {
                 self.receivers.sessions.change(slot, |session| session.overflowed += count)

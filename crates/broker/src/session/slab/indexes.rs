@@ -18,6 +18,8 @@ use crate::{ConnectionId, Origin, SessionSlot, Timestamp};
 pub(crate) struct Totals {
     pub(crate) queued: u64,
     pub(crate) queued_bytes: u64,
+    /// The part of them in sessions that have ended, and are not released yet.
+    pub(crate) ended_bytes: u64,
     pub(crate) on_disk: Amount,
     pub(crate) waiting: u64,
     pub(crate) inflight: u64,
@@ -69,6 +71,7 @@ impl Facets {
             totals: Totals {
                 queued: outbound.queue().len(),
                 queued_bytes: outbound.queue().bytes(),
+                ended_bytes: if session.ending { outbound.queue().bytes() } else { 0 },
                 on_disk: outbound.queue().on_disk(),
                 waiting: session.waiting(),
                 inflight: length(outbound.inflight().len()),
@@ -259,6 +262,7 @@ impl Indexes {
         let totals = &mut self.totals;
         totals.queued = totals.queued + after.totals.queued - before.totals.queued;
         totals.queued_bytes = totals.queued_bytes + after.totals.queued_bytes - before.totals.queued_bytes;
+        totals.ended_bytes = totals.ended_bytes + after.totals.ended_bytes - before.totals.ended_bytes;
         totals.on_disk.follow(before.totals.on_disk, after.totals.on_disk);
         totals.waiting = totals.waiting + after.totals.waiting - before.totals.waiting;
         totals.inflight = totals.inflight + after.totals.inflight - before.totals.inflight;

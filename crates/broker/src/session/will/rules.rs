@@ -70,11 +70,11 @@ impl Broker {
         // The access list may have changed since CONNECT, or was not asked then.
         let handle = will.message.handle;
         let Ok(work) = self.publish(Publisher::Will(slot), Content::Stored(will.message), effects) else {
-            self.tally.counters.wills_denied += 1;
+            self.counts.counters.wills_denied += 1;
             self.store.messages.release(handle, effects);
             return 0;
         };
-        self.tally.counters.wills_published += 1;
+        self.counts.counters.wills_published += 1;
         work
     }
 
@@ -85,7 +85,7 @@ impl Broker {
                 return;
             }
             let is_there = self.receivers.sessions.get(slot).is_some_and(|session| session.will.is_some());
-            self.tally.faults.require(is_there, FaultKind::Index);
+            self.counts.faults.require(is_there, FaultKind::Index);
             *budget = budget.saturating_sub(1 + self.publish_will(slot, effects));
         }
     }

@@ -1,10 +1,10 @@
-//! [`Tally`]: what `apply` counts as it goes.
+//! [`Counts`]: what `apply` counts as it goes.
 
 use crate::{EventCounters, Faults};
 
 /// Events, faults, and the work of the present entry.
 #[derive(Clone, Debug)]
-pub(crate) struct Tally {
+pub(crate) struct Counts {
     pub(crate) counters: EventCounters,
     /// Faults found here; the parts count their own.
     pub(crate) faults: Faults,
