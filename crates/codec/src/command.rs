@@ -83,7 +83,7 @@ mod kind {
 /// Whether an encoded command is a PUBLISH or a relay, the only kinds that may reach thousands of clients.
 #[must_use]
 pub fn is_publish(command: &[u8]) -> bool {
-    matches!(command.first(), Some(&(kind::PUBLISH | kind::RELAY)))
+    matches!(command.first(), Some(&(kind::PUBLISH | kind::RELAY | kind::PUBLISH_ONCE)))
 }
 
 /// The session of an encoded PUBLISH or acknowledgement, without decoding the rest.

@@ -11,7 +11,7 @@
 
 mod message_store;
 mod outcome;
-mod times;
+
 mod warnings;
 
 use bytes::Bytes;
@@ -21,14 +21,10 @@ use quartet_broker::{
 };
 use quartet_codec::Malformed;
 use quartet_codec::batch::{BatchReader, EncodedCommands, NumberedCommands, Segment};
-use quartet_codec::command::{decode_connection_command, is_publish, session_of};
+use quartet_codec::command::{decode_connection_command, session_of};
 
-use crate::Moment;
 pub use message_store::{MessageLocation, MessageStore};
 pub use outcome::{ConnectionEffect, DeliveryContent, EntryOutcome, Tally};
-pub(crate) use times::CommandTimes;
-pub use times::EntryTimes;
-use times::Stopwatch;
 use warnings::WatchedPublish;
 pub use warnings::{ClientWarning, WarningCause};
 
@@ -46,9 +42,6 @@ pub enum EntryContent<'a> {
 
 /// What applying needs of a process.
 pub trait Host {
-    /// The time, to measure commands.
-    fn now(&self) -> Moment;
-
     /// Whether the command at this position of the entry is known to panic.
     fn is_poisoned(&self, position: u32) -> bool;
 
@@ -91,8 +84,8 @@ pub fn apply_entry(
 ) -> Result<EntryOutcome, ApplyFailure> {
     // A new buffer for each entry: the memory for a large entry is freed with it.
     let effects = if host.sees_all() { Effects::all() } else { Effects::of(own) };
-    let (outcome, watch) = Default::default();
-    Applying { broker, messages, own, host, effects, outcome, watch }.entry(index, content)
+
+    Applying { broker, messages, own, host, effects, outcome: EntryOutcome::default() }.entry(index, content)
 }
 
 /// One entry while it is applied.
@@ -103,7 +96,6 @@ struct Applying<'a, H> {
     host: &'a mut H,
     effects: Effects,
     outcome: EntryOutcome,
-    watch: Stopwatch,
 }
 
 impl<H: Host> Applying<'_, H> {
@@ -123,7 +115,7 @@ impl<H: Host> Applying<'_, H> {
             return Err(ApplyFailure::Panicked(end));
         }
         self.outcome.faults.add(&self.broker.take_faults());
-        (self.outcome.times, self.outcome.computed) = (self.watch.spent(), self.host.now());
+
         self.outcome.access = (rights(self.broker) != rights_before).then(|| self.broker.access().clone());
         if self.host.sees_all() {
             self.host.see(&self.effects, self.messages);
@@ -164,7 +156,6 @@ impl<H: Host> Applying<'_, H> {
             let (number, bytes) = command?;
             match self.broker.admit(segment.origin, number) {
                 Admission::Next => {
-                    self.watch.next(is_publish(&bytes), || self.host.now());
                     self.encoded(segment.origin, bytes, position)?;
                     if !self.host.sees_all() {
                         // At once, while the effects and their messages are in the processor's cache.
@@ -183,7 +174,7 @@ impl<H: Host> Applying<'_, H> {
                 }
             }
         }
-        self.watch.pause(|| self.host.now());
+
         Ok(())
     }
 

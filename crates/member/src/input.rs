@@ -5,7 +5,6 @@ use core::time::Duration;
 
 use quartet_broker::{Boot, Broker, ClusterCommand, ConnectionId, LogIndex, NodeId, Timestamp};
 
-use crate::apply::EntryTimes;
 use crate::backlog::BacklogFind;
 use crate::{Moment, Parcel, PeerAnswer, Proposals, Serving, StreamId, Ticket, Waiting};
 
@@ -87,8 +86,6 @@ pub struct AppliedEntry<'a> {
     pub released_messages: usize,
     /// The bytes of backlogs that it writes.
     pub backlog_bytes: u64,
-    /// The time that it took.
-    pub times: EntryTimes,
 }
 
 /// What the driver knows of Raft, the disk and the peers.

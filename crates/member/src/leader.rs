@@ -7,8 +7,8 @@
 //!   commands of the cluster ──── first
 //! ```
 //!
-//! An idle leader proposes at once, a busy one fills its entries (`schedule`). An entry is bounded in commands, in bytes and in the time
-//! that it will take to apply (`pace`), and has at least one command. The nodes take turns.
+//! An idle leader proposes at once, a busy one fills its entries (`schedule`). An entry is bounded in commands, in bytes and in the steps
+//! of applying it (`entry_budget`), and has at least one command. The nodes take turns.
 //!
 //! An entry that Raft refuses, or that a new leader overwrites, is lost without an error. Its commands are still in the windows of their
 //! nodes, which send them again.
@@ -16,7 +16,7 @@
 pub(crate) mod clock;
 mod duties;
 mod entry_budget;
-pub(crate) mod pace;
+
 pub(crate) mod queues;
 mod schedule;
 pub(crate) mod upgrade;
@@ -30,7 +30,6 @@ use crate::{Config, Moment, Output, Report};
 use clock::ReplicatedClock;
 use duties::Duties;
 use entry_budget::EntryBudget;
-use pace::Pace;
 use queues::Queues;
 use schedule::Schedule;
 use upgrade::UpgradeWait;
@@ -81,7 +80,7 @@ impl Leader {
     }
 
     /// The next entry, with as many waiting commands as fit; `None` if none is due.
-    pub(crate) fn next_entry(&mut self, now: Moment, config: &Config, pace: &Pace) -> Option<Output> {
+    pub(crate) fn next_entry(&mut self, now: Moment, config: &Config, reach: u64) -> Option<Output> {
         self.held_until = None;
         if self.in_flight >= config.entries_in_flight {
             return None;
@@ -96,7 +95,7 @@ impl Leader {
         }
         let capacity = self.queues.bytes().min(config.batch_bytes) + 128;
         let mut batch = BatchWriter::new(self.clock.stamp(now), capacity);
-        let mut entry = EntryBudget::new(config.batch_commands, config.batch_bytes, pace);
+        let mut entry = EntryBudget::new(config.batch_commands, config.batch_bytes, reach);
         while let Some(command) = self.queues.pop_cluster(&mut entry) {
             batch.cluster_bytes(&command);
         }

@@ -13,7 +13,6 @@ use crate::digests::DigestVotes;
 use crate::last_words::LastWords;
 use crate::leader::Leader;
 use crate::leader::clock::{HeardStamp, ReplicatedClock};
-use crate::leader::pace::Pace;
 use crate::serving::ServingRule;
 use crate::state_facts::StateFacts;
 use crate::stream::Stream;
@@ -36,8 +35,7 @@ pub struct Member {
     stream: Option<Stream>,
     /// `None` unless this node leads.
     leader: Option<Leader>,
-    /// Every node keeps these two, so that a new leader has them.
-    pace: Pace,
+    /// Every node keeps it, so that a new leader has it.
     heard: Option<HeardStamp>,
     serving: ServingRule,
     digests: DigestVotes,
@@ -62,7 +60,7 @@ impl Member {
             cluster: ClusterQueue::default(),
             stream: None,
             leader: None,
-            pace: Pace::default(),
+
             heard: None,
             serving: ServingRule::new(&config),
             digests: DigestVotes::new(config.log_at_start),
@@ -235,7 +233,7 @@ impl Member {
                     {
                         leader.queues.push(own, proposals);
                     }
-                    let Some(entry) = leader.next_entry(now, &self.config, &self.pace) else { break };
+                    let Some(entry) = leader.next_entry(now, &self.config, self.facts.reach) else { break };
                     outputs.push(entry);
                 }
             }
@@ -301,8 +299,7 @@ impl Member {
         if entry.is_stamped && broker.index() > self.config.log_at_start {
             self.heard = Some(HeardStamp { stamp: broker.time(), at: now });
         }
-        self.pace.applied(entry.times);
-        self.pace.set_reach(broker.reach());
+
         self.checkpoints.applied(broker.index(), entry.bytes, broker.changed() + entry.released_messages);
         self.checkpoints.backlog_bytes = entry.backlog_bytes;
         if self.leader.is_some() {

@@ -1,5 +1,9 @@
 //! Where connections leave their commands, encoded once, until the member takes them.
 
+#[cfg(test)]
+mod tests;
+pub(crate) mod turns;
+
 use alloc::vec::Vec;
 use core::mem::take;
 use core::ops::AddAssign;
@@ -9,12 +13,30 @@ use quartet_broker::{ConnectionCommand, Origin};
 use quartet_codec::batch::put_numbered_command;
 
 use crate::Moment;
+use crate::outbox::turns::{HeldCommand, Turns, WIDE};
 
 /// A parcel is closed at this size. The leader takes turns between nodes by parcels.
 const PARCEL_BYTES: usize = 64 << 10;
 
 /// Maximum commands in one parcel.
 const PARCEL_COMMANDS: u32 = 1024;
+
+/// Most [`steps`] of one parcel. A command with more has its own.
+const PARCEL_STEPS: u64 = 4096;
+
+/// A CONNECT, the end of a connection, or a filter costs about as much as so many deliveries.
+const SESSION_STEPS: u64 = 8;
+
+/// What became of a command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Pushed {
+    /// It is in a parcel.
+    Packed,
+    /// It takes turns with the wide commands of other connections.
+    Held,
+    /// Its boot is not live, so it could never be applied.
+    Dropped,
+}
 
 /// Bytes taken from each part of the window. The driver gives out permits for them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -23,12 +45,15 @@ pub struct WindowCost {
     pub small: usize,
     /// Of the part for large payloads.
     pub large: usize,
+    /// The receivers of wide commands. Tell them to [`Outbox::free`].
+    pub receivers: u64,
 }
 
 impl AddAssign for WindowCost {
     fn add_assign(&mut self, other: Self) {
         self.small += other.small;
         self.large += other.large;
+        self.receivers += other.receivers;
     }
 }
 
@@ -39,6 +64,7 @@ pub struct Parcel {
     pub(crate) count: u32,
     pub(crate) commands: BytesMut,
     pub(crate) cost: WindowCost,
+    pub(crate) steps: u64,
     /// When its first command came.
     pub(crate) since: Moment,
 }
@@ -49,37 +75,80 @@ pub struct Outbox {
     live: Option<Origin>,
     parcels: Vec<Parcel>,
     scratch: BytesMut,
+    turns: Turns,
 }
 
 impl Outbox {
     /// Follows [`Output::Live`](crate::Output::Live).
-    pub fn set_live(&mut self, live: Option<Origin>) {
+    pub fn set_live(&mut self, live: Option<Origin>, now: Moment) {
+        self.end_turns(now);
         self.live = live;
     }
 
-    /// Adds a command, and has `pay` pay for its length. False if its boot is not live: it could never be applied.
+    /// Adds a command whose messages have so many receivers, and has `pay` pay for its length.
     pub fn push(
         &mut self,
         command: &ConnectionCommand,
-        now: impl FnOnce() -> Moment,
+        receivers: u64,
+        now: impl Fn() -> Moment,
         pay: impl FnOnce(usize) -> WindowCost,
-    ) -> bool {
-        let origin = command.connection().origin();
-        if self.live != Some(origin) {
-            return false;
+    ) -> Pushed {
+        let connection = command.connection();
+        if self.live != Some(connection.origin()) {
+            return Pushed::Dropped;
         }
-        let has_room = |last: &Parcel| {
-            last.origin == origin && last.commands.len() < PARCEL_BYTES && last.count < PARCEL_COMMANDS
+        let (steps, receivers) = (steps(command) + receivers, if receivers < WIDE { 0 } else { receivers });
+        let encode = |out: &mut BytesMut| WindowCost {
+            receivers,
+            ..pay(put_numbered_command(command, &mut self.scratch, out))
         };
-        if !self.parcels.last().is_some_and(has_room) {
-            let (commands, cost) = Default::default();
-            self.parcels.push(Parcel { origin, count: 0, commands, cost, since: now() });
+        if self.turns.lets_pass(connection.serial, receivers) {
+            pack(&mut self.parcels, connection.origin(), steps, now, encode);
+            return Pushed::Packed;
         }
-        if let Some(parcel) = self.parcels.last_mut() {
-            parcel.cost += pay(put_numbered_command(command, &mut self.scratch, &mut parcel.commands));
-            parcel.count += 1;
+        let mut bytes = BytesMut::new();
+        let cost = encode(&mut bytes);
+        self.turns.hold(connection.serial, HeldCommand { bytes, steps, cost });
+        self.release(now(), Turns::is_due);
+        Pushed::Held
+    }
+
+    /// Follows [`Output::Free`](crate::Output::Free). Returns whether that gives a command its turn.
+    pub fn free(&mut self, cost: WindowCost, now: Moment) -> bool {
+        self.turns.free(cost.receivers);
+        self.release(now, Turns::is_due)
+    }
+
+    /// Lets no command wait for its turn any longer, before its boot ends.
+    pub fn end_turns(&mut self, now: Moment) {
+        self.release(now, |_| true);
+    }
+
+    /// The bytes of a connection's commands that wait for their turn.
+    #[must_use]
+    pub fn awaiting_turn(&self, serial: u64) -> usize {
+        self.turns.bytes_of(serial)
+    }
+
+    fn release(&mut self, now: Moment, is_due: impl Fn(&Turns) -> bool) -> bool {
+        let mut has_released = false;
+        while let Some(origin) = self.live
+            && is_due(&self.turns)
+            && let Some(HeldCommand { bytes, steps, cost }) = self.turns.pop()
+        {
+            pack(
+                &mut self.parcels,
+                origin,
+                steps,
+                || now,
+                |out| {
+                    out.unsplit(bytes);
+                    cost
+                },
+            );
+            has_released = true;
         }
-        true
+        has_released
     }
 
     /// Takes all parcels, for [`Input::Commands`](crate::Input::Commands).
@@ -90,9 +159,44 @@ impl Outbox {
     /// The number of commands in it, and their bytes.
     #[must_use]
     pub fn held(&self) -> (u64, u64) {
-        let add = |(count, bytes), parcel: &Parcel| {
-            (count + u64::from(parcel.count), bytes + parcel.commands.len() as u64)
-        };
-        self.parcels.iter().fold((0, 0), add)
+        let parcels = self.parcels.iter().map(|parcel| (parcel.count.into(), parcel.commands.len() as u64));
+        parcels.chain(self.turns.sizes()).fold((0, 0), |sum, more| (sum.0 + more.0, sum.1 + more.1))
+    }
+}
+
+/// Has `write` add a command to the last parcel, or to a new one.
+fn pack(
+    parcels: &mut Vec<Parcel>,
+    origin: Origin,
+    steps: u64,
+    now: impl Fn() -> Moment,
+    write: impl FnOnce(&mut BytesMut) -> WindowCost,
+) {
+    let has_room = |last: &Parcel| {
+        last.origin == origin
+            && last.commands.len() < PARCEL_BYTES
+            && last.count < PARCEL_COMMANDS
+            && last.steps + steps <= PARCEL_STEPS
+    };
+    if !parcels.last().is_some_and(has_room) {
+        let (commands, cost) = Default::default();
+        parcels.push(Parcel { origin, count: 0, commands, cost, steps: 0, since: now() });
+    }
+    if let Some(parcel) = parcels.last_mut() {
+        parcel.cost += write(&mut parcel.commands);
+        parcel.count += 1;
+        parcel.steps += steps;
+    }
+}
+
+/// The work of applying a command, beside one step for each receiver.
+fn steps(command: &ConnectionCommand) -> u64 {
+    match command {
+        ConnectionCommand::Publish(_) => 1,
+        ConnectionCommand::Acknowledge(command) => command.acks.len() as u64,
+        ConnectionCommand::Relay(command) => command.steps.len() as u64,
+        ConnectionCommand::Connect(_) | ConnectionCommand::Disconnect(_) => SESSION_STEPS,
+        ConnectionCommand::Subscribe(command) => SESSION_STEPS * command.filters.len() as u64,
+        ConnectionCommand::Unsubscribe(command) => SESSION_STEPS * command.filters.len() as u64,
     }
 }

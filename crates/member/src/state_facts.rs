@@ -10,6 +10,7 @@ pub(crate) struct StateFacts {
     pub(crate) applied: LogIndex,
     pub(crate) time: Timestamp,
     pub(crate) behaviour: u16,
+    pub(crate) reach: u64,
     pub(crate) has_work: bool,
     pub(crate) has_system: bool,
     pub(crate) has_deadline: bool,
@@ -23,6 +24,7 @@ impl StateFacts {
         (self.has_work, self.has_system) = (broker.has_work(), broker.has_system());
         // A lost read is noticed after an entry.
         self.has_deadline = broker.next_deadline().is_some() || crate::backlog::is_awaited(broker);
+        self.reach = broker.reach();
         self.boots.clear();
         self.boots.extend(broker.boots());
     }

@@ -43,7 +43,16 @@ pub struct Proposals {
     /// Encoded commands of the cluster.
     pub cluster: Vec<Bytes>,
     /// Commands of connections.
-    pub segments: Vec<NumberedCommands>,
+    pub segments: Vec<PricedCommands>,
+}
+
+/// Commands with the work of applying them.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PricedCommands {
+    /// The commands.
+    pub numbered: NumberedCommands,
+    /// Their steps, as their node has counted them. Nodes before 0.5.0 do not.
+    pub steps: Option<u64>,
 }
 
 impl Proposals {
@@ -57,7 +66,7 @@ impl Proposals {
         };
         let next_segment = || {
             let segment = (numbered < MESSAGE_BYTES).then(|| window.take_unsent())??;
-            numbered += segment.commands.len();
+            numbered += segment.numbered.commands.len();
             Some(segment)
         };
         let message =

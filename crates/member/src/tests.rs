@@ -48,7 +48,7 @@ impl Bench {
         for origin in [OTHER, OWN] {
             bench.apply(ClusterCommand::NodeUp(NodeUp { origin }));
         }
-        bench.outbox.set_live(Some(OWN));
+        bench.outbox.set_live(Some(OWN), Moment::START);
         bench.tell(Input::Leader { term: 1, leader: Some(leader), wall: Timestamp(0) });
         bench.turn();
         bench
@@ -71,18 +71,10 @@ impl Bench {
     fn entry(&mut self, change: impl FnOnce(&mut Broker)) -> Vec<Output> {
         self.broker.begin_entry(LogIndex(self.broker.index().0 + 1), Timestamp(1));
         change(&mut self.broker);
-        let (bytes, is_stamped, has_own_gap, released_messages, backlog_bytes, times) = Default::default();
+        let (bytes, is_stamped, has_own_gap, released_messages, backlog_bytes) = Default::default();
         let (broker, voters) = (&self.broker, &Vec::new);
-        let entry = AppliedEntry {
-            broker,
-            voters,
-            bytes,
-            is_stamped,
-            has_own_gap,
-            released_messages,
-            backlog_bytes,
-            times,
-        };
+        let entry =
+            AppliedEntry { broker, voters, bytes, is_stamped, has_own_gap, released_messages, backlog_bytes };
         let mut outputs = Vec::new();
         self.member.handle(self.now, Input::Applied(entry), &mut outputs);
         outputs
@@ -99,14 +91,22 @@ impl Bench {
     fn propose(&mut self, count: usize) -> Vec<Output> {
         let command = ConnectionCommand::Disconnect(Disconnect::lost(connection(OWN), SessionSlot(1)));
         for _ in 0..count {
-            assert!(self.outbox.push(&command, Moment::default, |_| WindowCost { small: 1, large: 0 }));
+            assert_eq!(
+                Pushed::Packed,
+                self.outbox.push(&command, 0, Moment::default, |_| WindowCost {
+                    small: 1,
+                    large: 0,
+                    receivers: 0
+                })
+            );
         }
         self.outbox.take().into_iter().flat_map(|parcel| self.tell(Input::Commands(parcel))).collect()
     }
 
     /// First number and count of each segment that is sent now.
     fn sent(&mut self) -> Vec<(u64, u32)> {
-        let segments = self.messages().into_iter().flat_map(|message| message.segments);
+        let segments =
+            self.messages().into_iter().flat_map(|message| message.segments).map(|segment| segment.numbered);
         segments
             .inspect(|segment| segment.check().unwrap())
             .map(|segment| (segment.first.0, segment.count))
@@ -142,7 +142,7 @@ fn commands_are_numbered_once_and_sent_again_under_their_numbers() {
     bench.propose(2500);
     assert_eq!(bench.sent(), [(4, 1024), (1028, 1024), (2052, 452)]);
     let freed = bench.apply_up_to(1030);
-    assert!(freed.contains(&Output::Free(WindowCost { small: 1027, large: 0 })), "{freed:?}");
+    assert!(freed.contains(&Output::Free(WindowCost { small: 1027, large: 0, receivers: 0 })), "{freed:?}");
     bench.tell(Input::StreamBroke);
     assert_eq!(bench.sent(), [], "it waits a little");
     bench.pass(20);
@@ -171,7 +171,7 @@ fn the_stream_starts_again_only_while_a_sent_command_waits() {
 fn a_boot_that_was_ended_drops_its_commands_and_is_followed_by_a_stored_one() {
     let mut bench = Bench::led_by(OTHER.node);
     bench.propose(3);
-    let freed = Output::Free(WindowCost { small: 3, large: 0 });
+    let freed = Output::Free(WindowCost { small: 3, large: 0, receivers: 0 });
     let closed = Output::CloseAll(CloseAllReason::BootEnded(OWN));
     assert_eq!(
         bench.apply(ClusterCommand::NodeDown(NodeDown { origin: OWN })),

@@ -16,7 +16,7 @@ use alloc::vec::Vec;
 use quartet_broker::CommandNumber;
 use quartet_codec::batch::NumberedCommands;
 
-use crate::{Moment, Notice, Output, Parcel, WindowCost};
+use crate::{Moment, Notice, Output, Parcel, PricedCommands, WindowCost};
 
 /// The window of one boot.
 #[derive(Debug, Default)]
@@ -28,18 +28,18 @@ pub(crate) struct Window {
     moved: Moment,
     /// The command whose time is measured. One at a time, so that the cost does not depend on the size of the window.
     timed: Option<(u64, Moment)>,
-    kept: VecDeque<(NumberedCommands, WindowCost)>,
+    kept: VecDeque<(PricedCommands, WindowCost)>,
     bytes: usize,
 }
 
-fn last_of(segment: &NumberedCommands) -> u64 {
-    segment.first.0 + u64::from(segment.count) - 1
+fn last_of(PricedCommands { numbered, .. }: &PricedCommands) -> u64 {
+    numbered.first.0 + u64::from(numbered.count) - 1
 }
 
 impl Window {
     /// Gives the commands the next numbers.
     pub(crate) fn push(&mut self, now: Moment, parcel: Parcel) {
-        let Parcel { origin, count, commands, cost, since } = parcel;
+        let Parcel { origin, count, commands, cost, steps, since } = parcel;
         if self.last <= self.cursor {
             self.moved = now;
         }
@@ -47,7 +47,13 @@ impl Window {
         self.timed.get_or_insert((first.0, since));
         self.last += u64::from(count);
         self.bytes += commands.len();
-        self.kept.push_back((NumberedCommands { origin, first, count, commands: commands.freeze() }, cost));
+        self.kept.push_back((
+            PricedCommands {
+                numbered: NumberedCommands { origin, first, count, commands: commands.freeze() },
+                steps: Some(steps),
+            },
+            cost,
+        ));
     }
 
     pub(crate) fn has_unsent(&self) -> bool {
@@ -55,9 +61,11 @@ impl Window {
     }
 
     /// The next commands to send.
-    pub(crate) fn take_unsent(&mut self) -> Option<NumberedCommands> {
+    pub(crate) fn take_unsent(&mut self) -> Option<PricedCommands> {
         let at = self.kept.partition_point(|(segment, _)| last_of(segment) <= self.sent);
-        let unsent = self.kept.get(at)?.0.starting_at(CommandNumber(self.sent + 1));
+        let (PricedCommands { numbered, steps }, _) = self.kept.get(at)?;
+        let unsent =
+            PricedCommands { numbered: numbered.starting_at(CommandNumber(self.sent + 1)), steps: *steps };
         self.sent = last_of(&unsent);
         Some(unsent)
     }
@@ -93,7 +101,7 @@ impl Window {
     fn drop_up_to(&mut self, number: u64) -> WindowCost {
         let mut freed = WindowCost::default();
         while let Some((segment, cost)) = self.kept.pop_front_if(|(segment, _)| last_of(segment) <= number) {
-            self.bytes -= segment.commands.len();
+            self.bytes -= segment.numbered.commands.len();
             freed += cost;
         }
         freed

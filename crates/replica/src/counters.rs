@@ -63,6 +63,8 @@ counters! {
     proposed_for_dead_boot,
     /// How often a connection had to wait for a permit.
     room_waits,
+    /// Commands that took turns with those of other connections, because of their receivers.
+    turn_waits,
     /// Bytes proposed beyond the permit (a topic behind an alias, the end of a connection).
     room_overdrawn,
     /// How often this node sent its commands again: after a gap, a stall, or a change of leader.

@@ -167,7 +167,12 @@ impl Driver {
                 );
             }
             Output::ReadToEnd(ticket, serial) => {
-                let read = tokio::time::timeout(LAST_WORDS, self.sink.finish_connection(serial));
+                let read = tokio::time::timeout(
+                    LAST_WORDS,
+                    self.sink
+                        .finish_connection(serial)
+                        .then(move |()| formed.member.inlet.wait_for_turns(serial, 0)),
+                );
                 let numbered = read.map(move |_| {
                     formed.member.empty_inlet();
                     Ok(Input::WasRead(ticket))

@@ -21,7 +21,7 @@ use quartet_broker::{
 use quartet_member::apply::MessageLocation;
 use quartet_member::backlog::{BacklogFind, BacklogRead};
 use quartet_member::{Input, Serving};
-use quartet_packet::Utf8String;
+use quartet_packet::{Topic, Utf8String};
 use tokio::sync::watch;
 
 use crate::Error;
@@ -99,16 +99,33 @@ impl Replica {
     }
 
     /// Proposes a command of a connection. It is encoded and numbered before this returns, and it is applied exactly once unless this
-    /// node's boot ends first. Commands are applied in the order in which they are proposed. A command of a connection from an earlier
+    /// node's boot ends first. The commands of one connection are applied in their order. A command of a connection from an earlier
     /// boot is dropped and counted: it could change nothing.
     pub fn propose(&self, permit: &mut ProposalPermit, command: &ConnectionCommand) {
-        self.parts.inlet.propose(permit, &command.known_to(self.behaviour()), true);
+        self.propose_with_will(permit, command, None);
+    }
+
+    /// Like [`propose`](Self::propose), for a connection with a will on this topic. Its end costs as much as a PUBLISH there.
+    pub fn propose_with_will(
+        &self,
+        permit: &mut ProposalPermit,
+        command: &ConnectionCommand,
+        will: Option<&Topic>,
+    ) {
+        let receivers = self.parts.view.receivers(command, will);
+        self.parts.inlet.propose(permit, &command.known_to(self.behaviour()), receivers, true);
+    }
+
+    /// Waits until no more than so many bytes of a connection's commands wait for their turn. Later commands of other connections
+    /// overtake only those.
+    pub async fn wait_for_turns(&self, serial: u64, bytes: usize) {
+        self.parts.inlet.wait_for_turns(serial, bytes).await;
     }
 
     /// Like [`propose`](Self::propose), for a command that nobody waits for. It is sent with the next other command, or after a few
     /// milliseconds.
     pub fn propose_unawaited(&self, permit: &mut ProposalPermit, command: &ConnectionCommand) {
-        self.parts.inlet.propose(permit, &command.known_to(self.behaviour()), false);
+        self.parts.inlet.propose(permit, &command.known_to(self.behaviour()), 0, false);
     }
 
     /// The replicated setting [`maximum_inflight`](quartet_broker::Settings::maximum_inflight). It does not wait for `apply`.
@@ -440,6 +457,7 @@ impl Replica {
 
     /// Ends this node's boot in the log, after the last commands of its clients.
     async fn end_boot(formed: &Formed) {
+        formed.member.inlet.end_turns();
         formed.member.empty_inlet();
         formed.member.tell(Input::Retire);
         formed.view.origin.subscribe().wait_for(Option::is_none).await.ok();

@@ -12,11 +12,10 @@ use quartet_broker::{
     Broker, Command, ConnectionCommand, Effect, Effects, FaultKind, Faults, LogIndex, NodeId, Origin,
     Settings,
 };
-use quartet_member::Moment;
 use quartet_member::apply::{ApplyFailure, EntryContent, EntryOutcome, Host, MessageStore, apply_entry};
 use quartet_raft_log::{Entry, EntryPayload, LogId, Poisoned, StoredMembership};
 
-use crate::{Error, tick};
+use crate::Error;
 use connection_event::ConnectionEvent;
 
 /// The replicated state, the message store, and the position in the log.
@@ -132,10 +131,6 @@ struct Process<'a> {
 }
 
 impl Host for Process<'_> {
-    fn now(&self) -> Moment {
-        tick::now()
-    }
-
     fn is_poisoned(&self, position: u32) -> bool {
         self.poisoned.contains(&Poisoned { index: self.index, position })
     }

@@ -5,9 +5,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, Ordering};
 
 use parking_lot::RwLock;
-use quartet_broker::{AccessState, Broker, LogIndex, Origin, Routes, Settings, WhenWillDenied};
-use quartet_member::{CLUSTER_COMMANDS, Serving};
-use quartet_packet::Utf8String;
+use quartet_broker::{
+    AccessState, Broker, ConnectionCommand, LogIndex, Origin, Routes, Settings, WhenWillDenied,
+};
+use quartet_member::{CLUSTER_COMMANDS, Serving, WIDE};
+use quartet_packet::{Topic, Utf8String};
 use tokio::sync::{Notify, broadcast, watch};
 
 use crate::long_work::SubscriptionCounts;
@@ -111,6 +113,23 @@ impl View {
         SubscriptionCounts {
             all: subscriptions.load(Ordering::Relaxed),
             reach: reach.load(Ordering::Relaxed),
+        }
+    }
+
+    /// The receivers of a command's messages, and of a will that it may publish. While no message can be wide, none is counted.
+    pub(crate) fn receivers(&self, command: &ConnectionCommand, will: Option<&Topic>) -> u64 {
+        let reach = self.numbers.reach.load(Ordering::Relaxed);
+        let of = |topic| if reach < WIDE { 0 } else { self.routes.read().receivers(topic) };
+        match command {
+            ConnectionCommand::Publish(publish) => of(&publish.message.topic),
+            ConnectionCommand::Relay(relay) => {
+                relay.steps.iter().flat_map(|step| &step.messages).map(|message| of(&message.topic)).sum()
+            }
+            ConnectionCommand::Disconnect(disconnect) => will.filter(|_| disconnect.will_due).map_or(0, of),
+            ConnectionCommand::Connect(_) => will.map_or(0, of),
+            ConnectionCommand::Acknowledge(_)
+            | ConnectionCommand::Subscribe(_)
+            | ConnectionCommand::Unsubscribe(_) => 0,
         }
     }
 

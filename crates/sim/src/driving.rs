@@ -95,7 +95,7 @@ impl Cluster {
                 }
                 Output::EndPeerStreams => self.end_streams_to(node_id(at)),
                 Output::Append { term, batch, .. } => self.launch(at, term, batch),
-                Output::Live(origin) => process.outbox.set_live(origin),
+                Output::Live(origin) => process.outbox.set_live(origin, process.moment(self.now)),
                 Output::NextBoot => process.next_boot = Some(Boot(node.boot.0 + 1)),
                 Output::Serving(serving) => process.is_serving = serving.is_yes(),
                 Output::CloseAll(reason) => {

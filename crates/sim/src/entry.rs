@@ -6,7 +6,6 @@ use bytes::Bytes;
 use quartet_broker::{Broker, Command, Effect, Effects, LogIndex, NodeId, Origin};
 use quartet_codec::batch::{BatchReader, Segment};
 use quartet_codec::command::decode_connection_command;
-use quartet_member::Moment;
 use quartet_member::apply::{EntryContent, EntryOutcome, Host, MessageStore, apply_entry};
 
 use crate::finding::Finding;
@@ -43,10 +42,6 @@ struct EntryHost {
 }
 
 impl Host for EntryHost {
-    fn now(&self) -> Moment {
-        Moment::START
-    }
-
     fn is_poisoned(&self, position: u32) -> bool {
         self.poisoned == Some(position)
     }

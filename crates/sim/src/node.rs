@@ -169,7 +169,6 @@ impl SimulatedNode {
             has_own_gap: outcome.own_gap,
             backlog_bytes: process.messages.backlog.bytes(),
             released_messages: process.messages.to_delete(),
-            times: outcome.times,
         };
         let mut outputs = Vec::new();
         process.member.handle(process.moment(now), Input::Applied(applied), &mut outputs);
@@ -219,7 +218,7 @@ impl NodeProcess {
     }
 
     pub(crate) fn propose(&mut self, command: &ConnectionCommand) {
-        self.outbox.push(command, || Moment::START, |_| WindowCost::default());
+        self.outbox.push(command, 0, || Moment::START, |_| WindowCost::default());
     }
 
     fn perform(

@@ -11,6 +11,7 @@ use quartet_packet::{QoS, Topic};
 
 use crate::routing::subscriptions::{Subscription, Subscriptions};
 use crate::shared::passing_on::large_enough;
+use crate::stored::digest::length;
 use crate::{ConnectionId, Message, RouteChange, SessionSlot, Settings};
 
 /// Most copies of one message for one session. The last copy carries the identifiers of all further matching subscriptions. This bounds how
@@ -153,6 +154,15 @@ impl Routes {
         };
         self.subscriptions.matching(topic, visit, |_, _| {});
         takes
+    }
+
+    /// The most receivers that a message on this topic has, the readers of streams included.
+    #[must_use]
+    pub fn receivers(&self, topic: &Topic) -> u64 {
+        let (all, levels) = (&self.subscriptions, || topic.as_bytes().split(|byte| *byte == b'/'));
+        let readers =
+            all.read_streams().map(|name| all.count([b"$stream", name].into_iter().chain(levels())));
+        length(all.count(levels()) + readers.sum::<usize>())
     }
 
     /// Passes each copy of a message on `topic` to `visit`, with the session and connection that get it, in ascending slots. Shared

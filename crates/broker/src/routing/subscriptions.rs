@@ -208,18 +208,34 @@ impl Subscriptions {
         mut visit: impl FnMut(SessionSlot, &Subscription),
         mut visit_share: impl FnMut(&TopicFilter, &Share),
     ) {
+        let show = |subscribers: &Subscribers| {
+            subscribers.iter().for_each(|(session, subscription)| visit(*session, subscription))
+        };
+        self.walk(levels, show, |shares| {
+            shares.iter().for_each(|(filter, share)| visit_share(filter, share))
+        });
+    }
+
+    /// The number of subscriptions and groups that match. It costs the same for any number of subscribers.
+    pub(crate) fn count<'a>(&self, levels: impl Iterator<Item = &'a [u8]>) -> usize {
+        let (mut own, mut shared) = (0, 0);
+        self.walk(levels, |subscribers| own += subscribers.len(), |shares| shared += shares.len());
+        own + shared
+    }
+
+    /// The names of the streams that have readers.
+    pub(crate) fn read_streams(&self) -> impl Iterator<Item = &[u8]> {
+        self.reach.streams()
+    }
+
+    fn walk<'a>(
+        &self,
+        levels: impl Iterator<Item = &'a [u8]>,
+        mut show: impl FnMut(&Subscribers),
+        mut show_shares: impl FnMut(&BTreeMap<TopicFilter, Share>),
+    ) {
         let levels: smallvec::SmallVec<[&[u8]; 16]> = levels.collect();
         let dollar = levels.first().is_some_and(|first| first.starts_with(b"$"));
-        let mut show = |subscribers: &Subscribers| {
-            for (session, subscription) in subscribers {
-                visit(*session, subscription);
-            }
-        };
-        let mut show_shares = |shares: &BTreeMap<TopicFilter, Share>| {
-            for (filter, share) in shares {
-                visit_share(filter, share);
-            }
-        };
         let mut open: smallvec::SmallVec<[(NodeIndex, usize); 16]> = smallvec::smallvec![(ROOT, 0)];
         while let Some((place, depth)) = open.pop() {
             let node = self.node(place);

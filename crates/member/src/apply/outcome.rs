@@ -10,8 +10,7 @@ use quartet_broker::{
 use quartet_codec::Malformed;
 use quartet_packet::{Topic, Utf8String};
 
-use super::{ClientWarning, EntryTimes};
-use crate::Moment;
+use super::ClientWarning;
 
 /// The effects of one entry on this node.
 #[derive(Debug, Default)]
@@ -38,10 +37,7 @@ pub struct EntryOutcome {
     pub malformed: Vec<(u32, NodeId, Malformed)>,
     /// Internal faults that the broker found in its accounts.
     pub faults: Faults,
-    /// The time that the commands of connections took.
-    pub times: EntryTimes,
-    /// When all effects were known. After that they are handed over.
-    pub computed: Moment,
+
     /// What became of its commands.
     pub tally: Tally,
 }

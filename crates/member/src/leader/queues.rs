@@ -10,8 +10,8 @@ use quartet_codec::command::is_acknowledge;
 
 use super::entry_budget::EntryBudget;
 use super::schedule::WaitingCommands;
-use crate::Proposals;
 use crate::cluster_queue::{ClusterQueue, QueuedCommand};
+use crate::{PricedCommands, Proposals};
 
 /// A stream is not read while this many of its bytes wait. A few batches are enough to keep the leader busy.
 const QUEUE_BYTES: usize = 8 << 20;
@@ -28,7 +28,7 @@ pub struct StreamId {
 #[derive(Debug, Default)]
 struct NodeQueue {
     stream: u64,
-    segments: VecDeque<NumberedCommands>,
+    segments: VecDeque<PricedCommands>,
     bytes: usize,
 }
 
@@ -65,9 +65,10 @@ impl Queues {
             return;
         };
         for segment in segments {
-            self.has_new_request |= segment.iter().flatten().any(|(_, command)| !is_acknowledge(&command));
-            queue.bytes += segment.commands.len();
-            self.bytes += segment.commands.len();
+            self.has_new_request |=
+                segment.numbered.iter().flatten().any(|(_, command)| !is_acknowledge(&command));
+            queue.bytes += segment.numbered.commands.len();
+            self.bytes += segment.numbered.commands.len();
             queue.segments.push_back(segment);
         }
     }
@@ -79,7 +80,7 @@ impl Queues {
 
     /// Takes the next command of the cluster if it fits.
     pub(super) fn pop_cluster(&mut self, entry: &mut EntryBudget) -> Option<Bytes> {
-        self.cluster.pop(|command| entry.take(command))
+        self.cluster.pop(|command| entry.take(command, false))
     }
 
     /// Takes as many commands as fit from the first segment of the next node. A node whose next command does not fit is skipped and has
@@ -95,14 +96,19 @@ impl Queues {
         };
         for node in after {
             let Some(queue) = self.by_node.get_mut(&node) else { continue };
-            let Some(segment) = queue.segments.front_mut() else { continue };
-            let Some(taken) = segment.take_first(|command| entry.take(command)) else { continue };
+            let Some(PricedCommands { numbered: segment, steps }) = queue.segments.front_mut() else {
+                continue;
+            };
+            let Some(taken) = segment.take_first(|command| entry.take(command, steps.is_some())) else {
+                continue;
+            };
+            entry.add_segment(taken.encoded_len() - taken.commands.len(), steps.unwrap_or(0));
             if segment.count == 0 {
                 queue.segments.pop_front();
             }
             queue.bytes -= taken.commands.len();
             self.bytes -= taken.commands.len();
-            entry.add_bytes(taken.encoded_len() - taken.commands.len());
+
             self.turn = Some(node);
             return Some(taken);
         }
@@ -129,7 +135,6 @@ mod tests {
     use quartet_broker::{Boot, CommandNumber, Origin};
 
     use super::*;
-    use crate::leader::pace::Pace;
 
     /// A segment with commands of the given lengths. Each length is written in two bytes.
     fn segment(node: u64, first: u64, commands: &[usize]) -> Proposals {
@@ -147,7 +152,10 @@ mod tests {
             commands: bytes.freeze(),
         };
         segment.check().expect("a segment");
-        Proposals { cluster: Vec::new(), segments: vec![segment] }
+        Proposals {
+            cluster: Vec::new(),
+            segments: vec![PricedCommands { numbered: segment, steps: Some(1) }],
+        }
     }
 
     fn open(queues: &mut Queues, node: u64, number: u64) -> StreamId {
@@ -158,7 +166,7 @@ mod tests {
 
     /// Node, first number and count of the segments in the next entry.
     fn entry(queues: &mut Queues, batch_bytes: usize) -> Vec<(u64, u64, u32)> {
-        let mut entry = EntryBudget::new(4096, batch_bytes, &Pace::default());
+        let mut entry = EntryBudget::new(4096, batch_bytes, 1);
         let all = std::iter::from_fn(|| queues.pop(&mut entry));
         all.map(|taken| (taken.origin.node.0, taken.first.0, taken.count)).collect()
     }
@@ -188,6 +196,18 @@ mod tests {
         assert_eq!(entry(&mut queues, 1000), [(1, 2, 1)]);
         assert_eq!(entry(&mut queues, 1000), [(1, 3, 1)]);
         assert_eq!(queues.bytes(), 0);
+    }
+
+    #[test]
+    fn an_entry_ends_at_its_steps() {
+        let mut queues = Queues::default();
+        for node in 1..=3 {
+            let (stream, mut wide) = (open(&mut queues, node, 1), segment(node, 1, &[10]));
+            wide.segments[0].steps = Some(10_000);
+            queues.push(stream, wide);
+        }
+        assert_eq!(entry(&mut queues, 1000), [(1, 1, 1), (2, 1, 1)]);
+        assert_eq!(entry(&mut queues, 1000), [(3, 1, 1)]);
     }
 
     #[test]

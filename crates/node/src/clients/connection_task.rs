@@ -37,7 +37,7 @@ use bytes::BytesMut;
 use futures::future::BoxFuture;
 use quartet_broker::{ConnectionCommand, ConnectionId, LogIndex, Message, PublishVerdict, SessionSlot};
 use quartet_connection::{Connection, Input, MAX_PIPELINED, Output, Reading, StopReason};
-use quartet_packet::ReasonCode;
+use quartet_packet::{ReasonCode, Topic};
 use quartet_replica::ProposalPermit;
 use tokio::net::TcpStream;
 use tokio::sync::OwnedSemaphorePermit;
@@ -178,6 +178,8 @@ struct Task {
     protocol: ProtocolLabel,
     /// The session given by CONNACK, until it is released or taken over.
     session: Option<SessionSlot>,
+    /// The topic of its will.
+    will_topic: Option<Topic>,
     handshake_clock: HandshakeClock,
     send_window: SendWindow,
     topic_sampler: TopicSampler,
@@ -249,6 +251,7 @@ impl Task {
             rights,
             protocol,
             session: None,
+            will_topic: None,
             handshake_clock: HandshakeClock::default(),
             send_window: SendWindow::default(),
             topic_sampler: TopicSampler::default(),
@@ -542,7 +545,7 @@ impl Task {
         self.handshake_clock.sent(&command, &self.context.metrics.handshakes);
         let permit = permit.unwrap_or(&mut self.end_permit);
         match self.send_window.is_awaited(&command) {
-            true => self.context.replica.propose(permit, &command),
+            true => self.context.replica.propose_with_will(permit, &command, self.will_topic.as_ref()),
             false => self.context.replica.propose_unawaited(permit, &command),
         }
         None

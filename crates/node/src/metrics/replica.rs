@@ -242,6 +242,11 @@ fn commands(registry: &mut Registry, status: &Status) {
     counter("stream_gaps", "Segments dropped at a gap", counted.gaps);
     counter("stream_resends", "Times that this node sent again from its cursor", counted.resends);
     counter("room_waits", "Waits for room in the proposal window", counted.room_waits);
+    counter(
+        "turn_waits",
+        "Commands that took turns because their connection publishes to many receivers",
+        counted.turn_waits,
+    );
     counter("room_overdrawn_bytes", "Bytes proposed beyond the reserved room", counted.room_overdrawn);
     counter("qos0_sent", "QoS 0 messages sent to peers", counted.qos0_sent);
     counter("qos0_dropped", "QoS 0 messages dropped on the way to peers", counted.qos0_dropped);

@@ -24,6 +24,7 @@ use quartet_raft_log::{Entry, EntryPayload, LogId, Poisoned, RaftLog, StoredMemb
 
 use super::entry_reader::EntryReader;
 use super::performer::Performer;
+use crate::Error;
 use crate::disk::blocking;
 use crate::disk::checkpoint::{CheckpointData, CheckpointSource, Checkpoints, Meta};
 use crate::disk::divergence::DivergenceMark;
@@ -31,7 +32,6 @@ use crate::fate::Fate;
 use crate::long_work::{self, Turn};
 use crate::proposing::handle::MemberHandle;
 use crate::state::Applier;
-use crate::{Error, tick};
 
 /// From this behaviour on no node goes back to a release that cannot read large entries from files.
 const PAYLOAD_FILES_SINCE: u16 = 4;
@@ -114,9 +114,9 @@ impl StateMachine {
         let (took, counters) = (begun.elapsed(), &self.performer.counters);
         counters.apply_times.add(took);
         counters.apply_longest_microseconds.raise(took.as_micros().try_into().unwrap_or(u64::MAX));
-        let (times, computed, has_own_gap) = (outcome.times, outcome.computed, outcome.own_gap);
+        let has_own_gap = outcome.own_gap;
         self.performer.perform(entry.log_id.index, outcome);
-        let (times, applier) = (times.with(tick::now() - computed), self.applier.lock());
+        let applier = self.applier.lock();
         Ok(Ok(self.member.tell(Input::Applied(AppliedEntry {
             broker: &applier.broker,
             voters: &|| applier.voters(),
@@ -125,7 +125,6 @@ impl StateMachine {
             has_own_gap,
             backlog_bytes: applier.messages.backlog.bytes(),
             released_messages: applier.messages.to_delete(),
-            times,
         }))))
     }
 

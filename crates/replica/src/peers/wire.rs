@@ -9,7 +9,7 @@ use openraft::raft::{
 use openraft::storage::SnapshotMeta;
 use quartet_broker::{Boot, CommandNumber, NodeId, Origin};
 use quartet_codec::batch::NumberedCommands;
-use quartet_member::Proposals;
+use quartet_member::{PricedCommands, Proposals};
 use quartet_raft_log::codec::{
     decode_log_id, decode_membership, decode_stored_membership, decode_vote, encode_log_id,
     encode_membership, encode_vote,
@@ -181,21 +181,19 @@ pub(crate) fn snapshot_meta(head: &proto::SnapshotHead) -> Result<Meta, Status> 
 }
 
 pub(crate) fn put_proposals(Proposals { cluster, segments }: Proposals) -> proto::ProposeRequest {
-    let segment = |NumberedCommands { origin, first, count, commands }| proto::Segment {
-        boot: origin.boot.0,
-        first: first.0,
-        count,
-        commands,
-    };
+    let segment =
+        |PricedCommands { numbered: NumberedCommands { origin, first, count, commands }, steps }| {
+            proto::Segment { steps, boot: origin.boot.0, first: first.0, count, commands }
+        };
     proto::ProposeRequest { cluster, segments: segments.into_iter().map(segment).collect() }
 }
 
 /// Converts a message of `node`, and checks the lengths in its segments.
 pub(crate) fn proposals(node: NodeId, request: proto::ProposeRequest) -> Result<Proposals, Status> {
-    let segment = |proto::Segment { boot, first, count, commands }| {
+    let segment = |proto::Segment { boot, first, count, commands, steps }| {
         let origin = Origin { node, boot: Boot(boot) };
         let segment = NumberedCommands { origin, first: CommandNumber(first), count, commands };
-        segment.check().map(|()| segment).map_err(malformed)
+        segment.check().map(|()| PricedCommands { numbered: segment, steps }).map_err(malformed)
     };
     Ok(Proposals {
         cluster: request.cluster,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quartet_broker::{ConnectionCommand, Origin};
-use quartet_member::{Outbox, Parcel, WindowCost};
+use quartet_member::{Outbox, Parcel, Pushed, WindowCost};
 use tokio::sync::Notify;
 
 use super::budget::Budget;
@@ -37,6 +37,8 @@ pub(crate) struct Inlet {
     commit_interval: Duration,
     /// Wakes the loop.
     pub(crate) wake: Notify,
+    /// Notified when waiting commands have had their turn.
+    turned: Notify,
     counters: Arc<Counters>,
 }
 
@@ -51,11 +53,27 @@ struct Waiting {
     bytes: usize,
 }
 
+impl Waiting {
+    fn free(&mut self, cost: WindowCost) -> bool {
+        let has_released = self.outbox.free(cost, tick::now());
+        self.is_urgent |= has_released;
+        has_released
+    }
+}
+
 impl Inlet {
     /// For a window of `bytes`. A quarter is for large permits.
     pub(crate) fn new(bytes: usize, commit_interval: Duration, counters: Arc<Counters>) -> Self {
         let (small, large) = (Budget::new(bytes - bytes / 4), Budget::new(bytes / 4));
-        Self { waiting: Mutex::default(), small, large, commit_interval, wake: Notify::new(), counters }
+        Self {
+            waiting: Mutex::default(),
+            small,
+            large,
+            commit_interval,
+            wake: Notify::new(),
+            turned: Notify::new(),
+            counters,
+        }
     }
 
     /// How long commands may wait without waking the loop.
@@ -92,10 +110,42 @@ impl Inlet {
     pub(super) fn give_back(&self, cost: WindowCost) {
         self.small.give(cost.small);
         self.large.give(cost.large);
+        if cost.receivers > 0 && self.waiting.lock().free(cost) {
+            self.wake.notify_one();
+            self.turned.notify_waiters();
+        }
+    }
+
+    /// See [`Outbox::awaiting_turn`].
+    pub(crate) fn awaiting_turn(&self, serial: u64) -> usize {
+        self.waiting.lock().outbox.awaiting_turn(serial)
+    }
+
+    /// Waits until no more than so many bytes of a connection's commands wait for their turn.
+    pub(crate) async fn wait_for_turns(&self, serial: u64, bytes: usize) {
+        loop {
+            let turned = self.turned.notified();
+            if self.awaiting_turn(serial) <= bytes {
+                return;
+            }
+            turned.await;
+        }
+    }
+
+    /// See [`Outbox::end_turns`].
+    pub(crate) fn end_turns(&self) {
+        self.waiting.lock().outbox.end_turns(tick::now());
+        self.turned.notify_waiters();
     }
 
     /// Adds a command. One of a boot that is over is dropped and counted.
-    pub(crate) fn propose(&self, permit: &mut ProposalPermit, command: &ConnectionCommand, is_awaited: bool) {
+    pub(crate) fn propose(
+        &self,
+        permit: &mut ProposalPermit,
+        command: &ConnectionCommand,
+        receivers: u64,
+        is_awaited: bool,
+    ) {
         let mut bytes = 0;
         let pay = |length| {
             bytes = length;
@@ -106,8 +156,10 @@ impl Inlet {
             cost
         };
         let mut waiting = self.waiting.lock();
-        if !waiting.outbox.push(command, tick::now, pay) {
-            return self.counters.proposed_for_dead_boot.one();
+        match waiting.outbox.push(command, receivers, tick::now, pay) {
+            Pushed::Packed => {}
+            Pushed::Held => self.counters.turn_waits.one(),
+            Pushed::Dropped => return self.counters.proposed_for_dead_boot.one(),
         }
         waiting.bytes += bytes;
         let is_due = is_awaited && (self.commit_interval.is_zero() || waiting.bytes >= GATHERED);
@@ -137,7 +189,8 @@ impl Inlet {
     }
 
     pub(super) fn set_live(&self, live: Option<Origin>) {
-        self.waiting.lock().outbox.set_live(live);
+        self.waiting.lock().outbox.set_live(live, tick::now());
+        self.turned.notify_waiters();
     }
 
     /// The number of commands in it, and their bytes.
@@ -163,7 +216,7 @@ mod tests {
 
     fn propose(inlet: &Arc<Inlet>, is_awaited: bool) {
         let command = ConnectionCommand::Disconnect(Disconnect::lost(CONNECTION, SessionSlot(1)));
-        inlet.propose(&mut inlet.permit_for_end(), &command, is_awaited);
+        inlet.propose(&mut inlet.permit_for_end(), &command, 0, is_awaited);
     }
 
     #[tokio::test]
@@ -180,7 +233,7 @@ mod tests {
         assert_eq!(inlet.counters.room_waits.get(), 1);
 
         propose(&inlet, true);
-        let cost = WindowCost { small: inlet.held().1 as usize + COMMAND_COST, large: 0 };
+        let cost = WindowCost { small: inlet.held().1 as usize + COMMAND_COST, ..WindowCost::default() };
         small.pop();
         drop((waiting.await, large, small));
         assert_eq!(inlet.small.available(), (384 << 10) - cost.small, "until the command is applied");

@@ -43,8 +43,8 @@ impl ProposalPermit {
             self.inlet.budget(self.class).overdraw(overdrawn);
         }
         let cost = match self.class {
-            PermitClass::Small => WindowCost { small: bytes, large: 0 },
-            PermitClass::Large => WindowCost { small: 0, large: bytes },
+            PermitClass::Small => WindowCost { small: bytes, ..WindowCost::default() },
+            PermitClass::Large => WindowCost { large: bytes, ..WindowCost::default() },
         };
         (cost, overdrawn)
     }

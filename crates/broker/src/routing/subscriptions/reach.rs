@@ -3,11 +3,13 @@
 //! Filters have the same *shape* if they have as many levels, and wildcards in the same places. A topic matches one filter of each shape at
 //! most. So a million devices that each subscribe to `devices/ID/#` add one to the bound, not a million.
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 
 use quartet_packet::TopicFilter;
 
 use crate::stored::digest::{DigestHasher, DigestKind};
+use crate::{MAXIMUM_COLLECTORS, STREAM_PREFIX};
 
 /// The subscribers of the most popular filter of each shape, added up. It guides how work is divided, and never changes the state.
 #[derive(Clone, Debug, Default)]
@@ -15,6 +17,8 @@ pub(super) struct Reach {
     /// By shape and number of subscribers: how many filters have them.
     filters: BTreeMap<(u64, usize), usize>,
     sum: usize,
+    /// The number of readers of each stream.
+    readers: BTreeMap<Box<str>, usize>,
 }
 
 impl Reach {
@@ -22,8 +26,18 @@ impl Reach {
         self.sum
     }
 
+    pub(super) fn streams(&self) -> impl Iterator<Item = &[u8]> {
+        self.readers.keys().take(MAXIMUM_COLLECTORS).map(|name| name.as_bytes())
+    }
+
     /// The number of a filter's subscribers has changed.
     pub(super) fn changed(&mut self, filter: &TopicFilter, before: usize, now: usize) {
+        if let Some(name) =
+            filter.as_str().strip_prefix(STREAM_PREFIX).and_then(|rest| rest.split('/').next())
+        {
+            let readers = self.readers.remove(name).unwrap_or(0) + now - before;
+            self.readers.extend((readers > 0).then(|| (name.into(), readers)));
+        }
         let shape = shape(filter);
         self.sum -= self.most(shape);
         if let Some(count) = self.filters.get_mut(&(shape, before)) {

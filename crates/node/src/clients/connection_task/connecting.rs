@@ -129,6 +129,7 @@ impl ClientContext {
             let here = before.as_ref().map(|seen| seen.serial);
             if let Some(seen) = before {
                 seen.finish.request().await;
+                self.replica.wait_for_turns(seen.serial, 0).await;
             }
             // A later CONNECT of the client may be applied during the wait.
             let mut finished = None;
@@ -140,6 +141,9 @@ impl ClientContext {
                     self.mailboxes.finish(owner.serial).filter(|_| here != Some(owner.serial))
                 {
                     finish.request().await;
+                }
+                if Some(owner.origin()) == self.origin() {
+                    self.replica.wait_for_turns(owner.serial, 0).await;
                 }
                 finished = Some(owner);
             }
@@ -163,6 +167,7 @@ impl Task {
         }
         self.rights.know(&connect);
         self.check_will(&connect);
+        self.will_topic = connect.will.as_ref().map(|will| will.message.topic.detach());
         self.send_window =
             SendWindow::new(connect.receive_maximum.min(self.context.replica.maximum_inflight()));
         let seen = RecentConnection { serial: self.id.serial, finish: Arc::clone(&self.mailbox.finish) };
@@ -282,9 +287,12 @@ impl Task {
             connect.read_at = connect.read_at.max(seen.finish.connected_at());
         }
         let command = ConnectionCommand::Connect(connect.clone());
+        // A takeover publishes the will of the old connection, which is most likely the same.
+        let will =
+            self.will_topic.as_ref().filter(|_| self.context.replica.owner_of(&connect.client_id).is_some());
         self.handshake_clock.sent(&command, &self.context.metrics.handshakes);
         self.trace(|| packet_text::of_command(&command));
-        self.context.replica.propose(permit, &command);
+        self.context.replica.propose_with_will(permit, &command, will);
     }
 
     /// Returns whether a CONNECT that was superseded waits for another try.

@@ -6,7 +6,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use quartet_broker::LogIndex;
 use quartet_connection::{Connection, Input, MAX_PIPELINED, Reading};
-use quartet_replica::ProposalPermit;
+use quartet_replica::{ProposalPermit, Replica};
 use tokio::time::Instant;
 
 use super::Task;
@@ -23,6 +23,9 @@ const LARGEST_CONTROL_FRAME: usize = 131;
 
 /// The most reads in one call. They fill the buffer, unless the frames carry no MQTT.
 const LOOKS: usize = 64;
+
+/// A client is not read while so many bytes of its commands wait for their turn. It would fill the window of all clients.
+const AWAITING_TURN: usize = 256 << 10;
 
 /// Which state of the socket a read sees.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,12 +45,16 @@ impl Task {
                 Connection::permit_size(self.buffer.len() + self.read)
             }
         };
-        let replica = self.context.replica.clone();
-        if let Some(permit) = replica.permit(bytes).now_or_never() {
+        let (replica, serial) = (self.context.replica.clone(), self.id.serial);
+        let take = async move |replica: &Replica| {
+            replica.wait_for_turns(serial, AWAITING_TURN).await;
+            replica.permit(bytes).await
+        };
+        if let Some(permit) = take(&replica).now_or_never() {
             return Ok(permit);
         }
         self.context.metrics.room_waits.inc();
-        Err(Box::pin(async move { replica.permit(bytes).await }))
+        Err(Box::pin(async move { take(&replica).await }))
     }
 
     /// Reads once and handles the bytes. Returns whether anything arrived, including the close.
