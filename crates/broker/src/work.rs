@@ -5,6 +5,7 @@
 //! What is left is part of the state, so every node does the same step at the same index, also after a restart. For queries it is done
 //! already: the boot is not alive, the session is not found, the retained message is not returned.
 
+use crate::cluster::behaviour::TURNS_SINCE;
 use crate::faults::FaultKind;
 use crate::inspect::events::{NODE_LOST, SessionEnd};
 use crate::session::outbound::Released;
@@ -17,13 +18,17 @@ impl Broker {
         // At least one, so that a setting of 0 does not stop the work for ever.
         let mut budget = self.cluster.settings.work_per_entry.max(1);
         self.counts.spare = 0;
+        // Ends and wills, the windows of sessions, and all the rest have a budget each, so that none starves the others.
+        let own_budget = (self.cluster.behaviour >= TURNS_SINCE).then_some(budget);
         self.detach_ended_boots(&mut budget, effects);
         self.withdraw(&mut budget, effects);
         self.expire_sessions(&mut budget, effects);
         self.publish_due_wills(&mut budget, effects);
         self.queues().expire_retained(&mut budget, effects);
         self.publish_system(&mut budget, effects);
+        budget = own_budget.unwrap_or(budget);
         self.pump_unpumped(&mut budget, effects);
+        budget = own_budget.unwrap_or(budget);
         self.queues().release_ended(&mut budget, effects);
         self.shared_groups().return_shared_messages(&mut budget);
         self.recheck_groups(&mut budget);
@@ -64,11 +69,20 @@ impl Broker {
     }
 
     fn pump_unpumped(&mut self, budget: &mut u32, effects: &mut Effects) {
-        while let Some(slot) = self.receivers.sessions.indexes().first_unpumped() {
+        while let Some(slot) = self.next_unpumped() {
             if *budget == 0 {
                 return;
             }
             *budget = self.fill(slot, *budget, effects).saturating_sub(1);
+        }
+    }
+
+    fn next_unpumped(&self) -> Option<SessionSlot> {
+        let indexes = self.receivers.sessions.indexes();
+        if self.cluster.behaviour >= TURNS_SINCE {
+            indexes.unpumped_at(self.cluster.index)
+        } else {
+            indexes.first_unpumped()
         }
     }
 }

@@ -76,6 +76,7 @@ impl Leader {
         self.in_flight = self.in_flight.saturating_sub(1);
         if self.in_flight == 0 {
             self.schedule.all_applied(now);
+            self.duties.all_applied(now);
         }
     }
 

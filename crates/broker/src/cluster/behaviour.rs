@@ -39,6 +39,9 @@ pub(crate) fn mends(behaviour: u16, weaknesses: Weaknesses, fault: Weakness) -> 
     behaviour >= RECEIVERS_SINCE && !weaknesses.has(fault)
 }
 
+/// The first behaviour in which left-over work takes turns, and one step of a search passes many retained topics.
+pub(crate) const TURNS_SINCE: u16 = 5;
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -3,7 +3,11 @@
 
 use alloc::vec::Vec;
 
+use crate::cluster::behaviour::TURNS_SINCE;
 use crate::{Broker, DiskReads, Effects, Message, MessageHandle, SessionSlot};
+
+/// One command ends after so many receivers (invariant 12). The leader proposes its other messages again.
+const RECEIVERS: u64 = 16_384;
 
 /// Why a message is due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -39,7 +43,13 @@ pub struct PublishDue {
 
 impl PublishDue {
     pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
+        let before = broker.counts.counters.accounts.matched;
         for (due, handle, message) in self.messages {
+            if broker.cluster.behaviour >= TURNS_SINCE
+                && broker.counts.counters.accounts.matched - before >= RECEIVERS
+            {
+                return;
+            }
             match due {
                 Due::Delayed => broker.publish_delayed(handle, message, effects),
                 Due::DeadLetter { queue, key } => broker.bury((queue, key), handle, message, effects),

@@ -5,7 +5,9 @@
 use quartet_packet::Utf8String;
 
 use crate::cluster::ClusterState;
+use crate::cluster::behaviour::TURNS_SINCE;
 use crate::inspect::events::SessionEnd;
+use crate::message::retained::RetainedMessages;
 use crate::routing::access::ClientIdentity;
 use crate::session::NEVER;
 use crate::session::pulls::Pulls;
@@ -144,7 +146,12 @@ impl Broker {
         let (groups, seed, access) =
             (&mut self.receivers.groups, self.cluster.seed, self.acl.rights(&self.registry, &self.cluster));
         let (now, retained, messages) = (self.cluster.time, &self.store.retained, &mut self.store.messages);
-        let mut context = PumpContext { now, retained, messages, work: &mut work, effects };
+        let search = if self.cluster.behaviour >= TURNS_SINCE {
+            RetainedMessages::stride
+        } else {
+            RetainedMessages::step
+        };
+        let mut context = PumpContext { now, retained, search, messages, work: &mut work, effects };
         let holds_qos0 = self.receivers.sessions.change(slot, |session| {
             session.unpumped = live.is_some_and(|to| {
                 let client = ClientIdentity {

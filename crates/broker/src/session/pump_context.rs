@@ -15,6 +15,8 @@ use crate::{Effects, GroupId, Timestamp};
 pub(crate) struct PumpContext<'a> {
     pub(crate) now: Timestamp,
     pub(crate) retained: &'a RetainedMessages,
+    /// One unit of a search among them.
+    pub(crate) search: for<'r> fn(&'r RetainedMessages, &[u8], &[u8]) -> retained::LookupStep<'r>,
     pub(crate) messages: &'a mut Messages,
     pub(crate) work: &'a mut WorkBudget,
     pub(crate) effects: &'a mut Effects,

@@ -10,7 +10,7 @@ use super::queues::Queues;
 use crate::state_facts::StateFacts;
 use crate::{Config, IDLE_TICK, Moment, Notice, Output, Report};
 
-/// The interval of entries while the state has work left over. Each does a bounded step of it.
+/// The interval of entries while the state has work left over. Each does a bounded step of it. An idle leader does not wait.
 const WORK: Duration = Duration::from_millis(5);
 
 /// Replicated time advances at least this often while something has a deadline. Sessions expire at most this late.
@@ -64,9 +64,14 @@ impl Duties {
             (self.published, self.moved) = (Some(now), now);
         }
         if facts.has_work && self.work_due <= now {
-            self.work_due = now.next_tick(WORK);
+            self.work_due = now + WORK;
             self.advance(now, queues);
         }
+    }
+
+    /// No entry is under way any more.
+    pub(super) fn all_applied(&mut self, now: Moment) {
+        self.work_due = now;
     }
 
     pub(super) fn advance_time(&mut self, now: Moment, facts: &StateFacts, queues: &mut Queues) {

@@ -10,6 +10,7 @@
 //! bytes, which stay valid whatever is set or deleted.
 
 use alloc::vec::Vec;
+use core::ops::Bound::{Included, Unbounded};
 
 use super::{RetainedMessage, RetainedMessages, SEPARATOR};
 
@@ -18,6 +19,9 @@ const AFTER: u8 = SEPARATOR + 1;
 
 /// The position after all topics that begin with `$`, which no filter that begins with a wildcard matches ([MQTT-4.7.2-1]).
 const AFTER_DOLLAR: u8 = b'$' + 1;
+
+/// The topics that one stride passes in a row. A leap costs about as much as ten of them.
+const STRIDE: usize = 128;
 
 /// The result of one step.
 #[derive(Debug, PartialEq, Eq)]
@@ -62,6 +66,23 @@ impl RetainedMessages {
             Compared::Over => LookupStep::Over,
         }
     }
+
+    /// Like [`step`](Self::step), but it passes up to [`STRIDE`] topics that do not match. Where a `+` stands for many devices, leaps are
+    /// too short to pay.
+    pub(crate) fn stride(&self, filter: &[u8], from: &[u8]) -> LookupStep<'_> {
+        let from = match self.step(filter, from) {
+            LookupStep::Leap(to) if !from.is_empty() => to,
+            other @ (LookupStep::Match { .. } | LookupStep::Leap(_) | LookupStep::Over) => return other,
+        };
+        let mut last = &from[..];
+        for (key, _) in self.by_topic.range::<[u8], _>((Included(last), Unbounded)).take(STRIDE) {
+            last = key;
+            if may_match(filter, key) {
+                break;
+            }
+        }
+        self.step(filter, last)
+    }
 }
 
 /// The levels before the first wildcard, as a key.
@@ -77,6 +98,22 @@ fn literal_beginning(filter: &[u8]) -> Vec<u8> {
         start.extend_from_slice(level);
     }
     start
+}
+
+/// True for each key that matches. It leaves the end of the key, and `$`, to [`compare`].
+fn may_match(filter: &[u8], key: &[u8]) -> bool {
+    let mut key = key.iter().copied().peekable();
+    for wanted in filter {
+        match wanted {
+            b'#' => return true,
+            b'+' => while key.next_if(|byte| *byte != SEPARATOR).is_some() {},
+            b'/' if key.next().is_none_or(|byte| byte == SEPARATOR) => {}
+            b'/' => return false,
+            byte if key.next() == Some(*byte) => {}
+            _ => return false,
+        }
+    }
+    key.next().is_none()
 }
 
 enum Compared {
@@ -186,12 +223,30 @@ mod tests {
         }
     }
 
-    /// The matches of a walk, and its number of steps.
+    /// The matches of a walk, and its number of steps. Strides find the same.
     fn walk(messages: &RetainedMessages, filter: &str) -> (Vec<u64>, usize) {
+        let by_steps = walk_by(|from| messages.step(filter.as_bytes(), from));
+        assert_eq!(walk_by(|from| messages.stride(filter.as_bytes(), from)).0, by_steps.0);
+        by_steps
+    }
+
+    #[test]
+    fn a_stride_passes_many_devices() {
+        let mut messages = RetainedMessages::default();
+        let topics =
+            (0..1000).map(|device| alloc::format!("dev/{device}/state")).chain(["dev/500/to/me".into()]);
+        for (handle, topic) in (0..).zip(topics) {
+            messages.set(&topic.as_str().try_into().expect("a topic"), retained(handle, None));
+        }
+        let (found, strides) = walk_by(|from| messages.stride(b"dev/+/to/me", from));
+        assert!(found == [1000] && strides < 12, "{found:?} in {strides}");
+    }
+
+    fn walk_by<'a>(step: impl Fn(&[u8]) -> LookupStep<'a>) -> (Vec<u64>, usize) {
         let (mut found, mut steps, mut from) = (Vec::new(), 0, Vec::new());
         loop {
             steps += 1;
-            match messages.step(filter.as_bytes(), &from) {
+            match step(&from) {
                 LookupStep::Match { retained, next } => {
                     found.push(retained.handle.0);
                     assert!(next > from, "a walk goes forward");

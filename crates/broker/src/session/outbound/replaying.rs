@@ -67,7 +67,7 @@ impl Outbound {
             if context.work.left == 0 {
                 return ReplayPause::OutOfWork;
             }
-            match stock.step(filter.as_bytes(), &replay.from) {
+            match (context.search)(stock, filter.as_bytes(), &replay.from) {
                 retained::LookupStep::Over => return ReplayPause::Over,
                 retained::LookupStep::Leap(to) => replay.from = to,
                 retained::LookupStep::Match { retained, next } => {

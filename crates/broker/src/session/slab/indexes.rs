@@ -11,7 +11,7 @@ use crate::session::Session;
 use crate::session::users::{ANONYMOUS, UserUsage, Users};
 use crate::shared::consumers::ConsumerState;
 use crate::stored::digest::length;
-use crate::{ConnectionId, Origin, SessionSlot, Timestamp};
+use crate::{ConnectionId, LogIndex, Origin, SessionSlot, Timestamp};
 
 /// Sums over all sessions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -163,6 +163,18 @@ impl Indexes {
 
     pub(crate) fn first_unpumped(&self) -> Option<SessionSlot> {
         self.unpumped.first().copied()
+    }
+
+    /// The one whose turn it is in this entry. Multiples of the golden ratio spread evenly, and need no cursor in the state.
+    pub(crate) fn unpumped_at(&self, index: LogIndex) -> Option<SessionSlot> {
+        let (first, last) = (self.unpumped.first()?.0, self.unpumped.last()?.0);
+        let fraction = index.0.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32;
+        // The first one has no slots before it, so it gets as many as the others have on average.
+        let span = u64::from(last - first);
+        let circle = span + span / (length(self.unpumped.len()) - 1).max(1);
+        let from =
+            first.saturating_add(u32::try_from(fraction.saturating_mul(circle) >> 32).unwrap_or(u32::MAX));
+        self.unpumped.range(SessionSlot(from)..).next().copied().or(Some(SessionSlot(first)))
     }
 
     /// The sessions whose readers need items from disk.
