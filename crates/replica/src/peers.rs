@@ -14,6 +14,7 @@
 
 pub(crate) mod channels;
 pub(crate) mod client;
+pub(crate) mod joined_appends;
 pub(crate) mod peer_identity;
 pub(crate) mod qos0;
 mod rebuild;

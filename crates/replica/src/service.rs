@@ -24,6 +24,7 @@ use crate::formed::Formed;
 use crate::members::change::MemberAddresses;
 use crate::members::formation::Formation;
 use crate::members::{announce, leader_gone};
+use crate::peers::joined_appends::joined;
 use crate::peers::proto::peer_server::{Peer, PeerServer};
 use crate::peers::snapshot_sender::snapshot_part;
 use crate::peers::{proto, qos0, wire};
@@ -122,7 +123,7 @@ impl Peer for PeerService {
             std::future::ready(decoded.ok())
         });
         let contact = Arc::clone(&formed.contact);
-        let answers = formed.raft.stream_append(requests).map(move |result| match result {
+        let answers = formed.raft.stream_append(joined(requests)).map(move |result| match result {
             Ok(result) => {
                 if result.is_ok() {
                     contact.hear();
