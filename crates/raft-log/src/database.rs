@@ -18,7 +18,7 @@ use crate::error::Error;
 use crate::keys::{Key, LOG, META};
 use crate::payloads::PayloadFiles;
 use crate::type_config::{Entry, EntryPayload};
-use crate::{Batch, codec, max_open_files};
+use crate::{Batch, codec, max_open_files, open_past_torn_manifest};
 
 /// Memtables of each family before writes have to wait: one that is flushed, and one that is filled. Every flush includes both families,
 /// so `meta` needs as many as `log`.
@@ -117,8 +117,10 @@ impl Database {
     }
 
     fn open_with(options: Options, path: &Path, dir: &Path, memtable_bytes: usize) -> Result<Self, Error> {
-        let db = DB::open_cf_descriptors(&options, path, families(memtable_bytes))
-            .map_err(|e| explain(dir, "opening the database", &e))?;
+        let db = open_past_torn_manifest(path, || {
+            DB::open_cf_descriptors(&options, path, families(memtable_bytes))
+        })
+        .map_err(|e| explain(dir, "opening the database", &e))?;
         Ok(Self::new(db, dir, memtable_bytes, options))
     }
 

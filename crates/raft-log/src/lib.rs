@@ -53,6 +53,7 @@ mod slow_syncs;
 mod statistics;
 mod tail;
 mod test_switch;
+mod torn_manifest;
 mod type_config;
 mod writer;
 
@@ -72,6 +73,7 @@ pub use read_only::{Entries, ReadOnlyLog, ScannedEntry, open_read_only};
 pub use reader::LogReader;
 pub use statistics::Statistics;
 pub use test_switch::{TestSwitch, test_switches};
+pub use torn_manifest::open_past_torn_manifest;
 pub use type_config::{
     CommittedLeaderId, Entry, EntryPayload, IOFlushed, LeaderId, LogId, Membership, StoredMembership,
     TypeConfig, Vote,

@@ -16,6 +16,7 @@ use quartet_codec::message::{decode_message, encode_message};
 use quartet_codec::rows::{HEAD_KEY, behaviour, decode_row, is_session, put_key, put_row};
 use quartet_member::apply::MessageStore;
 use quartet_member::backlog::Piece;
+use quartet_raft_log::open_past_torn_manifest;
 use rocksdb::{
     BottommostLevelCompaction, ColumnFamily, ColumnFamilyDescriptor, CompactOptions, DB, DBCompressionType,
     DBRawIterator, DBRecoveryMode, ErrorKind, FlushOptions, Options, ReadOptions, Snapshot, WriteBatch,
@@ -129,8 +130,9 @@ fn families(memory: MemoryShares) -> [ColumnFamilyDescriptor; 2] {
 impl Database {
     /// Opens the database, or creates an empty one. The replay checks whether the Raft log allows an empty state.
     pub(crate) fn open(path: &Path, memory: MemoryShares) -> Result<Self, Error> {
-        let db = DB::open_cf_descriptors(&options(), path, families(memory))
-            .map_err(|error| explain(path, "opening it", &error))?;
+        let db =
+            open_past_torn_manifest(path, || DB::open_cf_descriptors(&options(), path, families(memory)))
+                .map_err(|error| explain(path, "opening it", &error))?;
         let files = MessageFiles::open(path.join(BACKLOG))?;
         Ok(Self { db, path: path.to_owned(), files, garbage: Garbage::unknown(), _held: None })
     }
