@@ -85,9 +85,18 @@ pub(crate) fn hold(dir: &Path) -> Result<File, Error> {
         let (dir, why) = (dir.to_owned(), error.to_string());
         quartet_raft_log::Error::Io { dir, doing: "locking it", why }
     };
-    // It holds messages, and the hashes of passwords.
+    let absolute = std::path::absolute(dir).map_err(io)?;
+    let new = absolute.ancestors().take_while(|path| !path.exists()).count();
     dir.parent().map_or(Ok(()), fs::create_dir_all).map_err(io)?;
+    // It holds messages, and the hashes of passwords.
     fs::DirBuilder::new().recursive(true).mode(0o700).create(dir).map_err(io)?;
+    // A power cut must not take away the name of a new directory, with all that was synced in it.
+    absolute
+        .ancestors()
+        .skip(1)
+        .take(new)
+        .try_for_each(|parent| File::open(parent)?.sync_all())
+        .map_err(io)?;
     let held = File::open(dir).map_err(io)?;
     let began = Instant::now();
     let mut waited = false;
