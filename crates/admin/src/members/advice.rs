@@ -25,6 +25,9 @@ fn remedy(member: &Member, health: &Health) -> Option<String> {
     let name = &member.name;
     Some(match member.role() {
         None => format!("start {name} again, or check the network to {}", member.address),
+        Some(Role::Forming) if matches!(health, Health::NoQuorum { .. }) => format!(
+            "{name} has an empty disk, and cannot be replaced without a majority: mount its old disk if that exists"
+        ),
         Some(Role::Forming) => format!("if {name} has lost its disk: quartet cluster replace {name}"),
         Some(_) if member.serving() || !matches!(health, Health::Degraded { .. }) => return None,
         Some(_) => format!("if {name} stays so, read its log and run quartet doctor there"),

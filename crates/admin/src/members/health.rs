@@ -43,8 +43,9 @@ impl Health {
         }
         let voters: Vec<&Member> = members.iter().filter(|member| member.voter).collect();
         let majority = voters.len() / 2 + 1;
-        let alive = voters.iter().filter(|member| member.status.is_ok()).count();
         let forming = |member: &Member| member.role().is_none_or(|role| role == Role::Forming);
+        // A node that has come back with an empty disk has no vote.
+        let alive = voters.iter().filter(|member| !forming(member)).count();
         if members.iter().all(forming) {
             return Self::Forming;
         }
