@@ -21,7 +21,7 @@ use crate::peers::channels::Peers;
 use crate::peers::qos0::QoS0Sender;
 use crate::peers::qos0::receive::QoS0Receiver;
 use crate::proposing::handle::MemberHandle;
-use crate::state::Applier;
+use crate::state::lock::StateLock;
 use crate::view::View;
 use crate::{Error, tick};
 
@@ -42,7 +42,7 @@ pub(crate) struct Formed {
     pub(crate) identity: Identity,
     pub(crate) log: RaftLog,
     pub(crate) checkpoints: Arc<Checkpoints>,
-    pub(crate) applier: Arc<Mutex<Applier>>,
+    pub(crate) applier: Arc<StateLock>,
     pub(crate) view: Arc<View>,
     pub(crate) member: Arc<MemberHandle>,
     pub(crate) raft: Raft,

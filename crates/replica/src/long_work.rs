@@ -31,7 +31,9 @@ pub(crate) fn may_be_long(messages: u64, bytes: u64, subscriptions: Subscription
 /// Does `work` on this thread. If it `is_long`, the other tasks continue on another one.
 pub(crate) fn run<T>(is_long: bool, work: impl FnOnce() -> T) -> T {
     // Commands that only read a data directory may have a runtime without workers.
-    if is_long && Handle::current().runtime_flavor() == RuntimeFlavor::MultiThread {
+    if is_long
+        && Handle::try_current().is_ok_and(|runtime| runtime.runtime_flavor() == RuntimeFlavor::MultiThread)
+    {
         return tokio::task::block_in_place(work);
     }
     work()

@@ -316,13 +316,18 @@ impl Replica {
 
     /// Reads the state between two entries. `apply` waits for `look`, so it must be short.
     pub async fn inspect<R: Send + 'static>(&self, look: impl FnOnce(&Broker) -> R + Send + 'static) -> R {
-        // `apply` holds the lock for one entry at a time, so this wait is too short to need another thread.
+        self.wait_while_crowded().await;
         self.read(look)
     }
 
     /// Like [`inspect`](Self::inspect), for callers that are not `async`.
     pub fn read<R>(&self, look: impl FnOnce(&Broker) -> R) -> R {
         look(&self.parts.applier.lock().broker)
+    }
+
+    /// Waits while many threads wait for the state. Call it before work that reads the state, and of which there may be thousands at once.
+    pub async fn wait_while_crowded(&self) {
+        self.parts.applier.wait_while_crowded().await;
     }
 
     /// QoS 0 messages dropped on the way to peers.

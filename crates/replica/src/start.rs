@@ -36,6 +36,7 @@ use crate::proposing::inlet::Inlet;
 use crate::raft_rules::raft_rules;
 use crate::sink::Sink;
 use crate::state::Applier;
+use crate::state::lock::StateLock;
 use crate::view::View;
 use crate::{Error, long_work, upkeep};
 
@@ -56,7 +57,7 @@ pub(crate) struct Parts {
     pub(crate) fate: Fate,
     pub(crate) view: Arc<View>,
     /// The replicated state. It is empty until this node is formatted.
-    pub(crate) applier: Arc<Mutex<Applier>>,
+    pub(crate) applier: Arc<StateLock>,
     pub(crate) inlet: Arc<Inlet>,
     pub(crate) gates: Arc<Gates>,
 }
@@ -66,7 +67,7 @@ impl Parts {
         let (counters, view) = (Arc::new(Counters::default()), Arc::new(View::new()));
         Self {
             fate: Fate::new(Arc::clone(&view)),
-            applier: Arc::new(Mutex::new(Applier::new(0))),
+            applier: Arc::new(StateLock::new(Applier::new(0))),
             inlet: Arc::new(Inlet::new(
                 MemoryShares::of(&config).window,
                 config.timing.commit_interval,

@@ -1,6 +1,7 @@
 //! The replicated state of this node, with its position in Raft's log.
 
 pub(crate) mod connection_event;
+pub(crate) mod lock;
 pub(crate) mod replay;
 pub(crate) mod roster;
 

@@ -148,7 +148,13 @@ impl Http {
     pub(crate) fn start(self, sources: Arc<Sources>) -> Result<Serving, ListenError> {
         let Self { listeners, later, address } = self;
         let failed = |source| ListenError { what: NAME, address, source };
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(failed)?;
+        // Only a worker can hand over the probes while a request waits for the state.
+        let runtime = tokio::runtime::Builder::new_multi_thread()
+            .worker_threads(1)
+            .thread_name("http")
+            .enable_all()
+            .build()
+            .map_err(failed)?;
         let (close, closed) = oneshot::channel::<()>();
         let serve = move || {
             runtime.block_on(async {

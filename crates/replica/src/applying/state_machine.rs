@@ -17,7 +17,6 @@ use std::time::Instant;
 use futures::{Stream, StreamExt};
 use openraft::storage::{EntryResponder, RaftLogStorage, RaftSnapshotBuilder, RaftStateMachine, Snapshot};
 use openraft::type_config::alias::SnapshotOf;
-use parking_lot::Mutex;
 use quartet_codec::batch::BatchReader;
 use quartet_member::{AppliedEntry, Failure, Input, Member};
 use quartet_raft_log::{Entry, EntryPayload, LogId, Poisoned, RaftLog, StoredMembership, TypeConfig};
@@ -32,6 +31,7 @@ use crate::fate::Fate;
 use crate::long_work::{self, Turn};
 use crate::proposing::handle::MemberHandle;
 use crate::state::Applier;
+use crate::state::lock::StateLock;
 
 /// From this behaviour on no node goes back to a release that cannot read large entries from files.
 const PAYLOAD_FILES_SINCE: u16 = 4;
@@ -39,7 +39,7 @@ const PAYLOAD_FILES_SINCE: u16 = 4;
 /// Raft's state machine.
 pub(crate) struct StateMachine {
     pub(super) log: RaftLog,
-    pub(super) applier: Arc<Mutex<Applier>>,
+    pub(super) applier: Arc<StateLock>,
     pub(super) checkpoints: Arc<Checkpoints>,
     entry_reader: EntryReader,
     member: Arc<MemberHandle>,
@@ -50,7 +50,7 @@ pub(crate) struct StateMachine {
 impl StateMachine {
     pub(crate) async fn new(
         (mut log, checkpoints): (RaftLog, Arc<Checkpoints>),
-        applier: Arc<Mutex<Applier>>,
+        applier: Arc<StateLock>,
         member: Arc<MemberHandle>,
         fate: Fate,
         performer: Performer,
@@ -63,7 +63,7 @@ impl StateMachine {
     /// windows fill. Raft and the member do not hear of it: their own checkpoints stay due, and purge the log.
     async fn write_backlogs(&mut self) -> Result<(), Error> {
         let most = 2 * self.checkpoints.memory.unwritten_backlog;
-        let is_full = move |applier: &Mutex<Applier>| applier.lock().messages.backlog.bytes() > most;
+        let is_full = move |applier: &StateLock| applier.lock().messages.backlog.bytes() > most;
         if !is_full(&self.applier) {
             return Ok(());
         }
@@ -232,7 +232,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
 /// Builds a checkpoint and writes it while `apply` continues.
 #[derive(Clone)]
 pub(crate) struct CheckpointBuilder {
-    applier: Arc<Mutex<Applier>>,
+    applier: Arc<StateLock>,
     member: Arc<MemberHandle>,
     fate: Fate,
     checkpoints: Arc<Checkpoints>,

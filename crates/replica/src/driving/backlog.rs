@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use parking_lot::Mutex;
 use quartet_broker::{BacklogId, Message, MessageHandle};
 use quartet_codec::Malformed;
 use quartet_member::apply::MessageLocation;
@@ -12,7 +11,7 @@ use crate::Error;
 use crate::disk::blocking;
 use crate::disk::checkpoint::{Database, StoredMessages};
 use crate::formed::Formed;
-use crate::state::Applier;
+use crate::state::lock::StateLock;
 
 enum ReadFailure {
     Disk(Error),
@@ -26,7 +25,7 @@ impl From<Malformed> for ReadFailure {
 }
 
 struct Source<'a> {
-    applier: &'a Mutex<Applier>,
+    applier: &'a StateLock,
     /// `None` before the first checkpoint.
     disk: Option<(&'a Database, StoredMessages<'a>)>,
 }

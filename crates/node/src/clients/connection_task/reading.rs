@@ -46,8 +46,13 @@ impl Task {
             }
         };
         let (replica, serial) = (self.context.replica.clone(), self.id.serial);
+        let is_connected = self.connection.is_connected();
         let take = async move |replica: &Replica| {
-            replica.wait_for_turns(serial, AWAITING_TURN).await;
+            match is_connected {
+                true => replica.wait_for_turns(serial, AWAITING_TURN).await,
+                // A CONNECT reads the state.
+                false => replica.wait_while_crowded().await,
+            }
             replica.permit(bytes).await
         };
         if let Some(permit) = take(&replica).now_or_never() {

@@ -17,7 +17,6 @@ use std::io::{self, Read};
 use std::sync::Arc;
 
 use openraft::Membership;
-use parking_lot::Mutex;
 use quartet_raft_log::{Identity, MemberRecord, StoredMembership};
 
 use super::contents::{BackupContents, BackupExaminer};
@@ -26,6 +25,7 @@ use crate::config::{Config, MemoryShares, Seed};
 use crate::disk::checkpoint::{CheckpointSource, Checkpoints, meta};
 use crate::disk::{blocking, data_directory, new_cluster};
 use crate::state::Applier;
+use crate::state::lock::StateLock;
 use crate::tick::wall_clock;
 
 const READ: usize = 1 << 20;
@@ -115,7 +115,7 @@ fn write(config: &Config, backup: impl Read) -> Result<RestoredCluster, Error> {
     let membership = membership.map_err(|error| Error::Raft { why: error.to_string() })?;
     applier.membership = StoredMembership::new(applier.last_applied, membership);
     // Writes the changes since the rows were received: the times, and the new cluster and members.
-    let source = CheckpointSource { applier: &Mutex::new(applier), stopped: &|| false };
+    let source = CheckpointSource { applier: &StateLock::new(applier), stopped: &|| false };
     checkpoints.write(&source)?;
     Ok(RestoredCluster {
         identity: Identity { cluster_id, node_id: own, name: config.name.clone() },

@@ -18,6 +18,7 @@ use quartet_packet::{
 use quartet_raft_log::LogId;
 
 use super::*;
+use crate::state::lock::StateLock;
 
 const CLUSTER: u128 = 0x1234;
 
@@ -29,7 +30,7 @@ const ORIGIN: Origin = Origin { node: NodeId(1), boot: Boot(1) };
 
 /// A state with its messages that is changed by commands.
 struct Living {
-    applier: Mutex<Applier>,
+    applier: StateLock,
     number: u64,
     sessions: Vec<(ConnectionId, SessionSlot)>,
 }
@@ -39,7 +40,7 @@ impl Living {
     fn new() -> Self {
         let settings = Settings { maximum_inflight: 2, ..Settings::default() };
         let broker = Broker::new(7, settings);
-        let applier = Mutex::new(Applier::at(broker, MessageStore::default(), None, Default::default()));
+        let applier = StateLock::new(Applier::at(broker, MessageStore::default(), None, Default::default()));
         let mut living = Self { applier, number: 0, sessions: Vec::new() };
         living.apply(ClusterCommand::NodeUp(NodeUp { origin: ORIGIN }));
         for serial in 1..=4 {

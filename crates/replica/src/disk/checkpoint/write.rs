@@ -4,7 +4,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
 use quartet_broker::{Changes, Message, MessageHandle};
 use quartet_member::apply::MessageLocation;
 use quartet_member::backlog::UnwrittenBacklog;
@@ -16,6 +15,7 @@ use crate::Error;
 use crate::config::MemoryShares;
 use crate::disk::checkpoint::CheckpointHead;
 use crate::state::Applier;
+use crate::state::lock::StateLock;
 
 /// Sessions fetched in one step. `apply` waits for 10 to 100 microseconds.
 const SESSIONS: usize = 256;
@@ -33,7 +33,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The state to write, and a function that tells whether the node is stopping.
 pub(crate) struct CheckpointSource<'a> {
-    pub(crate) applier: &'a Mutex<Applier>,
+    pub(crate) applier: &'a StateLock,
     pub(crate) stopped: &'a dyn Fn() -> bool,
 }
 
