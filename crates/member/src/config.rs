@@ -38,3 +38,10 @@ pub struct Config {
     /// Guards that a test has removed.
     pub weaknesses: Weaknesses,
 }
+
+impl Config {
+    /// The unit of the times after which a node is sick.
+    pub(crate) fn beat(&self) -> Duration {
+        self.leaderless / 5
+    }
+}

@@ -6,7 +6,7 @@ use core::time::Duration;
 use quartet_broker::{Boot, Broker, ClusterCommand, ConnectionId, LogIndex, NodeId, Timestamp};
 
 use crate::backlog::BacklogFind;
-use crate::{Moment, Parcel, PeerAnswer, Proposals, Serving, StreamId, Ticket, Waiting};
+use crate::{Moment, Parcel, PeerAnswer, Proposals, Serving, Sickness, StreamId, Ticket, Vitals, Waiting};
 
 /// An event for [`Member::handle`](crate::Member::handle).
 pub enum Input<'a> {
@@ -30,6 +30,8 @@ pub enum Input<'a> {
         /// The wall clock, for a leader that has never heard a time stamp.
         wall: Timestamp,
     },
+    /// A heartbeat or its answer has come from this node.
+    Heard(NodeId, Vitals),
     /// The stream to the leader has ended at the other side, or broke.
     StreamBroke,
     /// A peer has opened a stream to this leader. It replaces that peer's earlier one.
@@ -109,6 +111,10 @@ pub struct Report {
     pub followers: Vec<FollowerReport>,
     /// Whether a node of the cluster is short of disk.
     pub is_short_of_disk: bool,
+    /// What this node itself is short of.
+    pub shortage: Option<Sickness>,
+    /// How long the answer of a leader to the stream of proposals is overdue.
+    pub unanswered: Duration,
     /// What waits in the state, and when that was read; `None` while the state is busy.
     pub waiting: Option<(Moment, Waiting)>,
 }
@@ -127,6 +133,8 @@ pub struct FollowerReport {
 pub struct MemberReport {
     /// Its Raft id.
     pub node: NodeId,
+    /// Whether it has a vote.
+    pub is_voter: bool,
     /// How long ago it answered; `None` if it never has.
     pub silent: Option<Duration>,
     /// The newest behaviour that it knows; `None` if it has not said.

@@ -20,12 +20,15 @@ mod entry_budget;
 pub(crate) mod queues;
 mod schedule;
 pub(crate) mod upgrade;
+pub(crate) mod voters;
 
 use alloc::vec::Vec;
 
 use quartet_codec::batch::BatchWriter;
 
+use crate::leader::voters::Voters;
 use crate::state_facts::StateFacts;
+use crate::vitals::PeerVitals;
 use crate::{Config, Moment, Output, Report};
 use clock::ReplicatedClock;
 use duties::Duties;
@@ -41,6 +44,7 @@ pub(crate) struct Leader {
     pub(crate) queues: Queues,
     pub(crate) duties: Duties,
     pub(crate) upgrade: UpgradeWait,
+    pub(crate) voters: Voters,
     clock: ReplicatedClock,
     schedule: Schedule,
     /// Until when the schedule holds the waiting commands.
@@ -50,9 +54,9 @@ pub(crate) struct Leader {
 
 impl Leader {
     pub(crate) fn new(now: Moment, term: u64, clock: ReplicatedClock) -> Self {
-        let (queues, upgrade, schedule) = Default::default();
+        let (queues, upgrade, voters, schedule) = Default::default();
         let duties = Duties::new(now, term);
-        Self { term, queues, duties, upgrade, clock, schedule, held_until: None, in_flight: 0 }
+        Self { term, queues, duties, upgrade, voters, clock, schedule, held_until: None, in_flight: 0 }
     }
 
     pub(crate) fn due(&self, facts: &StateFacts, config: &Config) -> Option<Moment> {
@@ -63,12 +67,13 @@ impl Leader {
         &mut self,
         now: Moment,
         report: &Report,
+        peers: &PeerVitals,
         facts: &StateFacts,
         config: &Config,
         outputs: &mut Vec<Output>,
     ) {
         self.duties.advance_time(now, facts, &mut self.queues);
-        self.duties.end_silent_boots(now, (report, facts), config, &mut self.queues, outputs);
+        self.duties.end_silent_boots(now, (report, peers, facts), config, &mut self.queues, outputs);
         outputs.extend(self.upgrade.check(now, &report.members, facts, config.upgrade_after));
     }
 

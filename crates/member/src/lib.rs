@@ -39,6 +39,7 @@ mod state_facts;
 mod stream;
 #[cfg(test)]
 mod tests;
+mod vitals;
 mod window;
 
 pub use checkpoints::freed::Waiting;
@@ -48,10 +49,13 @@ pub use input::{AppliedEntry, FollowerReport, Input, MemberReport, Report};
 pub use last_words::{LAST_WORDS, PeerAnswer, Ticket};
 pub use leader::queues::StreamId;
 pub use leader::upgrade::next_behaviour;
+pub use leader::voters::HandOverReason;
 pub use member::Member;
 pub use moment::{IDLE_TICK, Moment};
 pub use outbox::turns::WIDE;
 pub use outbox::{Outbox, Parcel, Pushed, WindowCost};
 pub use output::{CloseAllReason, Failure, Notice, Output};
 pub use serving::Serving;
+pub use serving::sickness::Sickness;
 pub use stream::{PricedCommands, Proposals, StreamEnd};
+pub use vitals::Vitals;

@@ -13,14 +13,18 @@ use crate::digests::DigestVotes;
 use crate::last_words::LastWords;
 use crate::leader::Leader;
 use crate::leader::clock::{HeardStamp, ReplicatedClock};
-use crate::serving::ServingRule;
+use crate::serving::{OwnState, ServingRule};
 use crate::state_facts::StateFacts;
 use crate::stream::Stream;
+use crate::vitals::PeerVitals;
 use crate::window::Window;
 use crate::{
     AppliedEntry, CloseAllReason, Config, Input, Moment, Notice, Output, Parcel, Proposals, Report,
-    StreamEnd, StreamId,
+    StreamEnd, StreamId, Vitals,
 };
+
+/// The beats for which the vitals of a peer count: several heartbeats.
+const VITALS_HOLD: u32 = 2;
 
 /// The protocol of one node: see the documentation of the crate.
 #[derive(Debug)]
@@ -38,6 +42,7 @@ pub struct Member {
     /// Every node keeps it, so that a new leader has it.
     heard: Option<HeardStamp>,
     serving: ServingRule,
+    peers: PeerVitals,
     digests: DigestVotes,
     checkpoints: CheckpointRule,
     last_words: LastWords,
@@ -63,6 +68,7 @@ impl Member {
 
             heard: None,
             serving: ServingRule::new(&config),
+            peers: PeerVitals::default(),
             digests: DigestVotes::new(config.log_at_start),
             checkpoints: CheckpointRule::default(),
             last_words: LastWords::default(),
@@ -81,6 +87,7 @@ impl Member {
             Input::Turn { room } => self.turn(now, room, outputs),
             Input::Check(report) => self.check(now, report, outputs),
             Input::Leader { term, leader, wall } => self.follow_leader(now, (term, leader), wall, outputs),
+            Input::Heard(node, vitals) => self.peers.hear(node, vitals, now),
             Input::StreamBroke => self.end_stream(now, StreamEnd::Broken, outputs),
             Input::PeerOpened(stream) => self.leader.iter_mut().for_each(|leader| leader.queues.open(stream)),
             Input::PeerSent(stream, proposals) => {
@@ -188,6 +195,21 @@ impl Member {
         self.leader.as_ref()?.upgrade.due()
     }
 
+    /// What this node tells another with a heartbeat, or with its answer.
+    #[must_use]
+    pub fn vitals_for(&self, node: NodeId) -> Vitals {
+        Vitals {
+            is_spared: self.leader.as_ref().and_then(|leader| leader.voters.spare(node)),
+            ..self.serving.vitals
+        }
+    }
+
+    /// Whether no majority is fit without this node. Only then do its disk and memory set terms for the cluster.
+    #[must_use]
+    pub fn is_needed(&self) -> bool {
+        self.serving.is_needed()
+    }
+
     fn lacks(&self, weakness: Weakness) -> bool {
         self.config.weaknesses.has(weakness)
     }
@@ -207,7 +229,9 @@ impl Member {
     }
 
     fn turn(&mut self, now: Moment, room: usize, outputs: &mut Vec<Output>) {
-        if let Some(command) = self.boot.turn(now, &self.facts, self.config.weaknesses, outputs) {
+        if let Some(command) = self.boot.turn(now, &self.facts, self.config.weaknesses, outputs)
+            && !(self.serving.is_sick() && matches!(command, ClusterCommand::NodeUp(_)))
+        {
             self.propose(&command);
         }
         self.has_news = false;
@@ -247,13 +271,55 @@ impl Member {
         if has_stalled && !self.lacks(Weakness::StallIgnored) {
             self.end_stream(now, StreamEnd::Stall, outputs);
         }
+        self.peers.forget_older(self.config.beat() * VITALS_HOLD, now);
+        self.check_voters(now, report, outputs);
         if let Some(leader) = &mut self.leader {
-            leader.check(now, report, &self.facts, &self.config, outputs);
+            leader.check(now, report, &self.peers, &self.facts, &self.config, outputs);
             self.has_news |= !leader.queues.is_empty();
         }
-        let serving = self.serving.check(now, report, self.facts.applied, self.boot.is_live, outputs);
+        let serving = self.serving.check(now, report, self.own_state(now, report), outputs);
         let checkpoints = self.checkpoints.check(report, self.facts.applied, &self.config, outputs);
         self.check_due = now.next_tick(Duration::min(serving, checkpoints));
+    }
+
+    fn vitals_of(&self, node: NodeId) -> Option<Vitals> {
+        if node == self.config.node { Some(self.vitals_for(node)) } else { self.peers.of(node) }
+    }
+
+    fn own_state(&self, now: Moment, report: &Report) -> OwnState {
+        let stall = self.window.stall(now).max(if self.leader.is_some() {
+            Duration::ZERO
+        } else {
+            report.unanswered
+        });
+        OwnState {
+            applied: self.facts.applied,
+            is_live: self.boot.is_live,
+            stall: self.stream.as_ref().map_or(Duration::ZERO, |stream| stall.min(now - stream.since)),
+            leader: self.stream.as_ref().and_then(|stream| self.vitals_of(stream.leader)),
+        }
+    }
+
+    fn check_voters(&mut self, now: Moment, report: &Report, outputs: &mut Vec<Output>) {
+        let voters = report
+            .members
+            .iter()
+            .filter(|member| member.is_voter)
+            .map(|voter| (voter.node, self.vitals_of(voter.node)))
+            .collect();
+        let (beat, own, Some(leader)) =
+            (self.config.beat(), (self.config.node, self.serving.vitals), &mut self.leader)
+        else {
+            return;
+        };
+        leader.voters.follow(now, beat, voters);
+        outputs.extend(leader.voters.hand_over(
+            now,
+            beat,
+            own,
+            self.serving.unapplied(now),
+            self.serving.is_sick(),
+        ));
     }
 
     fn follow_leader(
@@ -263,7 +329,7 @@ impl Member {
         wall: Timestamp,
         outputs: &mut Vec<Output>,
     ) {
-        self.stream = leader.map(Stream::to);
+        self.stream = leader.map(|leader| Stream::to(leader, now));
         outputs.push(Output::CloseStream);
         let leads = leader == Some(self.config.node);
         if self.leader.take_if(|own| !leads || own.term != term).is_some() {

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use quartet_broker::{Boot, ConnectionId, DigestVerdict, LogIndex, NodeId, Origin};
 
 use crate::backlog::BacklogRead;
-use crate::{Proposals, Serving, StreamEnd, Ticket, WindowCost};
+use crate::{HandOverReason, Proposals, Serving, StreamEnd, Ticket, WindowCost};
 
 /// An action, to be carried out in order.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,6 +38,8 @@ pub enum Output {
     Serving(Serving),
     /// Close all connections of this node, before the next entry is applied.
     CloseAll(CloseAllReason),
+    /// Transfer the leadership to this voter.
+    HandOver(NodeId, HandOverReason),
     /// Begin a checkpoint, unless one is being written.
     Checkpoint,
     /// [`Run`](BacklogRead::run) this, and answer with [`BacklogRead`](crate::Input::BacklogRead).
@@ -72,6 +74,8 @@ pub enum CloseAllReason {
     NoLeader,
     /// A snapshot was installed, and the effects of its entries were skipped. Connections that wait for CONNACK are closed too.
     SnapshotInstalled,
+    /// This node has left service, and its clients are better off at another.
+    Sick,
 }
 
 /// Why a node must stop.

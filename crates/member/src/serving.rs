@@ -1,17 +1,22 @@
 //! Whether this node serves clients. It must be able to acknowledge messages.
 
 mod keeping_up;
+pub(crate) mod sickness;
 
 use alloc::vec::Vec;
 use core::time::Duration;
 
 use quartet_broker::LogIndex;
 
-use crate::{CloseAllReason, Config, IDLE_TICK, Moment, Output, Report};
+use crate::serving::sickness::{DelayRule, ShortageRule, Sickness, Since};
+use crate::{CloseAllReason, Config, IDLE_TICK, Moment, Output, Report, Vitals};
 use keeping_up::{KeepingUp, LogPosition};
 
 /// The interval of checks while this node does not serve, or may have to stop soon.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The most of an earlier wait that the vitals still show. After an outage of hours, nodes are compared again within seconds.
+const LONGEST_MEMORY: Duration = Duration::from_secs(5);
 
 /// Whether this node serves clients, or why not. Unless it is [`Serving::Yes`], CONNECT is refused and the node is reported as not ready.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,6 +27,8 @@ pub enum Serving {
     Forming,
     /// No leader was heard for the time [`leaderless`](Config::leaderless).
     NoLeader,
+    /// It would fail its clients, and other nodes do not.
+    Sick(Sickness),
     /// There is a leader, but this node has too many entries to apply, or one has waited too long.
     Behind,
     /// The start of this boot is not applied yet.
@@ -48,6 +55,7 @@ impl Serving {
             Self::Yes => "serving",
             Self::Forming => "not yet part of a cluster",
             Self::NoLeader => "no leader is heard",
+            Self::Sick(sickness) => sickness.reason(),
             Self::Behind => "behind in applying the log",
             Self::BootNotApplied => "the start of this node is not committed yet",
             Self::FirstRules => "the first settings of this cluster are not committed yet",
@@ -55,6 +63,17 @@ impl Serving {
             Self::Stopping => "stopping",
         }
     }
+}
+
+/// What the member knows at a check, beside its driver's report.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct OwnState {
+    pub(crate) applied: LogIndex,
+    pub(crate) is_live: bool,
+    /// See [`Vitals::stall`].
+    pub(crate) stall: Duration,
+    /// The vitals of the leader, which may be this node.
+    pub(crate) leader: Option<Vitals>,
 }
 
 /// Decides it.
@@ -66,12 +85,45 @@ pub(crate) struct ServingRule {
     /// deposed one has not heard from the next yet. Neither may close its clients.
     led: Option<Moment>,
     keeping_up: KeepingUp,
+    beat: Duration,
+    /// It has served since it last closed its clients.
+    has_clients: bool,
+    delays: DelayRule,
+    shortage: ShortageRule,
+    out: Since,
+    checked: Moment,
+    pub(crate) vitals: Vitals,
 }
 
 impl ServingRule {
     pub(crate) fn new(config: &Config) -> Self {
         let keeping_up = KeepingUp::new(config.silence);
-        Self { serving: Serving::Forming, leaderless: config.leaderless, led: None, keeping_up }
+        let (has_clients, delays, shortage, out, checked, vitals) = Default::default();
+        Self {
+            serving: Serving::Forming,
+            leaderless: config.leaderless,
+            led: None,
+            keeping_up,
+            beat: config.beat(),
+            has_clients,
+            delays,
+            shortage,
+            out,
+            checked,
+            vitals,
+        }
+    }
+
+    pub(crate) fn is_sick(&self) -> bool {
+        matches!(self.serving, Serving::Sick(_))
+    }
+
+    pub(crate) fn is_needed(&self) -> bool {
+        self.shortage.is_needed()
+    }
+
+    pub(crate) fn unapplied(&self, now: Moment) -> Duration {
+        self.keeping_up.unapplied(now)
     }
 
     /// Returns the interval until the next check.
@@ -79,16 +131,25 @@ impl ServingRule {
         &mut self,
         now: Moment,
         report: &Report,
-        applied: LogIndex,
-        is_live: bool,
+        OwnState { applied, is_live, stall, leader }: OwnState,
         outputs: &mut Vec<Output>,
     ) -> Duration {
         self.led = self.led.max(report.led.and_then(|ago| now.0.checked_sub(ago)).map(Moment));
         let silent = self.led.map_or(Duration::MAX, |led| now - led);
         let position = LogPosition { applied: applied.0, committed: report.committed.0, last: report.last.0 };
         let is_behind = self.keeping_up.is_behind(position, now);
+        let lag = self.keeping_up.lag(now);
+        // A node that catches up after its start is not sick.
+        let usual = leader.filter(|_| {
+            self.has_clients || matches!(self.serving, Serving::Sick(Sickness::Slow | Sickness::CutOff))
+        });
+        let delay = self.delays.check(now, self.beat, (lag, stall), usual);
+        let shortage =
+            self.shortage.check(now, self.beat, report.shortage, leader.and_then(|leader| leader.is_spared));
         let serving = if silent >= self.leaderless {
             Serving::NoLeader
+        } else if let Some(sickness) = shortage.or(delay) {
+            Serving::Sick(sickness)
         } else if is_behind {
             Serving::Behind
         } else if !is_live {
@@ -101,9 +162,25 @@ impl ServingRule {
             outputs.push(Output::Serving(serving));
             if serving == Serving::NoLeader && before != Serving::Forming {
                 outputs.push(Output::CloseAll(CloseAllReason::NoLeader));
+            } else if self.is_sick() {
+                outputs.push(Output::CloseAll(CloseAllReason::Sick));
             }
         }
-        let is_idle = serving.is_yes() && report.committed <= applied && silent + IDLE_TICK < self.leaderless;
+        self.has_clients = serving.is_yes() || self.has_clients && serving == Serving::Behind;
+        self.vitals = Vitals {
+            // A long wait fades slowly, since a check may come just after an entry.
+            lag: lag
+                .max(self.vitals.lag.saturating_sub((now - core::mem::replace(&mut self.checked, now)) / 2))
+                .min(lag + LONGEST_MEMORY),
+            stall,
+            is_fit: self.has_clients && report.shortage.is_none(),
+            out_for: self.out.follow(self.is_sick() && is_live, now).unwrap_or_default(),
+            is_spared: None,
+        };
+        let is_idle = serving.is_yes()
+            && stall < self.beat
+            && report.committed <= applied
+            && silent + IDLE_TICK < self.leaderless;
         if is_idle { IDLE_TICK } else { CHECK_INTERVAL }
     }
 }

@@ -90,6 +90,8 @@ pub enum StreamEnd {
 #[derive(Debug)]
 pub(crate) struct Stream {
     pub(crate) leader: NodeId,
+    /// When this node learnt of that leader.
+    pub(crate) since: Moment,
     phase: Phase,
     backoff: Duration,
     stall: Duration,
@@ -102,9 +104,10 @@ enum Phase {
 }
 
 impl Stream {
-    pub(crate) fn to(leader: NodeId) -> Self {
+    pub(crate) fn to(leader: NodeId, since: Moment) -> Self {
         Self {
             leader,
+            since,
             phase: Phase::Paused { until: Moment::START },
             backoff: SHORTEST_BACKOFF,
             stall: STALL,

@@ -234,8 +234,12 @@ fn a_node_that_did_not_answer_is_not_waited_for_again() {
 fn a_leader_ends_silent_boots_and_upgrades_when_all_have_been_ready_for_long() {
     let mut bench = Bench::led_by(OWN.node);
     let mut check = |milliseconds, silent| {
-        let member =
-            |node| MemberReport { node, silent: Some(Duration::from_secs(silent)), behaviour: Some(9) };
+        let member = |node| MemberReport {
+            is_voter: true,
+            node,
+            silent: Some(Duration::from_secs(silent)),
+            behaviour: Some(9),
+        };
         bench.pass(milliseconds);
         let mut outputs =
             bench.tell(Input::Check(&Report { members: [OWN.node, OTHER.node].map(member).into(), ..led() }));

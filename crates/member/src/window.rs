@@ -12,11 +12,15 @@
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use quartet_broker::CommandNumber;
 use quartet_codec::batch::NumberedCommands;
 
 use crate::{Moment, Notice, Output, Parcel, PricedCommands, WindowCost};
+
+/// A large command gets this long for each byte, as on a line of 4 Mbit/s. It travels to the leader, and back in its entry.
+const BYTE_TIME: Duration = Duration::from_micros(2);
 
 /// The window of one boot.
 #[derive(Debug, Default)]
@@ -26,6 +30,8 @@ pub(crate) struct Window {
     last: u64,
     /// When the cursor last moved, or began to be waited for.
     moved: Moment,
+    /// When the commands were last marked for sending again.
+    rewound: Moment,
     /// The command whose time is measured. One at a time, so that the cost does not depend on the size of the window.
     timed: Option<(u64, Moment)>,
     kept: VecDeque<(PricedCommands, WindowCost)>,
@@ -72,7 +78,7 @@ impl Window {
 
     /// Marks all commands that are not applied for sending again. Returns whether any was sent.
     pub(crate) fn rewind(&mut self, now: Moment) -> bool {
-        self.moved = now;
+        self.rewound = now;
         core::mem::replace(&mut self.sent, self.cursor) > self.cursor
     }
 
@@ -119,7 +125,17 @@ impl Window {
 
     /// Since when no sent command was applied; `None` if none is waiting.
     pub(crate) fn stalled_since(&self) -> Option<Moment> {
-        (self.sent > self.cursor).then_some(self.moved)
+        (self.sent > self.cursor).then(|| self.moved.max(self.rewound) + self.travel_time())
+    }
+
+    /// How long no command has been applied, however often they were sent.
+    pub(crate) fn stall(&self, now: Moment) -> Duration {
+        if self.last > self.cursor { now - (self.moved + self.travel_time()) } else { Duration::ZERO }
+    }
+
+    fn travel_time(&self) -> Duration {
+        let bytes = self.kept.front().map_or(0, |(first, _)| first.numbered.commands.len());
+        BYTE_TIME * u32::try_from(bytes).unwrap_or(u32::MAX)
     }
 
     /// The number of commands in the window, and their bytes.

@@ -6,6 +6,7 @@ mod report;
 
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use futures::future::{BoxFuture, OptionFuture};
 use futures::stream::FuturesUnordered;
@@ -14,7 +15,7 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::raft::responder::ProgressResponder;
 use parking_lot::Mutex;
 use quartet_broker::Boot;
-use quartet_member::{Failure, Input, LAST_WORDS, Member, Output, Serving};
+use quartet_member::{Failure, HandOverReason, Input, LAST_WORDS, Member, Output, Serving, Sickness};
 use quartet_raft_log::Batch;
 use tokio::sync::mpsc;
 
@@ -76,6 +77,8 @@ impl Driver {
                 // Metrics are sent when they change. This is only a safeguard.
                 self.follow_leadership();
                 member.feed(Input::Check(&report::read(&self.formed, &self.gates)?));
+                let is_out = *self.formed.view.serving.borrow() == Serving::Sick(Sickness::ShortOfDisk);
+                contact.is_full.store(is_out && self.gates.shortage.lock().of_reserve, Ordering::Relaxed);
                 self.undelivered.lock().write_due();
                 if self.formed.peers.transfers.wants_checkpoint() {
                     self.perform(Output::Checkpoint, &mut work).await?;
@@ -149,6 +152,17 @@ impl Driver {
             }
             Output::NextBoot => work.answers.push(self.next_boot().boxed()),
             Output::Checkpoint => formed.raft.trigger().snapshot().await.map_err(stopped)?,
+            Output::HandOver(to, why) => {
+                let why = match why {
+                    HandOverReason::Unreached => {
+                        "most nodes cannot call this one; check the firewall and the network"
+                    }
+                    HandOverReason::Slow => "this node is far slower; check its disk and processor",
+                    HandOverReason::Sick => "this node has left service",
+                };
+                tracing::warn!("handing the leadership to node {}: {why}", to.0);
+                formed.raft.trigger().transfer_leader(to.0).await.map_err(stopped)?;
+            }
             Output::Purge(index) => formed.raft.trigger().purge_log(index.0).await.map_err(stopped)?,
             Output::ReadBacklog(read) => {
                 work.answers

@@ -1,7 +1,7 @@
 //! [`Formed`]: the running parts of a node that belongs to a cluster.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use openraft::ServerState;
@@ -33,6 +33,9 @@ const PROPOSED_AGAIN: Duration = Duration::from_millis(500);
 
 /// Raft builds one snapshot at a time and ignores requests in the meantime, so a request is repeated after this time.
 const CHECKPOINT_AGAIN: Duration = Duration::from_millis(250);
+
+/// Interval at which the leader confirms to a streaming node that it is alive.
+pub(crate) const LIVENESS: Duration = Duration::from_secs(1);
 
 /// Exists once this node belongs to a cluster.
 pub(crate) struct Formed {
@@ -93,9 +96,20 @@ pub(crate) struct LeaderContact {
     pub(crate) committed: AtomicU64,
     /// Notified when a stream from or to the leader broke.
     pub(crate) suspected: Notify,
+    /// When a leader last answered the stream of proposals.
+    pub(crate) answered: Mutex<Moment>,
+    /// This node takes neither entries nor snapshots: its disk is nearly full, and the cluster can spare it.
+    pub(crate) is_full: AtomicBool,
 }
 
 impl LeaderContact {
+    pub(crate) fn check_room(&self) -> Result<(), tonic::Status> {
+        match self.is_full.load(Ordering::Relaxed) {
+            true => Err(tonic::Status::unavailable("this node is out of disk")),
+            false => Ok(()),
+        }
+    }
+
     pub(crate) fn hear(&self) {
         *self.heard.lock() = Some(tick::now());
     }

@@ -55,6 +55,7 @@ pub use members::upgrade::UpgradeOutcome;
 pub use members::{MajorityRule, MembershipChange};
 pub use peers::channels::{CONNECTION_WINDOW, STREAM_WINDOW};
 pub use peers::qos0::QoS0Publisher;
+pub use proposing::gates::Shortage;
 pub use proposing::permit::ProposalPermit;
 pub use quartet_member::apply::{ConnectionEffect, DeliveryContent};
 pub use quartet_member::{CloseAllReason, IDLE_TICK, Serving};

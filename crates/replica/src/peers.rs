@@ -21,6 +21,7 @@ mod rebuild;
 pub(crate) mod release;
 pub(crate) mod snapshot_sender;
 mod transfers;
+pub(crate) mod vitals;
 pub(crate) mod wire;
 
 /// Generated from `proto/peer.proto`.

@@ -24,7 +24,6 @@ use quartet_member::{Input, Serving};
 use quartet_packet::{Topic, Utf8String};
 use tokio::sync::watch;
 
-use crate::Error;
 use crate::config::Config;
 use crate::disk::{data_directory, stale};
 use crate::formed::Formed;
@@ -36,6 +35,7 @@ use crate::service::{PeerService, PeerServiceServer};
 use crate::sink::{ChosenConsumer, Sink};
 use crate::start::{self, Parts};
 use crate::status::{BacklogFiles, Status};
+use crate::{Error, Shortage};
 use backup::Backup;
 use lifetime::Lifetime;
 
@@ -222,6 +222,13 @@ impl Replica {
     #[must_use]
     pub fn serving(&self) -> watch::Receiver<Serving> {
         self.parts.view.serving.subscribe()
+    }
+
+    /// Says what this node is short of. Returns whether that concerns the whole cluster, since no majority is fit without this node.
+    /// Otherwise a node that is short leaves service.
+    pub fn set_shortage(&self, shortage: Shortage) -> bool {
+        *self.parts.gates.shortage.lock() = shortage;
+        self.formation.formed().is_some_and(|formed| formed.member.read(quartet_member::Member::is_needed))
     }
 
     /// Waits until this replica has failed for good. The process should then print the error and exit.

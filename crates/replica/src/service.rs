@@ -20,19 +20,16 @@ use tonic::{Request, Response, Status, Streaming};
 
 use crate::config::Config;
 use crate::disk::checkpoint::{self, CheckpointData, Meta, OfferAnswer, SnapshotOffer};
-use crate::formed::Formed;
+use crate::formed::{Formed, LIVENESS};
 use crate::members::change::MemberAddresses;
 use crate::members::formation::Formation;
 use crate::members::{announce, leader_gone};
 use crate::peers::joined_appends::joined;
 use crate::peers::proto::peer_server::{Peer, PeerServer};
 use crate::peers::snapshot_sender::snapshot_part;
-use crate::peers::{proto, qos0, wire};
+use crate::peers::{proto, qos0, vitals, wire};
 use crate::tick::tick;
 use crate::upkeep::mend;
-
-/// Interval at which the leader confirms to a streaming node that it is alive.
-const LIVENESS: Duration = Duration::from_secs(1);
 
 type Answers<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
@@ -109,7 +106,12 @@ impl Peer for PeerService {
         &self,
         request: Request<Streaming<proto::AppendRequest>>,
     ) -> Result<Response<Self::AppendStream>, Status> {
-        let (formed, _) = self.enter(&request)?;
+        let (formed, leader) = self.enter(&request)?;
+        let heartbeat = vitals::read(request.metadata());
+        match heartbeat {
+            Some(told) => _ = formed.member.tell(Input::Heard(leader, told)),
+            None => formed.contact.check_room()?,
+        }
         // A broken request ends the stream and its answers. The leader then opens another one.
         let contact = Arc::clone(&formed.contact);
         let requests = request.into_inner().scan((), move |(), request| {
@@ -120,7 +122,9 @@ impl Peer for PeerService {
             if let Some(committed) = decoded.as_ref().ok().and_then(|request| request.leader_commit) {
                 contact.committed.fetch_max(committed.index, Ordering::Relaxed);
             }
-            std::future::ready(decoded.ok())
+            std::future::ready(
+                decoded.ok().filter(|request| request.entries.is_empty() || contact.check_room().is_ok()),
+            )
         });
         let contact = Arc::clone(&formed.contact);
         let answers = formed.raft.stream_append(joined(requests)).map(move |result| match result {
@@ -139,7 +143,11 @@ impl Peer for PeerService {
                 answer.as_ref().is_ok_and(|answer| last.replace(answer.clone()).as_ref() == Some(answer));
             std::future::ready(!is_repeated)
         });
-        Ok(formed.peers.peer_check.answer(answers.boxed()))
+        let mut response = formed.peers.peer_check.answer(answers.boxed());
+        if heartbeat.is_some() {
+            vitals::tell(&formed.member, leader, response.metadata_mut());
+        }
+        Ok(response)
     }
 
     async fn vote(
@@ -202,6 +210,7 @@ impl Peer for PeerService {
             let Some(Part::Chunk(chunk)) = request.part else {
                 return Err(wire::malformed("a second head in a snapshot"));
             };
+            formed.contact.check_room()?;
             formed.counters.snapshot_bytes_received.add(chunk.len() as u64);
             // On a blocking thread: a slow disk must not delay heartbeats.
             let checkpoints = Arc::clone(&formed.checkpoints);
@@ -228,6 +237,7 @@ impl Peer for PeerService {
         request: Request<proto::OfferSnapshotRequest>,
     ) -> Result<Response<proto::OfferSnapshotResponse>, Status> {
         let (formed, _) = self.enter(&request)?;
+        formed.contact.check_room()?;
         let proto::OfferSnapshotRequest { transfer, index, has_backlog } = request.into_inner();
         let checkpoints = Arc::clone(&formed.checkpoints);
         let answer =

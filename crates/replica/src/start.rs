@@ -169,7 +169,7 @@ async fn start(parts: Parts, sink: Arc<dyn Sink>, mut disk: Disk) -> Result<Arc<
     };
     let (undelivered, disk) = (performer.undelivered.clone(), (log.clone(), checkpoints.clone()));
     let machine = StateMachine::new(disk, applier.clone(), member.clone(), fate.clone(), performer).await;
-    let network = PeerNetworkFactory { peers: peers.clone() };
+    let network = PeerNetworkFactory { peers: peers.clone(), own: member.clone() };
     let raft = Raft::new(identity.node_id, raft_config(&config.timing)?, network, log.clone(), machine).await;
     let raft = raft.map_err(|fatal| Error::Raft { why: fatal.to_string() })?;
     // Raft has replayed the log. If that knows this boot already, the node would take its last life for this one.

@@ -221,7 +221,7 @@ impl NodeProcess {
         self.runner = None;
         let stop = match reason {
             CloseAllReason::BootEnded(_) => StopReason::BootEnded,
-            CloseAllReason::NoLeader => StopReason::NotServing,
+            CloseAllReason::NoLeader | CloseAllReason::Sick => StopReason::NotServing,
             CloseAllReason::SnapshotInstalled => StopReason::SnapshotInstalled,
         };
         for serial in Vec::from_iter(self.connections.keys().copied()) {

@@ -117,7 +117,7 @@ impl Cluster {
                     return Err(Finding::new("no node has to stop", format!("node {at}: {failure:?}")));
                 }
                 // The window is bounded by a count here, and all nodes have the newest behaviour.
-                Output::Free(_) | Output::Upgrade | Output::Notice(_) => {}
+                Output::Free(_) | Output::HandOver(..) | Output::Upgrade | Output::Notice(_) => {}
             }
         }
         Ok(())
@@ -142,7 +142,12 @@ impl Cluster {
                 .or(heard)
                 .map(|heard| Duration::from_millis(self.now - heard))
         };
-        let member = |node| MemberReport { node, silent: silent(node), behaviour: Some(NEWEST_BEHAVIOUR) };
+        let member = |node| MemberReport {
+            node,
+            is_voter: true,
+            silent: silent(node),
+            behaviour: Some(NEWEST_BEHAVIOUR),
+        };
         let (leader, raft) = (self.leader_known_to(at).1, self.raft.as_ref());
         let ends = raft
             .map(|raft| raft.servers[at].machine())

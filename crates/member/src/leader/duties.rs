@@ -8,6 +8,7 @@ use quartet_broker::{AdvanceTime, ClusterCommand, NodeDown, Origin, PublishSyste
 
 use super::queues::Queues;
 use crate::state_facts::StateFacts;
+use crate::vitals::PeerVitals;
 use crate::{Config, IDLE_TICK, Moment, Notice, Output, Report};
 
 /// The interval of entries while the state has work left over. Each does a bounded step of it. An idle leader does not wait.
@@ -92,7 +93,7 @@ impl Duties {
     pub(super) fn end_silent_boots(
         &mut self,
         now: Moment,
-        (report, facts): (&Report, &StateFacts),
+        (report, peers, facts): (&Report, &PeerVitals, &StateFacts),
         config: &Config,
         queues: &mut Queues,
         outputs: &mut Vec<Output>,
@@ -102,6 +103,8 @@ impl Duties {
             let member = report.members.iter().find(|member| member.node == origin.node);
             let silent =
                 member.and_then(|member| member.silent).unwrap_or(Duration::MAX).min(now - self.since);
+            // A sick node answers, but the ends of its connections may never reach the log.
+            let silent = silent.max(peers.of(origin.node).unwrap_or_default().out_for);
             if silent < config.silence || self.ended.get(&origin).is_some_and(|at| now - *at < RETRY_INTERVAL)
             {
                 continue;

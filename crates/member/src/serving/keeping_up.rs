@@ -28,23 +28,47 @@ pub(super) struct KeepingUp {
     /// The longest that an entry may stay unapplied. Few entries may take long: large ones, or those that wait for a disk that hangs.
     patience: Duration,
     is_behind: bool,
-    /// An entry that is not applied yet, and since when it is known.
-    awaited: Option<(u64, Moment)>,
+    known: Awaited,
+    committed: Awaited,
+}
+
+/// An entry that is not applied yet, and since when it is waited for.
+#[derive(Debug, Default)]
+struct Awaited(Option<(u64, Moment)>);
+
+impl Awaited {
+    fn follow(&mut self, applied: u64, newest: u64, now: Moment) {
+        // A new leader may have removed the awaited entry.
+        let awaited = self.0.filter(|(index, _)| applied < *index && *index <= newest);
+        self.0 = awaited.or((applied < newest).then_some((newest, now)));
+    }
+
+    fn age(&self, now: Moment) -> Duration {
+        self.0.map_or(Duration::ZERO, |(_, since)| now - since)
+    }
 }
 
 impl KeepingUp {
     pub(super) fn new(patience: Duration) -> Self {
-        Self { patience, is_behind: true, awaited: None }
+        Self { patience, is_behind: true, known: Awaited::default(), committed: Awaited::default() }
+    }
+
+    /// How long an entry has waited since this node heard of it.
+    pub(super) fn lag(&self, now: Moment) -> Duration {
+        self.known.age(now)
+    }
+
+    /// How long an entry has waited since its commit.
+    pub(super) fn unapplied(&self, now: Moment) -> Duration {
+        self.committed.age(now)
     }
 
     /// Whether the node is too far behind at this position.
     pub(super) fn is_behind(&mut self, position: LogPosition, now: Moment) -> bool {
         let LogPosition { applied, committed, last } = position;
-        let newest = committed.max(last);
-        // A new leader may have removed the awaited entry.
-        let awaited = self.awaited.filter(|(index, _)| applied < *index && *index <= newest);
-        self.awaited = awaited.or((applied < newest).then_some((newest, now)));
-        let is_late = awaited.is_some_and(|(_, since)| now - since >= self.patience);
+        self.known.follow(applied, committed.max(last), now);
+        self.committed.follow(applied, committed, now);
+        let is_late = self.lag(now) >= self.patience;
         let most = if self.is_behind { CAUGHT_UP } else { BEHIND };
         self.is_behind = is_late || committed.saturating_sub(applied) > most;
         self.is_behind

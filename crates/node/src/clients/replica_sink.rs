@@ -54,7 +54,7 @@ impl Sink for ReplicaSink {
     fn close_all(&self, why: CloseAllReason) {
         self.mailboxes.stop_all(match why {
             CloseAllReason::BootEnded(_) => StopReason::BootEnded,
-            CloseAllReason::NoLeader => StopReason::NotServing,
+            CloseAllReason::NoLeader | CloseAllReason::Sick => StopReason::NotServing,
             CloseAllReason::SnapshotInstalled => StopReason::SnapshotInstalled,
         });
     }

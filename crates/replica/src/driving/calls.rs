@@ -12,6 +12,7 @@ use tonic::{Code, Status};
 
 use crate::formed::Formed;
 use crate::peers::proto;
+use crate::tick;
 
 /// The stream is given up after this time without an answer. The leader answers every second.
 const SILENCE: Duration = Duration::from_secs(4);
@@ -29,7 +30,9 @@ pub(super) async fn propose(
         let response = client.propose(formed.peers.request(ReceiverStream::new(requests))).await;
         let mut answers = formed.peers.answer(leader, response)?;
         let silent = |_| Status::deadline_exceeded("the leader does not answer");
-        while timeout(SILENCE, answers.next()).await.map_err(silent)?.transpose()?.is_some() {}
+        while timeout(SILENCE, answers.next()).await.map_err(silent)?.transpose()?.is_some() {
+            *formed.contact.answered.lock() = tick::now();
+        }
         Ok(Status::unavailable("the leader ended the stream"))
     };
     call.await.unwrap_or_else(|status| status)

@@ -6,11 +6,11 @@ use std::time::Duration;
 use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver;
 use quartet_broker::{LogIndex, NEWEST_BEHAVIOUR, NodeId};
-use quartet_member::{FollowerReport, MemberReport, Report, Waiting};
+use quartet_member::{FollowerReport, MemberReport, Report, Sickness, Waiting};
 
-use crate::formed::Formed;
+use crate::formed::{Formed, LIVENESS};
 use crate::proposing::gates::Gates;
-use crate::{Error, tick};
+use crate::{Error, Shortage, tick};
 
 /// # Errors
 /// [`Error::Raft`] if Raft has stopped.
@@ -29,6 +29,7 @@ pub(super) fn read(formed: &Formed, gates: &Gates) -> Result<Report, Error> {
     let silent = |node: &u64| Some(metrics.heartbeat.as_ref()?.get(node)?.as_ref()?.elapsed());
     let member = |(node, _): (&u64, _)| MemberReport {
         node: NodeId(*node),
+        is_voter: metrics.membership_config.voter_ids().any(|voter| voter == *node),
         silent: silent(node),
         behaviour: match *node == formed.identity.node_id {
             true => Some(NEWEST_BEHAVIOUR),
@@ -42,7 +43,10 @@ pub(super) fn read(formed: &Formed, gates: &Gates) -> Result<Report, Error> {
     let by_snapshot = formed.peers.transfers.under_way().into_iter();
     let by_snapshot = by_snapshot.map(|reached| FollowerReport { reached, silent: Duration::ZERO });
     let committed = metrics.local_committed.map_or(0, |committed| committed.index);
+    let Shortage { of_disk, of_memory, .. } = *gates.shortage.lock();
     Ok(Report {
+        shortage: of_disk.then_some(Sickness::ShortOfDisk).or(of_memory.then_some(Sickness::ShortOfMemory)),
+        unanswered: tick::now() - (*formed.contact.answered.lock() + LIVENESS),
         led: acked.filter(|_| own).into_iter().chain(heard).min(),
         committed: LogIndex(committed.max(formed.contact.committed.load(Ordering::Relaxed))),
         last: LogIndex(metrics.last_log_index.unwrap_or(0)),
@@ -51,7 +55,7 @@ pub(super) fn read(formed: &Formed, gates: &Gates) -> Result<Report, Error> {
         awaited,
         waiting,
         followers: by_log.chain(by_snapshot).collect(),
-        is_short_of_disk: formed.view.numbers.is_short_of_disk.load(Ordering::Relaxed),
+        is_short_of_disk: of_disk || formed.view.numbers.is_short_of_disk.load(Ordering::Relaxed),
         members: metrics.membership_config.membership().nodes().filter(|_| own).map(member).collect(),
     })
 }

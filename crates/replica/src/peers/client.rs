@@ -21,13 +21,15 @@ use openraft::raft::{
 };
 use openraft::type_config::alias::SnapshotOf;
 use quartet_broker::{LogIndex, NodeId};
+use quartet_member::Input;
 use quartet_raft_log::{LogId, MemberRecord, TypeConfig, Vote};
 use tonic::{Code, Status};
 
 use super::channels::{PeerChannels, Peers};
 use super::snapshot_sender::SnapshotSender;
-use super::{proto, wire};
+use super::{proto, vitals, wire};
 use crate::disk::checkpoint::CheckpointData;
+use crate::proposing::handle::MemberHandle;
 
 /// Interval between two attempts to reach a peer, so that it catches up soon after its return.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
@@ -41,6 +43,7 @@ type Rpc<T> = Result<T, RPCError<TypeConfig>>;
 /// Creates a client for each peer that Raft calls.
 pub(crate) struct PeerNetworkFactory {
     pub(crate) peers: Arc<Peers>,
+    pub(crate) own: Arc<MemberHandle>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,6 +55,7 @@ enum Purpose {
 /// Raft's client for one peer.
 pub(crate) struct PeerNetwork {
     peers: Arc<Peers>,
+    own: Arc<MemberHandle>,
     node: NodeId,
     /// The member as it was when Raft created this client.
     member: MemberRecord,
@@ -64,7 +68,7 @@ impl PeerNetworkFactory {
     fn client(&self, target: u64, member: &MemberRecord, purpose: Purpose) -> PeerNetwork {
         let (peers, member) = (Arc::clone(&self.peers), member.clone());
         let since = peers.membership_at();
-        PeerNetwork { peers, node: NodeId(target), member, since, purpose }
+        PeerNetwork { peers, own: Arc::clone(&self.own), node: NodeId(target), member, since, purpose }
     }
 }
 
@@ -133,8 +137,15 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
                     Purpose::Replicate => channels.log.clone(),
                     Purpose::Heartbeat => channels.control.clone(),
                 };
-                let request = self.peers.request(without_overtaken_notices(input).map(wire::put_append));
-                self.peers.answer(self.node, client.append(request).await)
+                let mut request = self.peers.request(without_overtaken_notices(input).map(wire::put_append));
+                if self.purpose == Purpose::Heartbeat {
+                    vitals::tell(&self.own, self.node, request.metadata_mut());
+                }
+                let response = client.append(request).await;
+                let told = response.as_ref().ok().and_then(|response| vitals::read(response.metadata()));
+                let answers = self.peers.answer(self.node, response)?;
+                told.into_iter().for_each(|told| _ = self.own.tell(Input::Heard(self.node, told)));
+                Ok(answers)
             };
             let answers = within(open).await.map_err(rpc_error)?;
             let results = answers.map(|answer| answer.and_then(wire::append_result).map_err(rpc_error));

@@ -9,6 +9,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use parking_lot::Mutex;
 use quartet_broker::AccessState;
 use quartet_member::Serving;
 use quartet_raft_log::RaftLog;
@@ -19,6 +20,17 @@ use crate::disk::data_directory::ACCESS_AWAITED_SLOT;
 /// The format of the stored note.
 const VERSION: u8 = 1;
 
+/// What this node is short of.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Shortage {
+    /// It is below its reserve of disk.
+    pub of_disk: bool,
+    /// Half of that reserve is used too.
+    pub of_reserve: bool,
+    /// It is far above its memory mark.
+    pub of_memory: bool,
+}
+
 /// The reasons for which this node does not serve clients yet.
 #[derive(Debug)]
 pub(crate) struct Gates {
@@ -28,12 +40,18 @@ pub(crate) struct Gates {
     first: AtomicBool,
     /// This node has to put the cluster's first settings in force.
     pub(crate) first_rules: AtomicBool,
+    pub(crate) shortage: Mutex<Shortage>,
 }
 
 impl Gates {
     /// `own`: this node's configuration names a list.
     pub(crate) fn new(own: bool) -> Self {
-        Self { own: AtomicBool::new(own), first: AtomicBool::new(false), first_rules: AtomicBool::new(false) }
+        Self {
+            own: AtomicBool::new(own),
+            first: AtomicBool::new(false),
+            first_rules: AtomicBool::new(false),
+            shortage: Mutex::default(),
+        }
     }
 
     /// A seed of this new cluster names a list.

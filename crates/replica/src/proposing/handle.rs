@@ -185,7 +185,10 @@ impl MemberHandle {
                     self.view.origin.send_replace(*live);
                 }
                 Output::Serving(serving) if *self.view.serving.borrow() != Serving::Stopping => {
-                    tracing::info!("{}", serving.reason());
+                    match serving {
+                        Serving::Sick(_) => tracing::warn!("this node leaves service: {}", serving.reason()),
+                        _ => tracing::info!("{}", serving.reason()),
+                    }
                     self.view.set_serving(*serving);
                     // The loop says what the access list waits for.
                     return *serving == Serving::AccessList;

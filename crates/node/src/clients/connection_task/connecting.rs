@@ -20,7 +20,7 @@ use quartet_broker::{
 };
 use quartet_connection::{CONNECT_PATIENCE, ConnectRefusal, Connection, Ending, Input};
 use quartet_packet::Utf8String;
-use quartet_replica::ProposalPermit;
+use quartet_replica::{ProposalPermit, Serving};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
@@ -102,8 +102,11 @@ impl ClientContext {
         self.serves().then(|| self.replica.read(refusal)).flatten()
     }
 
-    /// Reserves a place among the held CONNECTs; `None` if there are too many.
+    /// Reserves a place among the held CONNECTs; `None` if there are too many, or if other nodes can serve at once.
     pub(super) fn hold(&self) -> Option<OwnedSemaphorePermit> {
+        if matches!(*self.replica.serving().borrow(), Serving::Sick(_)) {
+            return None;
+        }
         let place = Arc::clone(&self.held).try_acquire_owned().ok();
         if place.is_none() {
             self.metrics.limit_reached("held_connects");

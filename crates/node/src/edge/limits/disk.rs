@@ -1,20 +1,20 @@
-//! Keeps a reserve of free disk space. A node below its reserve reports that through the log, and the cluster refuses everything that makes
-//! its state grow until there is room again (see `quartet_broker::ReportDisk`).
+//! Keeps a reserve of free disk space. A node below its reserve leaves service. If no majority is fit without it, it stays and reports its
+//! shortage through the log. The cluster then refuses everything that makes its state grow (see `quartet_broker::ReportDisk`).
 //!
 //! ```text
 //!                       reserve                 reserve + 1/4
 //!   ── short, reported ───┼── unchanged state ─────┼── normal ─────►  free space on the file system of `node.data_dir`
 //! ```
-//! One short node is enough: every node holds the whole state, so a node with a full disk could neither follow nor take over. Stopped nodes
-//! do not count. The reserve has room for what the log and checkpoints still need. If the disk fills up nevertheless, the node stops.
+//! The reserve has room for what the log and checkpoints still need. A node that has left service follows the log, which may free disk,
+//! until half of its reserve is used. If the disk fills up nevertheless, the node stops.
 
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use quartet_broker::{ClusterCommand, ReportDisk};
-use quartet_replica::{Replica, TestSwitch};
+use quartet_broker::{ClusterCommand, NodeRoom, ReportDisk};
+use quartet_replica::{Replica, Shortage, TestSwitch};
 
 use crate::edge::limits::budget_rise::BudgetRise;
 use crate::edge::limits::check_interval::CheckInterval;
@@ -85,6 +85,13 @@ impl DiskReserve {
             }
             let room = self.room();
             short = self.look(room, short);
+            let shortage = Shortage {
+                of_disk: short,
+                of_reserve: room.is_some_and(|room| room < self.reserve / 2),
+                of_memory: memory.is_far_above(),
+            };
+            let Shortage { of_disk: short, of_memory, .. } =
+                if replica.set_shortage(shortage) { shortage } else { Shortage::default() };
             let Some(origin) = *origin.borrow_and_update() else { continue };
             let look = move |broker: &quartet_broker::Broker| {
                 (broker.is_short_of_disk(), broker.short_of_disk().any(|node| node == origin.node))
@@ -104,7 +111,7 @@ impl DiskReserve {
                 .saturating_add(replica.backlog_files().bytes)
                 .saturating_sub(self.reserve);
             self.for_backlogs.store(disk, Ordering::Relaxed);
-            reports.look(&replica, origin, &memory, disk).await;
+            reports.look(&replica, origin, &memory, NodeRoom { disk, short_of_memory: of_memory }).await;
             rise.look(&replica);
         }
     }

@@ -22,9 +22,15 @@ const SMALLEST_CHANGE: u64 = 1 << 20;
 pub(super) struct RoomReports(Option<Instant>);
 
 impl RoomReports {
-    /// Reports if there is news, and learns whether any node is short of memory. `disk` is as in [`NodeRoom`].
-    pub(super) async fn look(&mut self, replica: &Replica, origin: Origin, memory: &MemoryMark, disk: u64) {
-        let (short_of_memory, measure) = (memory.is_far_above(), replica.backlog_files().measure);
+    /// Reports if there is news, and learns whether any node is short of memory.
+    pub(super) async fn look(
+        &mut self,
+        replica: &Replica,
+        origin: Origin,
+        memory: &MemoryMark,
+        NodeRoom { disk, short_of_memory }: NodeRoom,
+    ) {
+        let measure = replica.backlog_files().measure;
         let look = move |broker: &Broker| {
             let disk = broker.ledger().disk_to_report(disk);
             let measured = measure.filter(|measure| broker.ledger().is_corrected_by(*measure));

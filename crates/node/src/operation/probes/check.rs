@@ -72,7 +72,7 @@ pub(super) fn readiness(phase: Phase, serving: Serving, no_room: Option<NoRoom>)
         Serving::Yes | Serving::Stopping => None,
         Serving::Forming => Some(0),
         Serving::NoLeader => Some(1),
-        Serving::Behind => Some(2),
+        Serving::Behind | Serving::Sick(_) => Some(2),
         Serving::BootNotApplied | Serving::FirstRules | Serving::AccessList => Some(3),
     };
     let mut checks = chain(["joined", "leader", "applied", "boot"], at.map(|at| (at, serving.reason())));

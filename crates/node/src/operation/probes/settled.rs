@@ -31,7 +31,8 @@ impl SettledServing {
             self.since = at;
         }
         self.latest = serving;
-        if serving.is_yes() == reported.is_yes() {
+        // A sickness has lasted already, and the clients that it closes must not come back here.
+        if serving.is_yes() == reported.is_yes() || matches!(serving, Serving::Sick(_)) {
             self.reported = serving;
         }
     }
