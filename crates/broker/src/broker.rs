@@ -29,9 +29,9 @@ use crate::shared::table::Groups;
 use crate::stored::digest::{DigestHasher, DigestKind, length};
 use crate::weaknesses::Weaknesses;
 use crate::{
-    Admission, Boot, CloseReason, ClusterCommand, Command, CommandNumber, ConnectionCommand, ConnectionId,
-    DigestVerdict, Effects, EventCounters, GroupId, LogIndex, MessageHandle, NodeId, Origin, QueueRules,
-    Receivers, Registry, RetainedMessage, Room, Settings, Statistics, Timestamp,
+    Admission, Boot, Calendar, CloseReason, ClusterCommand, Command, CommandNumber, ConnectionCommand,
+    ConnectionId, DigestVerdict, Effects, EventCounters, GroupId, LogIndex, MessageHandle, NodeId, Origin,
+    QueueRules, Receivers, Registry, RetainedMessage, Room, Settings, Statistics, Timestamp,
 };
 
 /// Every session, subscription and open handshake of the cluster.
@@ -65,6 +65,7 @@ impl Broker {
                 settings,
                 index: LogIndex(0),
                 time: Timestamp(0),
+                calendar: Calendar::default(),
                 streams: Streams::default(),
                 ended_boots: BTreeMap::new(),
                 votes: Votes::default(),
@@ -156,6 +157,7 @@ impl Broker {
                 ClusterCommand::PublishDue(publish_due) => publish_due.apply(self, effects),
                 ClusterCommand::CancelDelayed(cancel_delayed) => cancel_delayed.apply(self),
                 ClusterCommand::RaiseBudget(raise_budget) => raise_budget.apply(self),
+                ClusterCommand::SetDate(set_date) => set_date.apply(self),
             },
         }
     }
@@ -259,16 +261,16 @@ impl Broker {
         sessions
             .chain(self.store.retained.first_deadline())
             .chain(self.receivers.next_expiry(&self.cluster))
-            .chain(self.registry.next_deadline())
+            .chain(self.registry.next_deadline().map(|date| self.cluster.calendar.due_time(date)))
             .chain(self.receivers.collectors.next_deadline())
             .chain(self.receivers.next_job_expiry(&self.cluster))
             // One that is due waits for the leader to read it, and for no entry.
             .chain(
                 self.store
                     .delayed
-                    .after(None)
+                    .after(None, &self.cluster.calendar)
                     .next()
-                    .map(|first| first.due)
+                    .map(|first| first.due_time(&self.cluster.calendar))
                     .filter(|due| *due > self.cluster.time),
             )
             .min()
@@ -278,6 +280,18 @@ impl Broker {
     #[must_use]
     pub fn time(&self) -> Timestamp {
         self.cluster.time
+    }
+
+    /// The date on which a majority of the nodes' clocks agrees, as of the last entry.
+    #[must_use]
+    pub fn date(&self) -> Timestamp {
+        self.cluster.date()
+    }
+
+    /// The dates of replicated times.
+    #[must_use]
+    pub fn calendar(&self) -> &Calendar {
+        &self.cluster.calendar
     }
 
     /// The last entry begun.
@@ -435,7 +449,10 @@ impl Broker {
 
     /// Combines the digests of the parts with all that is small or changes with each entry.
     fn seal(&self, sessions: u64, ends: u64, retained: u64, groups: u64, access: u64) -> u64 {
-        let mut digest = DigestHasher::new(DigestKind::Header)
+        let mut digest = self
+            .cluster
+            .calendar
+            .mix(DigestHasher::new(DigestKind::Header))
             .word(self.cluster.seed)
             .word(u64::from(self.cluster.behaviour))
             .word(self.cluster.index.0)

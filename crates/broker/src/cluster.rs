@@ -1,6 +1,7 @@
 //! What the state knows of the cluster: boots and their numbered streams, time, behaviour, settings and votes.
 
 pub(crate) mod behaviour;
+pub(crate) mod calendar;
 pub(crate) mod connection_id;
 pub(crate) mod limit;
 pub(crate) mod node_removal;
@@ -15,7 +16,7 @@ use crate::cluster::behaviour::mends;
 use crate::cluster::stream::Streams;
 use crate::cluster::votes::Votes;
 use crate::session::Session;
-use crate::{ConnectionId, LogIndex, Origin, Settings, Timestamp, Weakness, Weaknesses};
+use crate::{Calendar, ConnectionId, LogIndex, Origin, Settings, Timestamp, Weakness, Weaknesses};
 
 /// The part of the state that all others read.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,6 +26,7 @@ pub(crate) struct ClusterState {
     pub(crate) settings: Settings,
     pub(crate) index: LogIndex,
     pub(crate) time: Timestamp,
+    pub(crate) calendar: Calendar,
     pub(crate) streams: Streams,
     /// Boots that have ended while sessions still name them as owner, and when they ended.
     pub(crate) ended_boots: BTreeMap<Origin, Timestamp>,
@@ -34,6 +36,10 @@ pub(crate) struct ClusterState {
 }
 
 impl ClusterState {
+    pub(crate) fn date(&self) -> Timestamp {
+        self.calendar.due_date(self.time)
+    }
+
     /// See [`mends`].
     pub(crate) fn mends(&self, fault: Weakness) -> bool {
         mends(self.behaviour, self.weaknesses, fault)

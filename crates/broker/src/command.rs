@@ -108,6 +108,8 @@ pub enum ClusterCommand {
     CancelDelayed(crate::CancelDelayed),
     /// All nodes have room for a higher budget.
     RaiseBudget(crate::RaiseBudget),
+    /// The leader corrects the date.
+    SetDate(crate::SetDate),
 }
 
 impl ConnectionCommand {

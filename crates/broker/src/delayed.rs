@@ -18,8 +18,8 @@ use crate::gate::inbound::{Content, Publisher};
 use crate::routing::fan_out::FanOut;
 use crate::session::queue::room::GIVING_WAY;
 use crate::{
-    Broker, COLLECTORS_SINCE, Delay, DelayedBy, DelayedMessage, DiskReads, Due, DueMessage, Effect, Effects,
-    Limit, Message, MessageHandle, RECEIVERS_SINCE, Weakness,
+    Broker, CALENDAR_SINCE, COLLECTORS_SINCE, Delay, DelayedBy, DelayedMessage, DiskReads, Due, DueMessage,
+    Effect, Effects, Limit, Message, MessageHandle, RECEIVERS_SINCE, Weakness,
 };
 
 /// Most delayed messages of one user. All users together have an eighth more. Each takes about 200 bytes of memory on every node.
@@ -108,7 +108,14 @@ impl Broker {
         let Some(due) = delay.due(self.cluster.time) else { return Ok(()) };
         let handle = self.store.messages.name().in_backlog();
         self.store.room.add(u64::from(size) + ITEM_BYTES);
-        self.store.delayed.put(DelayedMessage { number: handle.number(), due, size, key, by });
+        self.store.delayed.put(DelayedMessage {
+            number: handle.number(),
+            due,
+            is_date: delay.is_date() && self.cluster.behaviour >= CALENDAR_SINCE,
+            size,
+            key,
+            by,
+        });
         effects.push(Effect::Store { handle, message });
         Ok(())
     }
@@ -143,8 +150,11 @@ impl DiskReads<'_> {
     /// The messages that the leader has to read, in their order.
     pub(crate) fn due_delayed(self) -> impl Iterator<Item = DueMessage> {
         let is_early = self.cluster.weaknesses.has(Weakness::DelayIgnored);
-        let due =
-            self.store.delayed.after(None).take_while(move |one| one.due <= self.cluster.time || is_early);
+        let due = self
+            .store
+            .delayed
+            .after(None, &self.cluster.calendar)
+            .take_while(move |one| one.due_time(&self.cluster.calendar) <= self.cluster.time || is_early);
         due.map(|one| DueMessage { due: Due::Delayed, handle: one.handle(), size: one.size })
     }
 }

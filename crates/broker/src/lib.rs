@@ -100,6 +100,7 @@ pub use backlog::summary::{Backlog, BacklogId, BacklogRun};
 pub use backlog::{BACKLOG_SINCE, ITEM_BYTES};
 pub use broker::Broker;
 pub use cluster::behaviour::{NEWEST_BEHAVIOUR, RECEIVERS_SINCE, release_with};
+pub use cluster::calendar::{CALENDAR_SINCE, Calendar, SetDate};
 pub use cluster::connection_id::{Boot, ConnectionId, NodeId, Origin};
 pub use cluster::limit::{Limit, LimitCounts};
 pub use cluster::settings::{

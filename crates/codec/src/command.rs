@@ -9,7 +9,7 @@
 //!        22 ReportNode   23 PublishSystem   24 LoadAccess   25 ReportDisk
 //!        26 EndSession   27 RemoveRetained   28 ChangeLink   29 TakeLink   30 PublishOnce   31 ReportRefusal   32 Configure
 //!        33 Refill   34 ReportRoom   35 SetQueueRule   36 ChangeRegistry   37 History   38 PublishDue   39 CancelDelayed
-//!        40 RaiseBudget
+//!        40 RaiseBudget  41 SetDate
 //!            of the cluster
 //! ```
 //!
@@ -78,6 +78,7 @@ mod kind {
     pub(super) const PUBLISH_DUE: u8 = 38;
     pub(super) const CANCEL_DELAYED: u8 = 39;
     pub(super) const RAISE_BUDGET: u8 = 40;
+    pub(super) const SET_DATE: u8 = 41;
 }
 
 /// Whether an encoded command is a PUBLISH or a relay, the only kinds that may reach thousands of clients.
@@ -152,6 +153,7 @@ pub fn encode_cluster_command(command: &ClusterCommand, out: &mut BytesMut) {
         ClusterCommand::PublishDue(c) => collector::put_publish_due(out, c),
         ClusterCommand::CancelDelayed(c) => collector::put_cancel_delayed(out, c),
         ClusterCommand::RaiseBudget(c) => backlog::put_raise_budget(out, c),
+        ClusterCommand::SetDate(c) => cluster::put_set_date(out, c),
     }
 }
 

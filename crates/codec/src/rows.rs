@@ -43,9 +43,9 @@ use alloc::vec::Vec;
 
 use bytes::{Bytes, BytesMut};
 use quartet_broker::{
-    Accounts, Boot, CommandNumber, CommandStream, EventCounters, GroupId, LimitCounts, LogIndex,
-    MessageHandle, NUMBERED_SETTINGS_SINCE, NewerCounters, NodeId, Origin, PublishKey, RetainedPart, Room,
-    Row, RowKey, SessionSlot, StateHeader, Timestamp, UsedKey,
+    Accounts, Boot, CALENDAR_SINCE, Calendar, CommandNumber, CommandStream, EventCounters, GroupId,
+    LimitCounts, LogIndex, MessageHandle, NUMBERED_SETTINGS_SINCE, NewerCounters, NodeId, Origin, PublishKey,
+    RetainedPart, Room, Row, RowKey, SessionSlot, StateHeader, Timestamp, UsedKey,
 };
 use quartet_packet::{Topic, Utf8String};
 
@@ -283,6 +283,7 @@ fn put_header(header: &StateHeader, out: &mut BytesMut) {
         recheck_from,
         full_queues,
         room,
+        calendar,
         digest,
     } = header;
     let out = &mut Writer::new(out);
@@ -349,6 +350,14 @@ fn put_header(header: &StateHeader, out: &mut BytesMut) {
         out.u64(counters.reached.of_budget());
         backlog::put_room(out, room, *behaviour);
     }
+    if !calendar.0.is_empty() {
+        out.length(calendar.0.len());
+        calendar
+            .0
+            .iter()
+            .flat_map(|(since, ahead)| [since.0, ahead.cast_unsigned()])
+            .for_each(|number| out.u64(number));
+    }
 }
 
 fn header(bytes: Bytes) -> Result<StateHeader, Malformed> {
@@ -383,6 +392,7 @@ fn header(bytes: Bytes) -> Result<StateHeader, Malformed> {
         recheck_from: reader.option(|reader| Ok(GroupId(reader.u64()?)))?,
         full_queues: Vec::new(),
         room: Room::default(),
+        calendar: Calendar::default(),
         digest: reader.fixed_u64()?,
     };
     if numbered || !reader.is_empty() {
@@ -405,6 +415,10 @@ fn header(bytes: Bytes) -> Result<StateHeader, Malformed> {
         };
         header.counters.reached = LimitCounts::from_values(header.counters.reached.values(), reader.u64()?);
         header.room = backlog::room(&mut reader, behaviour)?;
+    }
+    if behaviour >= CALENDAR_SINCE {
+        let correction = |reader: &mut Reader| Ok((Timestamp(reader.u64()?), reader.u64()?.cast_signed()));
+        header.calendar.0 = reader.trailing(|reader| reader.list(2, correction))?.unwrap_or_default();
     }
     reader.end()?;
     Ok(header)

@@ -215,10 +215,11 @@ impl<H: Host> Applying<'_, H> {
 
     /// Performs the effects on the message store, and collects those for this node.
     fn collect_effects(&mut self) {
-        let Self { messages, own, effects, outcome, .. } = self;
+        let Self { broker, messages, own, effects, outcome, .. } = self;
         for effect in effects.drain() {
             match effect {
-                Effect::Send { to, packet } if *own == Some(to.origin()) => {
+                Effect::Send { to, mut packet } if *own == Some(to.origin()) => {
+                    broker.calendar().date_message(&mut packet);
                     outcome.own_qos0 |= matches!(packet, ServerPacket::Routed);
                     let content = content_of(&packet, messages, &mut outcome.tally);
                     outcome.deliveries.push(ConnectionEffect::Send { to: to.serial, packet, content });

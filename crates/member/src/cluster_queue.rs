@@ -31,6 +31,7 @@ pub(crate) struct QueuedCommand {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Subject {
     Time,
+    Date,
     System,
     Settings,
     Counts(Origin),
@@ -54,6 +55,7 @@ impl QueuedCommand {
         }
         let subject = match decode_cluster_command(command.clone()) {
             Ok(ClusterCommand::AdvanceTime(_)) => Subject::Time,
+            Ok(ClusterCommand::SetDate(_)) => Subject::Date,
             Ok(ClusterCommand::PublishSystem(_)) => Subject::System,
             Ok(ClusterCommand::Configure(_)) => Subject::Settings,
             Ok(ClusterCommand::ReportNode(report)) => Subject::Counts(report.origin),
@@ -104,6 +106,7 @@ impl ClusterQueue {
             }
             Subject::Other | Subject::Boots(_) => {}
             Subject::Time
+            | Subject::Date
             | Subject::System
             | Subject::Settings
             | Subject::Counts(_)

@@ -115,6 +115,8 @@ pub struct Report {
     pub shortage: Option<Sickness>,
     /// How long the answer of a leader to the stream of proposals is overdue.
     pub unanswered: Duration,
+    /// The wall clock.
+    pub wall: Timestamp,
     /// What waits in the state, and when that was read; `None` while the state is busy.
     pub waiting: Option<(Moment, Waiting)>,
 }

@@ -14,6 +14,7 @@
 //! nodes, which send them again.
 
 pub(crate) mod clock;
+pub(crate) mod date;
 mod duties;
 mod entry_budget;
 
@@ -24,12 +25,14 @@ pub(crate) mod voters;
 
 use alloc::vec::Vec;
 
+use quartet_broker::{CALENDAR_SINCE, ClusterCommand, SetDate, Timestamp};
 use quartet_codec::batch::BatchWriter;
 
+use crate::leader::date::Clocks;
 use crate::leader::voters::Voters;
 use crate::state_facts::StateFacts;
 use crate::vitals::PeerVitals;
-use crate::{Config, Moment, Output, Report};
+use crate::{Config, Moment, Notice, Output, Report};
 use clock::ReplicatedClock;
 use duties::Duties;
 use entry_budget::EntryBudget;
@@ -45,7 +48,8 @@ pub(crate) struct Leader {
     pub(crate) duties: Duties,
     pub(crate) upgrade: UpgradeWait,
     pub(crate) voters: Voters,
-    clock: ReplicatedClock,
+    /// `None` after all nodes were down, until the date says for how long. No entry is made meanwhile.
+    clock: Option<ReplicatedClock>,
     schedule: Schedule,
     /// Until when the schedule holds the waiting commands.
     held_until: Option<Moment>,
@@ -53,7 +57,7 @@ pub(crate) struct Leader {
 }
 
 impl Leader {
-    pub(crate) fn new(now: Moment, term: u64, clock: ReplicatedClock) -> Self {
+    pub(crate) fn new(now: Moment, term: u64, clock: Option<ReplicatedClock>) -> Self {
         let (queues, upgrade, voters, schedule) = Default::default();
         let duties = Duties::new(now, term);
         Self { term, queues, duties, upgrade, voters, clock, schedule, held_until: None, in_flight: 0 }
@@ -72,9 +76,55 @@ impl Leader {
         config: &Config,
         outputs: &mut Vec<Output>,
     ) {
+        if facts.behaviour >= CALENDAR_SINCE {
+            let wall = |node| if node == config.node { Some(report.wall) } else { peers.wall_of(node, now) };
+            let clocks = Clocks::of(
+                report
+                    .members
+                    .iter()
+                    .filter(|member| member.is_voter)
+                    .map(|voter| wall(voter.node))
+                    .collect(),
+            );
+            self.follow_clocks(now, &clocks, facts, report.last <= facts.applied, outputs);
+        }
         self.duties.advance_time(now, facts, &mut self.queues);
         self.duties.end_silent_boots(now, (report, peers, facts), config, &mut self.queues, outputs);
         outputs.extend(self.upgrade.check(now, &report.members, facts, config.upgrade_after));
+    }
+
+    /// Starts the clock, and corrects the date. An entry that is not applied yet may have a later date than `facts`.
+    fn follow_clocks(
+        &mut self,
+        now: Moment,
+        clocks: &Clocks,
+        facts: &StateFacts,
+        has_applied_all: bool,
+        outputs: &mut Vec<Output>,
+    ) {
+        let begins = (self.clock.is_none() && has_applied_all)
+            .then(|| {
+                clocks.agreed().or(self.voters.has_heard_all().then(|| clocks.earliest_from(facts.date)))
+            })
+            .flatten();
+        let mut skipped_to = None;
+        if let Some(date) = begins {
+            let downtime = date.0.saturating_sub(facts.date.0);
+            let (clock, cut) = ReplicatedClock::begin(
+                facts.time,
+                None,
+                now,
+                Timestamp(facts.time.0.saturating_add(downtime)),
+            );
+            outputs.extend(cut.map(|cut| Output::Notice(Notice::ClockJumped(cut))));
+            (self.clock, skipped_to) = (Some(clock), cut.map(|_| date));
+        }
+        let Some(at) = self.clock.as_mut().map(|clock| clock.stamp(now)) else { return };
+        if let Some(date) = skipped_to
+            .or_else(|| clocks.correction(Timestamp(facts.date.0 + at.0.saturating_sub(facts.time.0))))
+        {
+            self.queues.propose(&ClusterCommand::SetDate(SetDate { at, date }));
+        }
     }
 
     pub(crate) fn entry_done(&mut self, now: Moment) {
@@ -88,7 +138,7 @@ impl Leader {
     /// The next entry, with as many waiting commands as fit; `None` if none is due.
     pub(crate) fn next_entry(&mut self, now: Moment, config: &Config, reach: u64) -> Option<Output> {
         self.held_until = None;
-        if self.in_flight >= config.entries_in_flight {
+        if self.in_flight >= config.entries_in_flight || self.clock.is_none() {
             return None;
         }
         let waiting = self.queues.waiting()?;
@@ -100,7 +150,7 @@ impl Leader {
             return None;
         }
         let capacity = self.queues.bytes().min(config.batch_bytes) + 128;
-        let mut batch = BatchWriter::new(self.clock.stamp(now), capacity);
+        let mut batch = BatchWriter::new(self.clock.as_mut()?.stamp(now), capacity);
         let mut entry = EntryBudget::new(config.batch_commands, config.batch_bytes, reach);
         while let Some(command) = self.queues.pop_cluster(&mut entry) {
             batch.cluster_bytes(&command);

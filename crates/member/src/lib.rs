@@ -47,6 +47,7 @@ pub use cluster_queue::CLUSTER_COMMANDS;
 pub use config::Config;
 pub use input::{AppliedEntry, FollowerReport, Input, MemberReport, Report};
 pub use last_words::{LAST_WORDS, PeerAnswer, Ticket};
+pub use leader::date::CLOCKS_AGREE;
 pub use leader::queues::StreamId;
 pub use leader::upgrade::next_behaviour;
 pub use leader::voters::HandOverReason;

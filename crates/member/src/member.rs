@@ -3,7 +3,9 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use quartet_broker::{Boot, Broker, ClusterCommand, CommandNumber, NodeId, Origin, Timestamp, Weakness};
+use quartet_broker::{
+    Boot, Broker, CALENDAR_SINCE, ClusterCommand, CommandNumber, NodeId, Origin, Timestamp, Weakness,
+};
 
 use crate::backlog::BacklogReads;
 use crate::boot::OwnBoot;
@@ -336,8 +338,14 @@ impl Member {
             outputs.push(Output::EndPeerStreams);
         }
         if leads && self.leader.is_none() {
-            let (clock, cut) = ReplicatedClock::begin(self.facts.time, self.heard, now, wall);
-            outputs.extend(cut.map(|cut| Output::Notice(Notice::ClockJumped(cut))));
+            let awaits_date = self.heard.is_none()
+                && self.facts.behaviour >= CALENDAR_SINCE
+                && self.facts.time > Timestamp(0);
+            let clock = (!awaits_date).then(|| {
+                let (clock, cut) = ReplicatedClock::begin(self.facts.time, self.heard, now, wall);
+                outputs.extend(cut.map(|cut| Output::Notice(Notice::ClockJumped(cut))));
+                clock
+            });
             (self.leader, self.reads) = (Some(Leader::new(now, term, clock)), BacklogReads::default());
         }
     }

@@ -176,6 +176,7 @@ impl ServingRule {
             is_fit: self.has_clients && report.shortage.is_none(),
             out_for: self.out.follow(self.is_sick() && is_live, now).unwrap_or_default(),
             is_spared: None,
+            wall: report.wall,
         };
         let is_idle = serving.is_yes()
             && stall < self.beat

@@ -9,6 +9,7 @@ use quartet_broker::{Boot, Broker, LogIndex, NodeId, Origin, Timestamp};
 pub(crate) struct StateFacts {
     pub(crate) applied: LogIndex,
     pub(crate) time: Timestamp,
+    pub(crate) date: Timestamp,
     pub(crate) behaviour: u16,
     pub(crate) reach: u64,
     pub(crate) has_work: bool,
@@ -24,7 +25,7 @@ impl StateFacts {
         (self.has_work, self.has_system) = (broker.has_work(), broker.has_system());
         // A lost read is noticed after an entry.
         self.has_deadline = broker.next_deadline().is_some() || crate::backlog::is_awaited(broker);
-        self.reach = broker.reach();
+        (self.reach, self.date) = (broker.reach(), broker.date());
         self.boots.clear();
         self.boots.extend(broker.boots());
     }

@@ -3,9 +3,10 @@
 use alloc::collections::BTreeMap;
 use core::time::Duration;
 
-use quartet_broker::NodeId;
+use quartet_broker::{NodeId, Timestamp};
 
 use crate::Moment;
+use crate::leader::clock::later;
 
 /// How one node is.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -20,6 +21,8 @@ pub struct Vitals {
     pub out_for: Duration,
     /// From a leader: whether a majority is fit without the node that is told. `None` while that is not known.
     pub is_spared: Option<bool>,
+    /// Its wall clock.
+    pub wall: Timestamp,
 }
 
 /// The recent vitals of the other members. A release before 0.5.0 has none.
@@ -37,5 +40,10 @@ impl PeerVitals {
 
     pub(crate) fn of(&self, node: NodeId) -> Option<Vitals> {
         self.0.get(&node).map(|(vitals, _)| *vitals)
+    }
+
+    /// What the wall clock of a node shows by now.
+    pub(crate) fn wall_of(&self, node: NodeId, now: Moment) -> Option<Timestamp> {
+        self.0.get(&node).map(|(vitals, heard)| later(vitals.wall, now - *heard))
     }
 }

@@ -58,7 +58,7 @@ pub use peers::qos0::QoS0Publisher;
 pub use proposing::gates::Shortage;
 pub use proposing::permit::ProposalPermit;
 pub use quartet_member::apply::{ConnectionEffect, DeliveryContent};
-pub use quartet_member::{CloseAllReason, IDLE_TICK, Serving};
+pub use quartet_member::{CLOCKS_AGREE, CloseAllReason, IDLE_TICK, Serving};
 pub use quartet_raft_log::{
     DURATION_BOUNDS, DurationCounts, DurationHistogram, Identity, TestSwitch, test_switches,
 };

@@ -3,15 +3,18 @@
 use std::time::Duration;
 
 use quartet_broker::{Boot, LogIndex, NEWEST_BEHAVIOUR, NodeId, Timestamp};
-use quartet_member::{Failure, Input, MemberReport, Output, Report};
+use quartet_member::{Failure, Input, MemberReport, Output, Report, Vitals};
 
 use crate::backlog::Source;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, index_of};
 use crate::finding::Finding;
 use crate::log::node_id;
 
 /// How often a slow node does not propose, in percent.
 const SLOW: usize = 97;
+
+/// In milliseconds.
+const YEAR: u64 = 365 * 24 * 3_600_000;
 
 impl Cluster {
     /// Gives a node's member an input.
@@ -50,6 +53,7 @@ impl Cluster {
         let Some(process) = self.nodes[at].running() else { return Ok(()) };
         let now = process.moment(self.now);
         if process.member.check_due() <= now {
+            self.exchange_vitals(at)?;
             self.tell(at, Input::Check(&self.report(at)))?;
         }
         let Some(process) = self.nodes[at].running() else { return Ok(()) };
@@ -134,6 +138,36 @@ impl Cluster {
         self.tell(at, Input::BootStored(boot))
     }
 
+    /// The clock of the third node is a year ahead.
+    fn wall_clock(&self, at: usize) -> Timestamp {
+        Timestamp(self.now + if at == 2 { YEAR } else { 0 })
+    }
+
+    /// A heartbeat between a node and its leader.
+    fn exchange_vitals(&mut self, at: usize) -> Result<(), Finding> {
+        let leader = self
+            .leader_known_to(at)
+            .1
+            .map(index_of)
+            .filter(|leader| *leader != at && !self.is_cut(at, *leader));
+        for (from, to) in leader.into_iter().flat_map(|leader| [(leader, at), (at, leader)]) {
+            let wall = self.wall_clock(from);
+            let Some(vitals) =
+                self.nodes[from].running().map(|process| process.member.vitals_for(node_id(to)))
+            else {
+                break;
+            };
+            self.tell(to, Input::Heard(node_id(from), Vitals { wall, ..vitals }))?;
+        }
+        match self.log.tip().date().0 {
+            date if date > self.now + YEAR / 1000 => Err(Finding::new(
+                "one wrong clock changes nothing",
+                format!("the date is {date} at {}", self.now),
+            )),
+            _ => Ok(()),
+        }
+    }
+
     fn report(&self, at: usize) -> Report {
         let silent = |node: NodeId| {
             let heard = self.nodes[at].process.as_ref()?.heard.get(&node).copied();
@@ -155,6 +189,7 @@ impl Cluster {
         Report {
             led: leader.and_then(silent),
             committed: self.committed(at),
+            wall: self.wall_clock(at),
             last: ends.map_or(self.log.last(), |(_, last)| LogIndex(last.map_or(0, |last| last.index))),
             checkpoint: raft.map(|raft| LogIndex(raft.checkpoint_of(at))),
             purged: LogIndex(ends.and_then(|(purged, _)| purged).map_or(0, |purged| purged.index)),

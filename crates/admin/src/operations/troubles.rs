@@ -55,6 +55,7 @@ pub enum TroubleKind {
     DiskBelowBudget = 20,
     QueueStalled = 21,
     JobsFailed = 22,
+    WrongClock = 23,
 }
 
 /// The version in force of a file that decides who gets in. Nodes are compared by it
@@ -120,6 +121,7 @@ impl TroubleKind {
             Self::PublishersSlowed => "publishers are slowed for lack of memory",
             Self::QueueStalled => "a work queue makes no progress",
             Self::JobsFailed => "jobs have failed",
+            Self::WrongClock => "a wrong clock",
             Self::Stopping => "a stop has begun",
         }
     }

@@ -7,7 +7,7 @@
 //! | 2 | 0.2.0 | commands that remove a session and a retained message |
 //! | 3 | 0.3.0 | six settings for policies, and what they turn on; links; publishing with an idempotency key |
 //! | 4 | 0.4.0 | numbered settings; `doubts.rs`, `accounts.rs`, `passing_on.rs`, `backlog`, `registry`; names anywhere in Mosquitto's patterns |
-//! | 5 | 0.5.0 | `gate`, `ledger`; no disk lowers the budget; failed jobs are kept; a reader goes back to its stream |
+//! | 5 | 0.5.0 | `gate`, `ledger`, `calendar.rs`; no disk lowers the budget; failed jobs are kept; a reader goes back to its stream |
 //!
 //! New commands, new effects of `apply`, and new fields of commands and rows are used only while
 //! [`Broker::behaviour`](crate::Broker::behaviour) says that their version is in force.

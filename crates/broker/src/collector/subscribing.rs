@@ -75,7 +75,7 @@ impl Receivers {
         }
         let (filter, topics) =
             request.in_session().zip(request.filter.try_into().ok()).ok_or(ReasonCode::TopicFilterInvalid)?;
-        Ok(Collecting { filter, topics, reading: Reading::new(stream, &request, cluster.time) })
+        Ok(Collecting { filter, topics, reading: Reading::new(stream, &request, cluster) })
     }
 
     /// The filters of a session that an UNSUBSCRIBE means, if it has none with this very text.

@@ -153,7 +153,7 @@ impl Connect {
             self.client_id.as_str(),
             self.principal.0.as_str(),
             self.login,
-            broker.cluster.time,
+            broker.cluster.date(),
         );
         if let Some(why) = withdrawal.filter(|_| !broker.cluster.weaknesses.has(Weakness::ConnectNotJudged)) {
             return Some(CloseReason::Withdrawn(why));

@@ -199,7 +199,7 @@ impl RelaySink {
                 .get(slot)
                 .filter(|source| source.kind() == ReceiverKind::DeadLetters)
                 .and_then(|source| broker.receivers.links.get(source.name()))
-                .map(|link| (*link, time)),
+                .map(|link| (*link, broker.cluster.calendar.first_time_of(time))),
         };
         if only.is_none() && self != Self::Subscribers {
             return Ok(());

@@ -9,7 +9,7 @@ use core::ops::Bound;
 use crate::backlog::summary::Amount;
 use crate::session::slab::indexes::replace;
 use crate::stored::digest::{DigestHasher, DigestKind};
-use crate::{MessageHandle, Timestamp};
+use crate::{Calendar, MessageHandle, Timestamp};
 
 /// One delayed message.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -18,6 +18,8 @@ pub struct DelayedMessage {
     pub number: u64,
     /// When it is published.
     pub due: Timestamp,
+    /// Whether that is a date, and no replicated time.
+    pub is_date: bool,
     /// Topic, properties and payload, in bytes.
     pub size: u32,
     /// The hash of its key and its topic.
@@ -41,7 +43,8 @@ pub struct DelayedBy {
 #[derive(Clone, Debug, Default)]
 pub struct DelayedMessages {
     by_number: BTreeMap<u64, DelayedMessage>,
-    by_time: BTreeSet<(Timestamp, u64)>,
+    /// Those with a replicated time, and those with a date.
+    by_time: [BTreeSet<(Timestamp, u64)>; 2],
     by_key: BTreeMap<[u64; 2], u64>,
     /// The sum of each user, and its last publisher. The next message of that publisher shares this copy.
     by_user: BTreeMap<Arc<str>, (Amount, Arc<DelayedBy>)>,
@@ -64,6 +67,12 @@ impl DelayedMessage {
         MessageHandle(self.number).in_backlog()
     }
 
+    /// The replicated time at which it is due.
+    #[must_use]
+    pub fn due_time(&self, calendar: &Calendar) -> Timestamp {
+        if self.is_date { calendar.due_time(self.due) } else { self.due }
+    }
+
     pub(super) fn owner(&self) -> &str {
         self.by.as_ref().map_or("", |by| &by.user)
     }
@@ -76,7 +85,7 @@ impl DelayedMessage {
         let mixer =
             DigestHasher::new(DigestKind::Delayed).word(self.number).word(self.due.0).word(self.size.into());
         let mixer = self.by.iter().fold(mixer, |mixer, by| {
-            let mixer = mixer.bytes(by.user.as_bytes()).optional(by.added.map(u64::from));
+            let mixer = mixer.flag(self.is_date).bytes(by.user.as_bytes()).optional(by.added.map(u64::from));
             by.address.into_iter().fold(mixer, DigestHasher::address)
         });
         self.key.into_iter().flatten().fold(mixer, DigestHasher::word).finish()
@@ -102,10 +111,26 @@ impl DelayedMessages {
         self.by_number.get(&number)
     }
 
-    /// Those behind this time and number, in the order in which they are due.
-    pub fn after(&self, place: Option<(Timestamp, u64)>) -> impl Iterator<Item = &DelayedMessage> {
-        let later = self.by_time.range((place.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded));
-        later.filter_map(|(_, number)| self.get(*number))
+    /// Those behind this [`due_time`](DelayedMessage::due_time) and number, in the order in which they are due.
+    pub fn after<'a>(
+        &'a self,
+        place: Option<(Timestamp, u64)>,
+        calendar: &'a Calendar,
+    ) -> impl Iterator<Item = &'a DelayedMessage> {
+        let later = |index: &'a BTreeSet<(Timestamp, u64)>, place: Option<(Timestamp, u64)>| {
+            index
+                .range((place.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded))
+                .filter_map(|(_, number)| self.get(*number))
+                .peekable()
+        };
+        let mut both = [
+            later(&self.by_time[0], place),
+            later(&self.by_time[1], place.map(|(time, number)| (calendar.due_date(time), number))),
+        ];
+        core::iter::from_fn(move || {
+            let firsts = both.iter_mut().filter_map(|one| Some((*one.peek()?, one)));
+            firsts.min_by_key(|(first, _)| (first.due_time(calendar), first.number))?.1.next()
+        })
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = &DelayedMessage> {
@@ -132,7 +157,7 @@ impl DelayedMessages {
         if let Some(((_, last), by)) = self.by_user.get_mut(message.owner()).zip(message.by.as_mut()) {
             if by == last { *by = Arc::clone(last) } else { *last = Arc::clone(by) }
         }
-        self.by_time.insert((message.due, message.number));
+        self.by_time[usize::from(message.is_date)].insert((message.due, message.number));
         self.by_key.extend(message.key.map(|key| (key, message.number)));
         self.size.follow(Amount::default(), message.amount());
         self.digest ^= message.element();
@@ -165,7 +190,7 @@ impl DelayedMessages {
 
     pub(super) fn delete(&mut self, number: u64) -> Option<DelayedMessage> {
         let message = self.by_number.remove(&number)?;
-        self.by_time.remove(&(message.due, number));
+        self.by_time[usize::from(message.is_date)].remove(&(message.due, number));
         message.key.inspect(|key| _ = self.by_key.remove(key));
         self.size.follow(message.amount(), Amount::default());
         self.follow_user(&message, message.amount(), Amount::default());

@@ -44,6 +44,10 @@ impl Delay {
         })
     }
 
+    pub(super) fn is_date(&self) -> bool {
+        self.when >= Some(UNIX_TIME)
+    }
+
     /// The topic is a part of it, so nobody replaces a message that the access list does not let it publish.
     pub(super) fn key_hash(&self, seed: u64) -> Option<[u64; 2]> {
         let key = self.key.as_ref()?;

@@ -261,7 +261,7 @@ impl Broker {
             client_id.as_str(),
             name,
             Login { address, secret: None },
-            self.cluster.time,
+            self.cluster.date(),
         );
         let kind = self
             .receivers

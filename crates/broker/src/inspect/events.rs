@@ -151,7 +151,7 @@ impl Broker {
     ) -> Option<Message> {
         let mut json = JsonObject::default();
         json.text("event", kind);
-        json.value("time", self.cluster.time.0);
+        json.value("time", self.cluster.date().0);
         json.text("client_id", client_id.as_str());
         json.text("user", user.as_str());
         fields(&mut json);

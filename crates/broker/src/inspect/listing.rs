@@ -12,7 +12,7 @@ use alloc::vec::Vec;
 use quartet_packet::{QoS, Topic, TopicFilter, Utf8String, Version};
 
 use crate::message::retained::{self, LookupStep};
-use crate::{ConnectionId, Inspector, Principal, ReceiverKind, Timestamp};
+use crate::{Broker, ConnectionId, Inspector, Principal, ReceiverKind, Timestamp};
 pub use search::{SessionOrder, SessionQuery, SessionSearch};
 pub use subscriptions::SubscriptionSummary;
 

@@ -12,7 +12,7 @@ fn check(broker: &Broker) -> Result<(), Violation> {
     require(registry.users.is_indexed(), id, || {
         format!("the indexes differ from the users: {:?}", registry.users)
     })?;
-    let is_due = registry.users.first_deadline().is_some_and(|(at, _)| at <= broker.cluster.time);
+    let is_due = registry.users.first_deadline().is_some_and(|(at, _)| at <= broker.cluster.date());
     for (slot, session) in broker.receivers.sessions.iter() {
         let Some((connection, why)) = broker.cluster.live(session).zip(broker.withdrawal(slot)) else {
             continue;

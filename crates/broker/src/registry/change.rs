@@ -200,7 +200,7 @@ impl Broker {
         let added = self.check_edits(&edits)?;
         for edit in edits {
             let before = self.registry.users.get(&edit.name).cloned();
-            let user = edit.applied_to(before.as_deref(), asked_at).at(self.cluster.time);
+            let user = edit.applied_to(before.as_deref(), asked_at).at(self.cluster.date());
             if before.as_deref() != Some(&user) {
                 self.put_user(user, before.as_deref(), effects);
             }

@@ -174,9 +174,9 @@ impl Registry {
     }
 
     /// Deletes bans, sign-outs and answers that are over, one unit of the budget each.
-    pub(crate) fn forget(&mut self, now: Timestamp, budget: &mut u32) {
+    pub(crate) fn forget(&mut self, now: Timestamp, date: Timestamp, budget: &mut u32) {
         while *budget > 0 {
-            let ban = self.bans.first_deadline().filter(|(at, _)| *at <= now);
+            let ban = self.bans.first_deadline().filter(|(at, _)| *at <= date);
             let over = ban
                 .map(|(_, target)| RegistryKey::Ban(target.clone()))
                 .or_else(|| self.sign_outs.over(now).map(RegistryKey::SignOut))

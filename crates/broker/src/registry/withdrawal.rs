@@ -53,13 +53,13 @@ impl Broker {
             session.client_id.as_str(),
             session.principal.0.as_str(),
             session.login,
-            self.cluster.time,
+            self.cluster.date(),
         )
     }
 
     /// Judges a connection that has sent a command, if a change may not have reached it yet.
     pub(crate) fn judge_sender(&mut self, connection: ConnectionId, effects: &mut Effects) {
-        let is_due = self.registry.users.first_deadline().is_some_and(|(at, _)| at <= self.cluster.time);
+        let is_due = self.registry.users.first_deadline().is_some_and(|(at, _)| at <= self.cluster.date());
         if (is_due || self.registry.head.sweep.is_some())
             && !self.cluster.weaknesses.has(Weakness::SweepAwaited)
             && let Some(slot) = self.receivers.sessions.indexes().owned_by(connection)
@@ -108,9 +108,9 @@ impl Broker {
     pub(crate) fn withdraw(&mut self, budget: &mut u32, effects: &mut Effects) {
         while *budget > 0
             && let Some((_, user)) =
-                self.registry.users.first_deadline().filter(|(at, _)| *at <= self.cluster.time)
+                self.registry.users.first_deadline().filter(|(at, _)| *at <= self.cluster.date())
         {
-            let (before, user) = (Arc::clone(user), Arc::new(User::clone(user).at(self.cluster.time)));
+            let (before, user) = (Arc::clone(user), Arc::new(User::clone(user).at(self.cluster.date())));
             self.registry.put(RegistryRow::User(Arc::clone(&user)));
             self.counts.spare = *budget - 1;
             self.judge_user(
@@ -121,7 +121,7 @@ impl Broker {
             *budget = core::mem::take(&mut self.counts.spare);
         }
         self.continue_sweep(budget, effects);
-        self.registry.forget(self.cluster.time, budget);
+        self.registry.forget(self.cluster.time, self.cluster.date(), budget);
     }
 
     fn continue_sweep(&mut self, budget: &mut u32, effects: &mut Effects) {

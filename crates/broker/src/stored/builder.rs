@@ -50,6 +50,7 @@ impl BrokerBuilder {
         broker.cluster.behaviour = header.behaviour;
         broker.cluster.index = header.index;
         broker.cluster.time = header.time;
+        broker.cluster.calendar = header.calendar;
         broker.store.messages = Messages::new(header.next_message);
         broker.receivers.groups = Groups::new(header.next_group);
         broker.store.retained = RetainedMessages::with_next_number(header.next_retained);

@@ -78,6 +78,7 @@ impl Broker {
             recheck_from: self.acl.recheck_from,
             full_queues: self.receivers.full_queues.iter().collect(),
             room: self.store.room.clone(),
+            calendar: self.cluster.calendar.clone(),
             digest: self.digest(),
         }
     }

@@ -9,10 +9,11 @@ use alloc::vec::Vec;
 use quartet_packet::{PacketId, Topic, TopicFilter, Utf8String, Version};
 
 use crate::{
-    AccessState, Backlog, CommandStream, ConnectionId, Cursor, Delivery, Doubts, EventCounters, FullQueue,
-    GroupId, InflightMessage, KnownMessage, Link, LogIndex, Login, MessageHandle, NodeId, Origin, Principal,
-    PublishKey, QueueItem, QueueName, QueueRules, RegistryRow, Repetitions, Replay, RetainedMessage, Room,
-    SessionSlot, SessionWill, Settings, Subscription, SysState, Timestamp, UndeliveredCounts, UsedKey,
+    AccessState, Backlog, Calendar, CommandStream, ConnectionId, Cursor, Delivery, Doubts, EventCounters,
+    FullQueue, GroupId, InflightMessage, KnownMessage, Link, LogIndex, Login, MessageHandle, NodeId, Origin,
+    Principal, PublishKey, QueueItem, QueueName, QueueRules, RegistryRow, Repetitions, Replay,
+    RetainedMessage, Room, SessionSlot, SessionWill, Settings, Subscription, SysState, Timestamp,
+    UndeliveredCounts, UsedKey,
 };
 
 /// The whole state.
@@ -86,6 +87,8 @@ pub struct StateHeader {
     pub full_queues: Vec<(QueueName, FullQueue)>,
     /// What the budget follows from.
     pub room: Room,
+    /// The corrections of the date.
+    pub calendar: Calendar,
     /// The digest of the whole state, including retained messages and sessions.
     pub digest: u64,
 }

@@ -21,8 +21,9 @@ impl Broker {
         }
     }
 
-    /// Continues at the time `now`, or at the state's own time if that is later, and removes all of `nodes`.
+    /// Continues at the date `now`, or at the state's own date if that is later, and removes all of `nodes`.
     pub fn restore(&mut self, now: Timestamp, nodes: impl IntoIterator<Item = NodeId>) {
+        let now = self.cluster.calendar.due_time(now);
         let away = self.receivers.sessions.iter().filter(|(_, session)| {
             // Sessions that had expired before the backup stay expired.
             session.connection.is_none() && !session.ending && !session.expired(self.cluster.time)

@@ -4,7 +4,7 @@ use alloc::sync::Arc;
 
 use quartet_broker::{
     AdvanceTime, Boot, ClusterCommand, Configure, LoadAccess, LogIndex, NEWEST_BEHAVIOUR, NodeDown, NodeId,
-    NodeUp, Origin, POLICIES_SINCE, ReportDisk, Upgrade, VoteDigest,
+    NodeUp, Origin, POLICIES_SINCE, ReportDisk, SetDate, Timestamp, Upgrade, VoteDigest,
 };
 
 use super::{backlog, collector, kind, link, registry, removal, system};
@@ -105,6 +105,9 @@ pub(super) fn decode(reader: &mut Reader) -> Result<ClusterCommand, Malformed> {
         kind::HISTORY => ClusterCommand::History(collector::history(reader)?),
         kind::PUBLISH_DUE => ClusterCommand::PublishDue(collector::publish_due(reader)?),
         kind::CANCEL_DELAYED => ClusterCommand::CancelDelayed(collector::cancel_delayed(reader)?),
+        kind::SET_DATE => {
+            ClusterCommand::SetDate(SetDate { at: Timestamp(reader.u64()?), date: Timestamp(reader.u64()?) })
+        }
         kind::RAISE_BUDGET => ClusterCommand::RaiseBudget(backlog::raise_budget(reader)?),
         kind::SET_QUEUE_RULE => ClusterCommand::SetQueueRule(backlog::set_queue_rule(reader)?),
         _ => return Err(reader.malformed("not a kind that goes without a number")),
@@ -113,4 +116,10 @@ pub(super) fn decode(reader: &mut Reader) -> Result<ClusterCommand, Malformed> {
 
 pub(super) fn origin(reader: &mut Reader) -> Result<Origin, Malformed> {
     Ok(Origin { node: NodeId(reader.u64()?), boot: Boot(reader.u64()?) })
+}
+
+pub(super) fn put_set_date(out: &mut Writer<'_>, SetDate { at, date }: &SetDate) {
+    out.u8(kind::SET_DATE);
+    out.u64(at.0);
+    out.u64(date.0);
 }

@@ -11,7 +11,7 @@ use quartet_broker::{
     Message, MessageHandle, NodeCounts, NodeDown, NodeGauges, NodeId, NodeUp, Origin, Principal, Publish,
     PublishKey, PublishOnce, PublishSystem, PublishVerdict, QueueName, QueueRule, RaiseBudget, Refill,
     RefillPart, RemoveRetained, ReportDisk, ReportNode, ReportRefusal, ReportRoom, RuleHolder, SessionSlot,
-    SetQueueRule, Settings, Subscribe, TakeLink, Timestamp, Unsubscribe, Upgrade, VoteDigest,
+    SetDate, SetQueueRule, Settings, Subscribe, TakeLink, Timestamp, Unsubscribe, Upgrade, VoteDigest,
     WhenPublishDenied, WhenQueueFull, Will,
 };
 use quartet_packet::{
@@ -442,6 +442,7 @@ fn commands_of_backlogs() {
         ClusterCommand::ReportRoom(ReportRoom { origin, disk: 300, short_of_memory: true, measured }),
         b"\x22\x01\x02\xac\x02\x01\x01\x03\x04\x05",
     );
+    golden(ClusterCommand::SetDate(SetDate { at: Timestamp(1), date: Timestamp(300) }), b"\x29\x01\xac\x02");
     golden(
         ClusterCommand::RaiseBudget(RaiseBudget(BudgetBasis { disk: 300, node: NodeId(2) })),
         b"\x28\xac\x02\x02",

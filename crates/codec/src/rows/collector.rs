@@ -350,7 +350,7 @@ pub(super) fn cursor(reader: &mut Reader) -> Result<Cursor, Malformed> {
 }
 
 pub(super) fn put_delayed(
-    DelayedMessage { number: _, due, size, key, by }: &DelayedMessage,
+    DelayedMessage { number: _, due, is_date, size, key, by }: &DelayedMessage,
     out: &mut BytesMut,
 ) {
     let out = &mut Writer::new(out);
@@ -361,6 +361,7 @@ pub(super) fn put_delayed(
         out.bytes(user.as_bytes());
         out.option(*added, Writer::u32);
         out.option(*address, put_address);
+        out.bool(*is_date);
     }
 }
 
@@ -376,7 +377,8 @@ pub(super) fn delayed(number: u64, bytes: Bytes) -> Result<DelayedMessage, Malfo
         }
         .into())
     })?;
-    reader.end().map(|()| DelayedMessage { number, due, size, key, by })
+    let is_date = by.is_some() && reader.bool()?;
+    reader.end().map(|()| DelayedMessage { number, due, is_date, size, key, by })
 }
 
 #[cfg(test)]
@@ -472,6 +474,7 @@ mod tests {
                     due: Timestamp(2),
                     size: 3,
                     key: Some([0, u64::MAX]),
+                    is_date: false,
                     by: None,
                 }),
                 b"\x59\0\0\0\0\0\0\0\x01",
@@ -551,7 +554,8 @@ mod tests {
         );
 
         let (read, mut written) = (
-            delayed(1, Bytes::from_static(b"\x02\x03\0\x01u\x01\x04\x01\x04\x7f\0\0\x01")).expect("a row"),
+            delayed(1, Bytes::from_static(b"\x02\x03\0\x01u\x01\x04\x01\x04\x7f\0\0\x01\x01"))
+                .expect("a row"),
             BytesMut::new(),
         );
         put_delayed(&read, &mut written);
@@ -562,7 +566,7 @@ mod tests {
                     DelayedBy { user: "u".into(), added: Some(4), address: Some([127, 0, 0, 1].into()) }
                         .into()
                 ),
-                &b"\x02\x03\0\x01u\x01\x04\x01\x04\x7f\0\0\x01"[..]
+                &b"\x02\x03\0\x01u\x01\x04\x01\x04\x7f\0\0\x01\x01"[..]
             )
         );
 

@@ -2,16 +2,14 @@
 //!
 //! ```text
 //!   start of a term        base = the last time stamp received + monotonic time since then
-//!     after all nodes      base = max(time of the state, wall clock), a large jump is capped and logged
+//!     after all nodes      base = time of the state + the downtime, which is capped
 //!     were down
 //!   time stamp             base + monotonic time since then; never less than the last one
 //! ```
 //!
-//! A running cluster does not use wall clocks: time stamps come every few seconds at least, and a new leader continues from the last one. So
-//! a node with a wrong clock, or a clock that is set, changes nothing. Only after all nodes were down, no node has received a time stamp,
-//! and the wall clock of the first leader says how long that was. If that clock is behind, time continues from the state. If it is ahead,
-//! time moves forward by [`MAX_JUMP`] at most, so that a wrong clock makes sessions and messages expire at most that much too early.
-//! (After a longer downtime they expire that much later.)
+//! A running cluster does not use wall clocks for this: time stamps come every few seconds at least, and a new leader continues from the
+//! last one. Only after all nodes were down, the date says how long that was (`date.rs`). It counts for [`MAX_JUMP`] at most, so that wrong
+//! clocks make sessions and messages expire at most that much too early. After a longer downtime they expire later.
 
 use core::time::Duration;
 
@@ -66,6 +64,10 @@ impl ReplicatedClock {
         self.last = self.last.max(Timestamp(self.base.0.saturating_add(elapsed)));
         self.last
     }
+}
+
+pub(crate) fn later(time: Timestamp, by: Duration) -> Timestamp {
+    Timestamp(time.0.saturating_add(millis(by)))
 }
 
 fn millis(duration: Duration) -> u64 {

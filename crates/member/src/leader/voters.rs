@@ -40,8 +40,7 @@ pub(crate) struct Voters {
 
 impl Voters {
     pub(crate) fn follow(&mut self, now: Moment, beat: Duration, all: Vec<(NodeId, Option<Vitals>)>) {
-        self.has_heard_all =
-            self.term.follow(true, now) >= Some(beat * ALL_HEARD) || (1..3).contains(&all.len());
+        self.has_heard_all = self.term.follow(true, now) >= Some(beat * ALL_HEARD) || all.len() == 1;
         self.all = all;
     }
 
@@ -49,6 +48,10 @@ impl Voters {
     pub(crate) fn spare(&self, node: NodeId) -> Option<bool> {
         let is_spared = self.is_majority(self.without(node).filter(|(_, vitals)| vitals.is_fit).count());
         (is_spared || self.has_heard_all).then_some(is_spared)
+    }
+
+    pub(crate) fn has_heard_all(&self) -> bool {
+        self.has_heard_all
     }
 
     /// `unapplied` is how long a committed entry has waited at this leader, which has the vitals `own`.

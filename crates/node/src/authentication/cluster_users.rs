@@ -25,7 +25,7 @@ impl Lookup {
     pub(super) fn of(broker: &Broker, name: &str) -> Self {
         let users = broker.registry().users();
         let secrets: Vec<_> =
-            users.get(name).iter().flat_map(|user| user.secrets(broker.time())).cloned().collect();
+            users.get(name).iter().flat_map(|user| user.secrets(broker.date())).cloned().collect();
         let neighbour = || users.after(name).chain(users.after("")).next()?.secret.clone();
         Self {
             has_had_users: broker.registry().head().has_had_users,

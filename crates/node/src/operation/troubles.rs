@@ -45,6 +45,7 @@ impl Troubles {
             conditions::of(handle, status, backlog).into_iter().map(|trouble| trouble.on(&self.node)),
         );
         troubles.extend(conditions::of_room(backlog));
+        troubles.extend(conditions::of_clock(handle).map(|trouble| trouble.on(&self.node)));
         troubles
     }
 

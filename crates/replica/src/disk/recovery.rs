@@ -176,7 +176,7 @@ fn describe(config: &Config, identity: Identity, applier: &Applier, last: LogId)
     DiskSummary {
         identity,
         last: (last.leader_id.term, LogIndex(last.index)),
-        age: Duration::from_millis(wall_clock().0.saturating_sub(applier.broker.time().0)),
+        age: Duration::from_millis(wall_clock().0.saturating_sub(applier.broker.date().0)),
         members: members.map(|(node, member)| (NodeId(*node), member.name.clone())).collect(),
         sessions: statistics.sessions,
         queued_messages: statistics.queued_messages,

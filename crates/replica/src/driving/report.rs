@@ -54,6 +54,7 @@ pub(super) fn read(formed: &Formed, gates: &Gates) -> Result<Report, Error> {
         purged: LogIndex(metrics.purged.map_or(0, |purged| purged.index)),
         awaited,
         waiting,
+        wall: tick::wall_clock(),
         followers: by_log.chain(by_snapshot).collect(),
         is_short_of_disk: of_disk || formed.view.numbers.is_short_of_disk.load(Ordering::Relaxed),
         members: metrics.membership_config.membership().nodes().filter(|_| own).map(member).collect(),

@@ -16,7 +16,8 @@ pub(super) fn record(notice: &Notice, counters: &Counters) {
         Notice::ClockJumped(cut) => {
             counters.clock_jumps.one();
             tracing::warn!(
-                "the wall clock is far ahead of replicated time: the jump was capped, {} s are left out; check this node's clock",
+                "the wall clock is far ahead of replicated time: a downtime counts for a day at most, and {} s are left out; if the cluster \
+                 was not down for so long, check the clocks",
                 cut.as_secs()
             );
         }

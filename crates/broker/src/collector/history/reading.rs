@@ -10,6 +10,7 @@ use core::ops::Range;
 use quartet_packet::{Topic, TopicFilter};
 
 use super::request::{STREAM_PREFIX, Start, StreamRequest};
+use crate::cluster::ClusterState;
 use crate::inspect::events::JsonObject;
 use crate::stored::digest::{DigestHasher, length};
 use crate::{
@@ -91,12 +92,14 @@ impl Reading {
     pub(crate) fn new(
         stream: &MessageStream,
         request: &StreamRequest<'_>,
-        now: Timestamp,
+        cluster: &ClusterState,
     ) -> Option<Box<Self>> {
         let (kept, start) = (stream.positions(), request.start.unwrap_or_default());
         let since = match start {
-            Start::Time(time) => time,
-            Start::Ago(seconds) => Timestamp(now.0.saturating_sub(seconds.saturating_mul(1000))),
+            Start::Time(date) => cluster.calendar.first_time_of(date),
+            Start::Ago(seconds) => cluster
+                .calendar
+                .first_time_of(Timestamp(cluster.date().0.saturating_sub(seconds.saturating_mul(1000)))),
             Start::Latest | Start::Earliest | Start::Position(_) | Start::Last(_) => Timestamp(0),
         };
         let (from, has_missed) = match start {

@@ -8,7 +8,7 @@ use core::ops::Bound::{Included, Unbounded};
 use quartet_packet::{Topic, TopicFilter, Utf8String, matches};
 
 use super::{Page, STEPS};
-use crate::{ConnectionId, GroupView, Inspector, Principal, ReceiverKind, Subscription};
+use crate::{Broker, ConnectionId, GroupView, Inspector, Principal, ReceiverKind, Subscription};
 
 /// The summary of a subscription.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -71,6 +71,11 @@ pub(super) fn describe(command: &ClusterCommand) -> String {
             let memory = if report.short_of_memory { ", and is short of memory" } else { "" };
             format!("· node {node} has {disk} of disk for backlogs{}{memory}", measured.unwrap_or_default())
         }
+        ClusterCommand::SetDate(set) => format!(
+            "· the date is {} {} the time of the log",
+            words::span(set.date.0.abs_diff(set.at.0)),
+            if set.date < set.at { "behind" } else { "ahead of" }
+        ),
         ClusterCommand::RaiseBudget(raise) => {
             format!(
                 "· the budget rises to its share of the {} of node {}",

@@ -118,6 +118,7 @@ fn of_cluster(command: &ClusterCommand) -> Value {
         ClusterCommand::Refill(refill) => {
             json!({ "kind": "refill", "queues": refill.parts.len(), "messages": super::cluster::refilled(refill) })
         }
+        ClusterCommand::SetDate(set) => json!({ "kind": "set-date", "at": set.at.0, "date": set.date.0 }),
         ClusterCommand::RaiseBudget(raise) => {
             json!({ "kind": "raise-budget", "node": raise.0.node.0, "disk_bytes": raise.0.disk })
         }

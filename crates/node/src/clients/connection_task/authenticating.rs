@@ -120,7 +120,7 @@ impl Task {
             }
             let user = user.as_ref().map_or("", Utf8String::as_str);
             let is_banned = |broker: &Broker| {
-                broker.registry().bans().of(client_id.as_str(), user, Some(address), broker.time()).is_some()
+                broker.registry().bans().of(client_id.as_str(), user, Some(address), broker.date()).is_some()
             };
             if context.replica.read(is_banned) {
                 return (None, AuthAnswer::Banned);

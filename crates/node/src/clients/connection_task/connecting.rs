@@ -97,7 +97,7 @@ impl ClientContext {
     /// Why the registry refuses a CONNECT. The log decides; this only saves it the entry.
     fn withdrawal(&self, Connect { client_id, principal, login, .. }: &Connect) -> Option<Withdrawal> {
         let refusal = |broker: &Broker| {
-            broker.registry().refusal(client_id.as_str(), principal.0.as_str(), *login, broker.time())
+            broker.registry().refusal(client_id.as_str(), principal.0.as_str(), *login, broker.date())
         };
         self.serves().then(|| self.replica.read(refusal)).flatten()
     }

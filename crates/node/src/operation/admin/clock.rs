@@ -4,7 +4,7 @@ use std::time::SystemTime;
 
 use jiff::civil::{Date, DateTime};
 use jiff::tz::Offset;
-use quartet_broker::Timestamp;
+use quartet_broker::{Broker, CALENDAR_SINCE, Timestamp};
 
 /// A smaller difference between the two clocks is only the age of the last entry, in milliseconds.
 const SAME: u64 = 30_000;
@@ -21,6 +21,16 @@ impl Clock {
     pub(super) fn now(replicated: Option<Timestamp>) -> Self {
         let wall = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis();
         Self::at(Timestamp(u64::try_from(wall).unwrap_or(u64::MAX)), replicated)
+    }
+
+    /// A cluster with a date is right where this machine's clock differs from it.
+    pub(super) fn of(broker: &Broker) -> Self {
+        let own = Self::now(Some(broker.date()));
+        if own.behind != 0 && broker.behaviour() >= CALENDAR_SINCE {
+            Self::at(broker.date(), None)
+        } else {
+            own
+        }
     }
 
     fn at(wall: Timestamp, replicated: Option<Timestamp>) -> Self {

@@ -35,22 +35,27 @@ impl Perform<ListDelayed> for Service {
             return Err(Status::invalid_argument("from is `next` of the page before"));
         }
         let (replica, most, clock) = (self.replica().clone(), page_size(limit), self.clock());
+        let calendar = replica.read(|broker| broker.calendar().clone());
         in_turn(move || {
-            let rows =
-                |broker: &Broker| Vec::from_iter(broker.delayed().after(place).take(AT_ONCE + 1).cloned());
+            let rows = |broker: &Broker| {
+                Vec::from_iter(broker.delayed().after(place, &calendar).take(AT_ONCE + 1).cloned())
+            };
             let ((total, rows), began) =
                 (replica.read(|broker| (broker.delayed().len() as u64, rows(broker))), Instant::now());
             let mut page = DelayedMessages { total, messages: Vec::new(), next: None };
             for (at, row) in rows.iter().enumerate() {
                 if at == AT_ONCE || page.messages.len() == most || at > 0 && began.elapsed() > READING {
-                    page.next = Some(format!("{}:{}", rows[at - 1].due.0, rows[at - 1].number));
+                    page.next =
+                        Some(format!("{}:{}", rows[at - 1].due_time(&calendar).0, rows[at - 1].number));
                     break;
                 }
                 // One that was published meanwhile is left out.
                 let Some(message) = replica.message(row.handle()) else { continue };
                 let delay = Delay::of(&message.topic)
                     .filter(|delay| filter.as_ref().is_none_or(|filter| matches(filter, &delay.topic)));
-                page.messages.extend(delay.map(|delay| shown(row, &delay, &message, clock)));
+                page.messages.extend(delay.map(|delay| {
+                    shown(row, &delay, &message, clock.end(Some(calendar.due_date(row.due_time(&calendar)))))
+                }));
             }
             page
         })
@@ -86,11 +91,10 @@ impl Perform<CancelDelayed> for Service {
                 .map_err(late)?
                 .map_err(refused)?;
         }
-        let now = replica.read(Broker::time);
-        Ok(Cancelled {
-            cancelled: waiting.len() as u64,
-            due_meanwhile: waiting.iter().filter(|one| one.due <= now).count() as u64,
-        })
+        let due_meanwhile = replica.read(|broker| {
+            waiting.iter().filter(|one| one.due_time(broker.calendar()) <= broker.time()).count() as u64
+        });
+        Ok(Cancelled { cancelled: waiting.len() as u64, due_meanwhile })
     }
 }
 
@@ -98,12 +102,12 @@ fn shown(
     row: &quartet_broker::DelayedMessage,
     delay: &Delay,
     message: &Message,
-    clock: Clock,
+    due: Option<String>,
 ) -> DelayedMessage {
     let cut = |text: &str| text[..text.floor_char_boundary(SHOWN_BYTES)].to_owned();
     DelayedMessage {
         number: row.number,
-        due: clock.end(Some(row.due)).unwrap_or_default(),
+        due: due.unwrap_or_default(),
         topic: cut(delay.topic.as_str()),
         key: delay.key.as_deref().map(cut),
         qos: message.qos.value(),

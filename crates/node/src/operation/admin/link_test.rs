@@ -28,7 +28,7 @@ impl Perform<TestLink> for Service {
         let position = link.as_ref().map_or(0, |link| link.last_position + link.queued) + 1;
         let record = message(body)
             .map_err(Status::invalid_argument)?
-            .map(|message| Record::outside(position, self.replica().read(Broker::time), message));
+            .map(|message| Record::outside(position, self.replica().read(Broker::date), message));
         let is_wanted = |record: &Record| {
             plan.definition.from.is_some()
                 || plan.filters.iter().any(|filter| matches(filter, &record.message.topic))

@@ -44,7 +44,7 @@ pub(super) enum Reach {
 
 impl Service {
     pub(super) fn clock(&self) -> Clock {
-        Clock::now(Some(self.replica().read(Broker::time)))
+        self.replica().read(Clock::of)
     }
 
     /// What the audit trail gets for the present request.

@@ -4,7 +4,9 @@ use quartet_admin::Perform;
 use quartet_admin::streams::{
     AddStream, ChangeStream, GetStream, ListStreams, RemoveStream, Stream, StreamValues, Streams,
 };
-use quartet_broker::{Broker, CollectorKind, CollectorRules, LinkChange, MessageStream, StreamRules};
+use quartet_broker::{
+    Broker, CollectorKind, CollectorRules, LinkChange, MessageStream, StreamRules, Timestamp,
+};
 use quartet_link::LinkDefinition;
 use quartet_units::parse_size;
 use tonic::Status;
@@ -24,15 +26,13 @@ const MAXIMUM_FILTERS: usize = 64;
 
 impl Perform<ListStreams> for Service {
     async fn perform(&self, _: ListStreams) -> Result<Streams, Status> {
-        let clock = self.clock();
-        Ok(Streams { streams: self.replica().read(|broker| all(broker, clock)) })
+        Ok(Streams { streams: self.replica().read(all) })
     }
 }
 
 impl Perform<GetStream> for Service {
     async fn perform(&self, GetStream { name }: GetStream) -> Result<Stream, Status> {
-        let clock = self.clock();
-        self.replica().read(|broker| find(broker, &name).map(|stream| shown(stream, clock)))
+        self.replica().read(|broker| find(broker, &name).map(|stream| shown(stream, broker)))
     }
 }
 
@@ -79,12 +79,12 @@ impl Perform<RemoveStream> for Service {
     }
 }
 
-fn all(broker: &Broker, clock: Clock) -> Vec<Stream> {
+fn all(broker: &Broker) -> Vec<Stream> {
     broker
         .receivers()
         .collector_names(KIND)
         .filter_map(|name| broker.receivers().stream(name))
-        .map(|stream| shown(stream, clock))
+        .map(|stream| shown(stream, broker))
         .collect()
 }
 
@@ -124,7 +124,9 @@ fn changed(
     Ok(CollectorRules::Stream(rules))
 }
 
-fn shown(stream: &MessageStream, clock: Clock) -> Stream {
+fn shown(stream: &MessageStream, broker: &Broker) -> Stream {
+    let date =
+        |time: Option<Timestamp>| Clock::of(broker).end(time.map(|time| broker.calendar().date_of(time)));
     let (rules, positions) = (&stream.rules, stream.positions());
     Stream {
         name: stream.name.to_string(),
@@ -135,8 +137,8 @@ fn shown(stream: &MessageStream, clock: Clock) -> Stream {
         bytes: stream.bytes(),
         first_position: positions.start,
         next_position: positions.end,
-        first_time: clock.end(stream.first_time()),
-        last_time: clock.end((!positions.is_empty()).then_some(stream.last_time)),
+        first_time: date(stream.first_time()),
+        last_time: date((!positions.is_empty()).then_some(stream.last_time)),
         given_way: stream.given_way,
     }
 }

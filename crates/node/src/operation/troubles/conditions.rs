@@ -1,11 +1,12 @@
 //! The troubles that end with their cause.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use quartet_admin::backlog::Backlog;
 use quartet_admin::troubles::{Trouble, TroubleKind};
+use quartet_broker::{Broker, CALENDAR_SINCE};
 use quartet_link_runner::RunnerState;
-use quartet_replica::Status;
+use quartet_replica::{CLOCKS_AGREE, Status};
 
 use crate::clients::kept_out::NoRoom;
 use crate::operation::backlog::receiver;
@@ -143,5 +144,22 @@ fn no_room(handle: &Handle) -> Option<Trouble> {
                 "raise limits.maximum_connections and the limit of open files, or add a node",
             )
         }
+    })
+}
+
+/// Only a node that serves has a recent entry, and so knows the date.
+pub(super) fn of_clock(handle: &Handle) -> Option<Trouble> {
+    let date = (handle.context.serves() && handle.replica.behaviour() >= CALENDAR_SINCE)
+        .then(|| handle.replica.read(Broker::date))?;
+    let own = u64::try_from(SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis()).ok()?;
+    let (apart, side) = (own.abs_diff(date.0), if own < date.0 { "behind" } else { "ahead of" });
+    let cause = format!("its clock is {} {side} the date of the cluster", words::span(apart));
+    (apart > CLOCKS_AGREE).then(|| {
+        Trouble::new(
+            TroubleKind::WrongClock,
+            "",
+            cause,
+            "set it, best with NTP; this node judges JWTs and certificates by it",
+        )
     })
 }

@@ -83,7 +83,7 @@ impl Found {
     fn of(broker: &Broker, user: &Arc<state::User>) -> Self {
         Self {
             user: Arc::clone(user),
-            now: broker.time(),
+            now: broker.date(),
             sessions: broker.inspect().sessions_of(&user.name),
         }
     }

@@ -121,7 +121,7 @@ impl SignIns {
         self.admin.handle.replica.read(|broker| {
             let token =
                 broker.registry().tokens().find(|token| api_token::are_equal(field(token), digest))?;
-            token.until.is_none_or(|until| broker.time() < until).then(|| token.clone())
+            token.until.is_none_or(|until| broker.date() < until).then(|| token.clone())
         })
     }
 
