@@ -238,10 +238,12 @@ impl Peer for PeerService {
     ) -> Result<Response<proto::OfferSnapshotResponse>, Status> {
         let (formed, _) = self.enter(&request)?;
         formed.contact.check_room()?;
-        let proto::OfferSnapshotRequest { transfer, index, has_backlog } = request.into_inner();
+        let proto::OfferSnapshotRequest { transfer, index, has_backlog, dead } = request.into_inner();
+        let dead = dead.as_chunks().0.iter().map(|[first, last]| *first..=*last).collect();
         let checkpoints = Arc::clone(&formed.checkpoints);
         let answer =
-            blocking(move || checkpoints.position(SnapshotOffer { transfer, index, has_backlog })).await?;
+            blocking(move || checkpoints.position(SnapshotOffer { transfer, index, has_backlog, dead }))
+                .await?;
         let answer = match answer.map_err(|error| Status::unavailable(error.to_string()))? {
             OfferAnswer::AtLeast(at_least) => proto::OfferSnapshotResponse { at_least, ..Default::default() },
             OfferAnswer::From(position) => {

@@ -89,7 +89,7 @@ impl SnapshotSender<'_> {
         expected: LogIndex,
         jobs: &mpsc::Sender<Job>,
     ) -> Result<Vote, Status> {
-        let first = self.offer(offer).await?;
+        let first = self.offer(offer.clone()).await?;
         // Only now: a follower that does not answer must not keep the log.
         let _transfer = self.peers.transfers.begin(self.node, expected);
         let Some(mut from) = first else { return self.attempt(StreamPosition::default(), 0, jobs).await };
@@ -107,7 +107,7 @@ impl SnapshotSender<'_> {
             let (since, broke_at) = (*advanced.get_or_insert_with(Instant::now), Instant::now());
             let next = loop {
                 tokio::time::sleep(PAUSE).await;
-                match self.offer(offer).await {
+                match self.offer(offer.clone()).await {
                     Ok(Some(next)) if next != from => {
                         advanced = None;
                         break next;
@@ -168,7 +168,9 @@ fn read(
 ) -> Result<(), Error> {
     let outgoing = OutgoingCheckpoint::of(database)?;
     let (transfer, index) = (rand::random::<u64>().max(1), outgoing.head.index());
-    tell.send(proto::OfferSnapshotRequest { transfer, index, has_backlog: outgoing.has_backlog() }).ok();
+    let dead = outgoing.dead().iter().flat_map(|range| [*range.start(), *range.end()]).collect();
+    tell.send(proto::OfferSnapshotRequest { transfer, index, has_backlog: outgoing.has_backlog(), dead })
+        .ok();
     while let Some(Job { from, transfer, parts }) = jobs.blocking_recv() {
         let sent = outgoing
             .send(&from, |part| parts.blocking_send(snapshot_part(part, vote, transfer, counters)).is_ok());

@@ -159,6 +159,15 @@ impl MessageFiles {
         })
     }
 
+    /// Removes the files that lie wholly in one of these ranges. Blocks.
+    pub(crate) fn remove_within(&self, ranges: &[RangeInclusive<u64>]) {
+        for range in ranges {
+            let mut files = self.within(range);
+            files.retain(|file| range.contains(&file.name.first) && range.contains(&file.name.last));
+            self.replace(&files, Vec::new());
+        }
+    }
+
     /// Removes the files that have a message from `number` on, durably. Blocks.
     pub(crate) fn remove_from(&self, number: u64) -> Result<(), Error> {
         let files = self.within(&(number..=u64::MAX));

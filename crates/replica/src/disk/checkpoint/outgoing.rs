@@ -1,5 +1,7 @@
 //! Reads a checkpoint as a snapshot stream: the rows of one snapshot of the database, and then the blocks of its message files.
 
+use std::cmp::Reverse;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -9,6 +11,9 @@ use super::database::{Database, DatabaseSnapshot, RowFamily};
 use super::stream::{SnapshotWriter, StreamFamily};
 use crate::Error;
 use crate::disk::backlog::MessageFile;
+
+/// Most dead ranges in an offer, of up to 20 bytes each.
+const DEAD_RANGES: usize = 1024;
 
 pub(crate) enum SnapshotPart {
     /// The header of the checkpoint, and the approximate number of bytes that follow.
@@ -51,6 +56,22 @@ impl<'a> OutgoingCheckpoint<'a> {
 
     pub(crate) fn has_backlog(&self) -> bool {
         !self.files.is_empty()
+    }
+
+    /// The longest ranges of message numbers that it does not need. A node that may have lost a file names none.
+    pub(crate) fn dead(&self) -> Vec<RangeInclusive<u64>> {
+        let known = &self.database.files;
+        if !known.is_checked() || !known.damage.all().is_empty() {
+            return Vec::new();
+        }
+        let starts = [0].into_iter().chain(self.files.iter().map(|file| file.name.last + 1));
+        let ends = self.files.iter().map(|file| file.name.first).chain([u64::MAX]);
+        let mut dead = Vec::from_iter(
+            starts.zip(ends).filter(|(start, end)| start < end).map(|(start, end)| start..=end - 1),
+        );
+        dead.sort_unstable_by_key(|range| Reverse(range.end() - range.start()));
+        dead.truncate(DEAD_RANGES);
+        dead
     }
 
     /// Calls `give` with a stream of everything after `from`, until it returns false. Blocks.

@@ -7,6 +7,7 @@
 //!
 //! Rows belong to one transfer, since another one has another checkpoint. Message files serve later transfers too.
 
+use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
 use parking_lot::MutexGuard;
@@ -41,13 +42,15 @@ struct PartialSnapshot {
 }
 
 /// A checkpoint that a leader is about to send.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct SnapshotOffer {
     /// A random number, the same for all attempts.
     pub(crate) transfer: u64,
     /// Its last entry.
     pub(crate) index: u64,
     pub(crate) has_backlog: bool,
+    /// The numbers of messages that it does not need.
+    pub(crate) dead: Vec<RangeInclusive<u64>>,
 }
 
 /// The answer to an offer.
@@ -88,6 +91,11 @@ impl Checkpoints {
                 return Ok(OfferAnswer::AtLeast(received.index));
             }
             received.raise(offer.index)?;
+            // The disk may not hold both states. What is dead at a committed entry stays dead, however this node gets there.
+            if own < offer.index {
+                received.files.remove_within(&offer.dead);
+                self.database().iter().for_each(|own| own.files.remove_within(&offer.dead));
+            }
             collected = Some(&received.files);
         }
         let mut incoming = self.receive()?;

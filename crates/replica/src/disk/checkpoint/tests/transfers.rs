@@ -14,7 +14,12 @@ fn grow(living: &mut Living, checkpoints: &Checkpoints, count: u16) {
 }
 
 fn offer(outgoing: &OutgoingCheckpoint<'_>, transfer: u64) -> SnapshotOffer {
-    SnapshotOffer { transfer, index: outgoing.head.index(), has_backlog: outgoing.has_backlog() }
+    SnapshotOffer {
+        transfer,
+        index: outgoing.head.index(),
+        has_backlog: outgoing.has_backlog(),
+        dead: outgoing.dead(),
+    }
 }
 
 fn stream(outgoing: &OutgoingCheckpoint<'_>, from: &StreamPosition) -> Vec<u8> {
