@@ -51,7 +51,32 @@ pub struct PublishedBy {
     pub is_republished: bool,
 }
 
+/// The topic of [`Message::lost`]. No client can publish there.
+const LOST: &str = "$lost";
+
 impl Message {
+    /// Stands for a queued message that a recovery could not read. No receiver gets it.
+    #[must_use]
+    #[expect(clippy::expect_used, reason = "the topic is a constant")]
+    pub fn lost() -> Self {
+        let (properties, payload) = Default::default();
+        Self {
+            topic: LOST.try_into().expect("a topic"),
+            qos: QoS::AtLeastOnce,
+            retain: false,
+            message_expiry: None,
+            properties,
+            payload,
+            published_by: None,
+        }
+    }
+
+    /// Whether it is such a stand-in.
+    #[must_use]
+    pub fn is_lost(&self) -> bool {
+        self.payload.is_empty() && self.topic.as_bytes() == LOST.as_bytes()
+    }
+
     /// Bytes of topic, properties and payload, as they count towards the limits of queues.
     #[must_use]
     pub fn size(&self) -> u32 {

@@ -62,6 +62,8 @@ pub enum DropReason {
     /// The topic or a property has a character at which many clients close their connection; an older release or another node accepted it.
     /// At QoS 1 and 2 its place in the window is released through the log.
     DisallowedCharacter,
+    /// A recovery could not read it.
+    Damaged,
     /// Larger than the client's Maximum Packet Size [MQTT-3.1.2-25]. At QoS 1 and 2 its place in the window is released through the log.
     TooLargeForClient,
 }

@@ -130,6 +130,10 @@ impl Connection {
             );
             return Ok(());
         }
+        if message.is_lost() {
+            self.leave_out(packet, DropReason::Damaged, AckKind::Discard, outputs);
+            return Ok(());
+        }
         // An earlier connection with other credentials made the subscription.
         if !self.is_granted(Action::Receive, &message.topic) && !is_notice(&message.topic) {
             // Another member of a shared subscription might have the same credentials, so the message is not returned to the group.
@@ -212,6 +216,7 @@ impl Connection {
         outputs.push(Output::Dropped(why));
         let reason = match why == DropReason::DisallowedCharacter {
             true => Undelivered::Characters.code(),
+            false if why == DropReason::Damaged => Undelivered::Damaged.code(),
             false => Undelivered::ReceiverDenied.code(),
         };
         match (packet_id, qos, dup) {

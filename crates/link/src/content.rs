@@ -79,6 +79,9 @@ impl Shape {
         record: &Record,
         mut make: impl FnMut(&Part<'_>) -> Result<(T, usize), String>,
     ) -> Result<(Vec<T>, usize), String> {
+        if record.message.is_lost() {
+            return Ok((Vec::new(), 0));
+        }
         let payload = OnceCell::new();
         let whole = Part { record, number: None, payload: &payload, element: None, body: self.body.as_ref() };
         if let Some(condition) = &self.condition

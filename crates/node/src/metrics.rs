@@ -182,6 +182,7 @@ pub(crate) enum MessageDropped {
     PropertiesTooLarge,
     /// With a character in its topic or a property for which many subscribers close their connection.
     DisallowedCharacter,
+    Damaged,
     /// Larger than the subscriber's maximum packet size.
     TooLargeForClient,
 }
@@ -223,6 +224,7 @@ impl From<DropReason> for MessageDropped {
             DropReason::PayloadFormat => Self::PayloadFormat,
             DropReason::PropertiesTooLarge => Self::PropertiesTooLarge,
             DropReason::DisallowedCharacter => Self::DisallowedCharacter,
+            DropReason::Damaged => Self::Damaged,
             DropReason::TooLargeForClient => Self::TooLargeForClient,
         }
     }

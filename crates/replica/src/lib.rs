@@ -45,6 +45,7 @@ pub use config::{ANY_ENTRY_SIZE, Config, Limits, Seed, Timing};
 pub use counters::CounterValues;
 pub use dial::{CertifiedNodes, Dial};
 pub use disk::backup::{BackupContents, BackupExaminer, RestoredCluster, restore, write_first_state};
+pub use disk::checkpoint::salvage::LostMessages;
 pub use disk::inspect::{
     ClientTracker, CommandOutcome, DiskInspector, LoggedCommand, LoggedCommands, LoggedContent, LoggedEntry,
     Replay, ReplayStart, ReplayedEntry,

@@ -38,6 +38,7 @@ impl AccessState {
         let rights = || ClientRights { list: &self.list, subject: subject(), behaviour: NEWEST_BEHAVIOUR };
         let is_allowed = !self.list.is_loaded()
             || is_judged
+            || message.is_lost()
             || is_notice(&message.topic)
             || rights().receive(&message.topic).allowed;
         is_allowed.then_some(Cleared(message))

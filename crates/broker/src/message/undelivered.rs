@@ -56,10 +56,12 @@ reasons! {
     Deleted "deleted_from_stream", "a stream deleted these positions before its reader got there; not all of them need have matched",
         "let the stream keep more, or the reader read faster";
     DeadLetter "dead_letter", "the last attempt of these jobs failed", "see the log of the workers, and the dead letters of the queue";
+    Damaged "damaged", "the last disk of the cluster could not read them when it was recovered", "restore a backup instead";
 }
 
 /// The codes with which a front end gives its reason in a [`Discard`](crate::AckKind::Discard). Every other error is `Refused`.
-const CODES: [(Undelivered, ReasonCode); 4] = [
+const CODES: [(Undelivered, ReasonCode); 5] = [
+    (Undelivered::Damaged, ReasonCode::ServerMoved),
     (Undelivered::TooLarge, ReasonCode::PacketTooLarge),
     (Undelivered::TooLarge, Undelivered::TOO_LARGE_AFTER_A_SEND),
     (Undelivered::ReceiverDenied, ReasonCode::NotAuthorized),

@@ -197,6 +197,10 @@ impl Search {
         let mut is_wanted = self.request.filter.as_str() == "#";
         if !is_wanted {
             let Some(message) = source.message(item.handle)? else { return Ok(None) };
+            // It says nothing about its topic.
+            if message.is_lost() {
+                return Ok(Some(true));
+            }
             is_wanted = matches_levels(&self.request.filter, message.topic.as_str());
             self.work = work.saturating_sub(MESSAGE_COST);
         }

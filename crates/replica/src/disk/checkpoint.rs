@@ -36,6 +36,7 @@ mod outgoing;
 mod read_only;
 mod received_files;
 mod reception;
+pub(crate) mod salvage;
 mod stream;
 mod write;
 

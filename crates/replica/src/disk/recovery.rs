@@ -12,6 +12,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,7 +21,6 @@ use openraft::storage::{RaftLogReader, RaftLogStorage};
 use quartet_broker::{Effects, LogIndex, NodeId};
 use quartet_raft_log::{Identity, LogId, MemberRecord, StoredMembership};
 
-use crate::Error;
 use crate::config::Config;
 use crate::counters::Counters;
 use crate::disk::checkpoint::CheckpointHead;
@@ -30,6 +30,7 @@ use crate::disk::{blocking, new_cluster};
 use crate::state::Applier;
 use crate::state::replay::{replay, unreadable};
 use crate::tick::wall_clock;
+use crate::{DiskInspector, Error, LostMessages};
 
 /// The contents of a disk. Operators use it to choose the disk to recover from.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,6 +49,8 @@ pub struct DiskSummary {
     pub queued_messages: u64,
     /// Whether the node is one of its configured seeds: [`recover`] refuses other nodes.
     pub is_seed: bool,
+    /// The queued messages that it has lost.
+    pub lost: LostMessages,
 }
 
 /// The result of a recovery.
@@ -57,6 +60,8 @@ pub struct RecoveredCluster {
     pub identity: Identity,
     /// The disk that it was made from.
     pub disk: DiskSummary,
+    /// Where the old files are now.
+    pub aside: PathBuf,
 }
 
 /// Reads the disk of a node that is not running, without changing it.
@@ -65,7 +70,22 @@ pub struct RecoveredCluster {
 /// [`Error::Members`] for an empty disk, and every error that makes a disk unusable.
 pub async fn summarise_disk(config: &Config) -> Result<DiskSummary, Error> {
     let _held = hold(config).await?;
-    Ok(read(config).await?.disk_summary)
+    let config = config.clone();
+    blocking(move || look(&config)).await?
+}
+
+/// Opening a database for writing would rewrite its files, on a disk that may be failing. Blocks.
+fn look(config: &Config) -> Result<DiskSummary, Error> {
+    if !data_directory::log_below(&config.data_dir).exists() {
+        return Err(nothing(config));
+    }
+    let (disk, end) = (DiskInspector::open(&config.data_dir)?, LogIndex(u64::MAX));
+    let start = disk.replay_start(end)?;
+    let lost = start.stored.as_ref().map(|stored| stored.find_lost()).transpose()?.unwrap_or_default();
+    let mut replay = disk.replay(start)?;
+    replay.pass(end)?;
+    let last = replay.applier.last_applied.ok_or_else(|| nothing(config))?;
+    Ok(DiskSummary { lost, ..describe(config, disk.identity().clone(), &replay.applier, last) })
 }
 
 /// Turns the disk into that of a new cluster with this node as its only member, with all data on it. Durable when this returns. A crash
@@ -110,9 +130,9 @@ pub async fn recover(config: &Config) -> Result<RecoveredCluster, Error> {
     let write = config.clone();
     let written = identity.clone();
     let build = move || build(&write, &written, &mut applier, &checkpoints, member, last);
-    blocking(build).await??;
+    let lost = blocking(build).await??;
     new_cluster::complete(config, &identity, term).await?;
-    Ok(RecoveredCluster { identity, disk: disk_summary })
+    Ok(RecoveredCluster { identity, disk: DiskSummary { lost, ..disk_summary }, aside })
 }
 
 /// Locks the data directory, but does not create a missing one.
@@ -181,6 +201,7 @@ fn describe(config: &Config, identity: Identity, applier: &Applier, last: LogId)
         sessions: statistics.sessions,
         queued_messages: statistics.queued_messages,
         is_seed: is_seed(config),
+        lost: LostMessages::default(),
     }
 }
 
@@ -192,7 +213,7 @@ fn build(
     checkpoints: &Checkpoints,
     member: MemberRecord,
     last: LogId,
-) -> Result<(), Error> {
+) -> Result<LostMessages, Error> {
     let dir = new_cluster::begin(config)?;
     let voters = vec![BTreeSet::from([identity.node_id])];
     let membership = Membership::new(voters, BTreeMap::from([(identity.node_id, member)]));

@@ -64,8 +64,11 @@ impl WorkQueues<'_> {
                         effects,
                     );
                 }
-                // An earlier connection may have got it.
-                (AckKind::Discard, _) if ack.reason == Undelivered::TOO_LARGE_AFTER_A_SEND => {
+                // An earlier connection may have got it, or no worker ever can.
+                (AckKind::Discard, _)
+                    if [Undelivered::TOO_LARGE_AFTER_A_SEND, Undelivered::Damaged.code()]
+                        .contains(&ack.reason) =>
+                {
                     self.fail(name, JobFailure::NotSent, Retry::Never, effects)
                 }
                 (_, Some(Undelivered::ReceiverDenied)) if self.cluster.mends(Weakness::DeniedJobFails) => {

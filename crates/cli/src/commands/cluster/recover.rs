@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use quartet_node::configuration::{Config, Overrides};
-use quartet_replica::DiskSummary;
+use quartet_replica::{DiskSummary, LostMessages};
 
 use crate::commands::config_file::ConfigFile;
 use crate::commands::style::WARNING;
@@ -59,14 +59,15 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
         "start this node; then, for every other node: empty its data directory, start it, and quartet cluster add NAME \
          HOST:PORT"
     )?;
+    writeln!(out, "when the cluster is well, delete the old files in {}", recovered.aside.display())?;
     Ok(ExitCode::SUCCESS)
 }
 
 fn describe(remains: &DiskSummary) -> String {
-    let DiskSummary { identity, last: (term, index), age, members, sessions, queued_messages, is_seed } =
+    let DiskSummary { identity, last: (term, index), age, members, sessions, queued_messages, is_seed, lost } =
         remains;
     let members: Vec<String> = members.iter().map(|(node, name)| format!("{name} ({})", node.0)).collect();
-    let age = calendar::span(*age);
+    let (age, damage) = (calendar::span(*age), damage(lost));
     let seeds = if *is_seed {
         ""
     } else {
@@ -78,9 +79,27 @@ fn describe(remains: &DiskSummary) -> String {
          members       {}\n\
          state         {sessions} sessions, {queued_messages} queued messages\n\
          may be lost   messages that other nodes acknowledged after that entry, in the last {age}\n\
-         {seeds}",
+         {damage}{seeds}",
         index.0,
         members.join(", "),
+    )
+}
+
+fn damage(lost: &LostMessages) -> String {
+    if lost.numbers.is_empty() {
+        return String::new();
+    }
+    let receivers = lost.receivers.iter().map(|(receiver, (count, places))| {
+        format!(
+            "              {count} of the {receiver}, at its places {} to {}\n",
+            places.start(),
+            places.end()
+        )
+    });
+    format!(
+        "damaged       {} queued messages cannot be read, and a recovery gives them up\n{}",
+        lost.numbers.len(),
+        String::from_iter(receivers)
     )
 }
 
@@ -103,6 +122,7 @@ mod tests {
             sessions: 5,
             queued_messages: 6,
             is_seed: true,
+            lost: quartet_replica::LostMessages::default(),
         };
         let said = describe(&remains);
         assert!(

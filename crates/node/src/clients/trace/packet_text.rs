@@ -85,6 +85,7 @@ pub(crate) fn of_dropped(reason: DropReason) -> String {
         DropReason::PropertiesTooLarge => "its properties are too large",
         DropReason::SystemTopic => "this listener does not show $SYS and $events",
         DropReason::NotAuthorized => "the access list or the client's token denies its topic",
+        DropReason::Damaged => "a recovery could not read it",
         DropReason::DisallowedCharacter => "it has a character at which clients close their connection",
         DropReason::TooLargeForClient => "it is larger than the client's maximum packet size",
     };

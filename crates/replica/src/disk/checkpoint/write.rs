@@ -11,11 +11,11 @@ use quartet_member::backlog::UnwrittenBacklog;
 use super::backlog::PIECE_KEYS;
 use super::database::{CheckpointBatch, Database, RowFamily};
 use super::{Checkpoints, Meta, directory, failed, meta};
-use crate::Error;
 use crate::config::MemoryShares;
 use crate::disk::checkpoint::CheckpointHead;
 use crate::state::Applier;
 use crate::state::lock::StateLock;
+use crate::{Error, LostMessages};
 
 /// Sessions fetched in one step. `apply` waits for 10 to 100 microseconds.
 const SESSIONS: usize = 256;
@@ -198,7 +198,8 @@ fn verify(database: &Database, cluster_id: u128) -> Result<(), Error> {
     }
 }
 
-/// Writes a complete state into a new directory of checkpoints. `old` has what the state does not hold in memory. Blocks.
+/// Writes a complete state into a new directory of checkpoints. `old` has what the state does not hold in memory. Returns
+/// the queued messages that it could not read there. Blocks.
 ///
 /// # Errors
 /// [`Error::Checkpoint`].
@@ -207,7 +208,7 @@ pub(crate) fn write_whole(
     head: &CheckpointHead,
     applier: &mut Applier,
     old: Option<&Database>,
-) -> Result<(), Error> {
+) -> Result<LostMessages, Error> {
     std::fs::create_dir_all(dir).map_err(|error| failed(dir, "making the directory", &error))?;
     directory::switch(dir, 1)?;
     let database = Database::open(&directory::database(dir, 1), MemoryShares::default())?;
@@ -237,7 +238,9 @@ pub(crate) fn write_whole(
     }
     database.write_backlog(&applier.messages.backlog.begin(), old.unwrap_or(&database), &mut batch)?;
     batch.head(head);
-    database.write(batch)
+    database.write(batch)?;
+    let lost = database.find_lost()?;
+    database.give_up(&lost).map(|()| lost)
 }
 
 fn micros(duration: Duration) -> u64 {

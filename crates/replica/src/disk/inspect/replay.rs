@@ -40,7 +40,7 @@ impl ReplayStart {
 
 /// A state to which log entries are applied.
 pub struct Replay<'a> {
-    applier: Applier,
+    pub(crate) applier: Applier,
     stored: Option<Arc<Database>>,
     poisoned: Arc<BTreeSet<Poisoned>>,
     entries: Entries<'a>,
