@@ -9,7 +9,8 @@ use tokio::process::Command;
 
 const LIMIT: Duration = Duration::from_secs(120);
 
-const SWITCHES: [&str; 6] = [
+const SWITCHES: [&str; 7] = [
+    "QUARTET_TEST_CLOCK_AHEAD",
     "QUARTET_TEST_DISK_ROOM",
     "QUARTET_TEST_DIVERGE_ON_TOPIC",
     "QUARTET_TEST_FAULT_ON_TOPIC",

@@ -25,14 +25,13 @@ pub struct Config {
     /// default is smaller. After a crash RocksDB replays about as much. The disk needs twice as much space.
     pub memtable_bytes: usize,
     /// For tests: each synced write of the log takes this much longer, as on a slow disk. From [`TestSwitch::SyncDelay`].
-    pub sync_delay: Duration,
+    pub sync_delay: Option<fn() -> Duration>,
 }
 
 impl Config {
     /// The defaults: any cluster, 16 MiB in memory, 64 MiB of queue, 4 MiB for each write, 16 MiB of memtable.
     #[must_use]
     pub fn new(dir: impl Into<PathBuf>) -> Self {
-        let sync_delay = TestSwitch::SyncDelay.value().and_then(|milliseconds| milliseconds.parse().ok());
         Self {
             dir: dir.into(),
             cluster_id: None,
@@ -40,7 +39,9 @@ impl Config {
             queue_bytes: 64 << 20,
             batch_bytes: 4 << 20,
             memtable_bytes: 16 << 20,
-            sync_delay: Duration::from_millis(sync_delay.unwrap_or(0)),
+            sync_delay: TestSwitch::SyncDelay
+                .value()
+                .and(Some(|| Duration::from_millis(TestSwitch::SyncDelay.number()))),
         }
     }
 }

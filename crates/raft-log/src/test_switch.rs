@@ -6,6 +6,8 @@
 /// A switch for tests. Only `LIST` gives it a name, so one that is not reported cannot be read either.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TestSwitch {
+    /// Seconds by which the wall clock is ahead, as a [`number`](Self::number).
+    ClockAhead,
     /// A file whose number of bytes counts as the free space of the disk.
     DiskRoom,
     /// A topic: this node does not apply a PUBLISH to it, so that its state diverges.
@@ -14,13 +16,14 @@ pub enum TestSwitch {
     FaultOnTopic,
     /// A topic: `apply` panics on a PUBLISH to it.
     PanicOnTopic,
-    /// Milliseconds that each synced write of the log takes longer.
+    /// Milliseconds that each synced write of the log takes longer, as a [`number`](Self::number).
     SyncDelay,
     /// Any value: each checkpoint is read back and checked.
     VerifyCheckpoints,
 }
 
 const LIST: &[(TestSwitch, &str)] = &[
+    (TestSwitch::ClockAhead, "QUARTET_TEST_CLOCK_AHEAD"),
     (TestSwitch::DiskRoom, "QUARTET_TEST_DISK_ROOM"),
     (TestSwitch::DivergeOnTopic, "QUARTET_TEST_DIVERGE_ON_TOPIC"),
     (TestSwitch::FaultOnTopic, "QUARTET_TEST_FAULT_ON_TOPIC"),
@@ -35,6 +38,15 @@ impl TestSwitch {
     pub fn value(self) -> Option<String> {
         let (_, name) = LIST.iter().find(|(switch, _)| *switch == self)?;
         std::env::var(name).ok().filter(|value| !value.is_empty())
+    }
+
+    /// Its number; 0 if it is not set. If it names a file, that has the number, which may change while the process runs.
+    #[must_use]
+    pub fn number(self) -> u64 {
+        let number = |value: String| {
+            value.parse().ok().or_else(|| std::fs::read_to_string(value).ok()?.trim().parse().ok())
+        };
+        self.value().and_then(number).unwrap_or(0)
     }
 }
 

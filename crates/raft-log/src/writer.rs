@@ -56,7 +56,7 @@ pub(crate) struct Writer {
     committed: Option<LogId>,
     purged: u64,
     batch_bytes: usize,
-    sync_delay: Duration,
+    sync_delay: Option<fn() -> Duration>,
     slow: SlowSyncs,
     quiet: QuietPeriods,
     scratch: Vec<u8>,
@@ -272,9 +272,9 @@ impl Writer {
 
         let begun = Instant::now();
         self.shared.counters.syncing_since(Some(begun));
-        if !self.sync_delay.is_zero() {
+        if let Some(delay) = self.sync_delay {
             // Sleep before the write: data that a slow disk has not written yet may be lost in a power cut.
-            thread::sleep(self.sync_delay);
+            thread::sleep(delay());
         }
         self.payloads.sync().map_err(|error| self.payload_failed(&error))?;
         database.write(batch)?;

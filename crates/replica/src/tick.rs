@@ -7,6 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use quartet_broker::Timestamp;
 use quartet_member::Moment;
+use quartet_raft_log::TestSwitch;
 use tokio::time::{Instant, Sleep, sleep_until};
 
 static START: LazyLock<Instant> = LazyLock::new(Instant::now);
@@ -25,7 +26,11 @@ pub(crate) fn instant(moment: Moment) -> Instant {
 }
 
 /// The wall clock; 0 if it is set before 1970.
-pub(crate) fn wall_clock() -> Timestamp {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+#[must_use]
+pub fn wall_clock() -> Timestamp {
+    let since = SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .unwrap_or_default()
+        .saturating_add(Duration::from_secs(TestSwitch::ClockAhead.number()));
     Timestamp(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
 }

@@ -73,14 +73,14 @@ async fn all_queued_requests_are_one_write() {
 
 #[tokio::test]
 async fn a_delayed_sync_delays_its_callers() {
-    let delay = Duration::from_millis(100);
-    let (_dir, mut log, writer) = idle(|config| config.sync_delay = delay);
+    const DELAY: Duration = Duration::from_millis(100);
+    let (_dir, mut log, writer) = idle(|config| config.sync_delay = Some(|| DELAY));
     let running = thread::spawn(move || writer.run());
     let begun = Instant::now();
     append(&mut log, entry(0, 40)).await.await.unwrap().unwrap();
     log.save_vote(&Vote::new(1, 1)).await.unwrap();
-    assert!(begun.elapsed() >= 2 * delay);
-    assert!(log.statistics().sync_time >= 2 * delay);
+    assert!(begun.elapsed() >= 2 * DELAY);
+    assert!(log.statistics().sync_time >= 2 * DELAY);
     drop(log);
     running.join().unwrap();
 }

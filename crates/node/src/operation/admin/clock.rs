@@ -19,8 +19,7 @@ pub(crate) struct Clock {
 impl Clock {
     /// For a cluster whose time is `replicated`; `None` without a cluster.
     pub(super) fn now(replicated: Option<Timestamp>) -> Self {
-        let wall = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis();
-        Self::at(Timestamp(u64::try_from(wall).unwrap_or(u64::MAX)), replicated)
+        Self::at(quartet_replica::wall_clock(), replicated)
     }
 
     /// A cluster with a date is right where this machine's clock differs from it.

@@ -151,7 +151,7 @@ fn no_room(handle: &Handle) -> Option<Trouble> {
 pub(super) fn of_clock(handle: &Handle) -> Option<Trouble> {
     let date = (handle.context.serves() && handle.replica.behaviour() >= CALENDAR_SINCE)
         .then(|| handle.replica.read(Broker::date))?;
-    let own = u64::try_from(SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis()).ok()?;
+    let own = quartet_replica::wall_clock().0;
     let (apart, side) = (own.abs_diff(date.0), if own < date.0 { "behind" } else { "ahead of" });
     let cause = format!("its clock is {} {side} the date of the cluster", words::span(apart));
     (apart > CLOCKS_AGREE).then(|| {

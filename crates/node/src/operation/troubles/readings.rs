@@ -108,6 +108,7 @@ fn undelivered(statistics: &Statistics) -> impl Iterator<Item = (Words, u64)> {
             Undelivered::Characters => ("messages dropped for their control characters", counted),
             Undelivered::ShortOfDisk => ("QoS 0 messages for links dropped while disk was short", counted),
             Undelivered::Deleted => ("messages deleted from a stream before a reader got them", counted),
+            Undelivered::Damaged => ("messages that a recovery could not read", counted),
             Undelivered::DeadLetter => ("jobs whose last attempt has failed", counted),
             Undelivered::Expired
             | Undelivered::ConnectionEnded
