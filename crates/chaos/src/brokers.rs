@@ -6,7 +6,7 @@
 use futures::future::BoxFuture;
 
 use crate::Error;
-use crate::cluster::Wires;
+use crate::cluster::{LocalCluster, Wires};
 
 /// An action on a node; the future ends when the action is complete.
 pub type BrokerAction<'a> = BoxFuture<'a, Result<(), Error>>;
@@ -59,6 +59,11 @@ pub trait Brokers: Send + Sync {
 
     /// The wires between the nodes, if they can be cut.
     fn wires(&self) -> Option<&Wires> {
+        None
+    }
+
+    /// The cluster, if this program has started it.
+    fn local(&self) -> Option<&LocalCluster> {
         None
     }
 

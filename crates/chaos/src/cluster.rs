@@ -8,12 +8,14 @@
 //!   targets    addresses of running brokers, and the commands
 //! ```
 
+mod ailment;
 mod local;
 mod owner;
 mod process;
 mod targets;
 mod wires;
 
+pub use ailment::Ailment;
 pub use local::LocalCluster;
 pub use owner::has_socket;
 pub use process::{send_signal, server_command};

@@ -14,6 +14,8 @@ mod kill;
 mod partition;
 mod pause;
 mod rolling_restart;
+mod sick;
+mod witness;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -68,6 +70,12 @@ pub(crate) type Draw = fn(usize, &mut StdRng) -> Box<dyn Nemesis>;
 
 /// The kinds of faults in a scenario, and the names of those that these brokers do not support.
 pub(crate) fn kinds(plan: &Plan, brokers: &dyn Brokers) -> (Vec<Draw>, Vec<&'static str>) {
+    if plan.scenario == Scenario::Sick {
+        return match brokers.local().is_some() && brokers.addresses().len() >= 3 {
+            true => (sick::DRAWS.into(), Vec::new()),
+            false => (Vec::new(), vec!["sick (needs three nodes of its own)"]),
+        };
+    }
     let able = brokers.abilities();
     let all: [(Scenario, Draw, bool, &'static str); 5] = [
         (Scenario::Kill, kill::draw, able.kill, "kill (needs --kill and --start)"),
@@ -132,7 +140,10 @@ pub(crate) async fn run(
         let index = begin(context, &*nemesis, progress);
         let inflicted = nemesis.inflict(context).await;
         if inflicted.is_ok() {
-            pass(nemesis.lasts(), until, &mut stop).await;
+            tokio::select! {
+                _ = pass(nemesis.lasts(), until, &mut stop) => {}
+                never = witness::watch(context), if plan.scenario == Scenario::Sick => match never {},
+            }
         }
         nemesis.undo(context).await?;
         inflicted?;

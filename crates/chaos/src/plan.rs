@@ -22,8 +22,10 @@ pub enum Scenario {
     RollingRestart,
     /// All clients go to another node at once; the nodes are left alone
     ClientHop,
-    /// All of these
+    /// All of the above
     All,
+    /// One node is half alive: behind a one-way firewall, with a slow or a full disk, or with a wrong clock
+    Sick,
     /// No fault, for comparison
     None,
 }

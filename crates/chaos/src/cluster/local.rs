@@ -23,6 +23,7 @@ use super::process::{Process, Program, bytes_below, memory};
 use super::wires::{Processes, Wires};
 use crate::Error;
 use crate::brokers::{Abilities, BrokerAction, Brokers};
+use crate::cluster::Ailment;
 
 /// Node K listens on these ports plus K.
 const MQTT: u16 = 1883;
@@ -53,6 +54,21 @@ impl LocalCluster {
     ///
     /// A file cannot be written, no address is free, or a process cannot be started.
     pub async fn start(root: &Path, binaries: &[PathBuf], nodes: u16, settings: &str) -> Result<Self, Error> {
+        Self::start_with(root, binaries, nodes, settings, &[])
+    }
+
+    /// The same with nodes that can [`ail`](Self::ail). Call it within a runtime.
+    ///
+    /// # Errors
+    ///
+    /// As [`start`](Self::start).
+    pub fn start_with(
+        root: &Path,
+        binaries: &[PathBuf],
+        nodes: u16,
+        settings: &str,
+        ailments: &[Ailment],
+    ) -> Result<Self, Error> {
         let (address, owner) = own_address(root)?;
         let on = |base: u16| move |number: u16| SocketAddr::from((address, base + number));
         let mqtt: Vec<SocketAddr> = (1..=nodes).map(on(MQTT)).collect();
@@ -67,7 +83,9 @@ impl LocalCluster {
             let text = configuration(number, mqtt[number - 1], grpc[number - 1], &proxies, settings);
             fs::write(&path, text).map_err(file(path.clone()))?;
             let log = directory.join("log");
-            programs.push(Program { path: binary.clone(), configuration: path, log });
+            let environment =
+                ailments.iter().map(|ailment| ailment.write(&directory)).collect::<Result<_, _>>()?;
+            programs.push(Program { path: binary.clone(), configuration: path, log, environment });
         }
         let processes = Processes::new(vec![None; usize::from(nodes)]);
         let wires = Wires::serve(&proxies, &grpc, &processes);
@@ -78,6 +96,26 @@ impl LocalCluster {
             local.spawn(node)?;
         }
         Ok(local)
+    }
+
+    /// Gives a node's machine a fault, or ends one.
+    ///
+    /// # Errors
+    ///
+    /// A file cannot be written.
+    pub fn ail(&self, node: usize, ailment: Ailment) -> Result<(), Error> {
+        ailment.write(&self.root.join(format!("node-{}", node + 1))).map(drop)
+    }
+
+    /// Whether `quartet status` says healthy.
+    pub(crate) async fn says_healthy(&self) -> bool {
+        let mut command = tokio::process::Command::new(&self.programs[0].path);
+        command
+            .args(["status", "--address", &self.grpc[0].to_string()])
+            .kill_on_drop(true)
+            .output()
+            .await
+            .is_ok_and(|output| output.status.success())
     }
 
     /// The gRPC addresses of the nodes, without the proxies.
@@ -183,6 +221,10 @@ impl Brokers for LocalCluster {
 
     fn wires(&self) -> Option<&Wires> {
         Some(&self.wires)
+    }
+
+    fn local(&self) -> Option<&Self> {
+        Some(self)
     }
 
     fn footprint(&self, node: usize) -> Option<(Option<u64>, u64)> {

@@ -29,6 +29,8 @@ pub(super) struct Program {
     pub(super) configuration: PathBuf,
     /// The file that its output is appended to.
     pub(super) log: PathBuf,
+    /// The files of its [`Ailment`](super::Ailment)s, if it can have any.
+    pub(super) environment: Vec<(&'static str, PathBuf)>,
 }
 
 /// A node's process.
@@ -45,6 +47,7 @@ impl Process {
         let file = |cause| Error::File { path: program.log.clone(), cause };
         let started = server_command(&program.path, &program.configuration, &program.log)
             .map_err(file)?
+            .envs(program.environment.clone())
             .kill_on_drop(true)
             .spawn();
         let failed = |said: String| Error::Node { node: number, said };

@@ -50,6 +50,8 @@ pub enum WireState {
     Silent,
     /// Connections are reset, new ones too.
     Refused,
+    /// Bytes are held back in the connections that the sender has opened, as by a firewall with a one-way rule.
+    NoCalls,
     /// Bytes pass after this delay.
     Slow(Duration),
     /// Bytes pass, some of them much later.
@@ -152,7 +154,12 @@ impl WireProxy {
             Source::Other => None,
             Source::Closed => return,
         };
-        let direction = |from, to| WireDirection { from, to, states: self.states.clone() };
+        let direction = |sender, to| WireDirection {
+            is_call: sender == from,
+            from: sender,
+            to,
+            states: self.states.clone(),
+        };
         let (mut there, mut back) = (direction(from, Some(self.to)), direction(Some(self.to), from));
         // Opening a connection takes packets in both directions.
         sleep(there.delay() + back.delay()).await;
@@ -209,6 +216,8 @@ fn reset(stream: &TcpStream) {
 /// One direction of one connection.
 #[derive(Clone)]
 struct WireDirection {
+    /// Whether its sender has opened the connection.
+    is_call: bool,
     from: Option<usize>,
     to: Option<usize>,
     states: watch::Receiver<WireStates>,
@@ -228,8 +237,9 @@ impl WireDirection {
         loop {
             match self.state() {
                 WireState::Silent => {}
+                WireState::NoCalls if self.is_call => {}
                 WireState::Refused => return false,
-                WireState::Open | WireState::Slow(_) | WireState::Lossy => return true,
+                WireState::Open | WireState::NoCalls | WireState::Slow(_) | WireState::Lossy => return true,
             }
             // An error means that the cluster is gone.
             if self.states.changed().await.is_err() {
@@ -250,7 +260,11 @@ impl WireDirection {
             WireState::Lossy if rand::rng().random_range(0..100) < LATE_CHUNKS => {
                 Duration::from_millis(rand::rng().random_range(LATE_MILLISECONDS))
             }
-            WireState::Open | WireState::Silent | WireState::Refused | WireState::Lossy => Duration::ZERO,
+            WireState::Open
+            | WireState::NoCalls
+            | WireState::Silent
+            | WireState::Refused
+            | WireState::Lossy => Duration::ZERO,
         }
     }
 }

@@ -1,0 +1,75 @@
+//! Judges progress while a healthy majority exists: each client is served within a bound, and the status is true.
+//!
+//! The clients of the load leave a node after some silence. These wait as long as their node keeps them, as most real clients do.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use futures::future::join_all;
+use quartet_packet::{Connect, Packet, PacketId, Publish, QoS, Utf8String, Version};
+use tokio::sync::Notify;
+use tokio::time::{sleep, timeout};
+
+use super::{FaultContext, RETRY_WAIT};
+use crate::client::cuttable_connection::CuttableConnection;
+use crate::history::Observation;
+
+/// The longest wait for an acknowledgement. A sick node closes its clients after 5 s. The next one may have to be elected first, and waits
+/// up to 2 s for the last words of the old connection.
+const BOUND: Duration = Duration::from_secs(12);
+
+/// Lets one client begin at each node, and records violations until it is dropped.
+pub(super) async fn watch(context: &FaultContext) -> Infallible {
+    join_all((0..context.run.addresses.len()).map(|node| witness(context, node))).await;
+    std::future::pending().await
+}
+
+async fn witness(context: &FaultContext, first: usize) {
+    let served = Notify::new();
+    let wander = async {
+        for node in (0..context.run.addresses.len()).cycle().skip(first) {
+            let _closed = publish(context, (first, node), &served).await;
+            if let Some(local) = context.brokers.local()
+                && local.says_healthy().await
+            {
+                break;
+            }
+        }
+        "has closed its client, and the status says healthy".to_owned()
+    };
+    let wait = async {
+        while timeout(BOUND, served.notified()).await.is_ok() {}
+        format!("its client got no acknowledgement for {} s, although a majority is well", BOUND.as_secs())
+    };
+    let said = tokio::select! {
+        said = wander => said,
+        said = wait => said,
+    };
+    let (at, place) = (context.run.now(), format!("node {}", first + 1));
+    context.run.history.lock().unserving.push(Observation { at, place, said });
+}
+
+/// Publishes at a node until that closes the connection.
+async fn publish(
+    context: &FaultContext,
+    (number, node): (usize, usize),
+    served: &Notify,
+) -> Option<Infallible> {
+    let name = format!("{}w", context.run.name.probe(number));
+    let mut connection =
+        CuttableConnection::open(&context.run.addresses[node], Version::V3_1_1).await.ok()?;
+    let mut packet =
+        Packet::Connect(Connect::new(Version::V3_1_1, Utf8String::try_from(name.as_str()).ok()?).into());
+    loop {
+        connection.send(&packet).await.ok()?;
+        if let Packet::PubAck(_) = connection.receive().await.ok()? {
+            served.notify_one();
+            sleep(RETRY_WAIT).await;
+        }
+        packet = Packet::Publish(Publish {
+            qos: QoS::AtLeastOnce,
+            packet_id: Some(PacketId::MIN),
+            ..Publish::new(name.as_str().try_into().ok()?, bytes::Bytes::new())
+        });
+    }
+}
