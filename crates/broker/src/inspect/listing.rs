@@ -12,7 +12,7 @@ use alloc::vec::Vec;
 use quartet_packet::{QoS, Topic, TopicFilter, Utf8String, Version};
 
 use crate::message::retained::{self, LookupStep};
-use crate::{Broker, ConnectionId, Inspector, Principal, ReceiverKind, Timestamp};
+use crate::{ConnectionId, Inspector, Principal, ReceiverKind, Timestamp};
 pub use search::{SessionOrder, SessionQuery, SessionSearch};
 pub use subscriptions::SubscriptionSummary;
 
@@ -146,7 +146,7 @@ mod tests {
 
     #[test]
     fn pages_of_retained_messages_hold_each_once() {
-        let mut broker = Broker::new(1, Settings::default());
+        let mut broker = crate::Broker::new(1, Settings::default());
         let topics = ["a", "a/b", "a/b/c", "a!", "b/x/y", "c/x", "d/x/y"];
         for (handle, topic) in (1..).zip(topics) {
             let retained = RetainedMessage {

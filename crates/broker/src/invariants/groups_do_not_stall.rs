@@ -12,7 +12,7 @@ pub(super) const INVARIANT: Invariant = Invariant { id: "groups-do-not-stall", c
 
 fn check(broker: &Broker) -> Result<(), Violation> {
     for (id, group) in broker.receivers.groups.iter().filter(|(_, group)| !group.abandoned && group.waits()) {
-        if let Some(ConsumerChoice::Begin(slot)) =
+        if let Some((ConsumerChoice::Begin(slot), _)) =
             broker.receivers.find_consumer(&broker.cluster, broker.rights(), id, QoS::AtLeastOnce)
         {
             let goes_on = broker

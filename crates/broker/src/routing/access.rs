@@ -105,6 +105,8 @@ pub(crate) struct Rights<'a> {
     pub(crate) list: &'a AccessList,
     pub(crate) users: &'a UserTable,
     pub(crate) behaviour: u16,
+    /// A hash that changes with the list and with the users.
+    pub(crate) version: u64,
 }
 
 impl<'a> Rights<'a> {
@@ -159,7 +161,12 @@ pub(crate) struct ClientIdentity<'a> {
 
 impl Acl {
     pub(crate) fn rights<'a>(&'a self, registry: &'a Registry, cluster: &ClusterState) -> Rights<'a> {
-        Rights { list: &self.access.list, users: &registry.users, behaviour: cluster.behaviour }
+        Rights {
+            list: &self.access.list,
+            users: &registry.users,
+            behaviour: cluster.behaviour,
+            version: self.access_text ^ registry.digest(),
+        }
     }
 }
 

@@ -96,6 +96,13 @@ impl Sessions {
         &self.consumers
     }
 
+    /// See [`Consumers::deny`].
+    pub(crate) fn deny_consumer(&mut self, filter: &TopicFilter, slot: SessionSlot, rights: u64) {
+        if let Some(consumer_state) = self.get(slot).map(consumer_state) {
+            self.consumers.deny(filter, slot, consumer_state, rights);
+        }
+    }
+
     pub(crate) fn digest(&self) -> u64 {
         let mut unsealed = self.unsealed.clone();
         unsealed.sort_unstable();
@@ -426,7 +433,11 @@ impl Sessions {
 /// The state of a living session, as far as its groups need it.
 pub(crate) fn consumer_state(session: &Session) -> ConsumerState {
     match session.connection {
-        Some(connection) => ConsumerState { boot: Some(connection.origin()), load: session.outbound.load() },
+        Some(connection) => ConsumerState {
+            boot: Some(connection.origin()),
+            load: session.outbound.load(),
+            user: session.user,
+        },
         None => ConsumerState::default(),
     }
 }

@@ -13,6 +13,7 @@
 //!
 //! A consumer is treated as away while the access list denies it a topic of the filter.
 
+use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::ops::Bound::{Excluded, Included, Unbounded};
 
@@ -27,6 +28,8 @@ pub(crate) struct ConsumerState {
     pub(crate) boot: Option<Origin>,
     /// Its messages in flight, if another one may be begun at once.
     pub(crate) load: Option<u64>,
+    /// Its user, on whom its rights depend.
+    pub(crate) user: u64,
 }
 
 /// The consumer that gets a message.
@@ -67,12 +70,33 @@ pub(crate) struct GroupConsumers {
     boots: BTreeMap<Origin, Attached>,
     /// Those without an owner that were granted QoS 1 or 2.
     away: BTreeSet<SessionSlot>,
+    undenied: Undenied,
+}
+
+/// A copy of a group without the consumers that were found denied under one version of the rights. So each of them is asked about once,
+/// and not for each message. It changes no choice, and so it is no part of the state.
+#[derive(Clone, Debug, Default, Eq)]
+struct Undenied(Option<(u64, Box<GroupConsumers>)>);
+
+impl PartialEq for Undenied {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
 }
 
 impl GroupConsumers {
     /// All consumers, and those granted QoS 1 or 2; attached or not.
     pub(crate) fn counts(&self) -> (u64, u64) {
         (self.consumers, self.keeping)
+    }
+
+    /// The consumers to choose from under this version of the rights.
+    pub(crate) fn candidates(&self, rights: u64) -> &Self {
+        self.undenied
+            .0
+            .as_ref()
+            .filter(|(version, _)| *version == rights)
+            .map_or(self, |(_, undenied)| undenied)
     }
 
     /// Whether a consumer is connected that was granted QoS 1 or 2.
@@ -161,6 +185,9 @@ impl GroupConsumers {
     }
 
     fn add(&mut self, slot: SessionSlot, keeping: bool, consumer_state: ConsumerState) {
+        if let Some((_, undenied)) = &mut self.undenied.0 {
+            undenied.add(slot, keeping, consumer_state);
+        }
         self.consumers += 1;
         self.keeping += u64::from(keeping);
         let Some(boot) = consumer_state.boot else {
@@ -180,6 +207,9 @@ impl GroupConsumers {
 
     /// False if the consumer was not registered in this state.
     fn remove(&mut self, slot: SessionSlot, keeping: bool, consumer_state: ConsumerState) -> bool {
+        if let Some((_, undenied)) = &mut self.undenied.0 {
+            undenied.remove(slot, keeping, consumer_state);
+        }
         self.consumers -= 1;
         self.keeping -= u64::from(keeping);
         let Some(boot) = consumer_state.boot else {
@@ -214,6 +244,25 @@ pub(crate) struct Consumers {
 impl Consumers {
     pub(crate) fn of(&self, filter: &TopicFilter) -> Option<&GroupConsumers> {
         self.by_filter.get(filter)
+    }
+
+    /// Takes an attached consumer out of the [`candidates`](GroupConsumers::candidates), until its state or the rights change.
+    pub(crate) fn deny(
+        &mut self,
+        filter: &TopicFilter,
+        slot: SessionSlot,
+        consumer_state: ConsumerState,
+        rights: u64,
+    ) {
+        let Some(of_group) = self.by_filter.get_mut(filter) else { return };
+        let known = of_group.undenied.0.take().filter(|(version, _)| *version == rights);
+        let mut undenied = known.map_or_else(|| Box::new(of_group.clone()), |(_, undenied)| undenied);
+        if let Some(attached) = consumer_state.boot.and_then(|boot| undenied.boots.get_mut(&boot)) {
+            attached.keeping.remove(&slot);
+            attached.once.remove(&slot);
+            attached.ready.remove(&(consumer_state.load.unwrap_or(0), slot));
+        }
+        of_group.undenied.0 = Some((rights, undenied));
     }
 
     /// Adds a consumer.
@@ -263,4 +312,26 @@ pub(crate) fn keeps(subscription: &Subscription) -> bool {
 /// The distance from `last` to a slot, in a circle; `last` itself is the farthest.
 fn distance(last: SessionSlot, slot: SessionSlot) -> u32 {
     slot.0.wrapping_sub(last.0).wrapping_sub(1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Boot, NodeId};
+
+    #[test]
+    fn a_denied_consumer_is_not_asked_about_until_it_or_the_rights_change() {
+        let (filter, slot) = (TopicFilter::try_from("$share/g/t").expect("a filter"), SessionSlot(1));
+        let state =
+            ConsumerState { boot: Some(Origin { node: NodeId(1), boot: Boot(1) }), load: Some(0), user: 0 };
+        let mut consumers = Consumers::default();
+        consumers.by_filter.entry(filter.clone()).or_default().add(slot, true, state);
+        consumers.deny(&filter, slot, state, 7);
+        let group = consumers.by_filter.get_mut(&filter).expect("the group");
+        assert_eq!(group.candidates(7).choose(slot, |_| true, |_| panic!("asked")), ConsumerChoice::Wait);
+        assert_eq!(group.candidates(8).choose(slot, |_| true, |_| true), ConsumerChoice::Begin(slot));
+        assert!(group.remove(slot, true, state));
+        group.add(slot, true, ConsumerState { user: 1, ..state });
+        assert_eq!(group.candidates(7).choose(slot, |_| true, |_| true), ConsumerChoice::Begin(slot));
+    }
 }

@@ -1,6 +1,7 @@
 //! Work on groups: choosing a consumer, beginning a message with it, and left-over work.
 
 use alloc::vec::Vec;
+use core::cell::RefCell;
 
 use quartet_packet::{QoS, TopicFilter};
 
@@ -15,7 +16,15 @@ use crate::{Effects, GroupId, GroupSource, QueueName, Receivers, SessionSlot, Un
 impl SharedGroups<'_> {
     /// The consumer that gets the next message of this QoS. The group must have consumers.
     pub(crate) fn choose_consumer(&mut self, id: GroupId, qos: QoS) -> ConsumerChoice {
-        let choice = self.receivers.find_consumer(self.cluster, self.rights, id, qos);
+        let found = self.receivers.find_consumer(self.cluster, self.rights, id, qos);
+        let choice = found.map(|(choice, denied)| {
+            for slot in denied {
+                if let Some(group) = self.receivers.groups.get(id) {
+                    self.receivers.sessions.deny_consumer(&group.filter, slot, self.rights.version);
+                }
+            }
+            choice
+        });
         self.counts.faults.expect(choice, FaultKind::Group).unwrap_or(ConsumerChoice::Nobody)
     }
 
@@ -142,25 +151,28 @@ impl SharedGroups<'_> {
 }
 
 impl Receivers {
-    /// The same; `None` if the group does not exist or has no consumers.
+    /// The next consumer, and those that were found denied. `None` if the group does not exist or has no consumers.
     pub(crate) fn find_consumer(
         &self,
         cluster: &ClusterState,
         rights: Rights<'_>,
         id: GroupId,
         qos: QoS,
-    ) -> Option<ConsumerChoice> {
+    ) -> Option<(ConsumerChoice, Vec<SessionSlot>)> {
         let group = self.groups.get(id)?;
-        let consumers = self.sessions.consumers().of(&group.filter)?;
-        let alive = |origin| cluster.streams.alive(origin);
+        let consumers = self.sessions.consumers().of(&group.filter)?.candidates(rights.version);
+        let (alive, denied) = (|origin| cluster.streams.alive(origin), RefCell::new(Vec::new()));
         let may = |slot| {
-            let session = self.sessions.get(slot);
-            session.is_some_and(|session| rights.shares(session.client(), &group.filter))
+            let may =
+                self.sessions.get(slot).is_some_and(|session| rights.shares(session.client(), &group.filter));
+            denied.borrow_mut().extend((!may).then_some(slot));
+            may
         };
-        Some(match qos {
+        let choice = match qos {
             QoS::AtMostOnce => consumers.choose_once(group.cursor, alive, may),
             QoS::AtLeastOnce | QoS::ExactlyOnce => consumers.choose(group.cursor, alive, may),
-        })
+        };
+        Some((choice, denied.into_inner()))
     }
 
     /// Whether a consumer of the group is connected.

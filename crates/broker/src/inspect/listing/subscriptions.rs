@@ -8,7 +8,7 @@ use core::ops::Bound::{Included, Unbounded};
 use quartet_packet::{Topic, TopicFilter, Utf8String, matches};
 
 use super::{Page, STEPS};
-use crate::{Broker, ConnectionId, GroupView, Inspector, Principal, ReceiverKind, Subscription};
+use crate::{ConnectionId, GroupView, Inspector, Principal, ReceiverKind, Subscription};
 
 /// The summary of a subscription.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -96,7 +96,7 @@ mod tests {
 
     #[test]
     fn pages_of_subscriptions_hold_each_once() {
-        let mut broker = Broker::new(1, Settings::default());
+        let mut broker = crate::Broker::new(1, Settings::default());
         let wanted = [("a", "t/#"), ("a", "u"), ("b:1", "$share/g/t/+"), ("b:1", "+/x"), ("d", "t/x")];
         for client in ["a", "b:1", "c", "d"] {
             let client_id = Utf8String::try_from(client).expect("an id");
