@@ -98,6 +98,13 @@ fn families(memtable_bytes: usize) -> [ColumnFamilyDescriptor; 2] {
     [ColumnFamilyDescriptor::new(LOG, log), ColumnFamilyDescriptor::new(META, meta)]
 }
 
+/// All files are opened at once, so that they can still be read after another process has deleted them.
+fn open_for_reading(path: &Path) -> Result<DB, rocksdb::Error> {
+    let mut options = options();
+    options.set_max_open_files(-1);
+    DB::open_cf_descriptors_read_only(&options, path, families(FEW_BYTES), false)
+}
+
 impl Database {
     /// Creates a new database. `dir` is the data directory for error messages.
     pub(crate) fn create(path: &Path, dir: &Path) -> Result<Self, Error> {
@@ -117,21 +124,28 @@ impl Database {
     }
 
     fn open_with(options: Options, path: &Path, dir: &Path, memtable_bytes: usize) -> Result<Self, Error> {
-        let db = open_past_torn_manifest(path, || {
-            DB::open_cf_descriptors(&options, path, families(memtable_bytes))
-        })
-        .map_err(|e| explain(dir, "opening the database", &e))?;
+        let db = DB::open_cf_descriptors(&options, path, families(memtable_bytes))
+            .map_err(|e| explain(dir, "opening the database", &e))?;
         Ok(Self::new(db, dir, memtable_bytes, options))
     }
 
-    /// Opens an existing database without changing it. Another process may use it. All files are opened at once, so that they can still
-    /// be read after that process has deleted them.
+    /// Opens an existing database without changing it. Another process may use it.
     pub(crate) fn open_read_only(path: &Path, dir: &Path) -> Result<Self, Error> {
-        let mut options = options();
-        options.set_max_open_files(-1);
-        let db = DB::open_cf_descriptors_read_only(&options, path, families(FEW_BYTES), false)
-            .map_err(|e| explain(dir, "reading the database", &e))?;
-        Ok(Self::new(db, dir, FEW_BYTES, options))
+        Self::read_from(open_for_reading(path), dir)
+    }
+
+    /// The same for the holder of the directory's lock, who may cut off the torn end of a MANIFEST.
+    pub(crate) fn open_locked(path: &Path, dir: &Path) -> Result<Self, Error> {
+        Self::read_from(open_past_torn_manifest(path, || open_for_reading(path)), dir)
+    }
+
+    fn read_from(opened: Result<DB, rocksdb::Error>, dir: &Path) -> Result<Self, Error> {
+        Ok(Self::new(
+            opened.map_err(|e| explain(dir, "reading the database", &e))?,
+            dir,
+            FEW_BYTES,
+            options(),
+        ))
     }
 
     #[cfg_attr(not(test), expect(unused_variables, reason = "kept for tests only"))]

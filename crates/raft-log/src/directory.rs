@@ -74,7 +74,7 @@ pub fn format(dir: &Path, identity: &Identity) -> Result<(), Error> {
     sync_directory(parent.unwrap_or(Path::new("."))).map_err(io)
 }
 
-/// A directory that was checked and locked. It is still unchanged.
+/// A directory that was checked and locked. All that was synced in it is still unchanged.
 pub(crate) struct CheckedDirectory {
     pub(crate) dir: PathBuf,
     pub(crate) lock: File,
@@ -90,7 +90,7 @@ pub(crate) fn check(dir: &Path, cluster_id: Option<u128>) -> Result<CheckedDirec
     let lock = lock(dir)?;
     let damaged = |why: &str| Error::Damaged { dir: dir.to_owned(), why: why.to_owned() };
 
-    let database = Database::open_read_only(&dir.join(DATABASE), dir)?;
+    let database = Database::open_locked(&dir.join(DATABASE), dir)?;
     let identity = identify(&database, dir)?;
     if let Some(expected) = cluster_id.filter(|id| *id != identity.cluster_id) {
         return Err(Error::OtherCluster { dir: dir.to_owned(), found: identity.cluster_id, expected });
