@@ -40,9 +40,9 @@ pub(super) async fn change_with_node(
     let until = Instant::now() + timeout.0;
     let mut reported = false;
     loop {
-        let error = match change_members(target, change.clone()).await {
+        let error = match ask_leader_within(target, change.clone(), timeout.0.min(FIND_LEADER)).await {
             Err(error) if matches!(error.downcast_ref(), Some(Error::Absent(_))) => error,
-            answered => return answered,
+            answered => return answered.inspect(|reply| warn(&reply.warnings)),
         };
         if Instant::now() + PAUSE >= until {
             return Err(error);
@@ -61,7 +61,15 @@ pub(crate) async fn ask_leader<O: Operation + Clone>(
     target: &Target,
     request: O,
 ) -> anyhow::Result<O::Answer> {
-    let until = Instant::now() + FIND_LEADER;
+    ask_leader_within(target, request, FIND_LEADER).await
+}
+
+async fn ask_leader_within<O: Operation + Clone>(
+    target: &Target,
+    request: O,
+    limit: Duration,
+) -> anyhow::Result<O::Answer> {
+    let until = Instant::now() + limit;
     let mut last = "no node is the leader".to_owned();
     loop {
         let members = target.members().await?;
@@ -75,7 +83,7 @@ pub(crate) async fn ask_leader<O: Operation + Clone>(
             }
         }
         if Instant::now() + PAUSE >= until {
-            bail!("after {} s: {last}; see quartet cluster status", FIND_LEADER.as_secs());
+            bail!("after {} s: {last}; see quartet cluster status", limit.as_secs());
         }
         sleep(PAUSE).await;
     }

@@ -122,7 +122,7 @@ mod tests {
             sessions: 5,
             queued_messages: 6,
             is_seed: true,
-            lost: quartet_replica::LostMessages::default(),
+            lost: LostMessages::default(),
         };
         let said = describe(&remains);
         assert!(
