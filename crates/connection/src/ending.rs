@@ -74,7 +74,12 @@ impl Ending {
                 return None;
             }
             // These problems pass. Clients on libmosquitto do not connect again after a DISCONNECT, but they do after a close.
-            Self::Stopped(StopReason::NotServing | StopReason::BootEnded | StopReason::SnapshotInstalled) => {
+            Self::Stopped(
+                StopReason::NotServing
+                | StopReason::Sick
+                | StopReason::BootEnded
+                | StopReason::SnapshotInstalled,
+            ) => {
                 return None;
             }
             Self::Broken(Error::Authentication(reason)) if !reason.allowed_in(PacketType::Disconnect) => {
@@ -105,9 +110,12 @@ impl Ending {
             Self::Stopped(StopReason::Revoked) => "revoked",
             Self::Stopped(StopReason::ServerStopping) => "node-stopped",
             Self::Stopped(StopReason::SlowPeer | StopReason::SlowUpload | StopReason::HalfOpen) => "too-slow",
-            Self::Stopped(StopReason::NotServing | StopReason::BootEnded | StopReason::SnapshotInstalled) => {
-                "unavailable"
-            }
+            Self::Stopped(
+                StopReason::NotServing
+                | StopReason::Sick
+                | StopReason::BootEnded
+                | StopReason::SnapshotInstalled,
+            ) => "unavailable",
         }
     }
 
@@ -356,7 +364,8 @@ impl fmt::Display for Ending {
                 "too many connects to this node; wait a little, or connect to another"
             }
             Self::Refused(ConnectRefusal::AddressFull) => "this address has reached the limit of connections",
-            Self::Refused(ConnectRefusal::NotServing) | Self::Stopped(StopReason::NotServing) => {
+            Self::Refused(ConnectRefusal::NotServing)
+            | Self::Stopped(StopReason::NotServing | StopReason::Sick) => {
                 "this node has no leader or lags behind; connect to another"
             }
             Self::Stopped(StopReason::ServerStopping) => "this node is stopping; connect to another",

@@ -95,6 +95,8 @@ pub enum StopReason {
     /// A snapshot was installed, so packets to this connection were skipped. A connection that awaits CONNACK may have missed it; the node
     /// looks its session up and delivers the CONNACK again.
     SnapshotInstalled,
+    /// The node is sick, and others can serve at once. So every socket is closed, without a packet.
+    Sick,
     /// The client has not read for too long. It would not read a packet about that either.
     SlowPeer,
     /// Too many sockets wait for a CONNECT, and this one has waited longest. It is closed without a packet.

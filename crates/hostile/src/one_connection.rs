@@ -190,6 +190,7 @@ impl JudgedConnection {
                     1 => Input::Stop(choices.pick(&[
                         StopReason::ServerStopping,
                         StopReason::NotServing,
+                        StopReason::Sick,
                         StopReason::BootEnded,
                         StopReason::SlowPeer,
                         StopReason::SnapshotInstalled,

@@ -253,7 +253,7 @@ impl From<Ending> for EndReason {
             ) => Self::ConnectRate,
             Ending::Refused(ConnectRefusal::AddressFull) => Self::AddressFull,
             Ending::Stopped(StopReason::ServerStopping) => Self::Stopping,
-            Ending::Stopped(StopReason::NotServing) => Self::NotServing,
+            Ending::Stopped(StopReason::NotServing | StopReason::Sick) => Self::NotServing,
             Ending::Stopped(StopReason::BootEnded) => Self::BootEnded,
             Ending::Stopped(StopReason::SnapshotInstalled) => Self::SnapshotInstalled,
             Ending::Stopped(StopReason::SlowPeer) => Self::SlowPeer,

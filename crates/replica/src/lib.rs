@@ -70,8 +70,7 @@ pub use service::{PeerService, PeerServiceServer};
 pub use sink::{ChosenConsumer, QoS0Message, Sink};
 pub use state::connection_event::{ConnectionAction, ConnectionEvent};
 pub use status::{BacklogFiles, MemberStatus, ReplicaSizes, ReplicaTimes, Role, Status};
-pub use tick::tick;
-pub use tick::wall_clock;
+pub use tick::{tick, wall_clock};
 
 // Clippy makes no program, and lints all features at once.
 #[cfg(not(clippy))]

@@ -221,7 +221,8 @@ impl NodeProcess {
         self.runner = None;
         let stop = match reason {
             CloseAllReason::BootEnded(_) => StopReason::BootEnded,
-            CloseAllReason::NoLeader | CloseAllReason::Sick => StopReason::NotServing,
+            CloseAllReason::NoLeader => StopReason::NotServing,
+            CloseAllReason::Sick => StopReason::Sick,
             CloseAllReason::SnapshotInstalled => StopReason::SnapshotInstalled,
         };
         for serial in Vec::from_iter(self.connections.keys().copied()) {

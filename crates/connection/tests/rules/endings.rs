@@ -126,6 +126,7 @@ fn stopped_by_the_node() {
     for (stop, code, proposed) in [
         (StopReason::ServerStopping, Some(0x8B), 1),
         (StopReason::NotServing, None, 1),
+        (StopReason::Sick, None, 1),
         (StopReason::BootEnded, None, 0),
         (StopReason::SnapshotInstalled, None, 1),
         (StopReason::SlowPeer, None, 1),

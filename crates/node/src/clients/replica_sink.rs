@@ -54,7 +54,8 @@ impl Sink for ReplicaSink {
     fn close_all(&self, why: CloseAllReason) {
         self.mailboxes.stop_all(match why {
             CloseAllReason::BootEnded(_) => StopReason::BootEnded,
-            CloseAllReason::NoLeader | CloseAllReason::Sick => StopReason::NotServing,
+            CloseAllReason::NoLeader => StopReason::NotServing,
+            CloseAllReason::Sick => StopReason::Sick,
             CloseAllReason::SnapshotInstalled => StopReason::SnapshotInstalled,
         });
     }

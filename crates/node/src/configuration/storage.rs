@@ -37,8 +37,8 @@ impl Config {
                  are only on disk.")
                 .or(ByteSize::mib(512)),
             disk_reserve: section.key("disk_reserve", Restart,
-                "Bytes to leave free on the disk of `data_dir`. While a node has less, the cluster accepts nothing that makes its state \
-                 grow. 0: no reserve.").or(ByteSize::mib(512)),
+                "Bytes to leave free on the disk of `data_dir`. A node with less leaves service. While a majority needs it, \
+                 the cluster accepts nothing that makes its state grow. 0: no reserve.").or(ByteSize::mib(512)),
         }
     }
 }

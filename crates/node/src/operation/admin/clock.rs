@@ -1,7 +1,5 @@
 //! The ends of users, secrets, bans and tokens: as operators write them, and in replicated time.
 
-use std::time::SystemTime;
-
 use jiff::civil::{Date, DateTime};
 use jiff::tz::Offset;
 use quartet_broker::{Broker, CALENDAR_SINCE, Timestamp};

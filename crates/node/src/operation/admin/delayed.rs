@@ -11,7 +11,6 @@ use quartet_broker::{Broker, ClusterCommand, Delay, Message, Timestamp};
 use quartet_packet::matches;
 use tonic::Status;
 
-use super::clock::Clock;
 use super::scan::in_turn;
 use super::service::{Service, refused, topic_filter};
 use crate::clients::internal_connection::ANSWER_TIMEOUT;

@@ -1,6 +1,6 @@
 //! The troubles that end with their cause.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use quartet_admin::backlog::Backlog;
 use quartet_admin::troubles::{Trouble, TroubleKind};

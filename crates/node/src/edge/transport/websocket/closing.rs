@@ -49,6 +49,7 @@ fn code(ending: Ending) -> CloseCode {
         Ending::Stopped(
             StopReason::ServerStopping
             | StopReason::NotServing
+            | StopReason::Sick
             | StopReason::BootEnded
             | StopReason::SnapshotInstalled,
         ) => CloseCode::Away,
