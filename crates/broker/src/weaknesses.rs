@@ -173,6 +173,18 @@ weaknesses! {
         21 SweepIgnoresMemory,
         /// The sweep takes a piece for dead when its first item has left the backlog.
         21 SweepTakesBegunPieces,
+        /// Receivers do not count as steps of an entry.
+        12 StepsUncounted,
+        /// A connection's next command passes the one that waits for its turn.
+        18 TurnOvertaken,
+        /// A node that is slow or cut off keeps its clients.
+        31 SlowNodeStays,
+        /// A node that is short of disk stays, although the others can spare it.
+        31 ShortNodeStays,
+        /// A leader never hands over.
+        31 SickLeaderStays,
+        /// The date follows the clock of the leader.
+        32 OwnClockTrusted,
     }
     link {
         /// A runner writes records again that its target has.
@@ -185,8 +197,8 @@ weaknesses! {
 }
 
 impl Weakness {
-    /// The reference model (`tests/reference`) has to find the faults of this invariant and of later ones. The simulation finds the others.
-    pub const FIRST_OF_REFERENCE_MODEL: u8 = 27;
+    /// The reference model (`tests/reference`) has to find the faults of these invariants. The simulation finds the others.
+    pub const OF_REFERENCE_MODEL: core::ops::RangeInclusive<u8> = 27..=30;
 }
 
 /// The removed guards. The default is none.

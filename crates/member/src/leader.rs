@@ -25,7 +25,7 @@ pub(crate) mod voters;
 
 use alloc::vec::Vec;
 
-use quartet_broker::{CALENDAR_SINCE, ClusterCommand, SetDate, Timestamp};
+use quartet_broker::{CALENDAR_SINCE, ClusterCommand, SetDate, Timestamp, Weakness};
 use quartet_codec::batch::BatchWriter;
 
 use crate::leader::date::Clocks;
@@ -77,7 +77,13 @@ impl Leader {
         outputs: &mut Vec<Output>,
     ) {
         if facts.behaviour >= CALENDAR_SINCE {
-            let wall = |node| if node == config.node { Some(report.wall) } else { peers.wall_of(node, now) };
+            let wall = |node| {
+                if node == config.node || config.weaknesses.has(Weakness::OwnClockTrusted) {
+                    Some(report.wall)
+                } else {
+                    peers.wall_of(node, now)
+                }
+            };
             let clocks = Clocks::of(
                 report
                     .members

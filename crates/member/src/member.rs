@@ -315,13 +315,9 @@ impl Member {
             return;
         };
         leader.voters.follow(now, beat, voters);
-        outputs.extend(leader.voters.hand_over(
-            now,
-            beat,
-            own,
-            self.serving.unapplied(now),
-            self.serving.is_sick(),
-        ));
+        let hand_over =
+            leader.voters.hand_over(now, beat, own, self.serving.unapplied(now), self.serving.is_sick());
+        outputs.extend(hand_over.filter(|_| !self.config.weaknesses.has(Weakness::SickLeaderStays)));
     }
 
     fn follow_leader(

@@ -9,7 +9,7 @@ use core::mem::take;
 use core::ops::AddAssign;
 
 use bytes::BytesMut;
-use quartet_broker::{ConnectionCommand, Origin};
+use quartet_broker::{ConnectionCommand, Origin, Weakness, Weaknesses};
 use quartet_codec::batch::put_numbered_command;
 
 use crate::Moment;
@@ -76,9 +76,16 @@ pub struct Outbox {
     parcels: Vec<Parcel>,
     scratch: BytesMut,
     turns: Turns,
+    weaknesses: Weaknesses,
 }
 
 impl Outbox {
+    /// An empty one with planted bugs.
+    #[must_use]
+    pub fn weakened(weaknesses: Weaknesses) -> Self {
+        Self { weaknesses, ..Self::default() }
+    }
+
     /// Follows [`Output::Live`](crate::Output::Live).
     pub fn set_live(&mut self, live: Option<Origin>, now: Moment) {
         self.end_turns(now);
@@ -97,12 +104,15 @@ impl Outbox {
         if self.live != Some(connection.origin()) {
             return Pushed::Dropped;
         }
-        let (steps, receivers) = (steps(command) + receivers, if receivers < WIDE { 0 } else { receivers });
+        let counted = if self.weaknesses.has(Weakness::StepsUncounted) { 0 } else { receivers };
+        let (steps, receivers) = (steps(command) + counted, if receivers < WIDE { 0 } else { receivers });
         let encode = |out: &mut BytesMut| WindowCost {
             receivers,
             ..pay(put_numbered_command(command, &mut self.scratch, out))
         };
-        if self.turns.lets_pass(connection.serial, receivers) {
+        if self.turns.lets_pass(connection.serial, receivers)
+            || receivers == 0 && self.weaknesses.has(Weakness::TurnOvertaken)
+        {
             pack(&mut self.parcels, connection.origin(), steps, now, encode);
             return Pushed::Packed;
         }

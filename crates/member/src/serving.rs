@@ -6,7 +6,7 @@ pub(crate) mod sickness;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use quartet_broker::LogIndex;
+use quartet_broker::{LogIndex, Weakness, Weaknesses};
 
 use crate::serving::sickness::{DelayRule, ShortageRule, Sickness, Since};
 use crate::{CloseAllReason, Config, IDLE_TICK, Moment, Output, Report, Vitals};
@@ -92,6 +92,7 @@ pub(crate) struct ServingRule {
     shortage: ShortageRule,
     out: Since,
     checked: Moment,
+    weaknesses: Weaknesses,
     pub(crate) vitals: Vitals,
 }
 
@@ -105,6 +106,7 @@ impl ServingRule {
             led: None,
             keeping_up,
             beat: config.beat(),
+            weaknesses: config.weaknesses,
             has_clients,
             delays,
             shortage,
@@ -143,9 +145,14 @@ impl ServingRule {
         let usual = leader.filter(|_| {
             self.has_clients || matches!(self.serving, Serving::Sick(Sickness::Slow | Sickness::CutOff))
         });
-        let delay = self.delays.check(now, self.beat, (lag, stall), usual);
-        let shortage =
-            self.shortage.check(now, self.beat, report.shortage, leader.and_then(|leader| leader.is_spared));
+        let delay = self
+            .delays
+            .check(now, self.beat, (lag, stall), usual)
+            .filter(|_| !self.weaknesses.has(Weakness::SlowNodeStays));
+        let shortage = self
+            .shortage
+            .check(now, self.beat, report.shortage, leader.and_then(|leader| leader.is_spared))
+            .filter(|_| !self.weaknesses.has(Weakness::ShortNodeStays));
         let serving = if silent >= self.leaderless {
             Serving::NoLeader
         } else if let Some(sickness) = shortage.or(delay) {

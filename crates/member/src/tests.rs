@@ -139,15 +139,15 @@ fn commands_are_numbered_once_and_sent_again_under_their_numbers() {
     let mut bench = Bench::led_by(OTHER.node);
     bench.propose(3);
     assert_eq!((bench.sent(), bench.sent()), (vec![(1, 3)], vec![]));
-    bench.propose(2500);
-    assert_eq!(bench.sent(), [(4, 1024), (1028, 1024), (2052, 452)]);
-    let freed = bench.apply_up_to(1030);
-    assert!(freed.contains(&Output::Free(WindowCost { small: 1027, large: 0, receivers: 0 })), "{freed:?}");
+    bench.propose(1200);
+    assert_eq!(bench.sent(), [(4, 512), (516, 512), (1028, 176)]);
+    let freed = bench.apply_up_to(518);
+    assert!(freed.contains(&Output::Free(WindowCost { small: 515, large: 0, receivers: 0 })), "{freed:?}");
     bench.tell(Input::StreamBroke);
     assert_eq!(bench.sent(), [], "it waits a little");
     bench.pass(20);
-    assert_eq!(bench.sent(), [(1031, 1021), (2052, 452)]);
-    bench.apply_up_to(2503);
+    assert_eq!(bench.sent(), [(519, 509), (1028, 176)]);
+    bench.apply_up_to(1203);
     assert_eq!(bench.member.held(), (0, 0));
 }
 

@@ -25,6 +25,7 @@ use crate::planted_bug::PlantedBug;
 use crate::proposing::Flight;
 use crate::raft::{RaftOptions, SimulatedRaft};
 use crate::seed::Random;
+use crate::sick_node::SickNode;
 use crate::snapshot::Snapshot;
 use crate::socket::{
     DENIED_TOPIC, FIRST_RETAINED, MessageId, RETAINED_TOPICS, Socket, SocketId, Sockets, WorkloadMessage,
@@ -68,6 +69,9 @@ pub(crate) struct Cluster {
     pub(crate) withdrawals: Withdrawals,
     /// The target, in a run with a link.
     pub(crate) database: Option<Database>,
+    pub(crate) has_broadcasts: bool,
+    pub(crate) gets_sick_node: bool,
+    pub(crate) sick: Option<SickNode>,
 }
 
 impl Cluster {
@@ -113,6 +117,11 @@ impl Cluster {
         let plans = options.clients.iter().cloned().enumerate();
         let clients = plans.map(|(index, plan)| SimulatedClient::new(index, plan)).collect();
         let mut cluster = Self {
+            has_broadcasts: planted.map_or(seed % 4 == 1, PlantedBug::needs_broadcasts),
+            gets_sick_node: raft.is_none()
+                && !has_link
+                && planted.map_or(seed % 4 == 2, PlantedBug::needs_sick_node),
+            sick: None,
             options,
             planted,
             random,

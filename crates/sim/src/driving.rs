@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use quartet_broker::{Boot, LogIndex, NEWEST_BEHAVIOUR, NodeId, Timestamp};
-use quartet_member::{Failure, Input, MemberReport, Output, Report, Vitals};
+use quartet_member::{Failure, Input, MemberReport, Output, Report, Sickness, Vitals};
 
 use crate::backlog::Source;
 use crate::cluster::{Cluster, index_of};
 use crate::finding::Finding;
 use crate::log::node_id;
+use crate::sick_node::Ailment;
 
 /// How often a slow node does not propose, in percent.
 const SLOW: usize = 97;
@@ -66,6 +67,9 @@ impl Cluster {
 
     /// A node applies up to `most` entries.
     pub(crate) fn node_applies(&mut self, at: usize, most: usize) -> Result<(), Finding> {
+        if self.has(at, Ailment::DiskHangs) {
+            return Ok(());
+        }
         for _ in 0..most {
             let Some(next) = self.nodes[at].running().map(|process| LogIndex(process.applied().0 + 1)) else {
                 break;
@@ -98,7 +102,14 @@ impl Cluster {
                     process.stream.iter_mut().for_each(|stream| stream.send(proposals.clone()))
                 }
                 Output::EndPeerStreams => self.end_streams_to(node_id(at)),
-                Output::Append { term, batch, .. } => self.launch(at, term, batch),
+                Output::Append { term, batch, .. } => {
+                    if self.has_broadcasts {
+                        crate::broadcasts::check_entry(&batch)?;
+                    }
+                    self.launch(at, term, batch);
+                }
+                Output::Free(cost) => _ = process.outbox.free(cost, process.moment(self.now)),
+                Output::HandOver(to, _) => self.ideal_leader = (self.ideal_leader.0 + 1, Some(to)),
                 Output::Live(origin) => process.outbox.set_live(origin, process.moment(self.now)),
                 Output::NextBoot => process.next_boot = Some(Boot(node.boot.0 + 1)),
                 Output::Serving(serving) => process.is_serving = serving.is_yes(),
@@ -120,8 +131,8 @@ impl Cluster {
                 Output::Fail(failure) => {
                     return Err(Finding::new("no node has to stop", format!("node {at}: {failure:?}")));
                 }
-                // The window is bounded by a count here, and all nodes have the newest behaviour.
-                Output::Free(_) | Output::HandOver(..) | Output::Upgrade | Output::Notice(_) => {}
+                // All nodes have the newest behaviour.
+                Output::Upgrade | Output::Notice(_) => {}
             }
         }
         Ok(())
@@ -190,6 +201,8 @@ impl Cluster {
             led: leader.and_then(silent),
             committed: self.committed(at),
             wall: self.wall_clock(at),
+            shortage: self.has(at, Ailment::DiskIsFull).then_some(Sickness::ShortOfDisk),
+            unanswered: leader.and_then(|leader| self.unanswered(at, index_of(leader))).unwrap_or_default(),
             last: ends.map_or(self.log.last(), |(_, last)| LogIndex(last.map_or(0, |last| last.index))),
             checkpoint: raft.map(|raft| LogIndex(raft.checkpoint_of(at))),
             purged: LogIndex(ends.and_then(|(purged, _)| purged).map_or(0, |purged| purged.index)),

@@ -68,7 +68,7 @@ impl Cluster {
         Err(Finding::new("everything that has begun finishes", self.what_is_left(rounds, &left)))
     }
 
-    fn round(&mut self, left: &mut [usize]) -> Result<(), Finding> {
+    pub(crate) fn round(&mut self, left: &mut [usize]) -> Result<(), Finding> {
         self.maintain_members()?;
         self.operator_admits()?;
         if self.options.has_collectors {
@@ -98,7 +98,11 @@ impl Cluster {
         for (client, left) in left.iter_mut().enumerate() {
             match self.clients[client].socket {
                 None => {
-                    let node = self.random.below(self.nodes.len());
+                    let ready = self.sick.and_then(|_| {
+                        let ready = self.ready_nodes();
+                        self.random.pick(&ready).copied()
+                    });
+                    let node = ready.unwrap_or_else(|| self.random.below(self.nodes.len()));
                     self.client_connects(client, node);
                 }
                 Some(socket) => {

@@ -15,6 +15,7 @@
 //! time.
 
 mod backlog;
+mod broadcasts;
 mod checkers;
 mod checkpoint;
 mod client;
@@ -43,6 +44,7 @@ mod returning;
 mod rights;
 mod run;
 mod seed;
+mod sick_node;
 mod snapshot;
 mod socket;
 mod subscriber;

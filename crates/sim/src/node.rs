@@ -53,6 +53,7 @@ pub(crate) struct NodeProcess {
     pub(crate) routes: Routes,
     pub(crate) connection_config: Arc<quartet_connection::Config>,
     started: u64,
+    has_broadcasts: bool,
     /// Inputs of the member that wait for the node's next turn.
     pub(crate) inbox: Vec<Input<'static>>,
     /// What the member has said.
@@ -88,12 +89,14 @@ impl SimulatedNode {
     }
 
     /// Starts the process from the checkpoint. The end of the log follows entry by entry.
-    pub(crate) fn start(&mut self, config: Config, now: u64) -> Result<(), Finding> {
+    pub(crate) fn start(&mut self, config: Config, now: u64, has_broadcasts: bool) -> Result<(), Finding> {
         let (broker, messages) = self.checkpoint.thaw(config.weaknesses)?;
         self.process = Some(NodeProcess {
             connection_config: Arc::new(connections::config(config.weaknesses)),
+            outbox: Outbox::weakened(config.weaknesses),
+            has_broadcasts,
             member: Member::new(config, self.boot, &broker),
-            outbox: Outbox::default(),
+
             routes: broker.routes(),
             broker,
             messages,
@@ -218,7 +221,8 @@ impl NodeProcess {
     }
 
     pub(crate) fn propose(&mut self, command: &ConnectionCommand) {
-        self.outbox.push(command, 0, || Moment::START, |_| WindowCost::default());
+        let receivers = if self.has_broadcasts { crate::broadcasts::crowd_of(command) } else { 0 };
+        self.outbox.push(command, receivers, || Moment::START, |_| WindowCost::default());
     }
 
     fn perform(

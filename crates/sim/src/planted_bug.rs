@@ -45,7 +45,7 @@ impl PlantedBug {
 
     fn listed() -> impl Iterator<Item = (Self, &'static str, u8)> {
         let shipped = Weakness::ALL.iter().filter(|(weakness, _, invariant)| {
-            WEAKENED && *invariant < Weakness::FIRST_OF_REFERENCE_MODEL && !NOT_PLANTED.contains(weakness)
+            WEAKENED && !Weakness::OF_REFERENCE_MODEL.contains(invariant) && !NOT_PLANTED.contains(weakness)
         });
         let shipped = shipped.map(|&(weakness, home, invariant)| (Self::Shipped(weakness), home, invariant));
         shipped.chain(STAND_IN.map(|(bug, invariant)| (Self::StandIn(bug), "stand-in for a disk", invariant)))
@@ -71,6 +71,14 @@ impl PlantedBug {
 
     pub(crate) fn needs_withdrawals(self) -> bool {
         self.place().1 == 23
+    }
+
+    pub(crate) fn needs_broadcasts(self) -> bool {
+        matches!(self, Self::Shipped(Weakness::StepsUncounted | Weakness::TurnOvertaken))
+    }
+
+    pub(crate) fn needs_sick_node(self) -> bool {
+        self.place().1 == 31
     }
 
     pub(crate) fn needs_collectors(self) -> bool {

@@ -100,7 +100,11 @@ impl Cluster {
             return Ok(());
         };
         let (id, leader) = (stream.id, index_of(stream.leader));
-        if stream.is_empty() || self.nodes[leader].paused || self.is_cut(at, leader) {
+        if stream.is_empty()
+            || self.nodes[leader].paused
+            || self.is_cut(at, leader)
+            || self.unanswered(at, leader).is_some()
+        {
             return Ok(());
         }
         if !stream.is_accepted {

@@ -86,14 +86,17 @@ impl Cluster {
         }
     }
 
-    /// Returns false if the window is full before the end.
+    /// Returns false if the window is full before the end, or while commands wait for their turn.
     fn read_to_end(&mut self, at: usize, serial: u64) -> Result<bool, Finding> {
-        let socket =
-            self.nodes[at].running().and_then(|process| Some(process.connections.get(&serial)?.socket));
-        let Some(socket) = socket else { return Ok(true) };
-        while self.node_reads(socket)? {}
-        let process = self.nodes[at].running();
-        Ok(process.is_none_or(|process| process.has_room() || !process.connections.contains_key(&serial)))
+        if let Some(socket) =
+            self.nodes[at].running().and_then(|process| Some(process.connections.get(&serial)?.socket))
+        {
+            while self.node_reads(socket)? {}
+        }
+        Ok(self.nodes[at].running().is_none_or(|process| {
+            (process.has_room() || !process.connections.contains_key(&serial))
+                && process.outbox.awaiting_turn(serial) == 0
+        }))
     }
 
     /// Reads the connections that peers wait for. Returns the waits that are done with that.

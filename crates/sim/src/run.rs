@@ -112,7 +112,11 @@ fn whole(cluster: &mut Cluster, steps: u64) -> Result<(), Finding> {
     for _ in 0..steps {
         cluster.chaos()?;
     }
-    match cluster.heal() {
+    let mut healed = cluster.heal();
+    if healed.is_ok() && cluster.gets_sick_node {
+        healed = cluster.serve_beside_a_sick_node().and_then(|()| cluster.heal());
+    }
+    match healed {
         Ok(()) => checkers::judge(cluster),
         // A message that came twice or out of order says more than that something hangs.
         Err(finding) => checkers::judge_unfinished(cluster).and(Err(finding)),

@@ -59,7 +59,11 @@ impl Cluster {
         } else {
             node.boot = Boot(node.boot.0 + 1);
         }
-        node.start(quartet_member::Config { node: node.id, log_at_start, ..self.options.member }, self.now)?;
+        node.start(
+            quartet_member::Config { node: node.id, log_at_start, ..self.options.member },
+            self.now,
+            self.has_broadcasts,
+        )?;
         Ok(true)
     }
 

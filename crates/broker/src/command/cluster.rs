@@ -184,7 +184,7 @@ impl ReportNode {
 
 /// A node reports whether its disk has less free space than its reserve.
 ///
-/// While one node is short of disk, commands that make the state grow are refused, since every node stores all of it:
+/// A node says so only if a majority needs it. Commands that make the state grow are then refused, since it stores all of it:
 ///
 /// ```text
 ///   accepted                                                   refused with 0x97

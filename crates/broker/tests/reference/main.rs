@@ -56,7 +56,7 @@ fn each_planted_fault_is_found() {
     use quartet_broker::Weakness;
 
     for (fault, ..) in
-        Weakness::ALL.iter().filter(|(.., invariant)| *invariant >= Weakness::FIRST_OF_REFERENCE_MODEL)
+        Weakness::ALL.iter().filter(|(.., invariant)| Weakness::OF_REFERENCE_MODEL.contains(invariant))
     {
         let play = |seed| Some((seed, History::play(seed, Weaknesses::default().with(*fault), false).err()?));
         let (seed, finding) = RARE

@@ -165,7 +165,7 @@ mod tests {
     fn a_node_leaves_after_five_seconds_and_returns_later_each_time() {
         assert_eq!(
             with_stall(|second| if second % 30 < 10 { second % 30 } else { 0 }, Some(0)),
-            [5, 15, 35, 50, 65]
+            [5, 15, 35, 50, 65, 90, 95]
         );
     }
 
