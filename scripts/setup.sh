@@ -40,7 +40,8 @@ if command -v dpkg-query >/dev/null; then
     need mosquitto
     need python3
   elif [ "$what" = tests ]; then
-    for package in mosquitto mosquitto-clients openssl haproxy nginx libnginx-mod-stream prometheus iproute2 curl postgresql pgbouncer influxdb; do
+    for package in mosquitto mosquitto-clients openssl haproxy nginx libnginx-mod-stream prometheus iproute2 curl postgresql pgbouncer influxdb \
+      eatmydata e2fsprogs; do
       need "$package"
     done
     command -v chromium >/dev/null || command -v chromium-browser >/dev/null || command -v google-chrome >/dev/null || need chromium

@@ -19,9 +19,11 @@ needs() { # nextest's filter, what those tests need, a command that succeeds if 
   not_run "$1: it needs $2"
 }
 may_mount() { unshare "$@" --mount mount -t tmpfs tmpfs "$steps"; }
+may_mount_loop() { mkfs.ext4 -q "$steps/disk" 8M && unshare --mount mount -o loop "$steps/disk" "$steps"; }
 choose_tests() {
   needs "test(doctor::root_checks_with_the_rights_of_the_nodes_user)" root test "$(id -u)" = 0
   needs "test(damage::a_full_disk_is_told_and_nothing_is_lost)" "root, to mount a file system" may_mount
+  needs "test(chaos::power_cuts_)" "root and loop devices" may_mount_loop
   needs "test(=a_full_disk_is_one_clear_error)" "user namespaces" may_mount --map-root-user
   needs "test(websocket::ipv4_and_ipv6_side_by_side)" IPv6 grep -q ' lo$' /proc/net/if_inet6
   needs "test(links::services::ntfy_)" "micromamba, for ntfy" test -n "$(tests/links/setup-ntfy.sh)"

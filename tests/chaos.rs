@@ -153,3 +153,34 @@ fn workers_of_a_queue_are_clean() -> Result<()> {
 fn delayed_messages_are_clean() -> Result<()> {
     story(LIMIT, is_clean_through("delay"))
 }
+
+#[test]
+fn clients_are_served_beside_a_sick_node_and_a_broadcast() -> Result<()> {
+    story(LIMIT, async {
+        let root = tempfile::tempdir()?;
+        for scenario in ["sick", "broadcast"] {
+            chaos(root.path(), &["--scenario", scenario, "--faults", "1", "--seed", "1"])
+                .await?
+                .expect_code(0)?
+                .says(&["1 fault"])?;
+        }
+        Ok(())
+    })
+}
+
+#[test]
+fn power_cuts_lose_nothing_unless_syncs_are_off() -> Result<()> {
+    story(LIMIT, async {
+        let root = tempfile::tempdir()?;
+        let arguments = ["--scenario", "power-cut", "--faults", "2", "--seed", "1"];
+        chaos(root.path(), &arguments).await?.expect_code(0)?.says(&["all nodes without power"])?;
+        let mut control = Command::new("eatmydata");
+        control
+            .arg(quartet_binary()?)
+            .arg("chaos")
+            .args(arguments)
+            .current_dir(root.path())
+            .kill_on_drop(true);
+        Finished::from(control.output().await?).expect_code(1).map(drop)
+    })
+}

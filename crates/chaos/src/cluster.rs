@@ -10,6 +10,7 @@
 
 mod ailment;
 mod local;
+mod loop_disk;
 mod owner;
 mod process;
 mod targets;

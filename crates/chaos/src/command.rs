@@ -15,11 +15,11 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 use crate::brokers::Brokers;
-use crate::cluster::{Ailment, LocalCluster, TargetBrokers};
+use crate::cluster::{LocalCluster, TargetBrokers};
 use crate::history::History;
 use crate::inspection::{Inspection, SessionInspector};
 use crate::run::run_inspected;
-use crate::{Arguments, Error, Outcome, Plan, Progress, Scenario, history_file, plot, report};
+use crate::{Arguments, Error, Outcome, Plan, Progress, history_file, plot, report};
 
 /// Runs without --dir get a directory below this one.
 const DEFAULT_DIRECTORY: &str = "quartet-chaos";
@@ -67,8 +67,8 @@ async fn try_run(arguments: &Arguments, quartet: &QuartetBinary) -> Result<bool,
         true => std::slice::from_ref(&quartet.program),
         false => &arguments.programs,
     };
-    let ailments = if plan.scenario == Scenario::Sick { &Ailment::NONE[..] } else { &[] };
-    let local = Arc::new(LocalCluster::start_with(&directory, programs, arguments.nodes, "", ailments)?);
+
+    let local = Arc::new(LocalCluster::start_with(&directory, programs, arguments.nodes, "", plan.scenario)?);
     let inspection = Inspection { inspector: &*quartet.inspector, nodes: local.grpc() };
     let brokers: Arc<dyn Brokers> = Arc::clone(&local) as Arc<dyn Brokers>;
     let outcome = run_inspected(brokers, &plan, &progress, stop, Some(&inspection)).await;

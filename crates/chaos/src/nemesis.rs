@@ -8,6 +8,7 @@
 //! The faults and their order follow from the seed alone. Their timing depends on the machine too, so a seed does not repeat
 //! every interleaving.
 
+mod broadcast;
 mod client_hop;
 mod isolation;
 mod kill;
@@ -70,11 +71,23 @@ pub(crate) type Draw = fn(usize, &mut StdRng) -> Box<dyn Nemesis>;
 
 /// The kinds of faults in a scenario, and the names of those that these brokers do not support.
 pub(crate) fn kinds(plan: &Plan, brokers: &dyn Brokers) -> (Vec<Draw>, Vec<&'static str>) {
-    if plan.scenario == Scenario::Sick {
-        return match brokers.local().is_some() && brokers.addresses().len() >= 3 {
-            true => (sick::DRAWS.into(), Vec::new()),
-            false => (Vec::new(), vec!["sick (needs three nodes of its own)"]),
-        };
+    let is_local = brokers.local().is_some();
+    let only = |draws: &[Draw], is_able, said| {
+        if is_able { (draws.to_vec(), Vec::new()) } else { (Vec::new(), vec![said]) }
+    };
+    match plan.scenario {
+        Scenario::Sick => {
+            return only(
+                &sick::DRAWS,
+                is_local && brokers.addresses().len() >= 3,
+                "sick (needs three nodes of its own)",
+            );
+        }
+        Scenario::PowerCut => {
+            return only(&[kill::draw_power_cut], is_local, "power-cut (needs nodes of its own)");
+        }
+        Scenario::Broadcast => return (vec![broadcast::draw], Vec::new()),
+        _ => {}
     }
     let able = brokers.abilities();
     let all: [(Scenario, Draw, bool, &'static str); 5] = [
@@ -142,7 +155,7 @@ pub(crate) async fn run(
         if inflicted.is_ok() {
             tokio::select! {
                 _ = pass(nemesis.lasts(), until, &mut stop) => {}
-                never = witness::watch(context), if plan.scenario == Scenario::Sick => match never {},
+                never = witness::watch(context), if matches!(plan.scenario, Scenario::Sick | Scenario::Broadcast) => match never {},
             }
         }
         nemesis.undo(context).await?;

@@ -26,6 +26,10 @@ pub enum Scenario {
     All,
     /// One node is half alive: behind a one-way firewall, with a slow or a full disk, or with a wrong clock
     Sick,
+    /// One client sends many messages to thousands of absent ones
+    Broadcast,
+    /// Nodes lose their power, and all that they have not synced; needs root
+    PowerCut,
     /// No fault, for comparison
     None,
 }

@@ -19,11 +19,12 @@ use std::path::{Path, PathBuf};
 use nix::sys::signal::Signal;
 use parking_lot::Mutex;
 
-use super::process::{Process, Program, bytes_below, memory};
+use super::loop_disk::LoopDisk;
+use super::process::{Process, Program, bytes_below, memory, until_suspended};
 use super::wires::{Processes, Wires};
-use crate::Error;
 use crate::brokers::{Abilities, BrokerAction, Brokers};
 use crate::cluster::Ailment;
+use crate::{Error, Scenario};
 
 /// Node K listens on these ports plus K.
 const MQTT: u16 = 1883;
@@ -54,10 +55,10 @@ impl LocalCluster {
     ///
     /// A file cannot be written, no address is free, or a process cannot be started.
     pub async fn start(root: &Path, binaries: &[PathBuf], nodes: u16, settings: &str) -> Result<Self, Error> {
-        Self::start_with(root, binaries, nodes, settings, &[])
+        Self::start_with(root, binaries, nodes, settings, Scenario::All)
     }
 
-    /// The same with nodes that can [`ail`](Self::ail). Call it within a runtime.
+    /// The same with nodes that can have the faults of a scenario. Call it within a runtime.
     ///
     /// # Errors
     ///
@@ -67,7 +68,7 @@ impl LocalCluster {
         binaries: &[PathBuf],
         nodes: u16,
         settings: &str,
-        ailments: &[Ailment],
+        scenario: Scenario,
     ) -> Result<Self, Error> {
         let (address, owner) = own_address(root)?;
         let on = |base: u16| move |number: u16| SocketAddr::from((address, base + number));
@@ -75,6 +76,7 @@ impl LocalCluster {
         let grpc: Vec<SocketAddr> = (1..=nodes).map(on(GRPC)).collect();
         let file = |path: PathBuf| move |cause| Error::File { path, cause };
         let proxies = proxies(root, usize::from(nodes))?;
+        let ailments = if scenario == Scenario::Sick { &Ailment::NONE[..] } else { &[] };
         let mut programs = Vec::new();
         for (number, binary) in (1..=usize::from(nodes)).zip(binaries.iter().cycle()) {
             let directory = root.join(format!("node-{number}"));
@@ -85,7 +87,15 @@ impl LocalCluster {
             let log = directory.join("log");
             let environment =
                 ailments.iter().map(|ailment| ailment.write(&directory)).collect::<Result<_, _>>()?;
-            programs.push(Program { path: binary.clone(), configuration: path, log, environment });
+            let disk = (scenario == Scenario::PowerCut)
+                .then(|| LoopDisk::create(&directory))
+                .transpose()
+                .map_err(|cause| {
+                    Error::Usage(format!(
+                        "power-cut needs root, loop devices, unshare and mkfs.ext4: {cause}"
+                    ))
+                })?;
+            programs.push(Program { path: binary.clone(), configuration: path, log, environment, disk });
         }
         let processes = Processes::new(vec![None; usize::from(nodes)]);
         let wires = Wires::serve(&proxies, &grpc, &processes);
@@ -105,6 +115,21 @@ impl LocalCluster {
     /// A file cannot be written.
     pub fn ail(&self, node: usize, ailment: Ailment) -> Result<(), Error> {
         ailment.write(&self.root.join(format!("node-{}", node + 1))).map(drop)
+    }
+
+    /// Suspends nodes, and takes from their disks what is not synced. Kill them afterwards.
+    pub(crate) async fn cut_disks(&self, nodes: &[usize]) -> Result<(), Error> {
+        for &node in nodes {
+            self.pause(node).await?;
+        }
+        for &node in nodes {
+            let pid = self.running[node].lock().as_ref().map(Process::pid);
+            let Some((pid, disk)) = pid.zip(self.programs[node].disk.clone()) else { continue };
+            until_suspended(pid).await;
+            let cut = move || disk.cut().map_err(|cause| Error::File { path: disk.image, cause });
+            tokio::task::spawn_blocking(cut).await.map_err(std::io::Error::other)??;
+        }
+        Ok(())
     }
 
     /// Whether `quartet status` says healthy.
@@ -147,6 +172,7 @@ impl LocalCluster {
         for number in 1..=self.programs.len() {
             // Data that cannot be removed does no harm.
             let _removed = fs::remove_dir_all(self.root.join(format!("node-{number}")).join("data"));
+            let _removed = self.programs[number - 1].disk.as_ref().map(|disk| fs::remove_file(&disk.image));
         }
     }
 

@@ -15,6 +15,7 @@ use nix::unistd::Pid;
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
+use super::loop_disk::LoopDisk;
 use crate::Error;
 
 /// How long a stop in order may take. The server gives up earlier.
@@ -31,6 +32,8 @@ pub(super) struct Program {
     pub(super) log: PathBuf,
     /// The files of its [`Ailment`](super::Ailment)s, if it can have any.
     pub(super) environment: Vec<(&'static str, PathBuf)>,
+    /// Its own disk, if its power can be cut.
+    pub(super) disk: Option<LoopDisk>,
 }
 
 /// A node's process.
@@ -45,7 +48,11 @@ pub(super) struct Process {
 impl Process {
     pub(super) fn start(number: usize, program: &Program) -> Result<Self, Error> {
         let file = |cause| Error::File { path: program.log.clone(), cause };
-        let started = server_command(&program.path, &program.configuration, &program.log)
+        let command = program
+            .disk
+            .as_ref()
+            .map_or_else(|| Command::new(&program.path), |disk| disk.command(&program.path).into());
+        let started = as_server(command, &program.configuration, &program.log)
             .map_err(file)?
             .envs(program.environment.clone())
             .kill_on_drop(true)
@@ -100,8 +107,11 @@ impl Process {
 /// # Errors
 /// The log cannot be written.
 pub fn server_command(program: &Path, configuration: &Path, log: &Path) -> io::Result<Command> {
+    as_server(Command::new(program), configuration, log)
+}
+
+fn as_server(mut command: Command, configuration: &Path, log: &Path) -> io::Result<Command> {
     let log = OpenOptions::new().create(true).append(true).open(log)?;
-    let mut command = Command::new(program);
     command.args(["server", "--config"]).arg(configuration).arg("--until-stdin-closes");
     command.stdin(Stdio::piped()).stdout(log.try_clone()?).stderr(log).process_group(0);
     Ok(command)
@@ -110,6 +120,14 @@ pub fn server_command(program: &Path, configuration: &Path, log: &Path) -> io::R
 /// Sends a signal, or with `None` only asks. `false` if the process does not exist.
 pub fn send_signal(pid: u32, signal: impl Into<Option<Signal>>) -> bool {
     i32::try_from(pid).is_ok_and(|pid| kill(Pid::from_raw(pid), signal).is_ok())
+}
+
+/// Waits until a SIGSTOP has taken effect, or the process is gone.
+pub(super) async fn until_suspended(pid: u32) {
+    let runs = |status: String| !status.contains("State:\tT") && !status.contains("State:\tZ");
+    while fs::read_to_string(format!("/proc/{pid}/status")).is_ok_and(runs) {
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
 }
 
 /// Resident memory of a process in bytes.

@@ -1,4 +1,4 @@
-//! Kills one node, about half of them or all with SIGKILL, and starts them again.
+//! Kills one node, about half of them or all with SIGKILL, and starts them again. A power cut also takes what they have not synced.
 
 use std::time::Duration;
 
@@ -16,25 +16,42 @@ struct Kill {
     of: usize,
     down: Duration,
     killed: Vec<usize>,
+    cuts_power: bool,
 }
 
 pub(super) fn draw(nodes: usize, rng: &mut StdRng) -> Box<dyn Nemesis> {
     let down = Duration::from_millis(rng.random_range(DOWN));
-    Box::new(Kill { nodes: some_nodes(nodes, rng), of: nodes, down, killed: Vec::new() })
+    Box::new(Kill { nodes: some_nodes(nodes, rng), of: nodes, down, killed: Vec::new(), cuts_power: false })
+}
+
+/// Often all nodes: one that stays would have what the others lose.
+pub(super) fn draw_power_cut(of: usize, rng: &mut StdRng) -> Box<dyn Nemesis> {
+    let nodes = if rng.random_bool(0.5) { (0..of).collect() } else { some_nodes(of, rng) };
+    Box::new(Kill {
+        nodes,
+        of,
+        down: Duration::from_millis(rng.random_range(DOWN)),
+        killed: Vec::new(),
+        cuts_power: true,
+    })
 }
 
 impl Nemesis for Kill {
     fn kind(&self) -> &'static str {
-        "kill"
+        if self.cuts_power { "power-cut" } else { "kill" }
     }
 
     fn said(&self) -> String {
         let nodes = node_names(&self.nodes, self.of);
-        format!("{nodes} killed (-9), started again after {:.1} s", self.down.as_secs_f64())
+        let what = if self.cuts_power { "without power" } else { "killed (-9)" };
+        format!("{nodes} {what}, started again after {:.1} s", self.down.as_secs_f64())
     }
 
     fn inflict<'a>(&'a mut self, context: &'a FaultContext) -> BrokerAction<'a> {
         Box::pin(async move {
+            if let Some(local) = context.brokers.local().filter(|_| self.cuts_power) {
+                local.cut_disks(&self.nodes).await?;
+            }
             for &node in &self.nodes {
                 self.killed.push(node);
                 context.brokers.kill(node).await?;
