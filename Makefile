@@ -20,7 +20,7 @@ endif
 
 TARGETS := help run build-quick build release setup setup-tests quick core lint fix \
   test test-all test-long test-kubernetes test-install test-arm64 \
-  bench bench-backlog bench-users bench-fleet bench-streams bench-links chaos-table screenshots clean
+  bench bench-backlog bench-users bench-fleet bench-streams bench-links bench-bystander chaos-table screenshots clean
 .PHONY: $(TARGETS)
 .DEFAULT_GOAL := help
 
@@ -131,6 +131,9 @@ bench-fleet: build ## 50,000 connections, and their return after a kill (docs/me
 
 bench-streams: build ## Streams, work queues and delayed messages (docs/measurements.md)
 	@benches/streams.py $(QUARTET) $(ARGS)
+
+bench-bystander: build ## How long a client waits beside heavy ones, and on a sick node (docs/measurements.md)
+	@benches/bystander.py $(QUARTET) $(ARGS)
 
 bench-links: setup-tests build ## Links to PostgreSQL, Kafka and a second cluster (docs/measurements.md)
 	@benches/links.py $(QUARTET) $(ARGS)
