@@ -168,6 +168,8 @@ def production(story):
     story.judged()
     story.step("a backup, restored in place of the cluster")
     guide.follow("Back up and restore")
+    story.step("two disks are lost")
+    guide.follow("Recover from the last disk")
     run("kubectl", "delete", "namespace/mqtt", "priorityclass/quartet")
 
 
