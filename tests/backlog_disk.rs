@@ -319,3 +319,45 @@ fn damaged_and_missing_files_are_mended_from_a_peer() -> Result<()> {
         cluster.agrees_and_is_drained().await
     })
 }
+
+#[test]
+fn a_recovery_gives_up_only_a_damaged_block() -> Result<()> {
+    story(LIMIT, async {
+        let mut cluster = Cluster::start_with(options(1)).await?;
+        let mut waiting = Waiting::begin(&cluster).await?;
+        waiting.add(4).await?;
+        has_on_disk(&cluster, 0, 3.0).await?;
+        cluster.kill(0)?;
+        let damaged = message_files(&cluster, 0).into_iter().min().context("no file")?;
+        let mut bytes = fs::read(&damaged)?;
+        *bytes.get_mut(10_000).context("a short file")? ^= 1;
+        fs::write(damaged, bytes)?;
+
+        let config = cluster.node_directory(0).join("quartet.toml").display().to_string();
+        let files = || {
+            std::process::Command::new("find")
+                .arg(cluster.data_directory(0))
+                .args(["-printf", "%p %s %T@\n"])
+                .output()
+        };
+        let before = files()?;
+        let told = quartet(["cluster", "recover", "--config", &config]).await?.expect_code(1)?;
+        ensure!(files()? == before, "it has written without its flag");
+        told.says(&[waiting.subscriber.name()])?;
+        let lost: usize = told
+            .stdout
+            .split_whitespace()
+            .skip_while(|word| *word != "damaged")
+            .nth(1)
+            .context("no damage")?
+            .parse()?;
+        ensure!((1..=8).contains(&lost), "{}", told.stdout);
+
+        quartet(["cluster", "recover", "--config", &config, "--accept-loss"]).await?.expect_code(0)?;
+        cluster.restart_all().await?;
+        waiting.subscriber.join(cluster.address(0)).await?;
+        waiting.subscriber.drain_to(&numbered(waiting.publisher.name(), waiting.sent.into(), BYTES)).await?;
+        ensure!(waiting.subscriber.delivered().len() + lost == waiting.sent as usize);
+        Ok(())
+    })
+}

@@ -1,0 +1,68 @@
+//! One node is half alive. It closes its clients and says why, the others go on, and it returns by itself.
+
+use std::fs;
+
+use anyhow::{Result, ensure};
+use quartet_tests::{
+    Client, Cluster, ClusterOptions, Connect, LIMIT, Publisher, SOON, Traffic, Version, http, story, unique,
+    until,
+};
+
+/// `switch` has the first value at all nodes, and for a while the second at one.
+async fn leaves_and_returns(switch: &str, [well, sick]: [&str; 2], leads: bool, reason: &str) -> Result<()> {
+    let mut cluster = Cluster::prepare(&ClusterOptions::default())?;
+    for node in 0..3 {
+        let file = cluster.node_directory(node).join(switch);
+        fs::write(&file, well)?;
+        cluster.node(node).set_environment(vec![(switch.to_owned(), file.display().to_string())]);
+        cluster.restart(node)?;
+    }
+    cluster.healthy().await?;
+    let node = (cluster.leader().await? + usize::from(!leads)) % 3;
+    let file = cluster.node_directory(node).join(switch);
+    let mut traffic = Traffic::start(cluster.addresses_from(node)).await?;
+    traffic.load(cluster.addresses_from(node), Publisher::new(Connect::kept(Version::V311, unique("p"))), 4);
+    let mut idle =
+        Client::connect(cluster.address(node), &Connect::clean(Version::V5, unique("idle"))).await?;
+    traffic.goes_on(20).await?;
+
+    fs::write(&file, sick)?;
+    idle.closed_within(SOON).await?;
+    until("it is not ready", || async {
+        Ok(http::get(cluster.http_address(node), "/readyz").await?.status == 503)
+    })
+    .await?;
+    traffic.goes_on(100).await?;
+    cluster.logs(node, &[reason]).await?;
+    cluster
+        .run((node + 1) % 3, &["status"])
+        .await?
+        .expect_code(1)?
+        .says(&[&format!("{} does not serve", Cluster::name(node))])?;
+    ensure!(cluster.leader().await? != node, "it has not handed over");
+
+    fs::write(&file, well)?;
+    cluster.node_serves(node).await?;
+    traffic.end(cluster.address(node)).await.map(drop)
+}
+
+#[test]
+fn a_follower_with_a_slow_disk() -> Result<()> {
+    story(
+        LIMIT,
+        leaves_and_returns("QUARTET_TEST_SYNC_DELAY", ["0", "8000"], false, "far slower than the leader"),
+    )
+}
+
+#[test]
+fn a_leader_with_a_full_disk() -> Result<()> {
+    story(
+        LIMIT,
+        leaves_and_returns(
+            "QUARTET_TEST_DISK_ROOM",
+            ["9000000000", "1000"],
+            true,
+            "the others go on without it",
+        ),
+    )
+}
