@@ -78,7 +78,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of disk left."
-          description: Make room. Below `storage.disk_reserve` of one node the whole cluster takes nothing that makes its state grow.
+          description: Make room. Below `storage.disk_reserve` a node leaves service; if a majority needs it, messages are refused.
 
       - alert: QuartetCertificateEnds
         expr: quartet_certificate_not_after_seconds - time() < 7 * 86400

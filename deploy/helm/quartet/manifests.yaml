@@ -398,7 +398,7 @@ spec:
         severity: warning
     - alert: QuartetDiskNearReserve
       annotations:
-        description: Make room. Below `storage.disk_reserve` of one node the whole cluster takes nothing that makes its state grow.
+        description: Make room. Below `storage.disk_reserve` a node leaves service; if a majority needs it, messages are refused.
         summary: '{{ $labels.instance }} has {{ $value | humanize1024 }}B of disk left.'
       expr: quartet_disk_room_bytes < 2 * quartet_disk_reserve_bytes
       for: 5m
