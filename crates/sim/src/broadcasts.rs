@@ -16,6 +16,8 @@ const ENTRY: u64 = 16_384;
 pub(crate) fn crowd_of(command: &ConnectionCommand) -> u64 {
     let ConnectionCommand::Publish(publish) = command else { return 0 };
     match publish.message.topic.as_str() {
+        // Receivers come and go.
+        _ if publish.packet_id.is_some_and(|id| id.get() % 3 == 0) => 0,
         "t/0" => WIDEST,
         "t/2" => 1500,
         _ => 0,

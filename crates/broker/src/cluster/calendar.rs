@@ -32,8 +32,10 @@ pub struct SetDate {
 impl SetDate {
     pub(crate) fn apply(self, broker: &mut Broker) {
         let cluster = &mut broker.cluster;
-        if cluster.behaviour >= CALENDAR_SINCE {
-            cluster.calendar.correct(self, cluster.time);
+        // The messages of this millisecond keep their date: a reader may have it already.
+        let next = Timestamp(cluster.time.0.saturating_add(1));
+        if cluster.behaviour >= CALENDAR_SINCE && cluster.calendar.correct(self, next) {
+            cluster.time = next;
         }
     }
 }
@@ -77,10 +79,10 @@ impl Calendar {
         self.0.last().map_or(0, |(_, ahead)| *ahead)
     }
 
-    fn correct(&mut self, SetDate { at, date }: SetDate, now: Timestamp) {
+    fn correct(&mut self, SetDate { at, date }: SetDate, now: Timestamp) -> bool {
         let is_new =
             |ahead: &i64| *ahead != self.ahead() && self.0.last().is_none_or(|(since, _)| *since < at);
-        let Some(ahead) = date.0.checked_signed_diff(at.0).filter(is_new) else { return };
+        let Some(ahead) = date.0.checked_signed_diff(at.0).filter(is_new) else { return false };
         if self.0.len() >= CORRECTIONS
             && let Some(smallest) =
                 (1..self.0.len()).min_by_key(|at| self.0[*at].1.abs_diff(self.0[at - 1].1))
@@ -88,6 +90,7 @@ impl Calendar {
             self.0.remove(smallest);
         }
         self.0.push((now, ahead));
+        true
     }
 
     /// Adds nothing without a correction, so that older releases get the same digest.
