@@ -179,8 +179,12 @@ fn power_cuts_lose_nothing_unless_syncs_are_off() -> Result<()> {
             .arg(quartet_binary()?)
             .arg("chaos")
             .args(arguments)
+            .args(["--recovery", "10s", "--drain", "5s"])
             .current_dir(root.path())
             .kill_on_drop(true);
-        Finished::from(control.output().await?).expect_code(1).map(drop)
+        let control = Finished::from(control.output().await?);
+        // Messages are lost, or a node finds its disk damaged.
+        ensure!(control.code == Some(1) || control.stderr.contains("it ended by itself"), "{control:?}");
+        Ok(())
     })
 }

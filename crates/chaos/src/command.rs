@@ -82,7 +82,10 @@ async fn try_run(arguments: &Arguments, quartet: &QuartetBinary) -> Result<bool,
         },
         None => error,
     })?;
-    stopped?;
+    // A node that has ended by itself cannot be stopped, which must not hide a violation.
+    if outcome.verdict.is_clean() {
+        stopped?;
+    }
     let clean = conclude(&outcome, &plan, arguments, Some(&directory))?;
     if clean && !arguments.keep {
         local.remove_data();

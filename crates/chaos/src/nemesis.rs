@@ -84,7 +84,7 @@ pub(crate) fn kinds(plan: &Plan, brokers: &dyn Brokers) -> (Vec<Draw>, Vec<&'sta
             );
         }
         Scenario::PowerCut => {
-            return only(&[kill::draw_power_cut], is_local, "power-cut (needs nodes of its own)");
+            return only(&kill::POWER_CUTS, is_local, "power-cut (needs nodes of its own)");
         }
         Scenario::Broadcast => return (vec![broadcast::draw], Vec::new()),
         _ => {}

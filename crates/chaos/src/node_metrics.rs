@@ -20,13 +20,14 @@ impl NodeMetrics<'_> {
         }
     }
 
-    /// What was matched is delivered, waits or is counted. The clients of a run give no reason for the last.
+    /// What was matched is delivered, waits or is counted. Only the devices of a broadcast give a reason for the last: a clean start.
     fn check_accounts(&self) -> Result<(), String> {
         let matched = self.total("quartet_messages_matched_total")?;
         let delivered = self.total("quartet_messages_delivered_total")?;
         let waiting = self.total("quartet_messages_waiting")?;
         let undelivered = self.total("quartet_messages_undelivered_total")?;
-        match matched == delivered + waiting && undelivered == 0 {
+        let cleaned = self.total("quartet_messages_undelivered_total{reason=\"clean_start\"}").unwrap_or(0);
+        match matched == delivered + waiting + cleaned && undelivered == cleaned {
             true => Ok(()),
             false => Err(format!(
                 "of {matched} matched messages {delivered} are delivered, {waiting} wait and {undelivered} were dropped"

@@ -256,6 +256,11 @@ impl Brokers for LocalCluster {
     fn footprint(&self, node: usize) -> Option<(Option<u64>, u64)> {
         let pid = self.running.get(node)?.lock().as_ref().map(Process::pid);
         let data = self.root.join(format!("node-{}", node + 1)).join("data");
+        // Only its process has a loop disk mounted.
+        let data = match self.programs[node].disk {
+            Some(_) => format!("/proc/{}/root{}", pid?, data.display()).into(),
+            None => data,
+        };
         Some((pid.and_then(memory), bytes_below(&data)))
     }
 }

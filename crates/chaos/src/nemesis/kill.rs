@@ -5,7 +5,7 @@ use std::time::Duration;
 use rand::RngExt;
 use rand::rngs::StdRng;
 
-use super::{FaultContext, Nemesis, node_names, some_nodes};
+use super::{Draw, FaultContext, Nemesis, node_names, some_nodes};
 use crate::brokers::BrokerAction;
 
 /// How long the nodes are down, in milliseconds.
@@ -24,9 +24,11 @@ pub(super) fn draw(nodes: usize, rng: &mut StdRng) -> Box<dyn Nemesis> {
     Box::new(Kill { nodes: some_nodes(nodes, rng), of: nodes, down, killed: Vec::new(), cuts_power: false })
 }
 
-/// Often all nodes: one that stays would have what the others lose.
-pub(super) fn draw_power_cut(of: usize, rng: &mut StdRng) -> Box<dyn Nemesis> {
-    let nodes = if rng.random_bool(0.5) { (0..of).collect() } else { some_nodes(of, rng) };
+/// Of one node, about half of them or all; and of all, since one that stays would have what the others lose.
+pub(super) const POWER_CUTS: [Draw; 2] =
+    [|of, rng| power_cut(some_nodes(of, rng), of, rng), |of, rng| power_cut((0..of).collect(), of, rng)];
+
+fn power_cut(nodes: Vec<usize>, of: usize, rng: &mut StdRng) -> Box<dyn Nemesis> {
     Box::new(Kill {
         nodes,
         of,
