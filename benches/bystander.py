@@ -39,11 +39,7 @@ def publish(connection: socket.socket, topics: list[str], retain: bool = False) 
 
 
 def term(cluster: Cluster) -> int:
-    return int(leader(cluster)["term"])
-
-
-def leader(cluster: Cluster) -> dict[str, str]:
-    return next(node for node in json.loads(cluster.run("status --json"))["nodes"] if node["role"] == "leader")
+    return max(int(node["term"]) for node in json.loads(cluster.run("status --json"))["nodes"])
 
 
 def beside(cluster: Cluster, load: Callable[[], None]) -> str:

@@ -69,14 +69,16 @@ fn a_disk_that_fills_up_costs_no_message() -> Result<()> {
         fill_the_small_disk(&cluster, &disk).await?;
 
         std::fs::write(&disk, "0")?;
+        status_says(&cluster, "the others go on without it").await?;
+        // Now a majority needs it.
+        cluster.kill(1)?;
         cluster.logs(0, &["the cluster is short of disk"]).await?;
-        cluster.kill(2)?;
+        cluster.restart(1)?;
         cluster.logs(0, &["the cluster has room on its disks again"]).await?;
         ensure!(publish_many(&cluster, "other", 500, 100).await? == 0);
         nothing_is_lost(&cluster, 1000).await?;
 
         std::fs::write(&disk, "90000000")?;
-        cluster.restart(2)?;
         status_says(&cluster, "healthy").await?;
         nothing_is_lost(&cluster, 1000).await
     })

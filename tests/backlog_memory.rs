@@ -45,18 +45,20 @@ fn above_the_mark_only_a_client_that_resumes_is_let_in() -> Result<()> {
 }
 
 #[test]
-fn one_node_far_above_its_mark_slows_the_publishers_of_all_while_it_lives() -> Result<()> {
+fn one_node_far_above_its_mark_slows_the_publishers_only_while_it_is_needed() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::start().await?;
         cluster.kill(2)?;
         cluster.configure(2, TINY_MARK)?;
         cluster.restart(2)?;
+        cluster.logs(2, &["short of memory, and the others go on without it"]).await?;
+        cluster.kill(1)?;
         cluster.logs(0, &["publishers at QoS 1 and 2 are slowed"]).await?;
         let status = cluster.command(&["status"]).await?.expect_code(1)?;
         status.says(&["publishers are slowed for lack of memory on node-3"])?;
         // Slowed, and not refused.
         publish_many(&cluster, "t", 3, 10).await?;
-        cluster.kill(2)?;
+        cluster.restart(1)?;
         cluster.logs(0, &["no node is far above its memory mark any more"]).await.map(drop)
     })
 }

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use quartet_tests::{
     Client, Cluster, ClusterOptions, Connect, LIMIT, Publisher, SOON, Traffic, Version, http, story, unique,
     until,
@@ -39,7 +39,7 @@ async fn leaves_and_returns(switch: &str, [well, sick]: [&str; 2], leads: bool, 
         .await?
         .expect_code(1)?
         .says(&[&format!("{} does not serve", Cluster::name(node))])?;
-    ensure!(cluster.leader().await? != node, "it has not handed over");
+    until("another leads", || async { Ok(cluster.leader().await? != node) }).await?;
 
     fs::write(&file, well)?;
     cluster.node_serves(node).await?;
