@@ -123,13 +123,11 @@ impl Withdrawals {
         ))
     }
 
-    /// Whether it is a delayed message whose user or client id may have been withdrawn when it was due. For a finished run.
+    /// Whether it is a delayed message whose publisher may have been withdrawn when it was due. For a finished run.
     pub(crate) fn may_have_denied(&self, record: &MessageRecord) -> bool {
         let client = usize::from(record.message.id.publisher);
         record.message.topic == DELAYED_TOPIC
-            && [Target::User(client % USERS), Target::Client(client)]
-                .iter()
-                .any(|target| self.lifted.get(target) >= Some(&record.made))
+            && self.lifted.iter().any(|(target, step)| target.concerns(client) && *step >= record.made)
     }
 
     /// Whether every client is let in.
