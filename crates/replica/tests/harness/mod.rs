@@ -344,10 +344,10 @@ impl Client {
 
     /// Acknowledges all QoS 1 messages until `wanted` messages have arrived. Returns their payloads in order.
     pub async fn take(&self, node: &Node, wanted: usize) -> Vec<Bytes> {
-        let mut acknowledged = 0;
+        let mut payloads = Vec::new();
         until("all messages have come", async || {
-            let publishes = received(node, self.connection.serial);
-            let acks: Vec<Ack> = publishes[acknowledged..]
+            let publishes = received(node, self.connection.serial).split_off(payloads.len());
+            let acks: Vec<Ack> = publishes
                 .iter()
                 .map(|(packet_id, _)| Ack {
                     kind: AckKind::PubAck,
@@ -355,13 +355,13 @@ impl Client {
                     reason: ReasonCode::Success,
                 })
                 .collect();
-            acknowledged = publishes.len();
+            payloads.extend(publishes.into_iter().map(|(_, payload)| payload));
             if !acks.is_empty() {
                 let (connection, session) = (self.connection, self.session);
                 propose(node, ConnectionCommand::Acknowledge(Acknowledge { connection, session, acks }))
                     .await;
             }
-            (publishes.len() >= wanted).then(|| publishes.into_iter().map(|(_, payload)| payload).collect())
+            (payloads.len() >= wanted).then(|| payloads.clone())
         })
         .await
     }
