@@ -134,6 +134,15 @@ impl Plan {
         Ok(())
     }
 
+    /// `recovery`, and the time that a node which was sick again and again stays out on purpose.
+    pub(crate) fn whole_recovery(&self) -> Duration {
+        self.recovery.saturating_add(Duration::from_secs(if self.scenario == Scenario::Sick {
+            80
+        } else {
+            0
+        }))
+    }
+
     pub(crate) fn load(&self) -> Load {
         Load {
             publishers: self.publishers,

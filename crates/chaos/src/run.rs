@@ -87,7 +87,7 @@ pub(crate) async fn run_inspected(
     let clients = client_ids(&state.name, plan);
     let mut participants = participants(&state, filters);
     let (kinds, left_out) = nemesis::kinds(plan, &*brokers);
-    let context = FaultContext { run: Arc::clone(&state), brokers, recovery: plan.recovery };
+    let context = FaultContext { run: Arc::clone(&state), brokers, recovery: plan.whole_recovery() };
 
     let ran: Result<(), Error> = tokio::select! {
         ran = async {
