@@ -60,7 +60,7 @@ impl Calendar {
         Timestamp(date.0.saturating_sub_signed(self.ahead()))
     }
 
-    /// The inverse of [`due_time`](Self::due_time).
+    /// The date at which a replicated time comes, unless the date is corrected again.
     #[must_use]
     pub fn due_date(&self, time: Timestamp) -> Timestamp {
         Timestamp(time.0.saturating_add_signed(self.ahead()))

@@ -46,7 +46,7 @@ pub(crate) struct FanOut {
     matched: Matched,
     /// It is a value of `$SYS`, which is not queued for sessions that are away.
     system: bool,
-    /// See [`QueueLoad`].
+    /// See `QueueLoad`.
     takes_reserve: bool,
     admitted: Option<Admitted>,
     /// The time of publishing for a link, if that is not now.

@@ -111,7 +111,7 @@ impl Broker {
     }
 
     /// Ends a session: it cannot be found any more. Its will, if it still has one, is published, but not to the session itself. Returns
-    /// the work that this cost. [`release_session`](Self::release_session) releases the session's content.
+    /// the work that this cost. `release_session` releases the session's content.
     pub(crate) fn end_session(&mut self, slot: SessionSlot, end: SessionEnd, effects: &mut Effects) -> u32 {
         let ended = self.receivers.sessions.change(slot, |session| {
             let waiting = session.waiting();

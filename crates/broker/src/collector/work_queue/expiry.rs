@@ -47,7 +47,7 @@ impl Receivers {
             && cluster.mends(Weakness::JobExpiryUnseen)
     }
 
-    /// When [`expire_jobs`](Self::expire_jobs) has work next.
+    /// When `expire_jobs` has work next.
     pub(crate) fn next_job_expiry(&self, cluster: &ClusterState) -> Option<Timestamp> {
         self.collectors
             .queues()
