@@ -179,6 +179,14 @@ def ratio(rates: list[tuple[float, float]]) -> str:
     return f"{one / other:.2f} × ({one:,.0f} and {other:,.0f} a second)"
 
 
+def print_table(names: list[str], parts: list[Rows], only: list[str] | None) -> None:
+    """Measures the chosen parts, or all, and prints each row as it comes."""
+    print("| what | measured |\n| --- | --- |")
+    for name, rows in zip(names, parts, strict=True):
+        for what, measured in rows if name in (only or names) else []:
+            print(f"| {what} | {measured} |", flush=True)
+
+
 def main() -> None:
     names = ["one", "thousand", "fleet", "taking", "reading"]
     parser = argparse.ArgumentParser(description=__doc__)
@@ -195,10 +203,7 @@ def main() -> None:
         taking(program, turns),
         reading(program, turns, scale),
     ]
-    print("| what | measured |\n| --- | --- |")
-    for name, rows in zip(names, parts, strict=True):
-        for what, measured in rows if name in (arguments.only or names) else []:
-            print(f"| {what} | {measured} |", flush=True)
+    print_table(names, parts, arguments.only)
 
 
 if __name__ == "__main__":

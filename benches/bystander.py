@@ -14,7 +14,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
-from backlog import AT_ONCE, Cluster, Rows, cluster_of
+from backlog import AT_ONCE, Cluster, Rows, cluster_of, print_table
 from brokers import HOST, BenchError
 from streams import connected, packet, text
 
@@ -159,10 +159,7 @@ def main() -> None:
     resource.setrlimit(resource.RLIMIT_NOFILE, (files, files))
     program, unit = arguments.program, int(1000 * arguments.scale)
     broadcasts = [notices(program, 1000, 20 * unit, True), notices(program, 100, 500 * unit, False)]
-    print("| what | measured |\n| --- | --- |")
-    for name, rows in zip(names, [*broadcasts, wildcards(program, unit), wills(program, 3 * unit), sick(program)], strict=True):
-        for what, measured in rows if name in (arguments.only or names) else []:
-            print(f"| {what} | {measured} |", flush=True)
+    print_table(names, [*broadcasts, wildcards(program, unit), wills(program, 3 * unit), sick(program)], arguments.only)
 
 
 if __name__ == "__main__":

@@ -14,7 +14,7 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import measure
-from backlog import Cluster, Rows, cluster_of, ratio
+from backlog import Cluster, Rows, cluster_of, print_table, ratio
 from brokers import HOST, BenchError
 
 BUSY = "--clients 64 --window 20 --qos 2 --size 200"
@@ -179,10 +179,7 @@ def main() -> None:
     arguments = parser.parse_args()
     program, turns, unit = arguments.program, arguments.turns, max(1, int(10 * arguments.scale)) * DEVICES
     parts = [taking(program, turns), replaying(program, turns, 100 * unit), working(program, turns, 5 * unit), delaying(program, 10 * unit)]
-    print("| what | measured |\n| --- | --- |")
-    for name, rows in zip(names, parts, strict=True):
-        for what, measured in rows if name in (arguments.only or names) else []:
-            print(f"| {what} | {measured} |", flush=True)
+    print_table(names, parts, arguments.only)
 
 
 if __name__ == "__main__":
