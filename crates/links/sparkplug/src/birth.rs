@@ -1,0 +1,117 @@
+//! [`Birth`]: the names and types that data may leave out.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use prost::Message;
+
+use crate::decode::Decoder;
+use crate::{DataType, wire};
+
+/// The memory of a metric beside its name, in both maps.
+const OVERHEAD: usize = 96;
+
+/// What one NBIRTH or DBIRTH says about its metrics. Aliases are looked up for each device: not all edge nodes keep them unique.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Birth {
+    types: BTreeMap<Arc<str>, DataType>,
+    /// `None` if several metrics have this alias.
+    aliases: BTreeMap<u64, Option<(Arc<str>, DataType)>>,
+}
+
+impl Birth {
+    /// Reads the payload of a birth, or the result of [`to_bytes`](Self::to_bytes). A bad value does not matter here.
+    ///
+    /// # Errors
+    /// Why the payload is not Sparkplug B.
+    pub fn read(payload: &Bytes) -> Result<Self, String> {
+        Self::default().part_for(payload)
+    }
+
+    /// The part of the birth that this payload needs.
+    ///
+    /// # Errors
+    /// Why the payload is not Sparkplug B.
+    pub fn part_for(&self, payload: &Bytes) -> Result<Self, String> {
+        let mut part = Self::default();
+        Decoder::new(self).walk(payload, &mut |_, found, metric| {
+            found.into_iter().for_each(|(name, data_type)| part.add(name, metric.alias, data_type));
+            Ok(())
+        })?;
+        Ok(part)
+    }
+
+    fn add(&mut self, name: Arc<str>, alias: Option<u64>, data_type: DataType) {
+        if let Some(alias) = alias {
+            self.aliases
+                .entry(alias)
+                .or_insert_with(|| Some((Arc::clone(&name), data_type)))
+                .take_if(|(other, _)| *other != name);
+        }
+        self.types.insert(name, data_type);
+    }
+
+    /// The name and type of a metric. What it says itself counts first. `prefix` names its template.
+    pub(crate) fn identify(
+        &self,
+        prefix: &str,
+        metric: &wire::Metric,
+    ) -> Result<(Arc<str>, DataType), String> {
+        let (name, known) = match (metric.name(), metric.alias) {
+            ("", None) => return Err("a metric has neither a name nor an alias".to_owned()),
+            ("", Some(alias)) => {
+                let (name, data_type) = self
+                    .aliases
+                    .get(&alias)
+                    .cloned()
+                    .flatten()
+                    .ok_or_else(|| format!("no known birth gives the alias {alias} to one metric"))?;
+                (name, Some(data_type))
+            }
+            (name, _) => {
+                let name: Arc<str> = [prefix, name].concat().into();
+                (Arc::clone(&name), self.types.get(&name).copied())
+            }
+        };
+        let data_type = match metric.data_type() {
+            0 => known.ok_or_else(|| "no known birth gives its type".to_owned()),
+            number => DataType::of(number),
+        };
+        data_type.map_err(|why| format!("the metric {name:?}: {why}")).map(|data_type| (name, data_type))
+    }
+
+    /// A payload of Sparkplug without values.
+    #[must_use]
+    pub fn to_bytes(&self) -> Bytes {
+        let (mut plain, mut metrics) = (self.types.clone(), Vec::new());
+        let mut add = |name: &str, alias, data_type: DataType| {
+            let metric = wire::Metric {
+                name: Some(name.to_owned()),
+                alias,
+                data_type: Some(data_type as u32),
+                ..wire::Metric::default()
+            };
+            metrics.push(metric.encode_to_vec().into());
+        };
+        for (alias, (name, data_type)) in
+            self.aliases.iter().filter_map(|(alias, known)| Some((*alias, known.as_ref()?)))
+        {
+            add(name, Some(alias), *data_type);
+            plain.remove(name);
+        }
+        plain.iter().for_each(|(name, data_type)| add(name, None, *data_type));
+        wire::Payload { metrics, ..wire::Payload::default() }.encode_to_vec().into()
+    }
+
+    /// About the bytes of memory that it takes.
+    #[must_use]
+    pub fn size(&self) -> usize {
+        let of_aliases = self
+            .aliases
+            .values()
+            .map(|known| known.as_ref().map_or(0, |(name, _)| name.len()) + OVERHEAD)
+            .sum();
+        self.types.keys().map(|name| name.len() + OVERHEAD).sum::<usize>().max(of_aliases)
+    }
+}

@@ -1,0 +1,20 @@
+//! The payloads of Sparkplug B.
+//!
+//! ```text
+//!   NBIRTH, DBIRTH ── decode ──► metrics ──► Birth: the name and type of each alias
+//!                                              │
+//!   NDATA, DDATA ──── decode ◄─────────────────┘ ──► metrics with names and typed values
+//! ```
+
+mod birth;
+mod data_type;
+mod decode;
+mod metric;
+mod value;
+pub mod wire;
+
+pub use birth::Birth;
+pub use data_type::DataType;
+pub use decode::decode;
+pub use metric::Metric;
+pub use value::Value;
