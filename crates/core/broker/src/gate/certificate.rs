@@ -1,0 +1,54 @@
+//! [`Certificate`]: the retained copy of a birth, which a Sparkplug Aware cluster publishes (Sparkplug 3.0, chapter 10).
+//!
+//! Who may publish the birth needs no further right, and the copy counts towards that user's limits. Who receives it needs the right
+//! to both topics, so the copy opens nothing.
+
+use alloc::format;
+use alloc::sync::Arc;
+
+use quartet_packet::Topic;
+use quartet_packet::sparkplug::CERTIFICATES;
+
+use super::inbound::{Content, Publisher};
+use crate::{Broker, Effects, Message, PublishedBy};
+
+/// The retained copy of a Sparkplug birth. It is published after the birth, in the same log entry.
+pub(crate) struct Certificate {
+    message: Message,
+    /// The hash of the user who owns it.
+    pub(crate) user: u64,
+}
+
+impl Certificate {
+    /// `None` if its topic would be too long.
+    #[cold]
+    pub(crate) fn of(birth: &Message, user: u64) -> Option<Self> {
+        let topic = Topic::try_from(format!("{CERTIFICATES}{}", birth.topic.as_str()).as_str()).ok()?;
+        let by = PublishedBy {
+            is_republished: true,
+            ..birth.published_by.as_deref().cloned().unwrap_or_default()
+        };
+        Some(Self {
+            message: Message { topic, retain: true, published_by: Some(Arc::new(by)), ..birth.clone() },
+            user,
+        })
+    }
+
+    #[cold]
+    pub(crate) fn publish(self, broker: &mut Broker, effects: &mut Effects) {
+        let topic = self.message.topic.clone();
+        let earlier = broker.store.retained.get(&topic).map(|retained| retained.number);
+        broker.publish(Publisher::Certificate { user: self.user }, Content::New(self.message), effects).ok();
+        // A limit has refused it. The earlier one would give wrong names to the new aliases.
+        if let Some(stale) = earlier.and_then(|number| broker.store.retained.remove_numbered(&topic, number))
+        {
+            broker.store.messages.release(stale, effects);
+        }
+    }
+
+    /// The topic of the birth, if the message is a certificate that this cluster has made.
+    pub(crate) fn original(message: &Message) -> Option<Topic> {
+        message.published_by.as_ref().filter(|by| by.is_republished)?;
+        message.topic.as_str().strip_prefix(CERTIFICATES)?.try_into().ok()
+    }
+}
