@@ -1,0 +1,55 @@
+//! `--decode sparkplug`: a message becomes one message for each of its metrics.
+
+use crate::commands::table::escaped;
+
+use std::collections::HashMap;
+
+use quartet_packet::Publish;
+use quartet_packet::sparkplug::{CERTIFICATES, SparkplugTopic};
+use quartet_sparkplug::{Birth, decode};
+
+/// Most bytes of births. Beyond them all are forgotten: publishers choose the topics.
+const MAXIMUM_BYTES: usize = 256 << 20;
+/// The cost of a birth beside its topic and its metrics.
+const OVERHEAD: usize = 1024;
+
+/// The newest birth of each edge node and device.
+#[derive(Default)]
+pub(super) struct NewestBirths {
+    by_topic: HashMap<String, Birth>,
+    bytes: usize,
+}
+
+impl NewestBirths {
+    /// Each has `NAME = VALUE` as its payload, or all of the metric as JSON. A message on another topic stays as it is.
+    pub(super) fn metrics(&mut self, publish: &Publish, as_json: bool) -> Result<Vec<Publish>, String> {
+        let text = super::format::topic(publish);
+        let Some(topic) = SparkplugTopic::parse(text.strip_prefix(CERTIFICATES).unwrap_or(text)) else {
+            return Ok(vec![publish.clone()]);
+        };
+        if topic.is_birth() {
+            self.learn(topic.birth(), Birth::read(&publish.payload).unwrap_or_default());
+        }
+        let metrics =
+            decode(&publish.payload, self.by_topic.get(&topic.birth()).unwrap_or(&Birth::default()))
+                .map_err(|why| format!("{}: {why}", escaped(text)))?;
+        let now = jiff::Timestamp::now().as_millisecond().cast_unsigned();
+        let lines = metrics.iter().map(|metric| {
+            if as_json {
+                metric.json(topic, now)
+            } else {
+                format!("{} = {}", escaped(&metric.name), metric.value.json())
+            }
+        });
+        Ok(lines.map(|line| Publish { payload: line.into(), ..publish.clone() }).collect())
+    }
+
+    fn learn(&mut self, topic: String, birth: Birth) {
+        let size = |birth: &Birth| OVERHEAD + topic.len() + birth.size();
+        if self.bytes > MAXIMUM_BYTES {
+            *self = Self::default();
+        }
+        self.bytes = self.bytes + size(&birth) - self.by_topic.get(&topic).map_or(0, size);
+        self.by_topic.insert(topic, birth);
+    }
+}

@@ -1,0 +1,210 @@
+//! Sparkplug B: certificates, and metrics as rows.
+
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+
+use anyhow::{Result, ensure};
+use quartet_tests::{SOON, eventually, package, quartet, size};
+use serde_json::json;
+use tokio::process::Command;
+
+use super::postgresql::{sql, start, url};
+use crate::links::faults::Target;
+use crate::links::server::output;
+use crate::links::stage::on_stage;
+
+/// A birth that gives the alias 1 to an Int8 with this name of one letter, and data that has only that alias.
+fn birth(name: char) -> String {
+    format!("\x12\x09\x0a\x01{name}\x10\x01\x20\x01\x50\x01")
+}
+const DATA: &str = "\x12\x04\x10\x01\x50\x07";
+
+#[test]
+fn each_value_of_a_stream_is_one_row_under_its_name_while_nodes_and_the_database_die() -> Result<()> {
+    on_stage(async |mut stage| {
+        let (mut database, tahu) = (
+            start(&stage).await?,
+            output(Command::new(package().join("clients/setup.sh")).arg("tahu")).await?,
+        );
+        stage.run("settings set sparkplug_aware=true").await?;
+        stage.run("stream add plant --filter spBv1.0/plant/# --keep 1d").await?;
+        let flags = format!(
+            "--decode sparkplug --filter spBv1.0/# --password-secret right --to {}",
+            url(&stage, 5432)
+        );
+        stage.add("live", &flags).await?;
+        let node = || {
+            let mut node = Command::new("node");
+            node.env("NODE_PATH", format!("{tahu}/node_modules"))
+                .arg(package().join("links/sparkplug/edges.cjs"))
+                .kill_on_drop(true);
+            node
+        };
+        let mut edges = node().args((0..3).map(|node| stage.cluster.address(node).to_string())).spawn()?;
+        let mut host = Command::new("java")
+            .args([
+                "-XX:TieredStopAtLevel=1",
+                "-cp",
+                &format!("{tahu}:{tahu}/*"),
+                "Host",
+                &format!("tcp://{}", stage.cluster.address(0)),
+            ])
+            .stdout(File::create(stage.file("host"))?)
+            .kill_on_drop(true)
+            .spawn()?;
+        let seen = stage.file("host");
+        let of_host = || {
+            fs::read_to_string(&seen).map(|text| {
+                Vec::from_iter(
+                    text.lines()
+                        .filter_map(|line| line.strip_prefix("metric "))
+                        .map(|line| line.trim_end_matches(".0").to_owned()),
+                )
+            })
+        };
+        for round in 0..size(4, 24) {
+            let before = of_host()?.len();
+            eventually("the host gets data", SOON, || async {
+                Ok((of_host()?.len() > before + 300).then_some(()))
+            })
+            .await?;
+            let link = stage.link_where("live", |link| link["state"] == "running").await?;
+            if round % 2 == 1 {
+                database.kill().await?;
+                stage.link_where("live", |link| link["waiting_messages"].as_u64() > Some(600)).await?;
+            }
+            let node = (0..3).find(|node| link["node"] == quartet_tests::Cluster::name(*node)).unwrap_or(0);
+            stage.cluster.kill(node).and_then(|()| stage.cluster.restart(node))?;
+            stage.cluster.serves().await?;
+            if round % 2 == 1 {
+                database.restart().await?;
+            }
+        }
+        edges.kill().await?;
+        host.kill().await?;
+        stage.add("past", &format!("{flags} --stream plant")).await?;
+
+        let address = stage.cluster.address(0);
+        let words = format!(
+            "sub -h {} -p {} --stream plant --since earliest --until now -F %x",
+            address.ip(),
+            address.port()
+        );
+        fs::write(stage.file("stream"), quartet(words.split(' ')).await?.expect_code(0)?.stdout)?;
+        let values = output(node().stdin(File::open(stage.file("stream"))?)).await?;
+        let all = BTreeSet::from_iter(values.lines());
+        ensure!(
+            all.len() > 3000 && of_host()?.iter().all(|metric| all.contains(metric.as_str())),
+            "the host has other names"
+        );
+        for table in ["live", "past"] {
+            eventually("each value is one row", SOON, || async {
+                let rows = sql(
+                    &stage,
+                    &format!("SELECT name, value_number::bigint FROM {table} WHERE name LIKE 'm_'"),
+                )
+                .await?;
+                ensure!(
+                    rows.lines().count() == all.len() && BTreeSet::from_iter(rows.lines()) == all,
+                    "{table} has {} rows for {} values: {:?}",
+                    rows.lines().count(),
+                    all.len(),
+                    stage.set_aside(table).await?.first()
+                );
+                Ok(Some(()))
+            })
+            .await?;
+        }
+        Ok(())
+    })
+}
+
+#[test]
+fn data_behind_a_dropped_birth_is_set_aside() -> Result<()> {
+    on_stage(async |stage| {
+        let mut client = stage.client().await?;
+        client.subscribe(1, &[("tags/#", 1)]).await?;
+        stage
+            .add(
+                "tags",
+                "--decode sparkplug --filter spBv1.0/# --to local:// --topic tags/{.name} --body .value",
+            )
+            .await?;
+        stage.run("link pause tags").await?;
+        stage.run("backlog limit --link tags --messages 2").await?;
+        let publish = async |kind, payload: &str| {
+            stage
+                .publish(json!({ "topic": format!("spBv1.0/g/{kind}/n"), "payload": payload, "qos": 0 }))
+                .await
+        };
+        publish("NBIRTH", &birth('a')).await?;
+        publish("NDATA", DATA).await?;
+        stage.link_where("tags", |link| link["waiting_messages"] == 2).await?;
+        publish("NBIRTH", &birth('b')).await?;
+        stage.run("link resume tags").await?;
+        stage.drained("tags").await?;
+        publish("NDATA", DATA).await?;
+        publish("NBIRTH", &birth('c')).await?;
+        publish("NDATA", DATA).await?;
+        for (topic, value) in [("tags/a", "1"), ("tags/a", "7"), ("tags/c", "1"), ("tags/c", "7")] {
+            let found = client.take().await?;
+            ensure!(found.topic == topic && found.payload == value.as_bytes(), "{found:?}");
+        }
+        ensure!(
+            json!(stage.set_aside("tags").await?)
+                .to_string()
+                .contains("has dropped the last spBv1.0/g/NBIRTH/n")
+        );
+        Ok(())
+    })
+}
+
+#[test]
+fn certificates_are_the_newest_births_and_pass_both_gates() -> Result<()> {
+    on_stage(async |mut stage| {
+        fs::write(
+            stage.file("acl"),
+            "default allow\ndeny everyone receive spBv1.0/hidden/#\ndeny everyone publish spBv1.0/denied/#\n",
+        )?;
+        stage.run(&format!("acl load {}", stage.file("acl").display())).await?;
+        stage.send("spBv1.0/before/NBIRTH/n", ["unaware"]).await?;
+        stage.run("settings set sparkplug_aware=true maximum_retained_bytes=1000").await?;
+        let (mut edge, mut host) = (stage.client().await?, stage.client().await?);
+        host.subscribe(1, &[("spBv1.0/z/#", 0), ("$sparkplug/certificates/+/hidden/#", 0)]).await?;
+        let large = "x".repeat(2000);
+        for (topic, payload) in [
+            ("hidden/NBIRTH/n", "x"),
+            ("denied/NBIRTH/n", "x"),
+            ("large/NBIRTH/n", "stale"),
+            ("large/NBIRTH/n", &large),
+            ("z/NBIRTH/n", "old"),
+            ("z/NBIRTH/n", "node"),
+            ("z/DBIRTH/n/d", "device"),
+            ("z/DDATA/n/d", "data"),
+        ] {
+            edge.publish("$sparkplug/certificates/spBv1.0/hidden/forged", "x", 0, 0).await?;
+            edge.publish(&format!("spBv1.0/{topic}"), payload, 0, 0).await?;
+        }
+        for payload in ["old", "node", "device", "data"] {
+            let found = host.take().await?;
+            ensure!(found.payload == payload.as_bytes() && !found.retain, "{found:?}");
+        }
+        ensure!(
+            stage.api("POST", "publish", &json!({ "topic": "$sparkplug/x", "payload": "x" })).await?.0 == 400
+        );
+        stage.cluster.kill(0).and_then(|()| stage.cluster.restart(0))?;
+        stage.cluster.serves().await?;
+        let mut late = stage.client().await?;
+        late.subscribe(1, &[("$sparkplug/#", 1)]).await?;
+        for (topic, payload) in [("DBIRTH/n/d", "device"), ("NBIRTH/n", "node")] {
+            let found = late.take().await?;
+            ensure!(
+                found.topic == format!("$sparkplug/certificates/spBv1.0/z/{topic}")
+                    && found.payload == payload.as_bytes()
+                    && found.retain,
+                "{found:?}"
+            );
+        }
+        Ok(())
+    })
+}

@@ -1,0 +1,9 @@
+<project>
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>quartet</groupId>
+  <artifactId>sparkplug-for-tests</artifactId>
+  <version>1</version>
+  <dependencies>
+    <dependency><groupId>org.eclipse.tahu</groupId><artifactId>tahu-host</artifactId><version>1.0.19</version></dependency>
+  </dependencies>
+</project>
