@@ -11,7 +11,7 @@ use crate::links::server::{Server, output};
 use crate::links::stage::{Stage, on_stage};
 
 /// Runs one of Kafka's tools.
-async fn tool(stage: &Stage, class: &str, words: &str) -> Result<String> {
+pub(super) async fn tool(stage: &Stage, class: &str, words: &str) -> Result<String> {
     let jars = output(&mut Command::new(package().join("links/setup-kafka.sh"))).await? + "/*";
     let mut java = Command::new("java");
     java.args(["-XX:TieredStopAtLevel=1", "-cp", &jars, &format!("org.apache.kafka.tools.{class}")]);

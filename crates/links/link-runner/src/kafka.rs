@@ -9,12 +9,12 @@ pub(crate) mod source;
 mod topics;
 
 use quartet_link::kafka::{KafkaPlan, KafkaRecord};
-use quartet_link::{Answer, Fate, Record, Refusal};
+use quartet_link::{Answer, Disposition, Record, Refusal};
 use serde_json::json;
 
 use crate::Runner;
 use crate::batches::{BatchTarget, Shaped};
-use crate::failure::Failure;
+use crate::failure::{Failure, WRITE_TIMEOUT, within};
 use client::{Blocking, settings};
 use producer::{POSITION_TOPIC, Producer};
 pub(crate) use topics::try_out;
@@ -31,8 +31,11 @@ impl<'a> KafkaTarget<'a> {
         let (settings, stream, topic) =
             (settings(runner, plan.sasl)?, runner.stream.clone(), plan.topic.constant().map(str::to_owned));
         let compression = plan.compression;
-        let mut producer =
-            Blocking::start(move || Producer::start(&settings, stream, topic, compression)).await?;
+        let mut producer = within(
+            WRITE_TIMEOUT,
+            Blocking::start(move || Producer::start(&settings, stream, topic, compression)),
+        )
+        .await?;
         let position = producer.call(|producer| Ok(producer.position)).await?;
         Ok(Self { runner, plan, producer, position })
     }
@@ -43,23 +46,27 @@ impl BatchTarget for KafkaTarget<'_> {
         Some(self.position)
     }
 
-    /// After a week without messages, when it is not needed.
+    /// Kafka may forget the position after a week without messages, when it is no longer needed.
     fn may_forget(&self) -> bool {
         true
     }
 
     async fn stage(&mut self, records: &[Record]) -> Result<Answer, Failure> {
-        let Shaped { mut fates, parts } =
+        let Shaped { mut dispositions, parts } =
             Shaped::new(&self.runner.plan.shape, records, |part| self.plan.record(part));
         Ok(match self.producer.call(move |producer| producer.stage(parts)).await? {
             Ok(left_out) => {
                 for (place, rejection) in left_out {
-                    fates[place] = Fate::Rejected(rejection);
+                    dispositions[place] = Disposition::Rejected(rejection);
                 }
-                Answer::Each(fates)
+                Answer::Each(dispositions)
             }
-            Err(rejection) => Answer::Whole(fates.len(), rejection),
+            Err(rejection) => Answer::Whole(dispositions.len(), rejection),
         })
+    }
+
+    async fn reopen(&mut self) -> Result<(), Failure> {
+        Self::open(self.runner, self.plan).await.map(|new| *self = new)
     }
 
     async fn undo(&mut self) -> Result<(), Failure> {
@@ -69,11 +76,14 @@ impl BatchTarget for KafkaTarget<'_> {
     async fn commit(&mut self, until: u64, refused: &[(Record, Refusal)]) -> Result<(), Failure> {
         let notes =
             refused.iter().map(|(record, refusal)| note(&self.runner.stream, record, refusal)).collect();
-        self.producer.call(move |producer| producer.commit(until, notes)).await
+        self.producer
+            .call(move |producer| producer.commit(until, notes))
+            .await
+            .inspect(|()| self.position = until)
     }
 }
 
-/// It stands for a refused message, so that Kafka's users can find what is missing.
+/// The Kafka record that stands in for a dead letter, so that Kafka's users can find what is missing.
 fn note(stream: &str, record: &Record, refusal: &Refusal) -> KafkaRecord {
     let topic = record.message.topic.as_str();
     let note = json!({ "position": record.position(), "time": record.time_text(), "topic": topic, "reason": refusal.answer });

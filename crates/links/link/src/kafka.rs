@@ -1,5 +1,8 @@
 //! Links to Kafka and from it: their plans, and messages as records and back.
 
+mod cursor;
+mod oversized;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -9,6 +12,9 @@ use quartet_packet::{PublishProperties, PublishProperty, QoS, Topic, Utf8String}
 use crate::local::{LocalPlan, with_body};
 use crate::url::choice;
 use crate::{LinkDefinition, Part, TargetUrl, Template};
+
+pub use cursor::{Identity, OffsetRange, TopicCursor};
+pub use oversized::Oversized;
 
 /// The user property with the key of a record from Kafka.
 pub(crate) const KEY_PROPERTY: &str = "kafka.key";
@@ -33,26 +39,26 @@ pub struct KafkaPlan {
 /// A link from Kafka.
 #[derive(Clone, Debug)]
 pub struct KafkaSourcePlan {
-    /// The topics that it reads.
+    /// The topics that the link reads.
     pub topics: Vec<String>,
     /// The mechanism of the login.
     pub sasl: &'static str,
-    /// How it publishes their records.
+    /// How the link publishes the Kafka records in this cluster.
     pub local: LocalPlan,
 }
 
 /// A message for Kafka.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KafkaRecord {
-    /// Its topic.
+    /// The record's topic.
     pub topic: String,
     /// A name that no other values of the fields make, if that is another. Kafka allows no two topics that differ only in `.` and `_`.
     pub escaped_topic: Option<String>,
-    /// Its key, which chooses the partition.
+    /// The record's key, which chooses the partition.
     pub key: String,
     /// `None` for a tombstone.
     pub value: Option<Bytes>,
-    /// Its headers.
+    /// The record's headers.
     pub headers: Vec<(String, Bytes)>,
     /// In milliseconds since 1970.
     pub time: u64,
@@ -99,7 +105,7 @@ impl KafkaPlan {
                 escaped => (plain.chars().take(LONGEST_TOPIC).collect(), Some(escaped)),
             },
         };
-        let message = with_body(part.record, part.body()?);
+        let message = with_body(part.record, part.body());
         let value = Some(message.payload.clone()).filter(|value| !value.is_empty() || !self.has_tombstones);
         let (key, time) = (self.key.fill(part, |value| value)?, part.record.delivery.time.0);
         let record = KafkaRecord { topic, escaped_topic, key, value, headers: headers(part, &message), time };

@@ -1,23 +1,29 @@
 //! What all clients of librdkafka need: settings, the reason of a failure, and threads on which their calls may block.
 
+use quartet_kafka_ffi::{Event, poll};
+
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use rdkafka::config::RDKafkaLogLevel;
-use rdkafka::consumer::ConsumerContext;
+use rdkafka::consumer::{BaseConsumer, Consumer, ConsumerContext};
 use rdkafka::error::{KafkaError, RDKafkaErrorCode};
 use rdkafka::{ClientConfig, ClientContext};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::Runner;
 use crate::failure::{CONNECT_TIMEOUT, Failure, with_remedy};
+use crate::hosts::joined;
 use crate::tls::{self, Check};
 
 /// Longest wait of one call. It is shorter than the runner's own, so that the error has Kafka's reason.
 pub(super) const CALL_TIMEOUT: Duration = CONNECT_TIMEOUT;
 
 const LONGEST_REASON: usize = 380;
+/// Most brokers whose errors are shown. More would not fit into `LONGEST_REASON`.
+const SHOWN_BROKERS: usize = 3;
 
 /// The library names one of its own settings.
 const ADVICE: &str = ", verify that ssl.ca.location is correctly configured or root CA certificates are installed (install ca-certificates package)";
@@ -64,33 +70,52 @@ pub(super) fn settings(runner: &Runner, sasl: &str) -> Result<ClientConfig, Stri
     Ok(settings)
 }
 
-/// The same as for other targets, with `SSL_CERT_FILE` and `SSL_CERT_DIR`.
+/// The machine's trusted CAs as PEM. As for other targets, `SSL_CERT_FILE` and `SSL_CERT_DIR` apply.
 fn authorities_of_machine() -> String {
     let pem = |der: &[u8]| String::from_utf8(openssl::x509::X509::from_der(der).ok()?.to_pem().ok()?).ok();
     rustls_native_certs::load_native_certs().certs.iter().filter_map(|certificate| pem(certificate)).collect()
 }
 
-/// The last trouble with a broker. A call itself only says that it has timed out.
+/// The last error of each broker. A call itself only says that it has timed out.
 #[derive(Clone, Default)]
-pub(super) struct Trouble(Arc<Mutex<Option<String>>>);
+pub(super) struct BrokerErrors(Arc<Mutex<BTreeMap<String, String>>>);
 
-impl Trouble {
-    pub(super) fn last(&self) -> Option<String> {
-        self.0.lock().clone()
+impl BrokerErrors {
+    pub(super) fn is_known(&self) -> bool {
+        !self.0.lock().is_empty()
     }
 
-    /// The failure of a call, with that trouble.
+    /// Takes the errors of a consumer that reads nothing. Unlike a producer, it does not report them by itself.
+    pub(super) fn hear(consumer: &BaseConsumer<Self>) {
+        while let Some(polled) = poll(consumer, Duration::ZERO) {
+            // The link needs no group.
+            if let Event::Error(code, why) = polled.event
+                && code != RDKafkaErrorCode::GroupAuthorizationFailed
+            {
+                consumer.context().error(KafkaError::Global(code), &why);
+            }
+        }
+    }
+
+    /// The failure of a call, with the brokers' last errors.
     pub(super) fn explain(&self, doing: &str, error: &KafkaError) -> Failure {
         let own = match error {
             KafkaError::Transaction(error) => error.string(),
             other => other.rdkafka_error_code().map_or_else(|| other.to_string(), |code| code.to_string()),
         };
-        let text = self.0.lock().take().map_or_else(
+        let all = joined(std::mem::take(&mut *self.0.lock()).into_values());
+        let text = Some(all).filter(|text| !text.is_empty()).map_or_else(
             || format!("{doing}: {own}"),
-            |trouble| if trouble.contains(&own) { trouble } else { format!("{trouble}; {doing}: {own}") },
+            |broker_errors| {
+                if broker_errors.contains(&own) {
+                    broker_errors
+                } else {
+                    format!("{broker_errors}; {doing}: {own}")
+                }
+            },
         );
         // The remedy has to fit into the link's error.
-        let text: String = text.replace(ADVICE, "").chars().take(LONGEST_REASON).collect();
+        let text: String = text.chars().take(LONGEST_REASON).collect();
         let rights = if text.to_lowercase().contains("authorization") {
             "; docs/links.md lists the rights that the user needs"
         } else {
@@ -100,7 +125,7 @@ impl Trouble {
     }
 }
 
-impl ClientContext for Trouble {
+impl ClientContext for BrokerErrors {
     fn log(&self, _: RDKafkaLogLevel, facility: &str, message: &str) {
         tracing::info!(target: "librdkafka", facility, message);
     }
@@ -108,12 +133,17 @@ impl ClientContext for Trouble {
     fn error(&self, error: KafkaError, reason: &str) {
         // That one follows the others, and says nothing more.
         if error.rdkafka_error_code() != Some(RDKafkaErrorCode::AllBrokersDown) {
-            *self.0.lock() = Some(reason.to_owned());
+            let (mut all, broker) = (self.0.lock(), reason.split_once(": ").unwrap_or_default().0);
+            let broker = broker.rsplit_once('/').unwrap_or_default().0;
+            if all.len() >= SHOWN_BROKERS && !all.contains_key(broker) {
+                all.pop_first();
+            }
+            all.insert(broker.to_owned(), reason.replace(ADVICE, ""));
         }
     }
 }
 
-impl ConsumerContext for Trouble {}
+impl ConsumerContext for BrokerErrors {}
 
 /// A client whose calls block, and whose end does too. A call that is given up takes the client with it.
 pub(super) struct Blocking<T: Send + 'static>(Option<(T, SemaphorePermit<'static>)>);

@@ -16,7 +16,7 @@ use rdkafka::producer::{
 };
 use rdkafka::{ClientConfig, ClientContext, Message as _, Offset, TopicPartitionList};
 
-use super::client::{CALL_TIMEOUT, Trouble, drop_elsewhere};
+use super::client::{BrokerErrors, CALL_TIMEOUT, drop_elsewhere};
 use super::topics::Topics;
 use crate::failure::{Failure, WRITE_TIMEOUT};
 
@@ -31,14 +31,14 @@ const LARGEST_RECORD: usize = 16 << 20;
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(20);
 /// The wait for deliveries has steps of this length.
 const POLL: Duration = Duration::from_millis(1);
-/// After each such time it also asks whether the transaction has failed.
+/// How often the wait for deliveries also checks whether the transaction has failed.
 const LOOK_INTERVAL: Duration = Duration::from_millis(20);
 /// Kafka completes a transaction some milliseconds after its commit. A client that begins the next one earlier waits for 20 ms.
 const COMPLETION: Duration = Duration::from_millis(4);
 /// One try to reach a broker. A wrong port or password ends the attempt after it.
 const FIRST_CONTACT: Duration = Duration::from_secs(1);
 
-/// Errors of a record that may be about the record.
+/// Errors that are often about a record, so the search for it begins at once. All others take the slow one of [`Hint::Busy`].
 const MAY_BE_CONTENT: [RDKafkaErrorCode; 6] = {
     use RDKafkaErrorCode::*;
     [
@@ -54,7 +54,7 @@ const MAY_BE_CONTENT: [RDKafkaErrorCode; 6] = {
 /// Collects the errors of deliveries.
 #[derive(Default)]
 struct Deliveries {
-    trouble: Trouble,
+    broker_errors: BrokerErrors,
     /// The first one that may be about a record, or else the first one.
     error: Mutex<Option<KafkaError>>,
     /// The topic of that record.
@@ -64,13 +64,13 @@ struct Deliveries {
 pub(super) struct Producer {
     settings: ClientConfig,
     producer: BaseProducer<Deliveries>,
-    /// It reads the position.
-    consumer: BaseConsumer<Trouble>,
+    /// The consumer that reads the link's stored position.
+    consumer: BaseConsumer<BrokerErrors>,
     group: ConsumerGroupMetadata,
     topics: Topics,
     is_open: bool,
     committed_at: Instant,
-    /// As it is stored.
+    /// The link's position, as stored in Kafka.
     pub(super) position: u64,
 }
 
@@ -84,7 +84,7 @@ impl Producer {
         topic: Option<String>,
         compression: &str,
     ) -> Result<Self, Failure> {
-        let (trouble, mut settings) = (Trouble::default(), common.clone());
+        let (broker_errors, mut settings) = (BrokerErrors::default(), common.clone());
         let milliseconds = |time: Duration| time.as_millis().to_string();
         settings
             .set("transactional.id", &stream)
@@ -101,12 +101,12 @@ impl Producer {
             .set("linger.ms", "1")
             // A transaction cannot begin until Kafka has completed the one before, which takes a few milliseconds.
             .set("retry.backoff.ms", "5");
-        let producer = new_client(&settings, &trouble)?;
+        let producer = new_client(&settings, &broker_errors)?;
         let failed = |doing: &str, error| {
             producer.poll(POLL);
-            trouble.explain(doing, &error)
+            broker_errors.explain(doing, &error)
         };
-        connect(producer.client(), &trouble, || producer.poll(POLL))
+        connect(producer.client(), &broker_errors, || producer.poll(POLL))
             .map_err(|error| failed("connecting", error))?;
         create_topics(common, topic).map_err(|error| failed("creating topics", error))?;
         let mut reading = common.clone();
@@ -114,8 +114,9 @@ impl Producer {
             .set("group.id", &stream)
             .set("isolation.level", "read_committed")
             .set("enable.auto.commit", "false");
-        let consumer: BaseConsumer<Trouble> =
-            reading.create_with_context(Trouble::default()).map_err(|error| failed("starting", error))?;
+        let consumer: BaseConsumer<BrokerErrors> = reading
+            .create_with_context(BrokerErrors::default())
+            .map_err(|error| failed("starting", error))?;
         let group = consumer.group_metadata().ok_or_else(|| "the client has no consumer group".to_owned())?;
         let mut started = Self {
             settings,
@@ -142,7 +143,7 @@ impl Producer {
 
     fn failed(&self, doing: &str, error: &KafkaError) -> Failure {
         self.producer.poll(POLL);
-        self.producer.context().trouble.explain(doing, error)
+        self.producer.context().broker_errors.explain(doing, error)
     }
 
     /// Sends the records of messages, and returns the messages that were left out. After a rejection of all, nothing is staged.
@@ -238,7 +239,7 @@ impl Producer {
         if !std::mem::take(&mut self.is_open) {
             return Ok(());
         }
-        let new = new_client(&self.settings, &self.producer.context().trouble)?;
+        let new = new_client(&self.settings, &self.producer.context().broker_errors)?;
         *new.context().topic.lock() = self.producer.context().topic.lock().take();
         let old = std::mem::replace(&mut self.producer, new);
         // This only spares the new one a wait.
@@ -271,10 +272,10 @@ impl Producer {
     }
 }
 
-/// Waits for the first answer of a broker, and returns their number. `poll` lets the client report its trouble.
+/// Waits for the first answer of a broker, and returns the number of brokers. `poll` lets the client report its errors.
 pub(super) fn connect(
     client: &Client<impl ClientContext>,
-    trouble: &Trouble,
+    broker_errors: &BrokerErrors,
     poll: impl Fn(),
 ) -> KafkaResult<usize> {
     let began = Instant::now();
@@ -284,7 +285,7 @@ pub(super) fn connect(
             Err(error) => {
                 poll();
                 if began.elapsed() > CALL_TIMEOUT / 2
-                    || (trouble.last().is_some() && began.elapsed() > FIRST_CONTACT * 3 / 2)
+                    || (broker_errors.is_known() && began.elapsed() > FIRST_CONTACT * 3 / 2)
                 {
                     return Err(error);
                 }
@@ -293,9 +294,10 @@ pub(super) fn connect(
     }
 }
 
-/// They may exist, or the user may not create topics. The first write reports one that is missing.
+/// Tries to create the position topic and `own`. Failure is ignored: they may exist, or the user may not create topics. The first write
+/// reports one that is missing.
 fn create_topics(settings: &ClientConfig, own: Option<String>) -> KafkaResult<()> {
-    let admin: AdminClient<Trouble> = settings.create_with_context(Trouble::default())?;
+    let admin: AdminClient<BrokerErrors> = settings.create_with_context(BrokerErrors::default())?;
     let new = |name, partitions| NewTopic::new(name, partitions, TopicReplication::Fixed(-1));
     let topics: Vec<_> =
         [new(POSITION_TOPIC, 1)].into_iter().chain(own.as_deref().map(|name| new(name, -1))).collect();
@@ -306,7 +308,7 @@ fn create_topics(settings: &ClientConfig, own: Option<String>) -> KafkaResult<()
 }
 
 /// The position, once no transaction that changes it is open; 0 if Kafka has none.
-fn read_position(consumer: &BaseConsumer<Trouble>) -> KafkaResult<u64> {
+fn read_position(consumer: &BaseConsumer<BrokerErrors>) -> KafkaResult<u64> {
     while consumer.poll(Duration::ZERO).is_some() {}
     let found = consumer.committed_offsets(position_list(Offset::Invalid)?, CALL_TIMEOUT)?;
     let stored = found
@@ -316,9 +318,12 @@ fn read_position(consumer: &BaseConsumer<Trouble>) -> KafkaResult<u64> {
     Ok(if let Offset::Offset(position) = stored.offset() { position.cast_unsigned() } else { 0 })
 }
 
-fn new_client(settings: &ClientConfig, trouble: &Trouble) -> Result<BaseProducer<Deliveries>, Failure> {
-    let deliveries = Deliveries { trouble: trouble.clone(), ..Deliveries::default() };
-    settings.create_with_context(deliveries).map_err(|error| trouble.explain("starting", &error))
+fn new_client(
+    settings: &ClientConfig,
+    broker_errors: &BrokerErrors,
+) -> Result<BaseProducer<Deliveries>, Failure> {
+    let deliveries = Deliveries { broker_errors: broker_errors.clone(), ..Deliveries::default() };
+    settings.create_with_context(deliveries).map_err(|error| broker_errors.explain("starting", &error))
 }
 
 fn position_list(offset: Offset) -> KafkaResult<TopicPartitionList> {
@@ -332,11 +337,11 @@ fn content_code(error: &KafkaError) -> Option<RDKafkaErrorCode> {
 
 impl ClientContext for Deliveries {
     fn log(&self, level: RDKafkaLogLevel, facility: &str, message: &str) {
-        self.trouble.log(level, facility, message);
+        self.broker_errors.log(level, facility, message);
     }
 
     fn error(&self, error: KafkaError, reason: &str) {
-        self.trouble.error(error, reason);
+        self.broker_errors.error(error, reason);
     }
 }
 

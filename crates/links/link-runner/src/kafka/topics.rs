@@ -10,7 +10,7 @@ use rdkafka::client::Client;
 use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::error::{KafkaResult, RDKafkaErrorCode};
 
-use super::client::{Blocking, CALL_TIMEOUT, Trouble, settings};
+use super::client::{Blocking, BrokerErrors, CALL_TIMEOUT, settings};
 use crate::Runner;
 use crate::failure::Failure;
 
@@ -132,15 +132,15 @@ fn too_large(topic: &str) -> Rejection {
 
 /// Logs in, and looks for these topics without creating any. Returns what it has found.
 pub(crate) async fn try_out(runner: &Runner, sasl: &str, topics: Vec<String>) -> Result<String, Failure> {
-    let (settings, trouble) = (settings(runner, sasl)?, Trouble::default());
+    let (mut settings, broker_errors) = (settings(runner, sasl)?, BrokerErrors::default());
+    settings.set("group.id", &runner.stream);
     let look = move || {
-        let explain = |error| trouble.explain("connecting", &error);
-        let consumer: BaseConsumer<Trouble> =
-            settings.create_with_context(trouble.clone()).map_err(explain)?;
-        let brokers = super::producer::connect(consumer.client(), &trouble, || {
-            while consumer.poll(Duration::ZERO).is_some() {}
-        })
-        .map_err(explain)?;
+        let explain = |error| broker_errors.explain("connecting", &error);
+        let consumer: BaseConsumer<BrokerErrors> =
+            settings.create_with_context(broker_errors.clone()).map_err(explain)?;
+        let brokers =
+            super::producer::connect(consumer.client(), &broker_errors, || BrokerErrors::hear(&consumer))
+                .map_err(explain)?;
         let mut words = format!("Kafka has {brokers} broker{}", if brokers == 1 { "" } else { "s" });
         for topic in topics {
             match error_of(consumer.client(), &topic).map_err(explain)? {

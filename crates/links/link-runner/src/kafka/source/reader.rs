@@ -1,0 +1,190 @@
+//! The calls of a link that reads Kafka. All of them block.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use quartet_broker::{Partition, Timestamp};
+use quartet_kafka_ffi::{Event, Fetched, Polled, TopicDescription, describe_topics, poll};
+use quartet_link::Record;
+use quartet_link::kafka::{OffsetRange, message_of};
+use quartet_packet::Topic;
+use rdkafka::consumer::{BaseConsumer, Consumer};
+use rdkafka::error::{KafkaError, KafkaResult, RDKafkaErrorCode};
+use rdkafka::{ClientConfig, Offset, TopicPartitionList};
+
+use crate::failure::Failure;
+use crate::kafka::client::{BrokerErrors, CALL_TIMEOUT};
+use crate::kafka::producer::connect;
+
+/// Longest wait for a first record. The link then looks at its other work.
+const IDLE: Duration = Duration::from_millis(100);
+/// Longest wait for the offsets of one topic. The other topics stand still meanwhile.
+const OFFSETS_TIMEOUT: Duration = Duration::from_secs(3);
+/// Bytes of the records that are taken at once. The client reads four times as many ahead.
+const READ_BYTES: usize = 1 << 20;
+/// The memory of an event beside its content.
+const EVENT_BYTES: usize = 256;
+/// The year 9999 is the last that has a text.
+const LATEST: i64 = 253_402_300_799_000;
+
+pub(super) struct Reader {
+    consumer: BaseConsumer<BrokerErrors>,
+    /// A second client, which asks for ids and offsets. On the consumer's connections a request would wait behind an idle fetch.
+    asker: BaseConsumer<BrokerErrors>,
+    assigned: BTreeSet<Partition>,
+}
+
+impl Reader {
+    pub(super) fn start(mut settings: ClientConfig) -> Result<Self, Failure> {
+        let broker_errors = BrokerErrors::default();
+        // `check.crcs` is left to the build: see scripts/librdkafka.mk.
+        settings
+            .set("isolation.level", "read_committed")
+            .set("enable.auto.commit", "false")
+            .set("enable.auto.offset.store", "false")
+            .set("enable.partition.eof", "true")
+            .set("auto.offset.reset", "error")
+            .set("queued.max.messages.kbytes", (4 * READ_BYTES / 1024).to_string())
+            .set("fetch.wait.max.ms", IDLE.as_millis().to_string())
+            .set("fetch.queue.backoff.ms", "10");
+        let explain = |error| broker_errors.explain("connecting", &error);
+        let client = || settings.create_with_context(broker_errors.clone()).map_err(explain);
+        let reader = Self { asker: client()?, consumer: client()?, assigned: BTreeSet::new() };
+        connect(reader.asker.client(), &broker_errors, || BrokerErrors::hear(&reader.asker))
+            .map_err(explain)?;
+        Ok(reader)
+    }
+
+    fn failed(&self, doing: &str, error: &KafkaError) -> Failure {
+        BrokerErrors::hear(&self.asker);
+        self.asker.context().explain(doing, error)
+    }
+
+    /// The id of the cluster, and the topics as they are now.
+    pub(super) fn describe(
+        &self,
+        topics: &[String],
+    ) -> Result<(Option<String>, Vec<TopicDescription>), Failure> {
+        BrokerErrors::hear(&self.asker);
+        let found = describe_topics(self.asker.client(), topics, CALL_TIMEOUT)
+            .map_err(|code| self.failed("looking for topics", &KafkaError::MetadataFetch(code)))?;
+        Ok((self.asker.client().fetch_cluster_id(IDLE), found))
+    }
+
+    /// The offsets of the committed records of each partition, from its beginning or from a date.
+    pub(super) fn ranges(
+        &self,
+        partitions: &[Partition],
+        since: Option<u64>,
+    ) -> Result<Vec<OffsetRange>, Failure> {
+        let ask = |which| {
+            self.offsets(partitions, which).map_err(|error| self.failed("asking for offsets", &error))
+        };
+        // The end is first, so that no record can come in between unseen.
+        let (ends, firsts) = (
+            ask(Offset::End)?,
+            ask(since.map_or(Offset::Beginning, |date| Offset::Offset(date.cast_signed())))?,
+        );
+        let range = |((partition, end), first): ((&Partition, Option<u64>), Option<u64>)| {
+            Some(OffsetRange {
+                topic: partition.topic.as_str().to_owned(),
+                partition: partition.number,
+                first: first.or(end)?,
+                end: end?,
+            })
+        };
+        Ok(partitions
+            .iter()
+            .zip(ends)
+            .zip(firsts)
+            .map(range)
+            .collect::<Option<_>>()
+            .ok_or("a partition has not named its end".to_owned())?)
+    }
+
+    fn offsets(&self, partitions: &[Partition], which: Offset) -> KafkaResult<Vec<Option<u64>>> {
+        let asked = list(partitions.iter().map(|partition| (partition, which)))?;
+        let found = if partitions.is_empty() {
+            asked
+        } else {
+            self.asker.offsets_for_times(asked, OFFSETS_TIMEOUT)?
+        };
+        let offset = |Partition { topic, number }: &Partition| {
+            let found = found
+                .find_partition(topic.as_str(), number.cast_signed())
+                .ok_or(KafkaError::OffsetFetch(RDKafkaErrorCode::UnknownPartition))?;
+            found.error().map(|()| found.offset().to_raw().and_then(|offset| offset.try_into().ok()))
+        };
+        partitions.iter().map(offset).collect()
+    }
+
+    /// The next events of these partitions. One that was not wanted in the last call begins at its offset here.
+    pub(super) fn read(&mut self, wanted: BTreeMap<Partition, u64>) -> Result<Vec<Polled>, Failure> {
+        self.assign(wanted).map_err(|error| self.failed("choosing partitions", &error))?;
+        let (mut events, mut bytes) = (Vec::new(), 0);
+        while bytes < READ_BYTES
+            && let Some(polled) = poll(&self.consumer, if events.is_empty() { IDLE } else { Duration::ZERO })
+        {
+            if let Event::Record(Fetched { key, value, headers, .. }) = &polled.event {
+                bytes += key
+                    .iter()
+                    .chain([value])
+                    .chain(headers.iter().map(|(_, value)| value))
+                    .map(Vec::len)
+                    .sum::<usize>();
+            }
+            bytes += EVENT_BYTES;
+            // The client mends its own errors, or the survey shows them.
+            events.extend(Some(polled).filter(|polled| !polled.topic.is_empty()));
+        }
+        Ok(events)
+    }
+
+    fn assign(&mut self, wanted: BTreeMap<Partition, u64>) -> KafkaResult<()> {
+        let gone = list(
+            self.assigned.iter().filter(|old| !wanted.contains_key(old)).map(|old| (old, Offset::Invalid)),
+        )?;
+        let new = list(
+            wanted
+                .iter()
+                .filter(|(new, _)| !self.assigned.contains(new))
+                .map(|(new, next)| (new, Offset::Offset(next.cast_signed()))),
+        )?;
+        self.assigned = wanted.into_keys().collect();
+        if gone.count() > 0 {
+            self.consumer.incremental_unassign(&gone)?;
+        }
+        if new.count() > 0 { self.consumer.incremental_assign(&new) } else { Ok(()) }
+    }
+
+    /// The record at an offset, if Kafka still has it.
+    pub(super) fn fetch(&self, partition: &Partition, offset: u64) -> Option<Record> {
+        self.asker.assign(&list([(partition, Offset::Offset(offset.cast_signed()))]).ok()?).ok()?;
+        let began = Instant::now();
+        let mut events = std::iter::from_fn(|| poll(&self.asker, CALL_TIMEOUT.checked_sub(began.elapsed())?));
+        let first = events.find(|polled| !polled.topic.is_empty());
+        self.asker.unassign().ok()?;
+        match first? {
+            Polled { offset: found, event: Event::Record(fetched), .. } if found == offset.cast_signed() => {
+                record(partition, offset, &fetched).ok()
+            }
+            _ => None,
+        }
+    }
+}
+
+fn list<'a>(places: impl IntoIterator<Item = (&'a Partition, Offset)>) -> KafkaResult<TopicPartitionList> {
+    let mut list = TopicPartitionList::new();
+    for (Partition { topic, number }, offset) in places {
+        list.add_partition_offset(topic.as_str(), number.cast_signed(), offset)?;
+    }
+    Ok(list)
+}
+
+pub(super) fn record(partition: &Partition, offset: u64, fetched: &Fetched) -> Result<Record, String> {
+    let topic = Topic::try_from(partition.topic.as_str())
+        .map_err(|problem| format!("{} is no topic of MQTT: {problem}", partition.topic))?;
+    let headers = fetched.headers.iter().map(|(name, value)| (name.as_str(), &value[..]));
+    let message = message_of(topic, fetched.key.as_deref(), headers, &fetched.value);
+    Ok(Record::outside(offset, Timestamp(fetched.time.clamp(0, LATEST).cast_unsigned()), message))
+}

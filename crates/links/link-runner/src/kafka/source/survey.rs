@@ -1,0 +1,168 @@
+//! Compares the link's cursors with what Kafka has now: the ids of topics, their partitions, and their first and last offsets.
+
+use std::collections::BTreeMap;
+use std::time::SystemTime;
+
+use quartet_broker::{ADDED_NOTE, DEFINED_NOTE, LinkNote, MAXIMUM_PARTITIONS, Partition, RelaySource};
+use quartet_kafka_ffi::TopicDescription;
+use quartet_link::kafka::{Identity, KafkaSourcePlan, OffsetRange, TopicCursor};
+use quartet_link::{Loss, note, read_note};
+use rdkafka::error::RDKafkaErrorCode;
+
+use super::{Source, partition};
+use crate::failure::Failure;
+use crate::{LinkLost, LinkSession, Runner, losses};
+
+/// Without a date, which links of 0.4.0 lack, a topic begins at its end.
+const NEVER: u64 = i64::MAX.cast_unsigned();
+
+/// The cursor of each topic. A new one is committed before Kafka is asked, which may be away for long.
+pub(super) async fn cursors(
+    runner: &Runner,
+    plan: &KafkaSourcePlan,
+    session: &mut dyn LinkSession,
+) -> Result<BTreeMap<String, TopicCursor>, LinkLost> {
+    let marks = session.view()?.link.marks;
+    let is_first = marks.offsets.is_empty() && session.notes(TopicCursor::PREFIX, 1).is_empty();
+    let date = read_note(&session.note(if is_first { ADDED_NOTE } else { DEFINED_NOTE })).unwrap_or(NEVER);
+    let cursor = |topic: &String| {
+        let is_new = marks.offsets.keys().all(|known| known.topic.as_str() != topic);
+        let mut cursor =
+            read_note(&session.note(&key(topic))).unwrap_or(TopicCursor::since(is_new.then_some(date)));
+        cursor.since.take_if(|_| runner.plan.definition.kafka_from_beginning);
+        (topic.clone(), cursor)
+    };
+    let cursors = BTreeMap::from_iter(plan.topics.iter().map(cursor));
+    let notes = cursors.iter().map(|(topic, cursor)| RelaySource::Note(note(&key(topic), cursor))).collect();
+    losses::commit(runner, session, None, notes).await.map(|()| cursors)
+}
+
+fn key(topic: &str) -> String {
+    format!("{}{topic}", TopicCursor::PREFIX)
+}
+
+impl Source<'_> {
+    /// Checks that the topics are those of the offsets. `None` if one was made anew: nothing that the reader has fetched counts then.
+    pub(super) async fn identify(&mut self) -> Result<Option<Vec<TopicDescription>>, Failure> {
+        let topics = self.plan.topics.clone();
+        let (cluster, found) = self.call(move |reader| reader.describe(&topics)).await?;
+        let mut same = Vec::new();
+        for topic in found {
+            match self.cursor(&topic.name).meet(cluster.clone(), topic.id.clone()) {
+                Identity::Same => same.push(topic),
+                Identity::Earlier => {}
+                Identity::New => return self.begin_again(&topic).await.map(|()| None),
+            }
+        }
+        Ok(Some(same))
+    }
+
+    async fn begin_again(
+        &mut self,
+        TopicDescription { name, id, .. }: &TopicDescription,
+    ) -> Result<(), Failure> {
+        let marks = self.session.view()?.link.marks;
+        let what = format!(
+            "the topic {name} was made anew (id {}), and is read from its beginning; what the link had not read of the old one is gone",
+            id.as_deref().unwrap_or("unknown")
+        );
+        let loss = Loss { count: self.flows.unread(name, &marks.offsets), what };
+        let starts = marks
+            .offsets
+            .keys()
+            .filter(|known| known.topic.as_str() == name)
+            .map(|known| RelaySource::Offset(known.clone(), 0));
+        let no_skip = LinkNote { key: OffsetRange::SKIPPED.to_owned(), value: bytes::Bytes::new() };
+        self.commit(name, Some(loss), starts.chain([RelaySource::Note(no_skip)]).collect()).await
+    }
+
+    /// Finds the new partitions of a topic, its lag, and what Kafka has deleted.
+    pub(super) async fn survey(&mut self, topic: TopicDescription) -> Result<(), Failure> {
+        let name = &topic.name;
+        let error = match topic.error {
+            Some(RDKafkaErrorCode::UnknownTopicOrPartition) => {
+                self.cursor(name).since = None;
+                Some(format!("there is no topic {name}; create it"))
+            }
+            Some(code) => Some(format!("the topic {name}: {code}")),
+            None => match self.measure(&topic).await {
+                Err(Failure::Lost) => return Err(Failure::Lost),
+                measured => {
+                    measured.err().map(|failure| format!("the topic {name}: {}", failure.into_text()))
+                }
+            },
+        };
+        self.flows.topic_errors.remove(name);
+        self.flows.topic_errors.extend(error.map(|error| (name.clone(), error)));
+        self.commit(name, None, Vec::new()).await
+    }
+
+    async fn measure(
+        &mut self,
+        TopicDescription { name, partitions, .. }: &TopicDescription,
+    ) -> Result<(), Failure> {
+        let marks = self.session.view()?.link.marks;
+        let led = partitions
+            .iter()
+            .filter(|(_, has_leader)| *has_leader)
+            .filter_map(|(number, _)| partition(name, *number));
+        let (known, new): (Vec<_>, Vec<_>) = led.partition(|partition| marks.offsets.contains_key(partition));
+        // These are read even if a leader of the topic does not answer.
+        known.iter().for_each(|partition| _ = self.flows.of(partition));
+        for (partition, range) in self.ranges(known, None).await? {
+            let (next, flow) = (marks.offsets[&partition], self.flows.of(&partition));
+            flow.oldest = (next < range.end).then(|| flow.oldest.unwrap_or_else(SystemTime::now));
+            // Until Kafka refuses the offset, the reader may have the deleted records already.
+            if std::mem::take(&mut flow.is_out_of_range)
+                && let Some(loss) = range.loss_for(next)
+            {
+                self.commit(name, Some(loss), vec![RelaySource::Offset(partition, range.first)]).await?;
+            }
+        }
+        if marks.offsets.len() + new.len() > MAXIMUM_PARTITIONS {
+            return Err(
+                format!("a link reads at most {MAXIMUM_PARTITIONS} partitions; use several links").into()
+            );
+        }
+        let since = self.cursor(name).since;
+        let starts = self
+            .ranges(new, since)
+            .await?
+            .into_iter()
+            .map(|(partition, range)| RelaySource::Offset(partition, range.first))
+            .collect();
+        let unled = partitions.iter().find(|(_, has_leader)| !has_leader);
+        self.cursor(name).since.take_if(|_| unled.is_none());
+        self.commit(name, None, starts).await?;
+        unled.map_or(Ok(()), |(number, _)| {
+            Err(format!("partition {number} has no leader; see to Kafka").into())
+        })
+    }
+
+    async fn ranges(
+        &mut self,
+        partitions: Vec<Partition>,
+        since: Option<u64>,
+    ) -> Result<Vec<(Partition, OffsetRange)>, Failure> {
+        let ranges = self
+            .call(move |reader| {
+                reader
+                    .ranges(&partitions, since)
+                    .map(|ranges| Vec::from_iter(partitions.into_iter().zip(ranges)))
+            })
+            .await?;
+        ranges.iter().for_each(|(partition, range)| self.flows.of(partition).end = range.end);
+        Ok(ranges)
+    }
+
+    /// Commits changes together with the cursor of their topic.
+    async fn commit(
+        &mut self,
+        topic: &str,
+        loss: Option<Loss>,
+        mut changes: Vec<RelaySource>,
+    ) -> Result<(), Failure> {
+        changes.push(RelaySource::Note(note(&key(topic), self.cursor(topic))));
+        Ok(losses::commit(self.runner, self.session, loss, changes).await?)
+    }
+}
