@@ -2,40 +2,51 @@
 //!
 //! ```text
 //!   record ── --where ──► ── --each ──► parts ── fields, --body ──► one row, record, request or message for each
+//!   record ── --decode ──► metrics ── --where ──► parts
 //! ```
 
 mod field;
-mod influx;
+
 mod jq;
 mod json;
-mod metering;
+
 mod template;
 
+use quartet_packet::sparkplug::SparkplugTopic;
+use quartet_sparkplug::Metric;
+
 use std::cell::OnceCell;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use jaq_json::Val;
 
+use crate::url::choice;
 use crate::{LinkDefinition, Record};
 pub use field::{Field, FieldValue};
 pub(crate) use jq::Expression;
 pub use template::Template;
 
 /// Most parts of one message. They are written in one transaction, or one log entry.
-const MAXIMUM_PARTS: usize = 10_000;
+pub(crate) const MAXIMUM_PARTS: usize = 10_000;
 
 /// Most bytes that a link makes of one message, beyond the message's own size. They are in memory together.
 const MAXIMUM_GROWTH: usize = 16 << 20;
+/// The growth limit in bytes for Sparkplug, where a birth may have 100,000 metrics.
+const METRICS_GROWTH: usize = 64 << 20;
 
-/// The options `--where`, `--each` and `--body`.
+/// The options `--decode`, `--where`, `--each` and `--body`.
 #[derive(Clone, Debug, Default)]
 pub struct Shape {
     condition: Option<Expression>,
     each: Option<Expression>,
     body: Option<Expression>,
+    /// Whether each metric of Sparkplug is a part.
+    pub decodes: bool,
 }
 
-/// A message, or one element of its array.
+/// A message, or one element of its array, or one of its metrics.
 #[derive(Debug)]
 pub struct Part<'a> {
     /// The whole message.
@@ -44,9 +55,18 @@ pub struct Part<'a> {
     pub number: Option<usize>,
     /// The payload for jq, once it is read.
     payload: &'a OnceCell<Result<Val, String>>,
-    /// The element, and its JSON.
-    element: Option<(Val, String)>,
-    body: Option<&'a Expression>,
+    element: Option<Element<'a>>,
+    /// The JSON of the element, once it is needed.
+    json: OnceCell<String>,
+    /// The result of `--body`.
+    body: Option<Body>,
+}
+
+#[derive(Debug)]
+enum Element<'a> {
+    Json(Val),
+    /// With its value for jq, once that is needed.
+    Metric(SparkplugTopic<'a>, Metric, OnceCell<Result<Val, String>>),
 }
 
 /// What a part becomes for a target that takes bytes.
@@ -67,7 +87,25 @@ impl Shape {
             condition: parse("where", &definition.condition)?,
             each: parse("each", &definition.each)?,
             body: parse("body", &definition.body)?,
+            decodes: match (&definition.decode, &definition.each) {
+                (Some(_), Some(_)) => {
+                    return Err("--decode divides a message already; leave --each out".to_owned());
+                }
+                (Some(format), None) => choice("--decode ", format, &[("sparkplug", true)])?,
+                (None, _) => false,
+            },
         })
+    }
+
+    pub(crate) fn expressions(&self) -> impl Iterator<Item = &Expression> {
+        [&self.condition, &self.each, &self.body].into_iter().flatten()
+    }
+
+    /// The shape for a receiver that retains. An empty retained message has to delete its copy, although jq can make nothing of it.
+    pub(crate) fn for_retaining(&self, record: &Record) -> &Self {
+        const PLAIN: &Shape = &Shape { condition: None, each: None, body: None, decodes: false };
+        let is_deletion = record.message.retain && record.message.payload.is_empty() && self.each.is_none();
+        if is_deletion && self.apply(record, |_| Ok(((), 0))).is_err() { PLAIN } else { self }
     }
 
     /// Makes something of each part of a record; nothing if the record is filtered. `make` also returns the bytes of its result.
@@ -77,32 +115,87 @@ impl Shape {
     pub fn apply<T>(
         &self,
         record: &Record,
-        mut make: impl FnMut(&Part<'_>) -> Result<(T, usize), String>,
+        make: impl FnMut(&Part<'_>) -> Result<(T, usize), String>,
     ) -> Result<(Vec<T>, usize), String> {
         if record.message.is_lost() {
             return Ok((Vec::new(), 0));
         }
+        // A fault of ours or of a library costs this message, and not the link.
+        catch_unwind(AssertUnwindSafe(|| self.make_parts(record, make)))
+            .unwrap_or_else(|_| Err("the link has failed on its content".to_owned()))
+    }
+
+    fn make_parts<T>(
+        &self,
+        record: &Record,
+        mut make: impl FnMut(&Part<'_>) -> Result<(T, usize), String>,
+    ) -> Result<(Vec<T>, usize), String> {
         let payload = OnceCell::new();
-        let whole = Part { record, number: None, payload: &payload, element: None, body: self.body.as_ref() };
-        if let Some(condition) = &self.condition
-            && !condition.holds(&whole).map_err(|why| format!("--where: {why}"))?
-        {
-            return Ok((Vec::new(), 0));
-        }
-        let Some(each) = &self.each else { return make(&whole).map(|(made, bytes)| (vec![made], bytes)) };
-        let elements = each.elements(&whole, MAXIMUM_PARTS).map_err(|why| format!("--each: {why}"))?;
-        let (mut all, mut sum) = (Vec::new(), 0);
+        let part = |number, element| Part {
+            record,
+            number,
+            payload: &payload,
+            element,
+            json: OnceCell::new(),
+            body: None,
+        };
+        let (whole, mut all, mut sum) = (part(None, None), Vec::new(), 0);
+        let (elements, growth): (Vec<_>, _) = match &self.each {
+            _ if self.decodes => (
+                crate::sparkplug::metrics(record)?
+                    .map(|(topic, metric)| Element::Metric(topic, metric, OnceCell::new()))
+                    .collect(),
+                METRICS_GROWTH,
+            ),
+            _ if !self.holds(&whole)? => return Ok((all, 0)),
+            Some(each) => (
+                each.elements(&whole, MAXIMUM_PARTS)
+                    .map_err(|why| format!("--each: {why}"))?
+                    .into_iter()
+                    .map(Element::Json)
+                    .collect(),
+                MAXIMUM_GROWTH,
+            ),
+            None => {
+                return self
+                    .finished(whole)?
+                    .map_or(Ok((all, 0)), |whole| make(&whole).map(|(made, bytes)| (vec![made], bytes)));
+            }
+        };
         for (number, element) in (1..).zip(elements) {
-            let text = json::text(&element);
-            let part = Part { number: Some(number), element: Some((element, text)), ..whole };
-            let (made, bytes) = make(&part).map_err(|why| format!("element {number}: {why}"))?;
+            let made = self
+                .finished(part(Some(number), Some(element)))
+                .and_then(|part| part.as_ref().map(&mut make).transpose());
+            let Some((made, bytes)) = made.map_err(|why| format!("element {number}: {why}"))? else {
+                continue;
+            };
             all.push(made);
             sum += bytes;
-            if sum > MAXIMUM_GROWTH + record.message.payload.len() {
-                return Err(format!("--each makes more than {MAXIMUM_GROWTH} bytes of it"));
+            if sum > growth + record.message.payload.len() {
+                return Err(format!("the link makes more than {growth} bytes of it"));
             }
         }
         Ok((all, sum))
+    }
+
+    fn holds(&self, part: &Part<'_>) -> Result<bool, String> {
+        self.condition
+            .as_ref()
+            .map_or(Ok(true), |condition| condition.holds(part))
+            .map_err(|why| format!("--where: {why}"))
+    }
+
+    /// The part with its body, unless it is filtered. A string loses its quotes, and `null` is empty.
+    fn finished<'a>(&self, part: Part<'a>) -> Result<Option<Part<'a>>, String> {
+        if self.decodes && !self.holds(&part)? {
+            return Ok(None);
+        }
+        let Some(body) = &self.body else { return Ok(Some(part)) };
+        let body = body.value(&part).map_err(|why| format!("--body: {why}"))?.map(|value| match value {
+            FieldValue::Json(json) if !json.starts_with('"') => Body::Json(json),
+            other => Body::Text(other.into_text().unwrap_or_default()),
+        });
+        Ok(body.is_some().then_some(Part { body, ..part }))
     }
 }
 
@@ -110,19 +203,39 @@ impl Part<'_> {
     /// The payload, or the JSON of the element.
     #[must_use]
     pub fn bytes(&self) -> &[u8] {
-        self.element.as_ref().map_or(&self.record.message.payload, |(_, text)| text.as_bytes())
+        self.json().map_or(&self.record.message.payload, String::as_bytes)
     }
 
-    /// The result of `--body`, or else the part itself. A string loses its quotes, and `null` is empty.
-    pub(crate) fn body(&self) -> Result<Body, String> {
-        match (self.body, &self.element) {
-            (Some(body), _) => Ok(match body.value(self).map_err(|why| format!("--body: {why}"))? {
-                FieldValue::Json(json) if !json.starts_with('"') => Body::Json(json),
-                other => Body::Text(other.into_text().unwrap_or_default()),
-            }),
-            (None, Some((_, text))) => Ok(Body::Json(text.clone())),
-            (None, None) => Ok(Body::Payload(self.record.message.payload.clone())),
+    /// The time of a metric, or else that of publishing.
+    #[must_use]
+    pub fn time(&self) -> SystemTime {
+        SystemTime::UNIX_EPOCH + Duration::from_millis(self.milliseconds())
+    }
+
+    fn milliseconds(&self) -> u64 {
+        self.metric().and_then(|(_, metric)| metric.time).unwrap_or(self.record.delivery.time.0)
+    }
+
+    fn metric(&self) -> Option<(SparkplugTopic<'_>, &Metric)> {
+        if let Some(Element::Metric(topic, metric, _)) = &self.element {
+            Some((*topic, metric))
+        } else {
+            None
         }
+    }
+
+    fn json(&self) -> Option<&String> {
+        let element = self.element.as_ref()?;
+        Some(self.json.get_or_init(|| match element {
+            Element::Json(value) => json::text(value),
+            Element::Metric(topic, metric, _) => metric.json(*topic, self.record.delivery.time.0),
+        }))
+    }
+
+    /// The result of `--body`, or else the part itself.
+    pub(crate) fn body(&self) -> Body {
+        let made = self.body.clone().or_else(|| self.json().cloned().map(Body::Json));
+        made.unwrap_or_else(|| Body::Payload(self.record.message.payload.clone()))
     }
 
     /// The whole payload for jq.
@@ -132,7 +245,11 @@ impl Part<'_> {
 
     /// The input of jq.
     fn input(&self) -> Result<Val, String> {
-        self.element.as_ref().map_or_else(|| self.message(), |(value, _)| Ok(value.clone()))
+        match &self.element {
+            None => self.message(),
+            Some(Element::Json(value)) => Ok(value.clone()),
+            Some(Element::Metric(.., value)) => value.get_or_init(|| json::value(self.bytes())).clone(),
+        }
     }
 }
 

@@ -6,6 +6,7 @@ use quartet_packet::PublishProperty;
 use serde_json::value::RawValue;
 
 use super::{Expression, Part, json};
+use crate::sparkplug::MetricField;
 
 /// One value of a message.
 #[derive(Clone, Debug)]
@@ -30,6 +31,8 @@ pub enum Field {
     User,
     /// An expression of jq.
     Jq(Expression),
+    /// A standard column for metrics of Sparkplug.
+    Metric(MetricField),
 }
 
 /// The value of a field.
@@ -74,7 +77,7 @@ impl Field {
         })
     }
 
-    /// Its value in a part of a message.
+    /// The field's value in a part of a message.
     ///
     /// # Errors
     /// The payload is not the text or JSON that the field needs.
@@ -99,10 +102,11 @@ impl Field {
                 _ => None,
             }),
             Self::Position => Some(record.position().to_string()),
-            Self::Time => Some(record.time_text()),
+            Self::Time => Some(humantime::format_rfc3339_millis(part.time()).to_string()),
+            Self::Metric(read) => part.metric().and_then(|(topic, metric)| read(topic, metric)),
             Self::Client => client(part).map(str::to_owned),
             Self::User => user(part).map(str::to_owned),
-            Self::Jq(expression) => return expression.value(part),
+            Self::Jq(expression) => return Ok(expression.value(part)?.unwrap_or(FieldValue::Missing)),
         };
         Ok(text.map_or(FieldValue::Missing, FieldValue::Text))
     }

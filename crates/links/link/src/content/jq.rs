@@ -1,27 +1,29 @@
 //! An expression of jq. Its input is the payload, and variables have the rest of the message.
 
+mod dialect;
+mod functions;
+mod influx;
+mod metering;
+mod numbers;
+mod paths;
+mod syntax;
+
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use jaq_core::load::lex::{Tok, Token};
-use jaq_core::load::parse::{Def, Term};
-use jaq_core::load::{Arena, File, Lexer, Loader, Parser};
-use jaq_core::native::{Fun, bome, v};
-use jaq_core::{Compiler, Ctx, Error, Filter, Native, ValT, Vars};
+use jaq_core::load::parse::Def;
+use jaq_core::load::{Arena, File, Loader};
+use jaq_core::native::Fun;
+use jaq_core::{Compiler, Ctx, Filter, ValT, Vars};
 use jaq_json::{Num, Val};
 use quartet_packet::PublishProperty;
 
-use super::metering::{self, BUDGET, Meter, Metered, Rewriter};
-use super::{FieldValue, Part, influx, json};
+use self::metering::{BUDGET, Meter, Metered, Rewriter};
+use self::syntax::Results;
+use super::{FieldValue, Part, json};
 
-/// Most bytes of an expression. Its compiler is recursive.
-const LONGEST: usize = 4096;
-/// Most brackets inside each other, and most operators and brackets in all, for the same reason.
-const DEEPEST: usize = 24;
-const MOST_SYMBOLS: usize = 300;
-
-/// They would read or write outside the message.
+/// The jq functions that are left out, since they would read or write outside the message.
 const LEFT_OUT: [&str; 7] = ["env", "halt", "halt_error", "debug", "debug_empty", "stderr", "stderr_empty"];
 
 type Variable = fn(&Part<'_>) -> Result<Val, String>;
@@ -37,7 +39,7 @@ const VARIABLES: [(&str, Variable); 11] = [
     ("$client", |part| Ok(super::field::client(part).map_or(Val::Null, text))),
     ("$user", |part| Ok(super::field::user(part).map_or(Val::Null, text))),
     ("$position", |part| Ok(Val::Num(Num::from_integral(part.record.position())))),
-    ("$time", |part| Ok(Val::Num(Num::from_integral(part.record.delivery.time.0)))),
+    ("$time", |part| Ok(Val::Num(Num::from_integral(part.milliseconds())))),
     ("$qos", |part| Ok(usize::from(part.record.message.qos.value()).into())),
     ("$retain", |part| Ok(part.record.message.retain.into())),
 ];
@@ -47,34 +49,41 @@ const VARIABLES: [(&str, Variable); 11] = [
 pub struct Expression {
     source: String,
     filter: Arc<Filter<Metered>>,
-    /// Those that it names.
+    /// The variables that the expression uses.
     variables: Vec<Variable>,
-    /// If not, it also works on payloads that are not text.
+    /// Whether the expression reads its input. If not, it also works on payloads that are not text.
     reads_input: bool,
-    /// If it is a path such as `.a.b`. Following it costs a fifth of a run.
+    /// The keys, if the expression is a path such as `.a.b`. Following them costs a fifth of a run.
     keys: Option<Arc<[String]>>,
+    results: Results,
+    /// The expression's literal regular expressions.
+    patterns: Vec<String>,
 }
 
 impl Expression {
     pub(crate) fn parse(source: &str) -> Result<Self, String> {
-        let term = syntax(source)?;
-        let (reads_input, keys) = (reads_input(&term), keys(source));
+        let term = syntax::parse(source)?;
+        let (reads_input, keys, results) = (syntax::reads_input(&term), keys(source), syntax::results(&term));
         let named: Vec<_> = VARIABLES.into_iter().filter(|(name, _)| source.contains(name)).collect();
         let natives: Vec<_> = natives().collect();
         let rewriter =
-            Rewriter(natives.iter().map(|(name, arguments, _)| (*name, arguments.len())).collect());
-        let standard = jaq_core::defs().chain(jaq_std::defs()).chain(jaq_json::defs());
+            Rewriter::new(natives.iter().map(|(name, arguments, _)| (*name, arguments.len())).collect());
+        let standard =
+            jaq_core::defs().chain(jaq_std::defs()).chain(jaq_json::defs()).chain(functions::definitions());
         let own = Def { name: "_link", args: named.iter().map(|(name, _)| *name).collect(), body: term };
         let main =
             if named.is_empty() { "_link".to_owned() } else { format!("_link({})", own.args.join("; ")) };
-        let definitions = standard.filter(|definition| !LEFT_OUT.contains(&definition.name));
+        let definitions = standard.filter(|definition| {
+            !LEFT_OUT.contains(&definition.name) && !["nan", "infinite"].contains(&definition.name)
+        });
         let arena = Arena::default();
         let loader = Loader::new(
             definitions.map(|definition| rewriter.definition(definition)).chain([rewriter.definition(own)]),
         );
         let modules =
             loader.load(&arena, File { code: &main, path: () }).map_err(|_| "it cannot be loaded")?;
-        let compiler = Compiler::default().with_funs(natives.into_iter().chain(metering::functions()));
+        let compiler = Compiler::default()
+            .with_funs(natives.into_iter().chain(metering::functions()).chain(paths::functions()));
         let filter = compiler
             .with_global_vars(named.iter().map(|(name, _)| *name))
             .compile(modules)
@@ -96,16 +105,35 @@ impl Expression {
             variables: named.into_iter().map(|(_, read)| read).collect(),
             reads_input,
             keys,
+            results,
+            patterns: rewriter.patterns.take(),
         })
     }
 
-    /// Its first `most` results, and one more.
+    /// Refuses what would not do the same as in jq. Links that exist already are not asked.
+    pub(crate) fn check_new(&self) -> Result<(), String> {
+        if syntax::is_ambiguous(&self.source) {
+            return Err("jq reads `a = b // c` as `(a = b) // c`; write that, or `a = (b // c)`".to_owned());
+        }
+        let try_out = |pattern: &String| {
+            let run =
+                Self::parse(r#". as $pattern | "" | test($pattern)"#)?.run(Vec::new(), text(pattern), 1);
+            run.map(drop).map_err(|why| format!("the regular expression {pattern:?} cannot be used: {why}"))
+        };
+        self.patterns.iter().try_for_each(try_out)
+    }
+
+    /// The expression's first `most` results, and one more.
     fn results(&self, part: &Part<'_>, most: usize) -> Result<Vec<Val>, String> {
         let variables = self.variables.iter().map(|read| read(part)).collect::<Result<Vec<_>, _>>()?;
         let input = if self.reads_input { part.input()? } else { Val::Null };
         if let Some(found) = self.keys.as_ref().and_then(|keys| scalar_at(&input, keys)) {
             return Ok(vec![found.clone()]);
         }
+        self.run(variables, input, most)
+    }
+
+    fn run(&self, variables: Vec<Val>, input: Val, most: usize) -> Result<Vec<Val>, String> {
         let run = || {
             let meter = Meter::new(&self.filter.lut);
             let results = self.filter.id.run((Ctx::<Metered>::new(&meter, Vars::new(variables)), input));
@@ -129,78 +157,36 @@ impl Expression {
         Ok(self.results(part, BUDGET)?.iter().any(ValT::as_bool))
     }
 
-    /// Its only result.
-    pub(crate) fn value(&self, part: &Part<'_>) -> Result<FieldValue, String> {
+    /// The expression's only result, if it has one.
+    pub(crate) fn value(&self, part: &Part<'_>) -> Result<Option<FieldValue>, String> {
         match &self.results(part, 1)?[..] {
-            [] | [Val::Null] => Ok(FieldValue::Missing),
+            [] => return Ok(None),
+            [Val::Null] => Ok(FieldValue::Missing),
             [Val::Num(Num::Float(number))] if !number.is_finite() => {
                 Ok(FieldValue::Json(format!("\"{}\"", Val::from(*number))))
             }
             [value] => Ok(FieldValue::Json(json::text(value))),
             _ => Err(format!("{} has several results; collect them in [ ], or use --each", self.source)),
         }
+        .map(Some)
     }
 
-    /// The elements of the array that it gives. If it ends with `[]`, its results are these.
+    /// The expression's results, or the elements of the arrays among them: see [`Results`].
     pub(crate) fn elements(&self, part: &Part<'_>, most: usize) -> Result<Vec<Val>, String> {
-        let results = self.results(part, most)?;
-        let elements = match &results[..] {
-            _ if self.source.trim_end().trim_end_matches('?').ends_with("[]") => results,
-            [Val::Arr(elements)] => elements.iter().take(most + 1).cloned().collect(),
-            _ => return Err(format!("{} is not one array", self.source)),
-        };
+        let (results, mut elements) = (self.results(part, BUDGET)?, Vec::new());
+        for result in results {
+            match (result, self.results) {
+                (Val::Arr(inner), Results::Array | Results::Mixed) => elements.extend(inner.iter().cloned()),
+                (_, Results::Array) => return Err(format!("{} is not one array", self.source)),
+                (element, _) => elements.push(element),
+            }
+        }
         if elements.len() > most {
             Err(format!("the array has more than {most} elements"))
         } else {
             Ok(elements)
         }
     }
-}
-
-fn syntax(source: &str) -> Result<Term<&str>, String> {
-    let unquoted = source.split('"').step_by(2).flat_map(str::bytes);
-    let depths = source.bytes().scan(0_usize, |depth, byte| {
-        *depth = (*depth + usize::from(b"([{".contains(&byte))).saturating_sub(b")]}".contains(&byte).into());
-        Some(*depth)
-    });
-    if source.len() > LONGEST
-        || depths.max() > Some(DEEPEST)
-        || unquoted.filter(|byte| b"|,.-+*/?([{ ".contains(byte)).count() > 4 * MOST_SYMBOLS
-    {
-        return Err(too_long());
-    }
-    let wrong = |wanted: &str, rest: &str| match rest.chars().take(20).collect::<String>() {
-        rest if rest.is_empty() => format!("{source:?} is no jq expression: {wanted} is missing at its end"),
-        rest => format!("{source:?} is no jq expression: {wanted} is missing at {rest:?}"),
-    };
-    let tokens = Lexer::new(source).lex().map_err(|errors| {
-        errors.first().map(|(wanted, rest)| wrong(wanted.as_str(), rest)).unwrap_or_default()
-    })?;
-    if symbols(&tokens) > MOST_SYMBOLS {
-        return Err(too_long());
-    }
-    let term = Parser::new(&tokens).parse(|parser| parser.term());
-    term.map_err(|errors| {
-        errors
-            .first()
-            .map(|(wanted, found)| wrong(wanted.as_str(), found.map_or("", Token::as_str)))
-            .unwrap_or_default()
-    })
-}
-
-fn symbols(tokens: &[Token<&str>]) -> usize {
-    let of = |Token(_, kind): &Token<&str>| match kind {
-        Tok::Block(inner) => 1 + symbols(inner),
-        Tok::Str(parts) => parts.len(),
-        _ => 1,
-    };
-    tokens.iter().map(of).sum()
-}
-
-fn too_long() -> String {
-    format!(
-        "a jq expression has at most {LONGEST} bytes, {MOST_SYMBOLS} symbols and {DEEPEST} levels of brackets"
-    )
 }
 
 fn keys(source: &str) -> Option<Arc<[String]>> {
@@ -222,38 +208,11 @@ fn scalar_at<'a>(input: &'a Val, keys: &[String]) -> Option<&'a Val> {
     })
 }
 
-/// `false` only where that is plain: variables and constants, with operators between them.
-fn reads_input(term: &Term<&str>) -> bool {
-    use jaq_core::load::lex::StrPart;
-    use jaq_core::load::parse::BinaryOp::{Alt, And, Cmp, Math, Or, Pipe};
-    use jaq_core::path::Part::Index;
-    match term {
-        Term::Num(_) | Term::Var(_) => false,
-        Term::Str(_, parts) => {
-            parts.iter().any(|part| matches!(part, StrPart::Term(term) if reads_input(term)))
-        }
-        Term::Call(name, _) => !["null", "true", "false"].contains(name),
-        Term::Path(start, path) => {
-            reads_input(start)
-                || path.0.iter().any(|(part, _)| !matches!(part, Index(term) if !reads_input(term)))
-        }
-        Term::BinOp(first, Pipe(None), _) => reads_input(first),
-        Term::BinOp(left, Alt | And | Or | Cmp(_) | Math(_), right) => {
-            reads_input(left) || reads_input(right)
-        }
-        _ => true,
-    }
-}
-
 fn natives() -> impl Iterator<Item = Fun<Metered>> {
-    // jq's own would read any depth.
-    let from_json = Native::<Metered>::new(|(_, input)| match &input {
-        Val::TStr(bytes) => bome(json::parse(&String::from_utf8_lossy(bytes)).map_err(Error::str)),
-        _ => bome(Err(Error::typ(input, "string"))),
-    });
+    let own = Vec::from_iter(functions::natives().into_iter().chain([influx::function()]));
+    let replaced = Vec::from_iter(own.iter().map(|(name, ..)| *name).chain(LEFT_OUT));
     let standard = jaq_core::funs().chain(jaq_std::funs()).chain(jaq_json::funs());
-    let kept = standard.filter(|(name, ..)| !LEFT_OUT.contains(name) && *name != "fromjson");
-    kept.chain([("fromjson", v(0), from_json), influx::function()])
+    standard.filter(move |(name, ..)| !replaced.contains(name)).chain(own)
 }
 
 fn text(text: &str) -> Val {

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use jaq_json::Val;
+use jaq_json::{Num, Val};
 
 /// Most bytes of a payload for jq. Its values take up to sixteen times as much memory.
 const LARGEST: usize = 4 << 20;
@@ -14,10 +14,9 @@ const LONGEST_NUMBER: usize = 1000;
 /// The words for NaN, infinity and its negative, in this order.
 pub(super) type Words = [&'static str; 3];
 
-/// As PostgreSQL reads them from text.
+/// NaN and the infinities as PostgreSQL reads them from text.
 pub(super) const AS_STRINGS: Words = ["\"NaN\"", "\"Infinity\"", "\"-Infinity\""];
 const AS_NUMBERS: Words = ["NaN", "Infinity", "-Infinity"];
-const AS_NULL: Words = ["null"; 3];
 
 /// The text without its mark and NULs, and with these words for numbers that JSON lacks.
 ///
@@ -70,7 +69,7 @@ fn string_length(bytes: &[u8]) -> usize {
     place.min(bytes.len())
 }
 
-/// Its place among the [`Words`].
+/// The index of `word` among the [`Words`], if it spells NaN or an infinity.
 fn special_number(word: &[u8]) -> Option<usize> {
     let unsigned = word.strip_prefix(b"-").or(word.strip_prefix(b"+")).unwrap_or(word);
     let is = |name: &str| unsigned.eq_ignore_ascii_case(name.as_bytes());
@@ -93,11 +92,51 @@ pub(super) fn value(payload: &[u8]) -> Result<Val, String> {
     Ok(parsed.unwrap_or_else(|_| text.to_owned().into()))
 }
 
-/// A value as JSON that every reader takes.
+/// A value as JSON that every reader takes. jaq also reads and prints `+1.5`, `NaN`, bytes, and keys that are no strings.
 pub(super) fn text(value: &Val) -> String {
-    let text = value.to_string();
-    match repaired(&text, AS_NULL) {
-        Ok(Cow::Owned(repaired)) => repaired,
-        _ => text,
+    let mut json = String::new();
+    write(value, &mut json);
+    json
+}
+
+/// A value as text: a string without quotes, and anything else as JSON.
+pub(super) fn plain(value: &Val) -> String {
+    match value {
+        Val::TStr(bytes) | Val::BStr(bytes) => String::from_utf8_lossy(bytes).into_owned(),
+        other => text(other),
     }
+}
+
+fn write(value: &Val, json: &mut String) {
+    let quoted = |value| serde_json::to_string(&plain(value)).unwrap_or_default();
+    match value {
+        Val::Num(Num::Float(number)) if !number.is_finite() => json.push_str("null"),
+        Val::Num(Num::Dec(digits)) => json.push_str(&decimal(digits)),
+        Val::TStr(_) | Val::BStr(_) => json.push_str(&quoted(value)),
+        Val::Arr(items) => {
+            json.push('[');
+            for (nth, item) in items.iter().enumerate() {
+                json.extend((nth > 0).then_some(','));
+                write(item, json);
+            }
+            json.push(']');
+        }
+        Val::Obj(fields) => {
+            json.push('{');
+            for (nth, (key, item)) in fields.iter().enumerate() {
+                json.extend([if nth > 0 { "," } else { "" }, &quoted(key), ":"]);
+                write(item, json);
+            }
+            json.push('}');
+        }
+        Val::Null | Val::Bool(_) | Val::Num(_) => json.push_str(&value.to_string()),
+    }
+}
+
+/// A number with all its digits, but without the `+`, the leading zeros and the bare point that JSON forbids.
+pub(super) fn decimal(text: &str) -> String {
+    let digits = text.trim_start_matches(['+', '-']).trim_start_matches('0');
+    let (mantissa, exponent) = digits.split_at(digits.find(['e', 'E']).unwrap_or(digits.len()));
+    let zero = if mantissa.is_empty() || mantissa.starts_with('.') { "0" } else { "" };
+    [if text.starts_with('-') { "-" } else { "" }, zero, mantissa.trim_end_matches('.'), exponent].concat()
 }

@@ -13,7 +13,7 @@ pub struct Template {
 struct Slot {
     name: String,
     field: Field,
-    /// The text behind it.
+    /// The literal text after the field.
     behind: String,
 }
 
@@ -46,6 +46,11 @@ impl Template {
         self.rest.is_empty().then_some(&self.first)
     }
 
+    /// Whether nothing comes behind this field of it.
+    pub(crate) fn ends_with(&self, field: &Field) -> bool {
+        self.rest.last().is_some_and(|slot| std::ptr::eq(&slot.field, field) && slot.behind.is_empty())
+    }
+
     pub(crate) fn texts(&self) -> impl Iterator<Item = &str> {
         [self.first.as_str()].into_iter().chain(self.rest.iter().map(|slot| slot.behind.as_str()))
     }
@@ -58,7 +63,7 @@ impl Template {
         })
     }
 
-    /// The same for a text that needs all of its fields.
+    /// Fills in the template for a part, which must have all of the template's fields.
     pub(crate) fn fill_all(
         &self,
         part: &Part<'_>,

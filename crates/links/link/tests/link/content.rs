@@ -139,6 +139,10 @@ fn no_program_runs_without_end_or_takes_all_memory() {
         "def f: [f]; f",
         "def f: f; f",
         "repeat(.) |= 1",
+        ".a[1e15] = 1",
+        "setpath([range(1000) | 0]; 1)",
+        "reduce range(1000) as $n (.; .a = .)",
+        "until(false; .[length | tostring] = .)",
         r#""x" * 1000000000000"#,
         r#""x" | until(false; . + .)"#,
         "until(false; [., .]) | tojson",
@@ -147,7 +151,7 @@ fn no_program_runs_without_end_or_takes_all_memory() {
         "[range(99)] as $a | [$a[] as $b | $a[] as $c | $a[] as $d | $a[] | empty]",
         "[range(20000)] as $a | $a | indices($a)",
         r#""x" * 5000000 | [match(""; "g")]"#,
-        "reduce range(100000) as $n (.; .) |= 1",
+        "reduce range(100000) as $n (.; .a) |= 1",
     ] {
         let error = body(expression, "{}").expect_err(expression);
         assert!(error.contains("reached its limit"), "{expression}: {error}");
@@ -178,4 +182,29 @@ fn text_stays_text_in_a_line_for_influxdb() {
         Ok(r#"a\ b,tag=x\,y\=z\ w n=1.50,text="\"\\" 1500"#)
     );
     assert!(line(json!({ "tag": "x\ny" })).is_err_and(|why| why.contains("control character")));
+}
+
+#[test]
+fn no_result_is_filtered_and_each_takes_a_stream_of_results() {
+    let values = |options| {
+        made(options, &record(1, r#"{"r": [{"a": [1]}, {"a": [2, 3]}]}"#))
+            .map(|all| Vec::from_iter(all.into_iter().map(|(_, value)| value)).join(" "))
+    };
+    assert_eq!(made(json!({ "body": "select(.ok)" }), &record(1, "{}")), Ok(Vec::new()));
+    for (each, elements) in [
+        (".r[] | select(.a[0] > 1)", r#"{"a":[2,3]}"#),
+        (".r[] | select(.b)", ""),
+        (".r[] | .a", "1 2 3"),
+        ("[.r[].a][] | select(length > 1)", "[2,3]"),
+    ] {
+        assert_eq!(values(json!({ "each": each })).as_deref(), Ok(elements), "{each}");
+    }
+}
+
+#[test]
+fn only_valid_json_leaves() {
+    assert_eq!(
+        body("[.]", r#"{1: +03.50, null: b"\xff", "n": -Infinity}"#).as_deref(),
+        Ok("[{\"1\":3.50,\"null\":\"\u{fffd}\",\"n\":null}]")
+    );
 }

@@ -5,6 +5,7 @@ use jaq_core::{Error, Native};
 use jaq_json::{Num, Val};
 
 use super::metering::Metered;
+use crate::content::json::{self, plain as text};
 
 pub(super) fn function() -> Fun<Metered> {
     let run = Native::<Metered>::new(|(mut context, _)| {
@@ -36,7 +37,7 @@ fn line(measurement: &Val, tags: &Val, fields: &Val, time: &Val) -> Result<Strin
             Val::Num(Num::Float(number)) if !number.is_finite() => {
                 return Err(format!("the field {key} is {value}"));
             }
-            Val::Num(_) | Val::Bool(_) => value.to_string(),
+            Val::Num(_) | Val::Bool(_) => json::text(value),
             _ => format!("\"{}\"", text(value).replace('\\', "\\\\").replace('"', "\\\"")),
         };
         line += &format!("{}{}={value}", std::mem::replace(&mut separator, ','), name(key, ",= ")?);
@@ -54,11 +55,4 @@ fn name(value: &Val, special: &str) -> Result<String, String> {
         .chars()
         .flat_map(|letter| special.contains(letter).then_some('\\').into_iter().chain([letter]))
         .collect())
-}
-
-fn text(value: &Val) -> String {
-    match value {
-        Val::TStr(bytes) => String::from_utf8_lossy(bytes).into_owned(),
-        other => other.to_string(),
-    }
 }

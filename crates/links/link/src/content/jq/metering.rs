@@ -1,7 +1,7 @@
 //! Bounds for jq, whose interpreter has none. A program and jq's own definitions are rewritten to call a meter at each step. The meter
 //! ends the run when its time, memory or stack is used up. No `try` can catch that.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 
 use jaq_core::box_iter::box_once;
 use jaq_core::data::HasLut;
@@ -10,17 +10,18 @@ use jaq_core::load::parse::{BinaryOp, Def, Pattern, Term};
 use jaq_core::native::{Fun, v};
 use jaq_core::ops::Math;
 use jaq_core::path::{Part, Path};
-use jaq_core::{DataT, Exn, Lut, Native, ValX};
+use jaq_core::{DataT, Exn, Lut, Native};
 use jaq_json::{Num, Val};
 
-use super::json::DEEPEST;
+use super::{dialect, numbers};
+use crate::content::json::DEEPEST;
 
 /// The budget of one run. A unit is about one byte that is allocated or read.
 pub(super) const BUDGET: usize = 64 << 20;
 /// The cost of a step: half a million of them take about a tenth of a second.
 const STEP: usize = 128;
 /// The memory of a value without its content.
-const VALUE: usize = 16;
+pub(super) const VALUE: usize = 16;
 /// What a search costs for each byte of its input at least: each match is an object.
 const SEARCH: usize = 64;
 /// Most bits of an integer. A product takes the square of that.
@@ -33,7 +34,7 @@ const SEARCHES: [&str; 5] = ["contains", "indices", "matches", "split_matches", 
 /// Native functions that do not read their input as a whole, and build nothing.
 const CHEAP: [&str; 8] = ["first", "last", "limit", "skip", "range", "length", "has", "error_empty"];
 
-type Tree<'s> = Term<&'s str>;
+pub(super) type Tree<'s> = Term<&'s str>;
 
 /// The types of a run.
 pub(super) struct Metered;
@@ -62,7 +63,7 @@ impl<'a> Meter<'a> {
         Self { lut, left: Cell::new(BUDGET), stack: stack_address() }
     }
 
-    fn charge<'e>(&self, cost: usize) -> Result<(), Exn<'e, Val>> {
+    pub(super) fn charge<'e>(&self, cost: usize) -> Result<(), Exn<'e, Val>> {
         let left = self.left.get().checked_sub(cost).filter(|_| self.stack.abs_diff(stack_address()) < STACK);
         self.left.set(left.unwrap_or(0));
         left.map(drop).ok_or_else(|| Exn::halt(0))
@@ -70,18 +71,14 @@ impl<'a> Meter<'a> {
 
     /// Charges the whole size of a value, shared parts included. Returns that size.
     pub(super) fn weigh<'e>(&self, value: &Val) -> Result<usize, Exn<'e, Val>> {
-        let mut left = self.left.get();
-        let size = take_size(value, &mut left, 0).map_or(usize::MAX, |()| self.left.get() - left);
-        self.charge(size).map(|()| size)
+        self.weigh_at(value, 0)
     }
 
-    fn multiply<'e>(&self, left: Val, right: Val) -> ValX<'e, Val> {
-        if let (Val::TStr(text) | Val::BStr(text), Val::Num(times))
-        | (Val::Num(times), Val::TStr(text) | Val::BStr(text)) = (&left, &right)
-        {
-            self.charge(times.as_isize().map_or(usize::MAX, isize::unsigned_abs).saturating_mul(text.len()))?;
-        }
-        Ok((left * right)?)
+    /// Charges the whole size of a value that is nested `depth` levels deep in another. Returns that size.
+    pub(super) fn weigh_at<'e>(&self, value: &Val, depth: usize) -> Result<usize, Exn<'e, Val>> {
+        let mut left = self.left.get();
+        let size = take_size(value, &mut left, depth).map_or(usize::MAX, |()| self.left.get() - left);
+        self.charge(size).map(|()| size)
     }
 }
 
@@ -112,14 +109,18 @@ fn take_size(value: &Val, left: &mut usize, depth: usize) -> Option<()> {
 }
 
 /// The functions that rewritten programs call. No program can name them.
-pub(super) fn functions() -> [Fun<Metered>; 4] {
+pub(super) fn functions() -> [Fun<Metered>; 8] {
     // They pass their input on, also as a path and in an update.
     macro_rules! passing {
         ($charge:expr) => {
             Native::<Metered>::new(|(context, value)| {
-                box_once($charge(*context.data(), &value).map(|_| value))
+                box_once($charge(*context.data(), &value).map(|_| numbers::whole_if_exact(value)))
             })
-            .with_paths(|(context, found)| box_once($charge(*context.data(), &found.0).map(|_| found)))
+            .with_paths(|(context, found)| match found.1.iter().nth(DEEPEST) {
+                // Dropping a path is recursive.
+                Some(_) => box_once(Err(Exn::halt(0))),
+                None => box_once($charge(*context.data(), &found.0).map(|_| found)),
+            })
             .with_update(|(context, value), update| match $charge(*context.data(), &value) {
                 Ok(_) => update(value),
                 Err(end) => box_once(Err(end)),
@@ -129,10 +130,14 @@ pub(super) fn functions() -> [Fun<Metered>; 4] {
     fn step<'e>(meter: &Meter<'_>, _: &Val) -> Result<(), Exn<'e, Val>> {
         meter.charge(STEP)
     }
-    let multiply = Native::<Metered>::new(|(mut context, _)| {
-        let (right, left) = (context.pop_var(), context.pop_var());
-        box_once(context.data().multiply(left, right))
-    });
+    macro_rules! operator {
+        ($math:expr) => {
+            Native::<Metered>::new(|(mut context, _)| {
+                let (left, right) = (context.pop_var(), context.pop_var());
+                box_once(numbers::calculate(context.data(), left, $math, right))
+            })
+        };
+    }
     let search = Native::<Metered>::new(|(mut context, input)| {
         let (wanted, meter) = (context.pop_var(), *context.data());
         let cost = meter
@@ -143,19 +148,28 @@ pub(super) fn functions() -> [Fun<Metered>; 4] {
     [
         ("!step", v(0), passing!(step)),
         ("!weigh", v(0), passing!(Meter::weigh)),
-        ("!multiply", v(2), multiply),
+        ("+", v(2), operator!(Math::Add)),
+        ("-", v(2), operator!(Math::Sub)),
+        ("*", v(2), operator!(Math::Mul)),
+        ("/", v(2), operator!(Math::Div)),
+        ("%", v(2), operator!(Math::Rem)),
         ("!search", v(1), search),
     ]
 }
 
-/// Rewrites programs. It has the names of the native functions.
-pub(super) struct Rewriter(pub(super) Vec<(&'static str, usize)>);
+/// Rewrites programs.
+pub(super) struct Rewriter {
+    /// The names of the native functions, and the numbers of their arguments.
+    natives: Vec<(&'static str, usize)>,
+    /// The literal regular expressions that it has seen.
+    pub(super) patterns: RefCell<Vec<String>>,
+}
 
-fn call<'s>(name: &'s str) -> Tree<'s> {
+pub(super) fn call<'s>(name: &'s str) -> Tree<'s> {
     Term::Call(name, Vec::new())
 }
 
-fn pipe<'s>(first: Tree<'s>, then: Tree<'s>) -> Tree<'s> {
+pub(super) fn pipe<'s>(first: Tree<'s>, then: Tree<'s>) -> Tree<'s> {
     Term::BinOp(first.into(), BinaryOp::Pipe(None), then.into())
 }
 
@@ -167,7 +181,7 @@ fn stepped(term: Tree<'_>) -> Tree<'_> {
     pipe(term, call("!step"))
 }
 
-fn is_constant(term: &Tree<'_>) -> bool {
+pub(super) fn is_constant(term: &Tree<'_>) -> bool {
     match term {
         Term::Num(_) | Term::Arr(None) => true,
         Term::Obj(fields) => fields.is_empty(),
@@ -178,6 +192,10 @@ fn is_constant(term: &Tree<'_>) -> bool {
 }
 
 impl Rewriter {
+    pub(super) fn new(natives: Vec<(&'static str, usize)>) -> Self {
+        Self { natives, patterns: RefCell::default() }
+    }
+
     pub(super) fn definition<'s>(&self, Def { name, args, body }: Def<&'s str>) -> Def<&'s str> {
         // The step is in front, so that a call at the end stays a tail call.
         Def { name, args, body: pipe(call("!step"), self.term(body)) }
@@ -186,6 +204,7 @@ impl Rewriter {
     fn term<'s>(&self, term: Tree<'s>) -> Tree<'s> {
         let inner = |term: Box<Tree<'s>>| Box::new(self.term(*term));
         let all = |terms: Vec<Tree<'s>>| terms.into_iter().map(|term| self.term(term)).collect();
+        let term = dialect::as_in_jq(term);
         match term {
             Term::Id | Term::Num(_) | Term::Var(_) | Term::Break(_) => term,
             Term::Recurse => stepped(term),
@@ -209,9 +228,12 @@ impl Rewriter {
             Term::Neg(term) => Term::Neg(inner(term)),
             Term::BinOp(left, operator, right) => self.operation(*left, operator, *right),
             Term::Label(name, term) => Term::Label(name, inner(term)),
-            Term::Fold(kind, items, pattern, steps) => {
-                Term::Fold(kind, inner(items), self.pattern(pattern), all(steps))
-            }
+            Term::Fold(kind, items, pattern, steps) => Term::Fold(
+                kind,
+                inner(items),
+                self.pattern(pattern),
+                steps.into_iter().map(|step| stepped(self.term(step))).collect(),
+            ),
             // Catching an error prints the values in it.
             Term::TryCatch(term, catch) => {
                 let catch = catch.map_or_else(|| call("empty"), |catch| self.term(*catch));
@@ -231,12 +253,16 @@ impl Rewriter {
             Term::Call(name, arguments) => self.call(name, all(arguments)),
             Term::Path(start, Path(parts)) => {
                 parts.into_iter().fold(self.term(*start), |before, (part, optional)| {
-                    let index = |term| weighed(self.term(term));
-                    let path = |part| Term::Path(before.into(), Path(vec![(part, optional)]));
+                    let index = |term, rounding| weighed(self.term(dialect::index(term, rounding)));
+                    let path = |start: Tree<'s>, part| Term::Path(start.into(), Path(vec![(part, optional)]));
                     match part {
-                        Part::Index(term) => path(Part::Index(index(term))),
-                        Part::Range(None, None) => stepped(path(Part::Range(None, None))),
-                        Part::Range(from, to) => weighed(path(Part::Range(from.map(index), to.map(index)))),
+                        Part::Index(term) => path(before, Part::Index(index(term, "floor"))),
+                        Part::Range(None, None) => stepped(path(before, Part::Range(None, None))),
+                        Part::Range(from, to) => {
+                            let ends =
+                                [from.map(|from| index(from, "floor")), to.map(|to| index(to, "ceil"))];
+                            weighed(dialect::slice(before, ends, optional))
+                        }
                     }
                 })
             }
@@ -244,11 +270,15 @@ impl Rewriter {
     }
 
     fn call<'s>(&self, name: &'s str, mut arguments: Vec<Tree<'s>>) -> Tree<'s> {
-        if !self.0.iter().any(|(native, count)| *native == name && *count == arguments.len()) {
+        self.patterns.borrow_mut().extend(dialect::pattern(name, &arguments));
+        if !self.natives.iter().any(|(native, count)| *native == name && *count == arguments.len()) {
             return Term::Call(name, arguments);
         }
         if CHEAP.contains(&name) {
             return stepped(Term::Call(name, arguments));
+        }
+        if name == "path" {
+            return weighed(stepped(Term::Call(name, arguments)));
         }
         if let Some(first) = arguments.first_mut().filter(|_| SEARCHES.contains(&name)) {
             *first = Term::Call("!search", vec![std::mem::take(first)]);
@@ -257,11 +287,6 @@ impl Rewriter {
     }
 
     fn operation<'s>(&self, left: Tree<'s>, operator: BinaryOp<&'s str>, right: Tree<'s>) -> Tree<'s> {
-        if let BinaryOp::UpdateMath(math) = operator {
-            let change = Term::BinOp(Term::Id.into(), BinaryOp::Math(math), Term::Var("$!right").into());
-            let update = Term::BinOp(left.into(), BinaryOp::Update, change.into());
-            return self.operation(right, BinaryOp::Pipe(Some(Pattern::Var("$!right"))), update);
-        }
         let is_cheap = is_constant(&left) || is_constant(&right);
         let (left, right) = (self.term(left), self.term(right));
         let plain =
@@ -273,13 +298,11 @@ impl Rewriter {
             BinaryOp::Comma => plain(stepped(left), operator, right),
             BinaryOp::Cmp(_) if !is_cheap => plain(weighed(left), operator, right),
             BinaryOp::Alt | BinaryOp::Or | BinaryOp::And | BinaryOp::Cmp(_) => plain(left, operator, right),
-            BinaryOp::Math(Math::Mul) => weighed(Term::Call("!multiply", vec![left, right])),
-            BinaryOp::Math(Math::Sub | Math::Div) => weighed(plain(weighed(left), operator, weighed(right))),
-            BinaryOp::Math(_)
-            | BinaryOp::Assign
-            | BinaryOp::Update
-            | BinaryOp::UpdateMath(_)
-            | BinaryOp::UpdateAlt => weighed(plain(left, operator, right)),
+            // In jq the right side is the outer loop.
+            BinaryOp::Math(math) => weighed(Term::Call(math.as_str(), vec![right, left])),
+            BinaryOp::Assign | BinaryOp::Update | BinaryOp::UpdateMath(_) | BinaryOp::UpdateAlt => {
+                weighed(plain(left, operator, right))
+            }
         }
     }
 

@@ -1,0 +1,73 @@
+//! Compares links with the `jq` in the PATH, on the programs of `programs.txt`.
+
+use std::process::Command;
+
+use quartet_broker::Timestamp;
+use quartet_link::message_json::MessageJson;
+use quartet_link::{LinkDefinition, LinkPlan, Record};
+use serde_json::{Value, json};
+
+/// jq has only doubles. An error is `null`, since its words differ.
+fn comparable(json: Option<&[u8]>) -> Value {
+    fn in_doubles(value: Value) -> Value {
+        match value {
+            Value::Number(number) => json!(number.as_f64()),
+            Value::Array(items) => items.into_iter().map(in_doubles).collect(),
+            Value::Object(fields) => {
+                fields.into_iter().map(|(key, value)| (key, in_doubles(value))).collect()
+            }
+            other => other,
+        }
+    }
+    json.map_or(Value::Null, |json| in_doubles(serde_json::from_slice(json).expect("valid JSON")))
+}
+
+fn jq(arguments: &[&str]) -> Option<Vec<u8>> {
+    let output = Command::new("jq").args(arguments).output().expect("this test needs jq");
+    output.status.success().then_some(output.stdout)
+}
+
+fn of_link(program: &str, input: &str) -> Result<Value, String> {
+    let definition = json!({ "to": "http://a", "filters": ["#"], "each": format!("[[{program}]][]") });
+    let plan = LinkPlan::new("test", LinkDefinition::from_json(&definition.to_string())?)?;
+    plan.check_new()?;
+    let message: MessageJson =
+        serde_json::from_value(json!({ "topic": "a", "payload": input })).expect("a message");
+    let made = plan.shape.apply(&Record::outside(1, Timestamp(0), message.into_message()?), |part| {
+        Ok((part.bytes().to_vec(), 0))
+    });
+    Ok(comparable(made.ok().map(|(parts, _)| parts.concat()).as_deref()))
+}
+
+#[test]
+fn a_link_gives_the_answer_of_jq_or_is_refused() {
+    let (is_current, mut input, mut faults) =
+        (jq(&["--version"]).as_deref() >= Some(b"jq-1.8"), "", Vec::new());
+    for line in include_str!("programs.txt").lines().filter(|line| !line.is_empty() && !line.starts_with('#'))
+    {
+        let (kind, rest) = line
+            .split_once(' ')
+            .filter(|(kind, _)| ["<", "1.8", "differs", "refused"].contains(kind))
+            .unwrap_or(("", line));
+        if kind == "<" {
+            input = rest;
+            continue;
+        }
+        let (program, stated) = rest.split_once(" => ").unwrap_or((rest, "null"));
+        let (ours, stated) = (of_link(program, input), comparable(Some(stated.as_bytes())));
+        let theirs = comparable(
+            jq(&["-nc", "--argjson", "input", input, &format!("$input | [{program}]")]).as_deref(),
+        );
+        let holds = match kind {
+            "refused" => ours.is_err(),
+            "differs" => ours.as_ref() == Ok(&stated) && theirs != stated,
+            "1.8" => ours.as_ref() == Ok(&stated) && (theirs == stated || !is_current),
+            _ => ours.as_ref() == Ok(&theirs),
+        };
+        faults.extend(
+            (!holds)
+                .then(|| format!("{line}\n  link: {}\n  jq:   {theirs}", ours.unwrap_or_else(Value::from))),
+        );
+    }
+    assert!(faults.is_empty(), "{}", faults.join("\n"));
+}
