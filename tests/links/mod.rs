@@ -2,7 +2,9 @@
 
 mod api;
 mod faults;
+mod jq;
 mod kafka;
+mod kafka_source;
 mod local;
 mod mqtt;
 mod network;
@@ -11,5 +13,6 @@ mod postgresql;
 mod postgresql_tables;
 mod server;
 mod services;
+mod sparkplug;
 mod stage;
 mod web;

@@ -14,7 +14,7 @@ use crate::links::network::Network;
 use crate::links::server::{Server, output};
 use crate::links::stage::{PASSWORD, Stage, on_stage};
 
-/// Plain on 1883; on 8883 with TLS, a client certificate, a password and an access list.
+/// Plain on 1883; on 8883 with TLS, a client certificate, a password and an ACL.
 pub(crate) async fn mosquitto(stage: &Stage, settings: &str) -> Result<Server> {
     let address = stage.port(0).ip();
     fs::write(stage.file("acl"), "user app\ntopic readwrite site/open/#\n")?;

@@ -284,3 +284,51 @@ fn rows_that_an_encoding_or_a_type_cannot_hold_are_set_aside() -> Result<()> {
         Ok(())
     })
 }
+
+#[test]
+fn a_host_that_hangs_is_passed_and_each_error_is_shown() -> Result<()> {
+    on_stage(async |stage| {
+        let (_server, _hangs) = (start(&stage).await?, std::net::TcpListener::bind(stage.port(5433))?);
+        let flags = format!(
+            "--filter a --to postgresql://app@{},{},{}/plant?connect_timeout=2",
+            stage.port(5433),
+            stage.port(5432),
+            stage.port(1)
+        );
+        stage.run(&format!("link add rows {flags} --password-secret wrong")).await?;
+        for words in ["no answer within 2 s", "password authentication failed", "Connection refused"] {
+            stage.fails("rows", words).await?;
+        }
+        stage.add("rows", &format!("{flags} --password-secret right")).await
+    })
+}
+
+#[test]
+fn lost_rows_count_once_and_stay_in_the_status_until_they_are_dismissed() -> Result<()> {
+    on_stage(async |mut stage| {
+        let _server = start(&stage).await?;
+        stage.add("rows", &flags(&stage, 5432)).await?;
+        stage.send("plant/a", ["x"; 5]).await?;
+        stage.link_where("rows", |link| link["position"] == 5).await?;
+        // As after a failover to a standby that lags.
+        sql(&stage, "UPDATE quartet_links SET position = 2").await?;
+        for _ in 0..2 {
+            (0..3).try_for_each(|node| stage.cluster.kill(node))?;
+            (0..3).try_for_each(|node| stage.cluster.restart(node))?;
+            stage.cluster.serves().await?;
+            stage.link_where("rows", |link| link["state"] == "running" && link["lost"] == 3).await?;
+        }
+        let status = stage.try_run("cluster status").await?.stdout;
+        ensure!(status.contains("degraded") && status.contains("positions 3 to 5"), "{status}");
+        stage.run("link dismiss rows").await?;
+        stage
+            .link_where("rows", |link| {
+                link["state"] == "running" && link["lost"] == 0 && link["last_loss"].is_null()
+            })
+            .await?;
+        eventually("it leaves the status", SOON, || async {
+            Ok((!stage.run("cluster status").await?.contains("positions")).then_some(()))
+        })
+        .await
+    })
+}

@@ -183,3 +183,43 @@ fn every_sslmode_takes_the_certificates_that_psql_takes() -> Result<()> {
         Ok(())
     })
 }
+
+#[test]
+fn a_row_is_set_aside_whatever_its_error() -> Result<()> {
+    on_stage(async |stage| {
+        let _server = start(&stage).await?;
+        sql(&stage, "CREATE TABLE odd (payload text);
+            CREATE FUNCTION judge() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+              IF NEW.payload = 'fatal' THEN PERFORM pg_terminate_backend(pg_backend_pid()), pg_sleep(1); END IF;
+              IF NEW.payload = 'XX000' THEN RAISE internal_error; END IF;
+              RETURN NEW; END $$;
+            CREATE TRIGGER judge BEFORE INSERT ON odd FOR EACH ROW EXECUTE FUNCTION judge()").await?;
+        stage.add("odd", &flags(&stage, 5432)).await?;
+        stage.send("plant/a", ["1", "XX000", "2", "fatal", "3", "4"]).await?;
+        stage.link_where("odd", |link| link["position"] == 6 && link["set_aside"] == 2).await?;
+        expect(&stage, "SELECT string_agg(payload, '') FROM odd", "1234").await
+    })
+}
+
+#[test]
+fn an_upsert_keeps_the_newest_row_and_all_rows_without_a_key() -> Result<()> {
+    on_stage(async |stage| {
+        let _server = start(&stage).await?;
+        for kind in ["text", "timestamptz"] {
+            sql(&stage, &format!("CREATE TABLE by_{kind} (id text UNIQUE, time {kind}, n text)")).await?;
+            stage.add(kind, &format!("{} --table by_{kind} --upsert id --column id=.id --column time=.ts --column n=.n --linger 1s", flags(&stage, 5432))).await?;
+            let older = r#"{"id": 1, "ts": 9, "n": "old"}"#;
+            stage
+                .send(
+                    "plant/a",
+                    [r#"{"id": 1, "ts": 10, "n": "new"}"#, older, r#"{"n": "x"}"#, r#"{"n": "y"}"#],
+                )
+                .await?;
+            stage.link_where(kind, |link| link["position"] == 4).await?;
+            stage.send("plant/a", [older]).await?;
+            stage.link_where(kind, |link| link["position"] == 5).await?;
+            expect(&stage, &format!("SELECT n FROM by_{kind} ORDER BY n"), "new\nx\ny").await?;
+        }
+        Ok(())
+    })
+}

@@ -8,7 +8,7 @@ use std::process::{Child, Command, Stdio};
 use anyhow::{Result, ensure};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use quartet_tests::{SOON, eventually, keep_last_words, package};
+use quartet_tests::{SOON, eventually, keep_log_tail, package};
 use tokio::net::TcpStream;
 
 use crate::links::faults::Target;
@@ -95,7 +95,7 @@ impl Drop for Server {
         }
         let log = fs::read_to_string(&self.log).unwrap_or_default();
         let lines: Vec<_> = log.lines().collect();
-        keep_last_words(format!("the target:\n{}", lines[lines.len().saturating_sub(15)..].join("\n")));
+        keep_log_tail(format!("the target:\n{}", lines[lines.len().saturating_sub(15)..].join("\n")));
     }
 }
 

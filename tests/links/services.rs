@@ -52,6 +52,25 @@ fn influxdb_gets_lines_and_refuses_one_of_another_type() -> Result<()> {
                 == json!([[1, 71.5, "press 7,line=9"], [3, 72, "press 7,line=9"]]),
             "{found}"
         );
+        let example = include_str!("../../docs/links.md")
+            .split('\'')
+            .find(|quoted| quoted.starts_with("influx("))
+            .unwrap_or_default();
+        stage
+            .add(
+                "burst",
+                &format!(
+                    "--filter burst/# --to http://{address}/write?db=plant --format lines --body ‹{example}›"
+                ),
+            )
+            .await?;
+        stage.send("burst/press", [r#"{"temperature": 1}"#; 1000]).await?;
+        stage.link_where("burst", |link| link["position"] == 1000).await?;
+        let counted = output(
+            tokio::process::Command::new("curl").args(["-s", &url.replace('*', "count(temperature)")]),
+        )
+        .await?;
+        ensure!(counted.contains("[0,1000]"), "the manual's example loses points: {counted}");
         Ok(())
     })
 }

@@ -1,7 +1,10 @@
 //! Links to an HTTP server.
 
+use quartet_tests::{eventually, size};
+
 use std::collections::BTreeMap;
 use std::fs;
+use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
@@ -9,7 +12,7 @@ use serde_json::{Value, json};
 use crate::links::faults::{endure_with_bad, judge};
 use crate::links::network::Network;
 use crate::links::server::Server;
-use crate::links::stage::{PASSWORD, Stage, on_stage};
+use crate::links::stage::{PASSWORD, Stage, on_stage, on_stage_with};
 
 fn flags(stage: &Stage, port: u16) -> String {
     format!("--filter plant/# --authority-secret authority.crt --to https://{}/in?a=b", stage.port(port))
@@ -130,5 +133,75 @@ fn an_operator_skips_the_message_at_which_a_link_stands() -> Result<()> {
         );
         ensure!(stage.api("POST", "links/hook/retry", &Value::Null).await?.1["retried"] == 1);
         stage.fails("hook", "(position 3)").await.map(drop)
+    })
+}
+
+#[test]
+fn whatever_a_server_answers_good_messages_arrive_and_bad_ones_are_listed_once() -> Result<()> {
+    (0..size(1, 6)).try_for_each(|seed| {
+        on_stage(async |stage| {
+            let variables = [("SEED", &*seed.to_string()), ("SILENT", if seed > 0 { "1" } else { "" })];
+            let _server = Server::script_with(&stage, "moody.py", 8443, &variables).await?;
+            let format = if seed % 2 == 0 { "single" } else { "lines" };
+            stage
+                .add(
+                    "hook",
+                    &format!(
+                        "--filter plant/# --each . --body . --format {format} --to http://{}",
+                        stage.port(8443)
+                    ),
+                )
+                .await?;
+            let elements = |nth| {
+                if nth % 10 == 4 {
+                    vec![format!("bad-{nth}")]
+                } else {
+                    Vec::from_iter((0..3).map(|element| format!("good-{nth}.{element}")))
+                }
+            };
+            let messages = Vec::from_iter((0..size(20, 60)).map(elements));
+            stage.send("plant/a", messages.iter().map(|elements| json!(elements).to_string())).await?;
+            eventually("the link is through", Duration::from_secs(size(300, 2000)), || async {
+                stage.link_where("hook", |link| link["position"] == messages.len()).await.map(Some)
+            })
+            .await?;
+            let (bad, mut good): (Vec<_>, Vec<_>) =
+                messages.concat().into_iter().partition(|element| element.starts_with("bad"));
+            let mut taken =
+                Vec::from_iter(fs::read_to_string(stage.file("taken"))?.lines().map(str::to_owned));
+            taken.sort();
+            good.sort();
+            let listed = stage.set_aside("hook").await?;
+            ensure!(taken == good && listed.len() == bad.len(), "seed {seed}: {taken:?}\n{listed:?}");
+            Ok(())
+        })
+    })
+}
+
+#[test]
+fn a_batch_lingers_until_it_is_full_or_its_time_is_over() -> Result<()> {
+    on_stage(async |stage| {
+        let _server = Server::script(&stage, "receiver.py", 8443).await?;
+        stage.add("hook", &format!("{} --linger 8s --batch 5", flags(&stage, 8443))).await?;
+        for _ in 0..7 {
+            stage.send("plant/a", ["x"]).await?;
+        }
+        stage.link_where("hook", |link| link["position"] == 7).await?;
+        let sizes = Vec::from_iter(
+            requests(&stage)?.iter().filter_map(|request| request["messages"].as_array().map(Vec::len)),
+        );
+        ensure!(sizes == [5, 2], "{sizes:?}");
+        Ok(())
+    })
+}
+
+#[test]
+fn a_later_message_is_tried_behind_those_that_fill_the_window() -> Result<()> {
+    on_stage_with("[limits]\nmaximum_packet_size = \"32 MiB\"\n", async |stage| {
+        let _server = Server::script(&stage, "receiver.py", 8443).await?;
+        stage.add("hook", &format!("{} --format batch --body $topic", flags(&stage, 8443))).await?;
+        stage.send("plant/bad/film", [vec![0; 17 << 20]]).await?;
+        stage.send("plant/a", ["later"]).await?;
+        stage.link_where("hook", |link| link["position"] == 2 && link["set_aside"] == 1).await.map(drop)
     })
 }

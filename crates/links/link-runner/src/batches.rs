@@ -4,13 +4,16 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use futures::FutureExt;
+use quartet_broker::SEARCH_WINDOW;
 use quartet_link::{
-    Answer, BatchHistory, BatchStep, Batches, Fate, Part, Record, Refusal, SessionEvent, Shape,
+    Answer, BatchHistory, BatchStep, Batches, Disposition, Hint, Part, Record, Refusal, Rejection,
+    SessionEvent, Shape,
 };
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use crate::failure::{Failure, WRITE_TIMEOUT, within};
-use crate::{LinkProgress, LinkSession, Runner, relay};
+use crate::intake::Intake;
+use crate::{LinkProgress, LinkSession, Runner, losses, relay};
 
 /// The least time between small batches. Each costs the target a commit.
 const BATCH_INTERVAL: Duration = Duration::from_millis(5);
@@ -18,7 +21,7 @@ const BATCH_INTERVAL: Duration = Duration::from_millis(5);
 /// A batch ends with the record that reaches this size: a quarter of the session's window, and quick to send.
 const BATCH_BYTES: usize = 4 << 20;
 
-/// It also ends when its content has taken this long: other links share the thread.
+/// A batch also ends when transforming its content has taken this long: other links share the thread.
 const BATCH_WORK: Duration = Duration::from_millis(100);
 
 /// How long a suspect waits for a later record.
@@ -27,18 +30,24 @@ pub(crate) const DOUBT: Duration = Duration::from_secs(1);
 /// A link says that it waits when its target has not answered for this long.
 const LATE: Duration = Duration::from_secs(5);
 
+/// A server that a record has brought down may need this time to come back.
+const RESTART: Duration = Duration::from_secs(5);
+
 /// A connected target.
-pub(crate) trait BatchTarget {
-    /// The position that it has stored for this stream, if it stores one.
+pub(crate) trait BatchTarget: Send {
+    /// The position that the target has stored for this stream, if it stores one.
     fn position(&self) -> Option<u64>;
 
-    /// Whether it forgets that position when the link is idle for long.
+    /// Whether the target forgets its stored position when the link is idle for long.
     fn may_forget(&self) -> bool {
         false
     }
 
     /// Writes the first records without a commit. A target without transactions has them for good.
     async fn stage(&mut self, records: &[Record]) -> Result<Answer, Failure>;
+
+    /// Connects again after a failure of [`stage`](Self::stage). If that works, a record may have been the cause.
+    async fn reopen(&mut self) -> Result<(), Failure>;
 
     /// Rolls back what is staged.
     async fn undo(&mut self) -> Result<(), Failure>;
@@ -49,8 +58,8 @@ pub(crate) trait BatchTarget {
 
 /// What the first records of a batch become.
 pub(crate) struct Shaped<T> {
-    /// One for each of them. It is `Written` until the target says otherwise.
-    pub(crate) fates: Vec<Fate>,
+    /// The disposition of each record: `Written` until the target says otherwise.
+    pub(crate) dispositions: Vec<Disposition>,
     /// The parts of those that have any, with the record's place in the batch.
     pub(crate) parts: Vec<(usize, Vec<T>)>,
 }
@@ -69,15 +78,15 @@ impl<T> Shaped<T> {
         mut make: impl FnMut(&Record) -> Result<(Vec<T>, usize), String>,
     ) -> Self {
         let (mut shaped, mut bytes, began) =
-            (Self { fates: Vec::new(), parts: Vec::new() }, 0, Instant::now());
+            (Self { dispositions: Vec::new(), parts: Vec::new() }, 0, Instant::now());
         for (place, record) in records.iter().enumerate() {
-            shaped.fates.push(match make(record) {
-                Err(why) => Fate::Unreadable(why),
-                Ok((parts, _)) if parts.is_empty() => Fate::Filtered,
+            shaped.dispositions.push(match make(record) {
+                Err(why) => Disposition::Unreadable(why),
+                Ok((parts, _)) if parts.is_empty() => Disposition::Filtered,
                 Ok((parts, size)) => {
                     bytes += size;
                     shaped.parts.push((place, parts));
-                    Fate::Written
+                    Disposition::Written
                 }
             });
             if bytes >= BATCH_BYTES || began.elapsed() > BATCH_WORK {
@@ -92,86 +101,154 @@ impl<T> Shaped<T> {
 pub(crate) async fn carry(
     runner: &Runner,
     session: &mut dyn LinkSession,
-    target: impl BatchTarget,
+    mut target: impl BatchTarget,
     history: &mut BatchHistory,
 ) -> Result<Infallible, Failure> {
-    let (view, progress) = (session.view()?, &runner.progress);
-    match target.position() {
-        Some(stored) if stored > view.last_position => {
-            return Err(format!(
-                "it has position {stored} for {}, and the link has reached only {}; correct the position there",
-                runner.stream, view.last_position
-            ).into());
+    losses::compare_positions(runner, session, &mut target).await?;
+    loop {
+        let (view, window) = (session.view()?, runner.window(session, history.lacks_witness())?);
+        session.take(window).await?;
+        if view.queued == 0 && view.last_position <= target.position().unwrap_or(0).max(view.position()) {
+            runner.progress.carried(0);
         }
-        Some(stored) if stored + 1 < view.first_open && (stored > 0 || !target.may_forget()) => progress.warn(&format!(
-            "the target does not have positions {} to {}, which were written before: it is another one, or has lost data",
-            stored + 1, view.first_open - 1
-        )),
-        _ => {}
+        // Only now can no earlier runner add a mark.
+        let batches = Batches::new(
+            target.position(),
+            session.view()?.link.marks,
+            std::mem::take(history),
+            runner.plan.batch.into(),
+        );
+        let mut carrier = Carrier {
+            runner,
+            intake: Intake::new(runner, session),
+            session,
+            target: &mut target,
+            batches,
+            is_broken: false,
+        };
+        let ended = carrier.run(window == SEARCH_WINDOW).await;
+        carrier.session.acknowledge(carrier.batches.take_acks());
+        *history = carrier.batches.into_history();
+        ended?;
     }
-    session.take(runner.plan.window()).await?;
-    if view.queued == 0 && view.last_position <= target.position().unwrap_or(0).max(view.position()) {
-        progress.carried(0);
-    }
-    // Only now can no earlier runner add a mark.
-    let marks = session.view()?.link.marks;
-    let mut batches =
-        Batches::new(target.position(), marks, std::mem::take(history), runner.plan.batch.into());
-    let failure = run(runner, session, target, &mut batches).await;
-    session.acknowledge(batches.take_acks());
-    *history = batches.into_history();
-    failure
 }
 
-async fn run(
-    runner: &Runner,
-    session: &mut dyn LinkSession,
-    mut target: impl BatchTarget,
-    batches: &mut Batches,
-) -> Result<Infallible, Failure> {
-    let (progress, mut began, mut was_full) = (&*runner.progress, Instant::now(), false);
-    loop {
-        let step = batches.next_step();
-        session.acknowledge(batches.take_acks());
-        let events = match step {
-            BatchStep::Stage(records) => {
-                (began, was_full) = (Instant::now(), records.len() == usize::from(runner.plan.batch));
-                let answer = watched(progress, target.stage(&records)).await;
-                let answer = answer.inspect_err(|_| batches.failed(began.elapsed()))?;
-                batches.staged(answer, began.elapsed());
-                continue;
-            }
-            BatchStep::Undo => {
-                watched(progress, target.undo()).await?;
-                continue;
-            }
-            BatchStep::SetAside(records) => {
-                relay::set_aside(session, progress, &records).await?;
-                batches.set_aside();
-                continue;
-            }
-            BatchStep::Commit { until, refused } => {
-                watched(progress, target.commit(until, &refused)).await?;
-                let (written, filtered) = batches.committed();
-                progress.carried(written);
-                progress.filtered(filtered);
-                session.acknowledge(batches.take_acks());
-                match !was_full && batches.is_empty() {
-                    true => sleep_until(began + BATCH_INTERVAL).await,
-                    false => tokio::task::yield_now().await,
+/// Takes the steps of one window.
+struct Carrier<'a, T> {
+    runner: &'a Runner,
+    session: &'a mut dyn LinkSession,
+    intake: Intake<'a>,
+    target: &'a mut T,
+    batches: Batches,
+    /// The target has failed, and is not open again yet.
+    is_broken: bool,
+}
+
+impl<T: BatchTarget> Carrier<'_, T> {
+    /// A window that `is_wide` ends with its search, since it takes much memory.
+    async fn run(&mut self, is_wide: bool) -> Result<(), Failure> {
+        let (progress, mut began, mut was_full) = (&*self.runner.progress, Instant::now(), false);
+        loop {
+            let step = self.batches.next_step();
+            self.session.acknowledge(self.batches.take_acks());
+            match step {
+                BatchStep::Stage(records) => {
+                    (began, was_full) =
+                        (Instant::now(), records.len() == usize::from(self.runner.plan.batch));
+                    self.stage(&records).await?;
                 }
-                session.receive().now_or_never()
+                BatchStep::Undo if self.is_broken => {}
+                BatchStep::Undo => watched(progress, self.target.undo()).await?,
+                BatchStep::DeadLetter(records) => {
+                    relay::dead_letter(self.session, progress, &records).await?;
+                    self.batches.dead_letter();
+                }
+                BatchStep::Commit { until, refused } => {
+                    if self.commit(until, &refused).await? > 0 && is_wide && self.batches.is_calm() {
+                        return Ok(());
+                    }
+                    match !was_full && self.batches.is_empty() {
+                        true => sleep_until(began + BATCH_INTERVAL).await,
+                        false => tokio::task::yield_now().await,
+                    }
+                    let events = self.session.receive().now_or_never().transpose()?;
+                    self.take_in(events.unwrap_or_default()).await?;
+                }
+                BatchStep::Wait => {
+                    let events = self.session.receive().await?;
+                    self.take_in(events).await?;
+                }
+                BatchStep::Doubt => match timeout(DOUBT, self.session.receive()).await {
+                    Ok(events) => self.take_in(events?).await?,
+                    Err(_) => self.batches.no_witness(),
+                },
+                BatchStep::Fail(why) => return Err(Failure::Busy(why, self.batches.wait())),
             }
-            BatchStep::Wait => Some(session.receive().await),
-            BatchStep::Doubt => {
-                timeout(DOUBT, session.receive()).await.inspect_err(|_| batches.no_witness()).ok()
+        }
+    }
+
+    /// Takes these events, and for `--linger` those that follow.
+    async fn take_in(&mut self, mut events: Vec<SessionEvent>) -> Result<(), Failure> {
+        let (linger, began) = (self.runner.plan.linger, Instant::now());
+        loop {
+            self.intake
+                .records(self.session, events)
+                .await?
+                .into_iter()
+                .for_each(|record| self.batches.push(record));
+            if began.elapsed() >= linger || !self.batches.could_fill(BATCH_BYTES) {
+                return Ok(());
             }
-            BatchStep::Fail(why) => return Err(why.into()),
-        };
-        for event in events.transpose()?.into_iter().flatten() {
-            if let SessionEvent::Record(record) = event {
-                batches.push(record);
+            events = timeout_at(began + linger, self.session.receive()).await.unwrap_or(Ok(Vec::new()))?;
+        }
+    }
+
+    /// Whatever the failure, a record may be its cause.
+    async fn stage(&mut self, records: &[Record]) -> Result<(), Failure> {
+        if let Some(pause) = Some(self.batches.pause()).filter(|pause| !pause.is_zero()) {
+            sleep(pause).await;
+        }
+        self.repair().await?;
+        let began = Instant::now();
+        let answer =
+            watched(&self.runner.progress, self.target.stage(records)).await.unwrap_or_else(|failure| {
+                self.is_broken = true;
+                Answer::Whole(records.len(), Rejection::new(Hint::Busy(Duration::ZERO), failure.into_text()))
+            });
+        if matches!(answer, Answer::Partly) {
+            self.runner.progress.carried(0);
+        }
+        self.batches.staged(answer, began.elapsed());
+        Ok(())
+    }
+
+    /// Returns how many records the target has got.
+    async fn commit(&mut self, until: u64, refused: &[(Record, Refusal)]) -> Result<u64, Failure> {
+        self.repair().await?;
+        watched(&self.runner.progress, self.target.commit(until, refused)).await?;
+        let (written, filtered) = self.batches.committed();
+        self.runner.progress.carried(written);
+        self.runner.progress.filtered(filtered);
+        self.session.acknowledge(self.batches.take_acks());
+        Ok(written)
+    }
+
+    async fn repair(&mut self) -> Result<(), Failure> {
+        if !std::mem::take(&mut self.is_broken) {
+            return Ok(());
+        }
+        let (position, began) = (self.target.position(), Instant::now());
+        self.session.view()?;
+        while let Err(failure) = self.target.reopen().await {
+            if began.elapsed() > RESTART {
+                return Err(failure);
             }
+            sleep(RESTART / 20).await;
+        }
+        self.runner.progress.stalled(None);
+        match self.target.position() == position {
+            true => Ok(()),
+            false => Err("its position has changed while the link was away".to_owned().into()),
         }
     }
 }

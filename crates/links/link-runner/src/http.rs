@@ -1,5 +1,6 @@
 //! An HTTP server as a target, at least once. Idempotency keys let the server drop what it has already.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
 use base64::Engine as _;
@@ -10,11 +11,12 @@ use hyper::http::response::Parts;
 use hyper::{HeaderMap, Request};
 use quartet_egress::http::{HttpConnection, read_body};
 use quartet_link::http::{Format, HttpPlan, HttpRequest};
-use quartet_link::{Answer, Hint, Record, Refusal, Rejection, TargetUrl};
+use quartet_link::{Answer, Disposition, Hint, Record, Refusal, Rejection, TargetUrl};
 
 use crate::Runner;
 use crate::batches::{BatchTarget, Shaped};
-use crate::failure::{CONNECT_TIMEOUT, Failure, explained, within};
+use crate::failure::{Failure, explained};
+use crate::hosts::first_open;
 use crate::socket::Dialer;
 
 /// The longest `Retry-After`, so that a wrong one does not stop the link for days.
@@ -26,6 +28,12 @@ const LONGEST_ANSWER: usize = 300;
 /// A piece of a URL with so many characters may be a key.
 const SHORTEST_KEY: usize = 8;
 
+/// The status is the answer, so the link waits only this long for the body.
+const BODY_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// How many requests of a record the server has taken, by its position. Only open records have an entry.
+pub(crate) type TakenRequests = BTreeMap<u64, usize>;
+
 pub(crate) struct HttpTarget<'a> {
     runner: &'a Runner,
     plan: &'a HttpPlan,
@@ -36,10 +44,17 @@ pub(crate) struct HttpTarget<'a> {
     /// Texts that no error may show. A server may repeat them in its answer.
     secrets: Vec<String>,
     connection: HttpConnection,
+    taken: &'a mut TakenRequests,
+    /// The position and the requests of the record that is partly sent.
+    begun: Option<(u64, Vec<HttpRequest>)>,
 }
 
 impl<'a> HttpTarget<'a> {
-    pub(crate) async fn open(runner: &'a Runner, plan: &'a HttpPlan) -> Result<Self, Failure> {
+    pub(crate) async fn open(
+        runner: &'a Runner,
+        plan: &'a HttpPlan,
+        taken: &'a mut TakenRequests,
+    ) -> Result<Self, Failure> {
         let (dialer, secret_path) = (Dialer::new(runner)?, secret_path(runner)?);
         let (headers, mut secrets) = headers(runner, plan)?;
         let path = secret_path.clone().unwrap_or_else(|| runner.plan.url.request_path());
@@ -54,10 +69,12 @@ impl<'a> HttpTarget<'a> {
             headers,
             secret_path,
             secrets,
+            taken,
+            begun: None,
         })
     }
 
-    /// Returns the rejection, if the answer may be about a message.
+    /// Returns the rejection, if there is one.
     async fn send(&mut self, request: HttpRequest) -> Result<Option<Rejection>, Failure> {
         let builder = Request::builder()
             .method(self.plan.method)
@@ -75,22 +92,26 @@ impl<'a> HttpTarget<'a> {
         let (head, body) = match self.connection.send(built).await {
             Ok(response) => response.into_parts(),
             // Some servers close the connection at a request that is too large.
-            Err(error) => return Ok(Some(Rejection::new(Hint::Target(0), explained(&error).into_text()))),
+            Err(error) => return Ok(Some(Rejection::new(Hint::Target, explained(&error).into_text()))),
         };
         // It is read in any case, to use the connection again.
-        let body = read_body(body).await.unwrap_or_default();
-        if head.status.is_success() { Ok(None) } else { self.judge(&head, &body).map(Some) }
+        let body = tokio::time::timeout(BODY_TIMEOUT, read_body(body))
+            .await
+            .ok()
+            .and_then(Result::ok)
+            .unwrap_or_default();
+        Ok((!head.status.is_success()).then(|| self.judge(&head, &body)))
     }
 
-    /// An answer that asks for patience, or that is the same for every message, is about the server.
-    fn judge(&self, head: &Parts, body: &Bytes) -> Result<Rejection, Failure> {
+    /// The status only decides how many tries a message gets.
+    fn judge(&self, head: &Parts, body: &Bytes) -> Rejection {
         let (status, wait) = (head.status.as_u16(), retry_after(&head.headers));
         let answer = match self.shown(body) {
             words if words.is_empty() => format!("it answers {}", head.status),
             words => format!("it answers {}: {words}", head.status),
         };
         let why = match status {
-            400 | 422 => return Ok(Rejection::new(Hint::Open, answer)),
+            400 | 422 => return Rejection::new(Hint::Open, answer),
             300..=399 => {
                 let location = self.shown(head.headers.get(LOCATION).map_or(&[][..], HeaderValue::as_bytes));
                 format!(
@@ -102,14 +123,15 @@ impl<'a> HttpTarget<'a> {
             404 | 405 => format!("{answer}; check the method and the path of the URL"),
             _ => answer,
         };
-        match (status, wait) {
+        let hint = match (status, wait) {
             (300..=399 | 401 | 405 | 407 | 408 | 425 | 429 | 502..=504, _) | (_, Some(_)) => {
-                Err(Failure::Busy(why, wait.unwrap_or_default().min(LONGEST_RETRY_AFTER)))
+                Hint::Busy(wait.unwrap_or_default().min(LONGEST_RETRY_AFTER))
             }
-            (403 | 404 | 500.., None) => Ok(Rejection::new(Hint::Target(status), why)),
-            (413, None) => Ok(Rejection::new(Hint::Message, why)),
-            _ => Ok(Rejection::new(Hint::Open, why)),
-        }
+            (403 | 404 | 500.., None) => Hint::Target,
+            (413, None) => Hint::Message,
+            _ => Hint::Open,
+        };
+        Rejection::new(hint, why)
     }
 
     /// The beginning of a text of the server, without the link's secrets.
@@ -130,27 +152,54 @@ impl BatchTarget for HttpTarget<'_> {
     async fn stage(&mut self, records: &[Record]) -> Result<Answer, Failure> {
         let (Runner { name, stream, plan, .. }, http) = (self.runner, self.plan);
         let records = if http.format == Format::Single { &records[..1] } else { records };
-        let Shaped { fates, parts } = Shaped::new(&plan.shape, records, |part| http.share(part, stream));
-        for request in http.requests(parts.into_iter().flat_map(|(_, shares)| shares).collect(), name, stream)
-        {
-            if let Some(rejection) = self.send(request).await? {
-                return Ok(Answer::Whole(fates.len(), rejection));
+        let position = records[0].position();
+        let (dispositions, requests) = match self.begun.take() {
+            Some((begun, requests)) if begun == position => (vec![Disposition::Written], requests),
+            _ => {
+                let Shaped { dispositions, parts } =
+                    Shaped::new(&plan.shape, records, |part| http.share(part, stream));
+                (
+                    dispositions,
+                    http.requests(parts.into_iter().flat_map(|(_, shares)| shares).collect(), name, stream),
+                )
             }
+        };
+        // One request for each call, so that each has the whole time-out.
+        let next = self.taken.get(&position).copied().unwrap_or(0);
+        if let Some(request) = requests.get(next)
+            && let Some(mut rejection) = self.send(request.clone()).await?
+        {
+            if requests.len() > 1 {
+                rejection.answer =
+                    format!("request {} of {}: {}", next + 1, requests.len(), rejection.answer);
+            }
+            return Ok(Answer::Whole(dispositions.len(), rejection));
         }
-        Ok(Answer::Each(fates))
+        if next + 1 >= requests.len() {
+            self.taken.remove(&position);
+            return Ok(Answer::Each(dispositions));
+        }
+        self.taken.insert(position, next + 1);
+        self.begun = Some((position, requests));
+        Ok(Answer::Partly)
+    }
+
+    async fn reopen(&mut self) -> Result<(), Failure> {
+        connect(self.runner, &self.dialer).await.map(|new| self.connection = new)
     }
 
     async fn undo(&mut self) -> Result<(), Failure> {
         Ok(())
     }
 
-    async fn commit(&mut self, _: u64, _: &[(Record, Refusal)]) -> Result<(), Failure> {
+    async fn commit(&mut self, until: u64, _: &[(Record, Refusal)]) -> Result<(), Failure> {
+        self.taken.retain(|position, _| *position > until);
         Ok(())
     }
 }
 
 async fn connect(runner: &Runner, dialer: &Dialer) -> Result<HttpConnection, Failure> {
-    let socket = within(CONNECT_TIMEOUT, dialer.connect(&runner.plan.url.hosts[0])).await?;
+    let socket = first_open(runner, |host, address| dialer.connect(host, address)).await?;
     HttpConnection::new(socket).await.map_err(|error| explained(&error))
 }
 

@@ -10,9 +10,12 @@
 
 mod batches;
 mod failure;
+mod hosts;
 mod http;
+mod intake;
 mod kafka;
 mod local;
+mod losses;
 mod mqtt;
 mod postgres;
 mod progress;
@@ -23,7 +26,8 @@ mod socket;
 mod tls;
 mod trial;
 
-pub use progress::{LinkProgress, ProgressReport, RunnerState};
+pub use hosts::HostOrder;
+pub use progress::{LinkProgress, ProgressReport, RunnerState, SourceLag};
 pub use relay::retry;
 pub use runner::{Runner, Secrets};
 pub use session::{LinkLost, LinkSession};

@@ -1,15 +1,36 @@
 //! This cluster as a target. A message is acknowledged in the entry that publishes what it has become.
 
+use std::collections::VecDeque;
 use std::convert::Infallible;
 
-use quartet_broker::{Message, RelaySink, RelaySource, RelayStep};
+use quartet_broker::{Limit, Message, RelaySource, RelayStep};
 use quartet_link::local::LocalPlan;
-use quartet_link::{Fate, Record, Refusal, SessionEvent};
+use quartet_link::{Disposition, Record, Refusal};
 
 use crate::batches::Shaped;
 use crate::failure::Failure;
-use crate::relay::relay_all;
+use crate::intake::Intake;
+use crate::relay::{WAIT_FOR_ROOM, no_room, relay_some};
 use crate::{LinkLost, LinkSession, Runner};
+
+/// A record on its way into this cluster.
+pub(crate) struct Item {
+    pub(crate) record: Record,
+    pub(crate) source: RelaySource,
+    /// Why the record becomes a dead letter instead of being published.
+    pub(crate) refusal: Option<Refusal>,
+}
+
+impl Item {
+    /// An operator has skipped the positions up to `skipped`.
+    pub(crate) fn of_session(record: Record, skipped: u64) -> Self {
+        Self {
+            source: RelaySource::Message(record.delivery.packet_id),
+            refusal: (record.position() <= skipped).then(Refusal::skipped),
+            record,
+        }
+    }
+}
 
 /// Runs until the link is lost.
 pub(crate) async fn carry(
@@ -19,68 +40,66 @@ pub(crate) async fn carry(
 ) -> Result<Infallible, Failure> {
     session.take(runner.plan.window()).await?;
     runner.progress.carried(0);
+    let (mut intake, skipped) = (Intake::new(runner, session), session.view()?.link.marks.skipped);
     loop {
         let events = session.receive().await?;
-        republish(runner, plan, session, events).await?;
-    }
-}
-
-/// Publishes the records that the link's session has given.
-pub(crate) async fn republish(
-    runner: &Runner,
-    plan: &LocalPlan,
-    session: &mut dyn LinkSession,
-    events: Vec<SessionEvent>,
-) -> Result<(), LinkLost> {
-    let record = |event| if let SessionEvent::Record(record) = event { Some(record) } else { None };
-    let records: Vec<_> = events.into_iter().filter_map(record).collect();
-    let sources = records.iter().map(|record| RelaySource::Message(record.delivery.packet_id)).collect();
-    let skipped = session.view()?.link.marks.skipped;
-    publish(runner, plan, session, (&records, sources), skipped).await
-}
-
-/// Publishes records in order, and ends each at its source. Those up to the position `skipped` are set aside.
-pub(crate) async fn publish(
-    runner: &Runner,
-    plan: &LocalPlan,
-    session: &mut dyn LinkSession,
-    (mut records, sources): (&[Record], Vec<RelaySource>),
-    skipped: u64,
-) -> Result<(), LinkLost> {
-    let (mut sources, progress) = (sources.into_iter(), &*runner.progress);
-    while !records.is_empty() {
-        let batch = &records[..records.len().min(runner.plan.batch.into())];
-        let Shaped { fates, parts } = Shaped::of_records(batch, |record| {
-            let (messages, bytes) = plan.messages(&runner.plan.shape, record)?;
-            messages
-                .iter()
-                .try_for_each(|message| check(runner, session, message))
-                .map(|()| (messages, bytes))
-        });
-        let (mut parts, mut steps, mut refused, mut counts) =
-            (parts.into_iter(), Vec::new(), Vec::new(), (0, 0));
-        for ((record, fate), source) in records.iter().zip(fates).zip(&mut sources) {
-            let messages =
-                if fate == Fate::Written { parts.next().unwrap_or_default().1 } else { Vec::new() };
-            let refusal = match fate {
-                _ if (1..=skipped).contains(&record.position()) => Refusal::skipped(),
-                Fate::Unreadable(why) => Refusal::unreadable(&why),
-                _ => {
-                    *if messages.is_empty() { &mut counts.1 } else { &mut counts.0 } += 1;
-                    steps.push(RelayStep { source, sink: RelaySink::Subscribers, messages });
-                    continue;
-                }
-            };
-            steps.push(refusal.step(record, source));
-            refused.push(refusal.text(record));
+        let mut items: VecDeque<_> = intake
+            .records(session, events)
+            .await?
+            .into_iter()
+            .map(|record| Item::of_session(record, skipped))
+            .collect();
+        while !items.is_empty() {
+            let limit = publish_some(runner, plan, session, &mut items).await?;
+            runner.progress.stalled(limit.map(no_room).as_deref());
+            if limit.is_some() {
+                tokio::time::sleep(WAIT_FOR_ROOM).await;
+            }
         }
-        records = &records[steps.len()..];
-        relay_all(session, progress, steps).await?;
-        progress.carried(counts.0);
-        progress.filtered(counts.1);
-        refused.iter().for_each(|why| progress.refused(why));
     }
-    Ok(())
+}
+
+/// Publishes the first items, and ends each at its source. Returns the limit that refuses the next one, if any.
+pub(crate) async fn publish_some(
+    runner: &Runner,
+    plan: &LocalPlan,
+    session: &mut dyn LinkSession,
+    items: &mut VecDeque<Item>,
+) -> Result<Option<Limit>, LinkLost> {
+    let batch = Vec::from_iter(items.iter().take(runner.plan.batch.into()).map(|item| item.record.clone()));
+    let Shaped { dispositions, parts } = Shaped::of_records(&batch, |record| {
+        let (messages, bytes) = plan.messages(&runner.plan.shape, record)?;
+        messages.iter().try_for_each(|message| check(runner, session, message)).map(|()| (messages, bytes))
+    });
+    let (mut parts, mut steps, mut limit) = (parts.into_iter(), VecDeque::new(), None);
+    for (Item { record, source, refusal }, disposition) in items.iter_mut().zip(&dispositions) {
+        let messages = if *disposition == Disposition::Written {
+            parts.next().unwrap_or_default().1
+        } else {
+            Vec::new()
+        };
+        if let Disposition::Unreadable(why) = disposition {
+            refusal.get_or_insert_with(|| Refusal::unreadable(why));
+        }
+        steps.push_back(match refusal {
+            Some(refusal) => refusal.step(record, source.clone()),
+            None => RelayStep { messages, ..source.clone().into() },
+        });
+    }
+    while limit.is_none() && !steps.is_empty() {
+        limit = relay_some(session, &mut steps).await?;
+    }
+    let (mut carried, mut filtered) = (0, 0);
+    for (item, disposition) in items.drain(..dispositions.len() - steps.len()).zip(dispositions) {
+        match (item.refusal, disposition) {
+            (Some(refusal), _) => runner.progress.refused(&refusal.text(&item.record)),
+            (None, Disposition::Written) => carried += 1,
+            (None, _) => filtered += 1,
+        }
+    }
+    runner.progress.carried(carried);
+    runner.progress.filtered(filtered);
+    Ok(limit)
 }
 
 /// The rules that a client's message has to keep.

@@ -9,14 +9,15 @@ mod packets;
 use std::convert::Infallible;
 use std::time::Duration;
 
-use quartet_broker::{RelaySink, RelaySource, RelayStep};
+use quartet_broker::{Capability, RelaySource};
+use quartet_link::Loss;
 use quartet_link::mqtt::{Bridge, BridgeHistory, MqttPlan};
 use quartet_packet::{Packet, PingReq};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 
 use crate::batches::DOUBT;
-use crate::failure::{CONNECT_TIMEOUT, Failure, within};
-use crate::{LinkSession, Runner, relay};
+use crate::failure::{Failure, within};
+use crate::{LinkSession, Runner, losses, relay};
 pub(crate) use login::try_out;
 use packets::{PacketReader, PacketWriter};
 
@@ -38,10 +39,11 @@ struct Connected<'a> {
     reader: PacketReader,
     writer: PacketWriter,
     bridge: Bridge,
+    window: u16,
     heard_at: Instant,
-    /// The answer that it has waited for longest, and since when.
+    /// The answer that the link has waited for longest, and since when.
     awaited: Option<(String, Instant)>,
-    /// When it stops waiting for a witness, or with `true` sends the suspects again.
+    /// When the link stops waiting for a witness (`false`), or sends the suspects again (`true`).
     doubt: Option<(Instant, bool)>,
     /// The answers that a broker gets are bounded too, if it sends and does not read.
     answers_unwritten: usize,
@@ -56,24 +58,27 @@ pub(crate) async fn carry(
     session: &mut dyn LinkSession,
     history: &mut BridgeHistory,
 ) -> Result<Infallible, Failure> {
-    let (reader, writer, connack) =
-        within(CONNECT_TIMEOUT, login::login(runner, login::connect(runner, plan)?)).await?;
+    let (reader, writer, connack) = login::login(runner, login::connect(runner, plan)?).await?;
     let before = session.view()?;
-    let unreleased = session.take(runner.plan.window()).await?;
+    let window = runner.window(session, history.lacks_witness())?;
+    let unreleased = session.take(window).await?;
     // The identifier must be free among the messages that were in flight before.
     let (free, marks) = (before.free_packet_id, session.view()?.link.marks);
     if !connack.session_present && (before.inflight > 0 || !unreleased.is_empty()) {
-        runner.progress.warn("the other broker has lost the link's session: messages of open handshakes may be lost or doubled");
+        let count = before.inflight + unreleased.len() as u64;
+        let what = format!(
+            "the other broker has lost the link's session at position {}: messages of open handshakes may be lost or doubled",
+            before.first_open
+        );
+        losses::commit(runner, session, Some(Loss { count, what }), Vec::new()).await?;
     }
     // It has probably lost the retained messages too.
-    if !connack.session_present && before.position() > 0 && plan.retains && session.can_relay() {
-        session
-            .relay(vec![RelayStep {
-                source: RelaySource::Retained,
-                sink: RelaySink::Subscribers,
-                messages: Vec::new(),
-            }])
-            .await?;
+    if !connack.session_present
+        && before.position() > 0
+        && plan.retains
+        && Capability::Relay.is_in(session.cluster_version())
+    {
+        session.relay(vec![RelaySource::Retained.into()]).await?;
     }
     let asked = connack.server_keep_alive.filter(|seconds| *seconds > 0);
     let ping_interval =
@@ -91,6 +96,7 @@ pub(crate) async fn carry(
         runner,
         reader,
         writer,
+        window,
         bridge,
         heard_at: Instant::now(),
         awaited,
@@ -101,6 +107,7 @@ pub(crate) async fn carry(
     };
     let Err(failure) = connected.run(session, ping_interval, before.inflight + before.queued == 0).await;
     let Connected { bridge, has_closed, is_silent, .. } = connected;
+    runner.hosts.pass();
     let at = bridge.awaited().filter(|_| has_closed);
     *history = bridge.into_history(has_closed, is_silent);
     Err(match (failure, at) {
@@ -123,7 +130,7 @@ impl Connected<'_> {
             self.has_closed = decoded.is_err();
             let has_more = self.perform(session, is_idle).await?;
             decoded?;
-            if let Some(why) = self.bridge.ending() {
+            if let Some(why) = self.bridge.disconnect_reason() {
                 within(CLOSE_TIMEOUT, packets::close(&mut self.reader, &mut self.writer)).await.ok();
                 return Err(why.into());
             }
@@ -142,7 +149,7 @@ impl Connected<'_> {
                         (self.heard_at, self.awaited) = (Instant::now(), None);
                     }
                 }
-                () = sleep_until(self.doubt.map_or(self.heard_at, |(at, _)| at)), if self.doubt.is_some() => self.end_doubt(),
+                () = sleep_until(self.doubt.map_or(self.heard_at, |(at, _)| at)), if self.doubt.is_some() => self.end_doubt(session)?,
                 _ = pings.tick() => self.check_silence()?,
             }
         }
@@ -184,12 +191,12 @@ impl Connected<'_> {
             progress.carried(output.carried);
         }
         output.packets.iter().try_for_each(|packet| self.writer.put(packet))?;
-        if !output.set_aside.is_empty() {
-            relay::set_aside(session, progress, &output.set_aside).await?;
-            output.set_aside.iter().for_each(|(record, _)| self.bridge.set_aside(record));
+        if !output.dead_letters.is_empty() {
+            relay::dead_letter(session, progress, &output.dead_letters).await?;
+            output.dead_letters.iter().for_each(|(record, _)| self.bridge.dead_letter(record));
             progress.carried(0);
         }
-        Ok(!output.set_aside.is_empty())
+        Ok(!output.dead_letters.is_empty())
     }
 
     /// The connection stays while all messages fail: the other direction may work.
@@ -202,13 +209,18 @@ impl Connected<'_> {
         }
     }
 
-    fn end_doubt(&mut self) {
+    fn end_doubt(&mut self, session: &dyn LinkSession) -> Result<(), Failure> {
         if self.doubt.take().is_some_and(|(_, is_pause)| is_pause) {
             self.bridge.try_again();
         } else if let Some(why) = self.bridge.is_in_doubt().then(|| self.bridge.no_witness()).flatten() {
+            // Only a new attempt gets the wider window.
+            if self.runner.window(session, true)? > self.window {
+                return Err(why.into());
+            }
             self.runner.progress.stalled(Some(&why));
             self.doubt = Some((Instant::now() + TRY_AGAIN, true));
         }
+        Ok(())
     }
 
     fn check_silence(&mut self) -> Result<(), Failure> {

@@ -10,25 +10,26 @@ mod rows;
 mod statements;
 mod tables;
 
-use quartet_broker::LogIndex;
 use quartet_link::postgres::PostgresPlan;
-use quartet_link::{Answer, Fate, Hint, Record, Refusal, Rejection};
+use quartet_link::{Answer, Disposition, Hint, Record, Refusal, Rejection};
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Error, SimpleQueryMessage};
 
 use crate::Runner;
 use crate::batches::BatchTarget;
-use crate::failure::{Failure, explained};
+use crate::failure::{Failure, WRITE_TIMEOUT, explained, step};
+use crate::hosts::first_open;
 use connection::Connection;
 use rows::Rows;
 use tables::{Layout, Tables};
 
-/// After a row has failed, so many clean batches are still written row by row. A failed batch costs more than that.
+/// After a row has failed, this many clean batches are still written row by row. A failed batch costs more than that.
 const CAREFUL_BATCHES: u32 = 4;
 
-/// The classes of errors that no row causes: the connection, the transaction, resources, locks, an operator, the system.
-const OF_THE_SERVER: [&str; 8] = ["08", "25", "40", "53", "55", "57", "58", "XX"];
+/// The classes of errors that a row seldom causes: the connection, the transaction, resources, locks, an operator, the system. Writing
+/// row by row could repeat a long wait for each row, so these take the slow search of [`Hint::Busy`].
+const OF_THE_SERVER: [&str; 7] = ["08", "25", "40", "53", "55", "57", "58"];
 
 pub(crate) struct PostgresTarget<'a> {
     runner: &'a Runner,
@@ -45,13 +46,25 @@ impl<'a> PostgresTarget<'a> {
     pub(crate) async fn open(
         runner: &'a Runner,
         plan: &'a PostgresPlan,
-        taken_at: LogIndex,
+        number: i64,
     ) -> Result<Self, Failure> {
-        let mut connection = Connection::open(runner, plan).await?;
+        first_open(runner, |host, address| async move {
+            let connection = Connection::open(runner, plan, host, address).await?;
+            step("opening its tables", WRITE_TIMEOUT, Self::claim(runner, plan, connection, number)).await
+        })
+        .await
+    }
+
+    async fn claim(
+        runner: &'a Runner,
+        plan: &'a PostgresPlan,
+        mut connection: Connection,
+        number: i64,
+    ) -> Result<Self, Failure> {
         connection.begin().await?;
         let tables = Tables::find(&connection.client, plan).await?;
         tables.create(&connection.client).await?;
-        let (layout, number) = (tables.layout(&connection.client).await?, taken_at.0.cast_signed());
+        let layout = tables.layout(&connection.client).await?;
         let parameters: [(&(dyn ToSql + Sync), _); 3] =
             [(&runner.stream, Type::TEXT), (&runner.name, Type::TEXT), (&number, Type::INT8)];
         let claimed = connection.client.query_typed(&statements::claim(&tables), &parameters).await?;
@@ -101,7 +114,7 @@ impl BatchTarget for PostgresTarget<'_> {
     async fn stage(&mut self, records: &[Record]) -> Result<Answer, Failure> {
         // The caller's time-out ends this if the table never stops changing.
         loop {
-            let (rows, mut fates) = Rows::of(&self.runner.plan.shape, &self.layout, records);
+            let (rows, mut dispositions) = Rows::of(&self.runner.plan.shape, &self.layout, records);
             let error = match self.insert(&rows).await {
                 Ok(Some(failed)) => {
                     self.careful_batches = if failed.is_empty() {
@@ -110,14 +123,14 @@ impl BatchTarget for PostgresTarget<'_> {
                         CAREFUL_BATCHES
                     };
                     for (place, rejection) in failed {
-                        fates[place] = Fate::Rejected(rejection);
+                        dispositions[place] = Disposition::Rejected(rejection);
                     }
-                    return Ok(Answer::Each(fates));
+                    return Ok(Answer::Each(dispositions));
                 }
                 Ok(None) => None,
                 Err(error) => match error
                     .as_db_error()
-                    .filter(|found| !OF_THE_SERVER.contains(&&found.code().code()[..2]))
+                    .filter(|found| !OF_THE_SERVER.iter().any(|class| found.code().code().starts_with(class)))
                 {
                     Some(found) => Some(rejection(
                         found.code().code(),
@@ -134,12 +147,16 @@ impl BatchTarget for PostgresTarget<'_> {
             match error.filter(|_| !has_changed) {
                 // The database's encoding lacks a character, or the user may not use PL/pgSQL.
                 Some(rejection) if std::mem::take(&mut self.careful_batches) > 0 => {
-                    return Ok(Answer::Whole(fates.len(), rejection));
+                    return Ok(Answer::Whole(dispositions.len(), rejection));
                 }
                 Some(_) => self.careful_batches = CAREFUL_BATCHES,
                 None => {}
             }
         }
+    }
+
+    async fn reopen(&mut self) -> Result<(), Failure> {
+        Self::open(self.runner, self.tables.plan, self.number).await.map(|new| *self = new)
     }
 
     async fn undo(&mut self) -> Result<(), Failure> {
@@ -179,15 +196,17 @@ pub(crate) async fn try_out(
     plan: &PostgresPlan,
     record: Option<&Record>,
 ) -> Result<(String, Result<Vec<serde_json::Value>, String>), Failure> {
-    let mut connection = Connection::open(runner, plan).await?;
+    let mut connection =
+        first_open(runner, |host, address| Connection::open(runner, plan, host, address)).await?;
     connection.begin().await?;
     let client = &connection.client;
     client.batch_execute("SET TRANSACTION READ ONLY").await?;
     let tables = Tables::find(client, plan).await?;
     let (found, layout) = tables.inspect(client).await?;
-    let (rows, fates) = Rows::of(&runner.plan.shape, &layout, record.map_or(&[], std::slice::from_ref));
-    if let Some(Fate::Unreadable(why) | Fate::Rejected(Rejection { answer: why, .. })) =
-        fates.into_iter().next()
+    let (rows, dispositions) =
+        Rows::of(&runner.plan.shape, &layout, record.map_or(&[], std::slice::from_ref));
+    if let Some(Disposition::Unreadable(why) | Disposition::Rejected(Rejection { answer: why, .. })) =
+        dispositions.into_iter().next()
     {
         return Ok((found, Err(why)));
     }

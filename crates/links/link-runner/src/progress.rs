@@ -1,32 +1,33 @@
 //! What a runner tells operators. It is not replicated.
 
 use std::collections::VecDeque;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use parking_lot::Mutex;
+use quartet_link::kafka::OffsetRange;
 use quartet_link::one_line;
 
 /// The rate is the average of about this time.
 const RATE_SPAN: Duration = Duration::from_secs(10);
-/// A failure that lasts, and refused messages, are logged once in this time.
+/// A failure that lasts, and dead letters, are logged once in this time.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// What a runner does.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum RunnerState {
-    /// It makes its first attempt.
+    /// The runner makes its first attempt.
     #[default]
     Connecting,
-    /// It carries messages, or waits for some.
+    /// The runner carries messages, or waits for some.
     Running,
-    /// Its last attempt has failed, and it tries again.
+    /// The runner's last attempt has failed, and it tries again.
     Failing,
 }
 
 /// The state and the counts of a runner.
 #[derive(Clone, Debug, Default)]
 pub struct ProgressReport {
-    /// Its state.
+    /// The runner's state.
     pub state: RunnerState,
     /// Messages that have arrived.
     pub carried: u64,
@@ -40,6 +41,19 @@ pub struct ProgressReport {
     pub rate: f64,
     /// The last failure or refusal, and its time.
     pub last_error: Option<(String, Instant)>,
+    /// What waits in Kafka, as far as the runner has seen.
+    pub lag: SourceLag,
+}
+
+/// The records that a link from Kafka has not published yet.
+#[derive(Clone, Debug, Default)]
+pub struct SourceLag {
+    /// The number of unpublished records.
+    pub records: u64,
+    /// About the time of the oldest one.
+    pub oldest: Option<SystemTime>,
+    /// The unpublished offsets of the partition that is failing, or else furthest behind.
+    pub stands_at: Option<OffsetRange>,
 }
 
 /// Collects a [`ProgressReport`], and writes the link's log lines.
@@ -91,6 +105,10 @@ impl LinkProgress {
             Some((at, sum)) if at.elapsed().as_secs() == 0 => *sum += count,
             _ => tally.seconds.push_back((Instant::now(), count)),
         }
+    }
+
+    pub(crate) fn lags(&self, lag: SourceLag) {
+        self.tally.lock().report.lag = lag;
     }
 
     pub(crate) fn filtered(&self, count: u64) {

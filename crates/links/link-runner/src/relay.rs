@@ -3,26 +3,26 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use quartet_broker::{Limit, RelaySource, RelayStep};
-use quartet_link::{Record, Refusal, RefusedMessage, SessionEvent};
+use quartet_broker::{Capability, Limit, RelaySource, RelayStep};
+use quartet_link::{DeadLetter, Record, Refusal, SessionEvent};
 
 use crate::{LinkLost, LinkProgress, LinkSession};
 
 /// A command ends with the step that reaches so many messages or bytes: its entry delays clients.
 const COMMAND_MESSAGES: usize = 256;
-const COMMAND_BYTES: u64 = 512 << 10;
+const COMMAND_BYTES: usize = 512 << 10;
 
 /// A step that a limit has refused is proposed again after this time.
-const WAIT_FOR_ROOM: Duration = Duration::from_millis(200);
+pub(crate) const WAIT_FOR_ROOM: Duration = Duration::from_millis(200);
 
-/// Most refused messages that a retry holds at once.
+/// Most dead letters that a retry holds at once.
 const RETRY_WINDOW: u16 = 512;
 
 /// A retry waits so long for its next messages, which may come from disk.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Takes the first steps. Returns the limit that refuses the next one, if any.
-async fn relay_some(
+pub(crate) async fn relay_some(
     session: &mut dyn LinkSession,
     steps: &mut VecDeque<RelayStep>,
 ) -> Result<Option<Limit>, LinkLost> {
@@ -30,7 +30,7 @@ async fn relay_some(
     let has_room = |step: &&RelayStep| {
         let has_room = messages < COMMAND_MESSAGES && bytes < COMMAND_BYTES;
         messages += step.messages.len().max(1);
-        bytes += step.messages.iter().map(|message| u64::from(message.size())).sum::<u64>();
+        bytes += step.size();
         has_room
     };
     let relayed = session.relay(steps.iter().take_while(has_room).cloned().collect()).await?;
@@ -58,20 +58,20 @@ pub(crate) async fn relay_all(
     Ok(())
 }
 
-fn no_room(limit: Limit) -> String {
+pub(crate) fn no_room(limit: Limit) -> String {
     format!(
         "this cluster has no room for the link's next message (the limit {}); see quartet backlog show",
         limit.name()
     )
 }
 
-/// Commits records to the link's refused messages. They stay in flight.
-pub(crate) async fn set_aside(
+/// Commits records to the link's dead letters. They stay in flight.
+pub(crate) async fn dead_letter(
     session: &mut dyn LinkSession,
     progress: &LinkProgress,
     records: &[(Record, Refusal)],
 ) -> Result<(), LinkLost> {
-    if session.can_relay() {
+    if Capability::Relay.is_in(session.cluster_version()) {
         let steps = records
             .iter()
             .map(|(record, refusal)| refusal.step(record, RelaySource::Position(record.position())));
@@ -81,8 +81,8 @@ pub(crate) async fn set_aside(
     Ok(())
 }
 
-/// Gives up to `most` refused messages back to their link, the oldest first. `session` is that of the refused messages. Returns their
-/// number, and why it has stopped early, if so.
+/// Gives up to `most` dead letters back to their link, the oldest first. `session` is the session of the dead letters. Returns how many
+/// were retried, and why the retry stopped early, if it did.
 pub async fn retry(session: &mut dyn LinkSession, most: u64) -> (u64, Option<String>) {
     let mut done = 0;
     let work = async {
@@ -96,7 +96,7 @@ pub async fn retry(session: &mut dyn LinkSession, most: u64) -> (u64, Option<Str
                 .map_err(|_| "the next messages have not come from the disk; try again")?
                 .map_err(lost)?;
             let step = |event| {
-                if let SessionEvent::Record(stored) = event { RefusedMessage::retry(&stored) } else { None }
+                if let SessionEvent::Record(stored) = event { DeadLetter::retry(&stored) } else { None }
             };
             let mut steps: VecDeque<_> =
                 events.into_iter().filter_map(step).take((wanted - done) as usize).collect();

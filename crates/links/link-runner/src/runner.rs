@@ -4,14 +4,15 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use quartet_broker::{Capability, LINK_WINDOW_BYTES, SEARCH_WINDOW};
 use quartet_link::mqtt::BridgeHistory;
 use quartet_link::{BatchHistory, LinkPlan, TargetPlan};
 
-use crate::failure::{Failure, WRITE_TIMEOUT, within};
-use crate::http::HttpTarget;
+use crate::failure::Failure;
+use crate::http::{HttpTarget, TakenRequests};
 use crate::kafka::KafkaTarget;
 use crate::postgres::PostgresTarget;
-use crate::{LinkLost, LinkProgress, LinkSession, RunnerState, batches, kafka, local, mqtt};
+use crate::{HostOrder, LinkLost, LinkProgress, LinkSession, RunnerState, batches, kafka, local, mqtt};
 
 const FIRST_WAIT: Duration = Duration::from_millis(100);
 /// Time for the last answers of a failed attempt to reach the log. Taking the link would overtake them, and their messages be sent again.
@@ -36,14 +37,16 @@ pub struct Runner {
     pub name: String,
     /// The name of its stream of positions at the target. No other link and no other cluster has it.
     pub stream: String,
-    /// What it does.
+    /// What the link does.
     pub plan: LinkPlan,
     /// The node's secrets.
     pub secrets: Arc<dyn Secrets>,
     /// The largest packet that the node takes from another broker.
     pub maximum_packet_size: u32,
-    /// Where it reports.
+    /// Where the runner reports its state and counts.
     pub progress: Arc<LinkProgress>,
+    /// Which host the link tries first.
+    pub hosts: HostOrder,
 }
 
 /// What one attempt leaves for the next.
@@ -51,6 +54,7 @@ pub struct Runner {
 struct History {
     batches: BatchHistory,
     bridge: BridgeHistory,
+    requests: TakenRequests,
 }
 
 impl Runner {
@@ -62,7 +66,7 @@ impl Runner {
         let (mut wait, mut worked_at, mut history) = (FIRST_WAIT, Instant::now(), History::default());
         while worked_at.elapsed() < HAND_OVER_AFTER {
             let (held_at, before, began) = (session.view()?.taken_at, self.progress.report(), Instant::now());
-            let was_too_large = history.batches.is_too_large();
+            let (advances, tries) = (history.batches.advances(), history.batches.tries());
             let Err(failure) = self.attempt(session, &mut history).await;
             let (why, asked) = match failure {
                 Failure::Lost => return Err(LinkLost),
@@ -71,7 +75,7 @@ impl Runner {
             };
             let after = self.progress.report();
             if after.carried + after.refused > before.carried + before.refused
-                || (history.batches.is_too_large() && !was_too_large)
+                || history.batches.advances() > advances
                 || (after.state == RunnerState::Running && began.elapsed() > LONGEST_WAIT)
             {
                 (wait, worked_at) = (FIRST_WAIT, Instant::now());
@@ -82,6 +86,9 @@ impl Runner {
             }
             self.progress.failed(&format!("{}: {why}", self.plan.url.host_list()));
             tokio::time::sleep(wait.mul_f64(rand::random_range(0.75..=1.0)).max(asked)).await;
+            if history.batches.tries() > tries {
+                worked_at = Instant::now();
+            }
             wait = (wait * 2).min(LONGEST_WAIT);
         }
         Ok(())
@@ -95,18 +102,18 @@ impl Runner {
         match &self.plan.target {
             TargetPlan::Postgres(plan) => {
                 let target =
-                    within(WRITE_TIMEOUT, PostgresTarget::open(self, plan, session.view()?.taken_at)).await?;
+                    PostgresTarget::open(self, plan, session.view()?.taken_at.0.cast_signed()).await?;
                 batches::carry(self, session, target, &mut history.batches).await
             }
             TargetPlan::Kafka(plan) => {
-                let target = within(WRITE_TIMEOUT, KafkaTarget::open(self, plan)).await?;
+                let target = KafkaTarget::open(self, plan).await?;
                 batches::carry(self, session, target, &mut history.batches).await
             }
             TargetPlan::Http(plan) => {
                 batches::carry(
                     self,
                     session,
-                    within(WRITE_TIMEOUT, HttpTarget::open(self, plan)).await?,
+                    HttpTarget::open(self, plan, &mut history.requests).await?,
                     &mut history.batches,
                 )
                 .await
@@ -115,6 +122,17 @@ impl Runner {
             TargetPlan::Local(plan) => local::carry(self, plan, session).await,
             TargetPlan::FromKafka(plan) => kafka::source::carry(self, plan, session).await,
         }
+    }
+
+    /// The window of an attempt. It is wide if the last one had no room for a witness.
+    pub(crate) fn window(&self, session: &dyn LinkSession, lacks_witness: bool) -> Result<u16, LinkLost> {
+        let view = session.view()?;
+        let needs_room = view.waiting_bytes >= LINK_WINDOW_BYTES && view.queued > 0;
+        Ok(if lacks_witness && needs_room && Capability::LinkNotes.is_in(session.cluster_version()) {
+            SEARCH_WINDOW
+        } else {
+            self.plan.window()
+        })
     }
 
     /// The text of a secret that the definition may name.

@@ -1,7 +1,8 @@
 //! What a runner needs of its node.
 
+use bytes::Bytes;
 use futures::future::BoxFuture;
-use quartet_broker::{Ack, LinkView, RelayStep, Relayed};
+use quartet_broker::{Ack, LinkNote, LinkView, RelayStep, Relayed};
 use quartet_link::SessionEvent;
 use quartet_link::mqtt::BridgeCommand;
 use quartet_packet::{PacketId, PublishProperties, Topic};
@@ -31,8 +32,16 @@ pub trait LinkSession: Send {
     /// The rule that it breaks.
     fn check(&self, topic: &Topic, properties: &PublishProperties) -> Result<(), String>;
 
-    /// Whether the cluster knows [`relay`](Self::relay). During an upgrade from 0.3.0 it does not.
-    fn can_relay(&self) -> bool;
+    /// The cluster version in force. During an upgrade it may lack [`relay`](Self::relay) or notes.
+    fn cluster_version(&self) -> u16;
+
+    /// Up to `most` of the link's notes whose keys have this prefix, in the order of the keys.
+    fn notes(&self, prefix: &str, most: usize) -> Vec<LinkNote>;
+
+    /// The value of a note; empty if there is none.
+    fn note(&self, key: &str) -> Bytes {
+        self.notes(key, 1).pop().filter(|note| note.key == key).map(|note| note.value).unwrap_or_default()
+    }
 
     /// Proposes steps, and waits until the log has decided on them.
     fn relay(&mut self, steps: Vec<RelayStep>) -> BoxFuture<'_, Result<Relayed, LinkLost>>;

@@ -1,7 +1,9 @@
 //! A connection to a target, with TLS if its URL says so.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
+use futures::TryFutureExt;
 use quartet_link::Host;
 use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;
@@ -10,7 +12,7 @@ use tokio_rustls::client::TlsStream;
 use tokio_util::either::Either;
 
 use crate::Runner;
-use crate::failure::{Failure, explained};
+use crate::failure::{CONNECT_TIMEOUT, Failure, explained, step};
 use crate::tls::{self, Check};
 
 pub(crate) type Socket = Either<TcpStream, Box<TlsStream<TcpStream>>>;
@@ -29,13 +31,23 @@ impl Dialer {
         Ok(Self(config.map(|config| Arc::new(config).into())))
     }
 
-    /// The caller bounds the wait.
-    pub(crate) async fn connect(&self, host: &Host) -> Result<Socket, Failure> {
-        let socket =
-            TcpStream::connect((host.name.as_str(), host.port)).await.map_err(|error| explained(&error))?;
+    pub(crate) async fn connect(&self, host: &Host, address: SocketAddr) -> Result<Socket, Failure> {
+        let socket = step(
+            "connecting",
+            CONNECT_TIMEOUT,
+            TcpStream::connect(address).map_err(|error| explained(&error)),
+        )
+        .await?;
         socket.set_nodelay(true).map_err(|error| explained(&error))?;
         let Some(connector) = &self.0 else { return Ok(Either::Left(socket)) };
         let name = ServerName::try_from(host.name.clone()).map_err(|error| explained(&error))?;
-        Ok(Either::Right(Box::new(connector.connect(name, socket).await.map_err(|error| explained(&error))?)))
+        Ok(Either::Right(Box::new(
+            step(
+                "the TLS handshake",
+                CONNECT_TIMEOUT,
+                connector.connect(name, socket).map_err(|error| explained(&error)),
+            )
+            .await?,
+        )))
     }
 }

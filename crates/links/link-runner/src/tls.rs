@@ -45,7 +45,7 @@ fn verifier(runner: &Runner, check: Check) -> Result<Arc<dyn ServerCertVerifier>
         .map(|name| certificates(runner, name))
         .transpose()?;
     if check == Check::Authority && named.is_none() {
-        return Err("without a check of the host, anybody could show a certificate of a public authority; name yours with --authority-secret".to_owned());
+        return Err("without a check of the host, anybody could show a certificate of a public CA; name yours with --authority-secret".to_owned());
     }
     trust::verifier(named, check == Check::AuthorityAndHost)
 }

@@ -18,7 +18,7 @@ const TIMEOUT: Duration = Duration::from_secs(12);
 pub struct Trial {
     /// What was found at the target, or why it cannot be used.
     pub target: Result<String, String>,
-    /// The rows, records, requests or messages, or why the message would be set aside.
+    /// The rows, records, requests or messages, or why the message would become a dead letter.
     pub outputs: Result<Vec<Value>, String>,
 }
 
@@ -51,7 +51,7 @@ impl Runner {
                 }
                 TargetPlan::FromKafka(plan) => kafka::try_out(self, plan.sasl, plan.topics.clone()).await,
                 TargetPlan::Mqtt(plan) => mqtt::try_out(self, plan).await,
-                TargetPlan::Http(plan) => HttpTarget::open(self, plan)
+                TargetPlan::Http(plan) => HttpTarget::open(self, plan, &mut Default::default())
                     .await
                     .map(|_| "the server takes a connection; no request was sent".to_owned()),
                 TargetPlan::Local(_) => Ok("this cluster".to_owned()),

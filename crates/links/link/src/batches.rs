@@ -4,7 +4,7 @@
 //!   record ──► Stage ── all written ────────────────────────────► Commit, with the position ──► acknowledged
 //!                │ rejected as a whole: halve the batch               ▲
 //!                │ rejected alone: a suspect (`fault.rs`)             │
-//!                └─ at fault, or unreadable ──► SetAside in the log ──┘
+//!                └─ at fault, or unreadable ──► DeadLetter in the log ┘
 //! ```
 //! A target that stores a position gets its records in order: what it writes behind a suspect is only a witness, and is undone. Its
 //! position passes a refused record only after the log has that record. The session's window bounds all records.
@@ -13,16 +13,13 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quartet_broker::{Ack, LinkMarks, Weakness, Weaknesses};
+use quartet_broker::{Ack, LinkMarks, Mutants, mutant};
 
 use crate::fault::Suspects;
 use crate::{Hint, Record, Refusal, Rejection};
 
 /// A batch that takes longer is followed by a smaller one. Twice this time is still within the time-outs.
 const SLOW: Duration = Duration::from_secs(9);
-
-/// A batch whose failure [points to the target](Hint::Target) is sent unchanged so often before its records are tried apart.
-const REPETITIONS: u32 = 3;
 
 /// What the runner has to do next.
 #[derive(Debug)]
@@ -31,13 +28,13 @@ pub enum BatchStep {
     Stage(Vec<Record>),
     /// Roll back what is staged.
     Undo,
-    /// Commit these to the link's refused messages.
-    SetAside(Vec<(Record, Refusal)>),
+    /// Commit these records to the link's dead letters.
+    DeadLetter(Vec<(Record, Refusal)>),
     /// Commit what is staged, with this position. The refused records are left out.
     Commit {
         /// The target's new position.
         until: u64,
-        /// The records up to there that were set aside.
+        /// The records up to that position that became dead letters.
         refused: Vec<(Record, Refusal)>,
     },
     /// Wait for more records.
@@ -51,16 +48,19 @@ pub enum BatchStep {
 /// The answer of a target to [`BatchStep::Stage`].
 #[derive(Debug)]
 pub enum Answer {
-    /// The fates of the first records, at least one. A target that rejects one and writes a later one has tried the first again after that.
-    Each(Vec<Fate>),
-    /// It has written nothing, and does not say which of the first so many records it rejects.
+    /// The dispositions of the first records, at least one. A target that rejects one and writes a later one has tried the first again
+    /// after that.
+    Each(Vec<Disposition>),
+    /// The target has rejected this many records from the start of the batch as a whole, without saying which is at fault.
     Whole(usize, Rejection),
+    /// A target without transactions has taken a part of the first record, and will go on with the next part.
+    Partly,
 }
 
 /// What has become of one record.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Fate {
-    /// It is written.
+pub enum Disposition {
+    /// The record is written.
     Written,
     /// The link's definition makes nothing of it.
     Filtered,
@@ -77,20 +77,43 @@ pub struct BatchHistory {
     after: u64,
     /// The last position of the batch behind that. It is repeated unchanged, so that it keeps its idempotency key.
     until: u64,
-    /// How often in a row that batch has failed after a long time.
-    timeouts: u32,
+
     /// How often in a row it has failed with an answer that points to the target.
     failures: u32,
-    /// Such an answer, which a bad message has got.
-    known_status: Option<u16>,
+    /// The hint of the last failure since a commit.
+    hint: Option<Hint>,
+    /// Commits, and parts of records that the target has taken.
+    advances: u64,
     suspects: Suspects,
 }
 
 impl BatchHistory {
-    /// Whether the batch may be more than the line or the target can take in time. The next attempt then begins with one record.
+    /// A number that grows while the target takes anything.
     #[must_use]
-    pub fn is_too_large(&self) -> bool {
-        self.timeouts >= 2
+    pub fn advances(&self) -> u64 {
+        self.advances
+    }
+
+    /// The tries of the batch, until a few attempts have searched it. Another node would have to begin them again.
+    #[must_use]
+    pub fn tries(&self) -> u32 {
+        self.failures.min(self.hint.map_or(0, |hint| 2 * hint.repetitions()))
+    }
+
+    /// Whether the attempt has ended while a record waited for a later one.
+    #[must_use]
+    pub fn lacks_witness(&self) -> bool {
+        self.suspects.len() > 0
+    }
+
+    /// Whether the batch has had its repetitions.
+    fn searches(&self) -> bool {
+        self.failures > 0 && self.hint.is_some_and(|hint| self.failures >= hint.repetitions())
+    }
+
+    fn advance(&mut self) {
+        (self.failures, self.hint) = (0, None);
+        self.advances += 1;
     }
 }
 
@@ -98,8 +121,12 @@ impl BatchHistory {
 struct Pending {
     record: Record,
     state: State,
-    /// It has failed alone, in an answer for the whole batch.
-    needs_own_batch: bool,
+    /// The record has failed alone, in an answer for the whole batch.
+    failed_alone: Option<Hint>,
+    /// How often the record has failed since a later record succeeded.
+    last_tries: u32,
+    /// Whether the record waits for its second witness, or has had it.
+    had_witness: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -107,9 +134,9 @@ enum State {
     Fresh,
     Staged,
     Filtered,
-    /// It has to be set aside.
+    /// The record has to become a dead letter.
     AtFault(Refusal),
-    SetAside(Refusal),
+    DeadLetter(Refusal),
 }
 
 /// The records of one attempt, in the order of their positions.
@@ -130,6 +157,8 @@ pub struct Batches {
     repeated: u64,
     /// Up to this position, every answer may mean a bad record.
     searched: u64,
+    /// Up to this position records go one at a time: each step of a halving would cost a time-out.
+    singly: u64,
     /// The places in `pending` of the records that are being staged.
     sent: Vec<usize>,
     /// Answers in a row in which a record has failed alone, and none has succeeded.
@@ -138,7 +167,7 @@ pub struct Batches {
     due: Option<BatchStep>,
     history: BatchHistory,
     acks: Vec<Ack>,
-    weaknesses: Weaknesses,
+    mutants: Mutants,
 }
 
 impl Batches {
@@ -158,41 +187,48 @@ impl Batches {
             pending: VecDeque::new(),
             newest: 0,
             largest_batch,
-            limit: if history.is_too_large() { 1 } else { largest_batch },
+            limit: largest_batch,
+            singly: if history.searches() && history.hint == Some(Hint::Silent) { history.until } else { 0 },
             repeated: if stored.is_some() { 0 } else { history.until },
-            searched: if history.failures >= REPETITIONS { history.until } else { 0 },
+            searched: if history.searches() { history.until } else { 0 },
             sent: Vec::new(),
             failed_alone: 0,
             due: None,
             history,
             acks: Vec::new(),
-            weaknesses: Weaknesses::default(),
+            mutants: Mutants::default(),
         }
     }
 
     /// Removes guards, for a test.
-    pub fn weaken(&mut self, weaknesses: Weaknesses) {
-        (self.weaknesses, self.history.suspects.weaknesses) = (weaknesses, weaknesses);
+    pub fn set_mutants(&mut self, mutants: Mutants) {
+        (self.mutants, self.history.suspects.mutants) = (mutants, mutants);
     }
 
     /// Takes the session's next record.
     pub fn push(&mut self, record: Record) {
         let position = record.position();
-        let is_set_aside = self.marks.set_aside.contains(&position);
+        let is_dead_lettered = self.marks.dead_letters.contains(&position);
         self.newest = position;
-        let state = if position <= self.stored && !self.weaknesses.has(Weakness::PositionIgnored) {
-            return self.acks.push(record.ack(!is_set_aside));
-        } else if is_set_aside {
-            State::SetAside(Refusal::earlier())
+        let state = if position <= self.stored && !mutant!(self.mutants, PositionIgnored) {
+            return self.acks.push(record.ack(!is_dead_lettered));
+        } else if is_dead_lettered {
+            State::DeadLetter(Refusal::earlier())
         } else if position <= self.marks.skipped {
             State::AtFault(Refusal::skipped())
         } else {
             State::Fresh
         };
-        self.pending.push_back(Pending { record, state, needs_own_batch: false });
+        self.pending.push_back(Pending {
+            record,
+            state,
+            failed_alone: None,
+            last_tries: 0,
+            had_witness: false,
+        });
     }
 
-    /// The next step. Report the end of `SetAside` with [`set_aside`](Self::set_aside), and that of `Commit` with
+    /// The next step. Report the end of `DeadLetter` with [`dead_letters`](Self::dead_letter), and that of `Commit` with
     /// [`committed`](Self::committed), before any other call.
     pub fn next_step(&mut self) -> BatchStep {
         if let Some(step) = self.due.take() {
@@ -203,17 +239,17 @@ impl Batches {
         let (mut at_fault, mut refused) = (Vec::new(), Vec::new());
         for Pending { record, state, .. } in settled() {
             match state {
-                State::AtFault(refusal) if !self.weaknesses.has(Weakness::PassedBeforeSetAside) => {
+                State::AtFault(refusal) if !mutant!(self.mutants, PassedBeforeDeadLetter) => {
                     at_fault.push((record.clone(), refusal.clone()))
                 }
-                State::AtFault(refusal) | State::SetAside(refusal) => {
+                State::AtFault(refusal) | State::DeadLetter(refusal) => {
                     refused.push((record.clone(), refusal.clone()))
                 }
                 State::Fresh | State::Staged | State::Filtered => {}
             }
         }
         if !at_fault.is_empty() {
-            return BatchStep::SetAside(at_fault);
+            return BatchStep::DeadLetter(at_fault);
         }
         if settled().next().is_some() {
             return BatchStep::Commit { until: self.done_until(), refused };
@@ -255,15 +291,15 @@ impl Batches {
         // Behind a long run of bad records the newest are the likeliest witnesses. Only a target that can undo them keeps its order.
         let looks_ahead = self.is_ordered && 2 * self.failed_alone >= suspects.patience();
         let passed = if looks_ahead { untried.clone().count().saturating_sub(self.limit) } else { 0 };
-        for (place, Pending { record, needs_own_batch, .. }) in untried.skip(passed) {
+        for (place, Pending { record, failed_alone, .. }) in untried.skip(passed) {
             if self.sent.len() >= self.limit
                 || record.position() > end
-                || (*needs_own_batch && !self.sent.is_empty())
+                || (failed_alone.is_some() && !self.sent.is_empty())
             {
                 break;
             }
             self.sent.push(place);
-            if *needs_own_batch {
+            if failed_alone.is_some() || record.position() <= self.singly {
                 break;
             }
         }
@@ -276,11 +312,50 @@ impl Batches {
         batch
     }
 
+    /// How long the runner has to wait before the `Stage` that it has just got.
+    #[must_use]
+    pub fn pause(&self) -> Duration {
+        let first = self
+            .sent
+            .first()
+            .map(|place| &self.pending[*place])
+            .filter(|first| self.history.suspects.has_last_try(first.record.position()));
+        first
+            .and_then(|first| {
+                first.failed_alone.map(|hint| hint.pause_before(first.last_tries).unwrap_or(hint.wait()))
+            })
+            .unwrap_or_default()
+    }
+
+    /// The wait that the target has asked for with its last failure.
+    #[must_use]
+    pub fn wait(&self) -> Duration {
+        self.history.hint.map_or(Duration::ZERO, Hint::wait)
+    }
+
+    /// Whether all goes well, and the next batch has room for more records than these, within so many bytes.
+    #[must_use]
+    pub fn could_fill(&self, bytes: usize) -> bool {
+        (1..self.limit).contains(&self.pending.len())
+            && self.is_calm()
+            && self.pending.iter().map(|pending| pending.record.message.size() as usize).sum::<usize>()
+                < bytes
+    }
+
+    /// Whether no record is in doubt.
+    #[must_use]
+    pub fn is_calm(&self) -> bool {
+        self.history.hint.is_none()
+            && !self.history.lacks_witness()
+            && self.pending.iter().all(|pending| pending.failed_alone.is_none())
+    }
+
     /// The target has answered `Stage` after the time `took`.
     pub fn staged(&mut self, answer: Answer, took: Duration) {
         match answer {
-            Answer::Each(fates) => self.each(fates, took),
-            Answer::Whole(count, rejection) => self.whole(count, rejection),
+            Answer::Each(dispositions) => self.each(dispositions, took),
+            Answer::Whole(count, rejection) => self.whole(count, rejection, took),
+            Answer::Partly => self.partly(),
         }
         if !self.is_ordered || self.due.is_some() {
             return;
@@ -303,24 +378,27 @@ impl Batches {
         });
     }
 
-    fn each(&mut self, fates: Vec<Fate>, took: Duration) {
-        let (last_written, count) = (fates.iter().rposition(|fate| *fate == Fate::Written), fates.len());
+    fn each(&mut self, dispositions: Vec<Disposition>, took: Duration) {
+        let (last_written, count) = (
+            dispositions.iter().rposition(|disposition| *disposition == Disposition::Written),
+            dispositions.len(),
+        );
         let mut has_failed = false;
-        for (nth, (fate, place)) in fates.into_iter().zip(&self.sent).enumerate() {
+        for (nth, (disposition, place)) in dispositions.into_iter().zip(&self.sent).enumerate() {
             let (pending, suspects) = (&mut self.pending[*place], &mut self.history.suspects);
             let position = pending.record.position();
-            pending.state = match fate {
-                Fate::Written => {
+            pending.state = match disposition {
+                Disposition::Written => {
                     suspects.succeeded(position);
                     State::Staged
                 }
-                Fate::Filtered => State::Filtered,
-                Fate::Unreadable(why) => State::AtFault(Refusal::unreadable(&why)),
-                Fate::Rejected(rejection) if Some(nth) < last_written => {
+                Disposition::Filtered => State::Filtered,
+                Disposition::Unreadable(why) => State::AtFault(Refusal::unreadable(&why)),
+                Disposition::Rejected(rejection) if Some(nth) < last_written => {
                     suspects.forget(position);
                     State::AtFault(rejection.into_refusal())
                 }
-                Fate::Rejected(rejection) => {
+                Disposition::Rejected(rejection) => {
                     suspects.rejected(position, rejection).map_or(State::Fresh, State::AtFault)
                 }
             };
@@ -331,35 +409,69 @@ impl Batches {
         self.limit = if took > SLOW { (count / 2).max(1) } else { (self.limit * 2).min(self.largest_batch) };
     }
 
-    fn whole(&mut self, count: usize, rejection: Rejection) {
-        let Some(pending) = self.sent.first().map(|place| &mut self.pending[*place]) else { return };
-        let (position, history) = (pending.record.position(), &mut self.history);
-        let status = if let Hint::Target(status) = rejection.hint { Some(status) } else { None };
+    fn whole(&mut self, count: usize, mut rejection: Rejection, took: Duration) {
+        let Some(&place) = self.sent.first() else { return };
+        if took > SLOW && rejection.hint == Hint::Busy(Duration::ZERO) {
+            rejection.hint = Hint::Silent;
+        }
+        let (position, history, hint) =
+            (self.pending[place].record.position(), &mut self.history, rejection.hint);
         let searches = position <= self.searched
             || history.suspects.len() > 0
             || history.suspects.has_last_try(position);
-        if status.is_some() && status != history.known_status && !searches {
-            history.failures += 1;
+        history.hint = Some(hint);
+        history.failures += u32::from(hint.repetitions() > 0);
+        if hint.repetitions() > 0 && !searches {
             self.due = Some(BatchStep::Fail(rejection.answer));
         } else if count > 1 {
-            self.limit = count / 2;
-        } else if let Some(refusal) = history.suspects.rejected(position, rejection) {
-            (pending.state, history.known_status) =
-                (State::AtFault(refusal), status.or(history.known_status));
+            self.limit = if hint.is_outage() { 1 } else { count / 2 };
         } else {
-            (pending.needs_own_batch, self.limit) = (true, 1);
-            self.failed_alone += 1;
-            // The next attempt searches at once too.
-            history.failures = if status.is_some() { REPETITIONS } else { history.failures };
+            self.rejected_alone(place, rejection);
         }
     }
 
-    /// The log has the records of `SetAside`.
-    pub fn set_aside(&mut self) {
+    fn rejected_alone(&mut self, place: usize, rejection: Rejection) {
+        let has_later = self
+            .pending
+            .iter()
+            .skip(place + 1)
+            .any(|later| later.state == State::Fresh && later.failed_alone.is_none());
+        let (pending, suspects, hint) =
+            (&mut self.pending[place], &mut self.history.suspects, rejection.hint);
+        let position = pending.record.position();
+        pending.failed_alone = Some(hint);
+        if suspects.has_last_try(position) {
+            pending.last_tries += 1;
+            if hint.pause_before(pending.last_tries).is_some() {
+                return;
+            }
+            // An outage may have begun just after the witness. A second one rules that out.
+            if hint.is_outage() && has_later && !std::mem::replace(&mut pending.had_witness, true) {
+                suspects.forget(position);
+                self.limit = 1;
+            }
+        } else {
+            (self.failed_alone, self.limit) = (self.failed_alone + 1, 1);
+        }
+        pending.state = suspects.rejected(position, rejection).map_or(State::Fresh, State::AtFault);
+    }
+
+    /// The target takes the parts of the first record, so its tries begin again.
+    fn partly(&mut self) {
+        self.history.advance();
+        (self.searched, self.failed_alone) = (0, 0);
+        if let Some(pending) = self.sent.first().map(|place| &mut self.pending[*place]) {
+            self.history.suspects.forget(pending.record.position());
+            (pending.failed_alone, pending.last_tries) = (None, 0);
+        }
+    }
+
+    /// The log has the records of `DeadLetter`.
+    pub fn dead_letter(&mut self) {
         let settled = self.settled();
         for pending in self.pending.iter_mut().take(settled) {
             if let State::AtFault(refusal) = &pending.state {
-                pending.state = State::SetAside(refusal.clone());
+                pending.state = State::DeadLetter(refusal.clone());
             }
         }
     }
@@ -367,7 +479,7 @@ impl Batches {
     /// The target has done the `Commit`. Returns how many records it has got, and how many were filtered.
     pub fn committed(&mut self) -> (u64, u64) {
         (self.history.after, self.history.until) = (self.done_until(), 0);
-        (self.history.timeouts, self.history.failures) = (0, 0);
+        self.history.advance();
         let (mut place, settled, mut written, mut filtered) = (0, self.settled(), 0, 0);
         self.pending.retain(|Pending { record, state, .. }| {
             place += 1;
@@ -384,21 +496,19 @@ impl Batches {
 
     /// No record has come during `Doubt`.
     pub fn no_witness(&mut self) {
-        let Some((position, refusal)) = self.history.suspects.guess() else {
+        let Some((position, rejection)) = self.history.suspects.guess() else {
             self.due = self.history.suspects.explain().map(BatchStep::Fail);
             return;
         };
         if let Some(pending) = self.pending.iter_mut().find(|pending| pending.record.position() == position) {
-            pending.state = State::AtFault(refusal);
+            match pending.failed_alone {
+                Some(_) => self.history.suspects.accuse(position, rejection),
+                None => pending.state = State::AtFault(rejection.into_refusal()),
+            }
         }
     }
 
-    /// A step has failed after the time `took`, and it is unknown whether the target has the batch.
-    pub fn failed(&mut self, took: Duration) {
-        self.history.timeouts += u32::from(took > SLOW);
-    }
-
-    /// Whether it has no record.
+    /// Whether no record is pending.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.pending.is_empty()
@@ -407,7 +517,7 @@ impl Batches {
     /// What the next attempt has to know.
     #[must_use]
     pub fn into_history(mut self) -> BatchHistory {
-        if self.history.failures >= REPETITIONS {
+        if self.history.searches() {
             self.history.until = self.history.until.max(self.history.after + 1);
         }
         self.history

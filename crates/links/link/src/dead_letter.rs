@@ -1,15 +1,16 @@
-//! A message that was set aside, as the cluster keeps it: the message itself, with a line of JSON before its payload.
+//! A dead letter, as the cluster keeps it: the message itself, with a line of JSON before its payload.
 
 use bytes::Bytes;
 use quartet_broker::{Message, RelaySink, RelaySource, RelayStep, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use crate::Record;
+use crate::kafka::Oversized;
+use crate::{Record, sparkplug};
 
 /// Most characters of an error, which may quote a message or the target's answer.
 const LONGEST_ERROR: usize = 500;
 
-/// Why a message is set aside.
+/// Why a message becomes a dead letter.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Refusal {
     /// The kind.
@@ -22,22 +23,22 @@ pub struct Refusal {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum RefusalReason {
-    /// The target has refused it.
+    /// The target has refused the message.
     Refused,
-    /// The link could not make from it what its definition says.
+    /// The link could not make from the message what its definition says.
     Unreadable,
-    /// An operator has skipped it.
+    /// An operator has skipped the message.
     Skipped,
 }
 
-/// A message that was set aside.
+/// A message that a link could not deliver, and keeps for an operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RefusedMessage {
-    /// The position that it had, or its offset in Kafka.
+pub struct DeadLetter {
+    /// The position that the message had, or its offset in Kafka.
     pub position: u64,
-    /// When it was published.
+    /// When the message was published.
     pub time: Timestamp,
-    /// Why it is here.
+    /// Why the message is a dead letter.
     pub refusal: Refusal,
     /// The message, without its expiry: it is kept until an operator decides.
     pub message: Message,
@@ -51,7 +52,7 @@ struct Note {
 }
 
 impl Refusal {
-    /// One with a bounded answer.
+    /// A refusal whose answer is cut to one line of bounded length.
     #[must_use]
     pub fn new(reason: RefusalReason, answer: &str) -> Self {
         Self { reason, answer: one_line(answer) }
@@ -69,20 +70,24 @@ impl Refusal {
         Self::new(RefusalReason::Skipped, "an operator has skipped it")
     }
 
-    /// For a message that an earlier runner has set aside, and had not passed yet.
+    /// The refusal for a message that an earlier runner made a dead letter, but had not moved past yet.
     pub(crate) fn earlier() -> Self {
         Self::new(RefusalReason::Refused, "it was set aside before a failure; see quartet link refused")
     }
 
-    /// The step that sets a record aside.
+    /// The step that makes a record a dead letter.
     #[must_use]
     pub fn step(&self, record: &Record, source: RelaySource) -> RelayStep {
         let note = Note { position: record.position(), time: record.delivery.time.0, refusal: self.clone() };
         let payload =
             [&serde_json::to_vec(&note).unwrap_or_default()[..], b"\n", &record.message.payload].concat();
-        let message =
-            Message { payload: payload.into(), message_expiry: None, ..Message::clone(&record.message) };
-        RelayStep { source, sink: RelaySink::Refused, messages: vec![message] }
+        let message = Message {
+            payload: payload.into(),
+            message_expiry: None,
+            properties: sparkplug::with_birth(record),
+            ..Message::clone(&record.message)
+        };
+        RelayStep { source, sink: RelaySink::DeadLetters, messages: vec![message] }
     }
 
     /// The refusal of a record in words.
@@ -92,8 +97,8 @@ impl Refusal {
     }
 }
 
-impl RefusedMessage {
-    /// Reads a message of the queue of refused messages.
+impl DeadLetter {
+    /// Reads a message of the dead-letter queue.
     #[must_use]
     pub fn read(stored: &Message) -> Option<Self> {
         let end = stored.payload.iter().position(|byte| *byte == b'\n')?;
@@ -110,11 +115,11 @@ impl RefusedMessage {
     /// The step that gives such a message back to its link.
     #[must_use]
     pub fn retry(stored: &Record) -> Option<RelayStep> {
-        let Self { time, message, .. } = Self::read(&stored.message)?;
+        let Self { time, message, refusal, .. } = Self::read(&stored.message)?;
         Some(RelayStep {
             source: RelaySource::Message(stored.delivery.packet_id),
             sink: RelaySink::Link(time),
-            messages: vec![message],
+            messages: vec![Oversized::marked(message, &refusal)],
         })
     }
 }

@@ -1,5 +1,7 @@
 //! A link as an operator defines it. The same JSON is in the HTTP API and in the replicated state.
 
+use quartet_broker::Capability;
+
 use serde::{Deserialize, Serialize};
 
 /// Most bytes of a definition as JSON. It is written with each checkpoint.
@@ -24,10 +26,12 @@ pub struct LinkDefinition {
     pub from: Option<String>,
     /// Topic filters of the messages that go to the target.
     pub filters: Vec<String>,
-    /// The stream from which it takes them, beginning in the past.
+    /// The stream from which the link takes its messages, beginning in the past.
     pub from_stream: Option<String>,
-    /// Where it begins in that stream, written as for a client. By default `earliest`.
+    /// Where the link begins in that stream, written as for a client. By default `earliest`.
     pub since: Option<String>,
+    /// `sparkplug`: each metric is carried on its own.
+    pub decode: Option<String>,
     /// An expression of jq that chooses among them.
     #[serde(rename = "where")]
     pub condition: Option<String>,
@@ -39,6 +43,8 @@ pub struct LinkDefinition {
     pub topic: Option<String>,
     /// Most messages of one transaction or request.
     pub batch: Option<u16>,
+    /// How long a batch may wait to fill, as in `1s`.
+    pub linger: Option<String>,
     /// PostgreSQL: the table.
     pub table: Option<String>,
     /// PostgreSQL: further columns, each `NAME[:TYPE]=FIELD`.
@@ -93,7 +99,7 @@ pub struct LinkDefinition {
     pub header_secrets: Vec<String>,
     /// The secret with the password.
     pub password_secret: Option<String>,
-    /// The secret with the authorities that may sign the target's certificate.
+    /// The secret with the CAs that may sign the target's certificate.
     pub authority_secret: Option<String>,
     /// The secret with the link's certificate.
     pub certificate_secret: Option<String>,
@@ -130,20 +136,25 @@ impl LinkDefinition {
         fields
     }
 
-    /// What it reads of a stream, if anything.
+    /// What the link reads of a stream, if anything.
     #[must_use]
     pub fn reading(&self) -> Option<(&str, Option<&str>, &[String])> {
         Some((self.from_stream.as_deref()?, self.since.as_deref(), &self.filters))
     }
 
-    /// An option that 0.3.0 cannot read, if it has one.
+    /// The option that needs the newest cluster version, and that version. `None` if 0.3.0 can read all options.
     #[must_use]
-    pub fn new_option(&self) -> Option<String> {
+    pub fn new_option(&self) -> Option<(String, u16)> {
         let is_local = self.to.starts_with("local:");
+        let since = |name: &str| match name {
+            "decode" | "linger" => Some(Capability::LinkNotes.since()),
+            _ => (!OLD_OPTIONS.contains(&name) || is_local).then_some(Capability::Relay.since()),
+        };
         self.fields()
-            .into_iter()
-            .map(|(name, _)| name)
-            .find(|name| !OLD_OPTIONS.contains(&name.as_str()) || is_local)
+            .keys()
+            .rev()
+            .filter_map(|name| Some((name.clone(), since(name)?)))
+            .max_by_key(|(_, since)| *since)
     }
 
     /// The inverse of [`from_json`](Self::from_json).

@@ -4,8 +4,9 @@
 //! While all messages fail, the target is at fault, and they wait.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-use quartet_broker::{Weakness, Weaknesses};
+use quartet_broker::{Mutants, mutant};
 
 use crate::{Refusal, RefusalReason};
 
@@ -17,26 +18,62 @@ const DOUBLINGS: u32 = 5;
 /// A target has not taken a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rejection {
-    /// What it has answered.
+    /// The target's answer.
     pub answer: String,
     /// What that suggests.
     pub hint: Hint,
 }
 
-/// What an answer suggests. It decides how soon the rule is applied.
+/// What an answer suggests. It decides how many tries and pauses a message gets, and never whose fault it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Hint {
-    /// The target, as with this status of HTTP. The batch is first repeated unchanged.
-    Target(u16),
-    /// Either.
+    /// The target: it has given no answer for a long time.
+    Silent,
+    /// The target, almost for sure: it is overloaded, denies the link, or has ended the connection. It may have asked for a wait.
+    Busy(Duration),
+    /// Probably the target, as with the status 500 of HTTP.
+    Target,
+    /// Either the target or the message.
     Open,
-    /// The message: a value does not fit its column, or the topic is denied. If no later message comes, one such message is set aside
-    /// without a witness. The next one is not, until a message has succeeded.
+    /// The message: a value does not fit its column, or the topic is denied. If no later message comes, one such message becomes a dead
+    /// letter without a witness. The next one does not, until a message has succeeded.
     Message,
 }
 
+impl Hint {
+    /// How often a batch is sent unchanged before its messages are tried apart.
+    pub(crate) fn repetitions(self) -> u32 {
+        match self {
+            Self::Silent => 2,
+            Self::Busy(_) => 6,
+            Self::Target => 3,
+            Self::Open | Self::Message => 0,
+        }
+    }
+
+    /// The pause before the `nth` try of a message behind which another has succeeded; `None` if it has had all.
+    pub(crate) fn pause_before(self, nth: u32) -> Option<Duration> {
+        let (tries, first) = match self {
+            Self::Silent => (1, 0),
+            Self::Busy(_) => (5, 100),
+            Self::Target => (3, 100),
+            Self::Open | Self::Message => (2, 5),
+        };
+        (nth < tries).then(|| Duration::from_millis(first << nth).max(self.wait()))
+    }
+
+    pub(crate) fn wait(self) -> Duration {
+        if let Self::Busy(wait) = self { wait } else { Duration::ZERO }
+    }
+
+    /// Whether an outage is the usual cause.
+    pub(crate) fn is_outage(self) -> bool {
+        matches!(self, Self::Silent | Self::Busy(_))
+    }
+}
+
 impl Rejection {
-    /// One with this hint.
+    /// A rejection with this hint.
     pub fn new(hint: Hint, answer: impl Into<String>) -> Self {
         Self { answer: answer.into(), hint }
     }
@@ -54,15 +91,15 @@ pub(crate) struct Suspects {
     witnessed: BTreeMap<u64, Rejection>,
     /// Pauses since the last success.
     pauses: u32,
-    /// Whether a message was set aside without a witness since the last success.
+    /// Whether a message became a dead letter without a witness since the last success.
     has_guessed: bool,
-    pub(crate) weaknesses: Weaknesses,
+    pub(crate) mutants: Mutants,
 }
 
 impl Suspects {
     /// A message has failed alone. Returns the verdict if it is at fault.
     pub(crate) fn rejected(&mut self, position: u64, rejection: Rejection) -> Option<Refusal> {
-        if self.witnessed.remove(&position).is_some() || self.weaknesses.has(Weakness::BlamedWithoutWitness) {
+        if self.witnessed.remove(&position).is_some() || mutant!(self.mutants, BlamedWithoutWitness) {
             return Some(rejection.into_refusal());
         }
         self.waiting.insert(position, rejection);
@@ -79,6 +116,11 @@ impl Suspects {
         let later = self.waiting.split_off(&position);
         self.witnessed.extend(std::mem::replace(&mut self.waiting, later));
         true
+    }
+
+    /// Gives a message its last tries without a witness.
+    pub(crate) fn accuse(&mut self, position: u64, rejection: Rejection) {
+        self.witnessed.insert(position, rejection);
     }
 
     pub(crate) fn forget(&mut self, position: u64) {
@@ -106,17 +148,22 @@ impl Suspects {
 
     /// How many failures in a row are tried before a pause.
     pub(crate) fn patience(&self) -> usize {
-        FIRST_PATIENCE << self.pauses.min(DOUBLINGS)
+        match self.first().map(|(_, rejection)| rejection.hint) {
+            // Each try takes long, or comes earlier than the target has asked.
+            Some(hint) if hint == Hint::Silent || !hint.wait().is_zero() => 2 << self.pauses.min(1),
+            Some(Hint::Busy(_)) => 2 << self.pauses.min(DOUBLINGS),
+            _ => FIRST_PATIENCE << self.pauses.min(DOUBLINGS),
+        }
     }
 
-    /// No later message has come. Returns the only suspect, if [its hint](Hint::Message) lets it be set aside.
-    pub(crate) fn guess(&mut self) -> Option<(u64, Refusal)> {
+    /// No later message has come. Returns the only suspect, if [its hint](Hint::Message) lets it become a dead letter.
+    pub(crate) fn guess(&mut self) -> Option<(u64, Rejection)> {
         let is_alone =
             self.len() == 1 && self.first().is_some_and(|(_, rejection)| rejection.hint == Hint::Message);
         if !is_alone || std::mem::replace(&mut self.has_guessed, true) {
             return None;
         }
-        self.waiting.pop_first().map(|(position, rejection)| (position, rejection.into_refusal()))
+        self.waiting.pop_first()
     }
 
     /// The target is at fault for now. All messages are tried again, in their order.
@@ -135,7 +182,7 @@ impl Suspects {
             format!("all {count} messages that were tried fail")
         };
         Some(format!(
-            "{answer} (position {position}), and {others}; mend the target, or pass the message with quartet link skip"
+            "{answer} (position {position}), and {others}; fix the target, or pass the message with quartet link skip"
         ))
     }
 }

@@ -19,7 +19,7 @@ const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'
 /// Most bytes of a URL or a header that has fields. Servers refuse longer ones, some by closing the connection.
 const LONGEST_FILLED: usize = 8000;
 
-/// They decide where a request goes and ends.
+/// Headers that only the link may set: they decide where a request goes and ends.
 const OWN_HEADERS: [&str; 4] = ["host", "content-length", "transfer-encoding", "connection"];
 
 const TEXT: &str = "text/plain; charset=utf-8";
@@ -44,7 +44,7 @@ pub struct HttpPlan {
 pub enum Format {
     /// Many in one JSON object.
     Batch,
-    /// One for each request.
+    /// One message for each request.
     Single,
     /// Many, one on each line.
     Lines,
@@ -123,7 +123,7 @@ impl HttpPlan {
     /// # Errors
     /// Why the message is unreadable.
     pub fn share(&self, part: &Part<'_>, stream: &str) -> Result<(HttpRequest, usize), String> {
-        let (record, body) = (part.record, part.body()?);
+        let (record, body) = (part.record, part.body());
         let first = format!(
             "{}{}",
             record.position(),

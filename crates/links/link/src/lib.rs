@@ -10,6 +10,7 @@
 
 mod batches;
 mod content;
+mod dead_letter;
 mod definition;
 mod fault;
 pub mod http;
@@ -17,17 +18,20 @@ pub mod kafka;
 pub mod local;
 pub mod message_json;
 pub mod mqtt;
+mod notes;
 mod plan;
 pub mod postgres;
 mod record;
-mod refused;
+mod sparkplug;
 mod url;
 
-pub use batches::{Answer, BatchHistory, BatchStep, Batches, Fate};
+pub use batches::{Answer, BatchHistory, BatchStep, Batches, Disposition};
 pub use content::{Field, FieldValue, Part, Shape, Template};
+pub use dead_letter::{DeadLetter, Refusal, RefusalReason, one_line};
 pub use definition::{LinkDefinition, check_name};
 pub use fault::{Hint, Rejection};
+pub use notes::{Loss, Losses, note, read_note};
 pub use plan::{LinkPlan, TargetPlan};
 pub use record::{Record, SessionEvent};
-pub use refused::{Refusal, RefusalReason, RefusedMessage, one_line};
+pub use sparkplug::{Births, MetricField};
 pub use url::{Host, TargetUrl};

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use quartet_broker::{Message, PublishedBy};
 use quartet_packet::{QoS, RESERVED_LEVELS, Topic};
 
-use crate::content::Body;
+use crate::content::{Body, MAXIMUM_PARTS};
+use crate::kafka::KEY_PROPERTY;
 use crate::{Field, LinkDefinition, Record, Shape, Template};
 
 /// How a link publishes here.
@@ -36,6 +37,27 @@ impl LocalPlan {
         })
     }
 
+    /// A link to Kafka writes the topic into the key and into a header. Levels behind such a field could be forged, so it has to be last.
+    fn has_levels(&self, field: &Field) -> bool {
+        match field {
+            Field::Property(name) => {
+                [KEY_PROPERTY, "mqtt.topic"].contains(&name.as_str()) && self.topic.ends_with(field)
+            }
+            other => matches!(other, Field::Topic),
+        }
+    }
+
+    /// Whether the link may publish on this topic.
+    #[must_use]
+    pub fn may_publish_on(&self, topic: &str) -> bool {
+        let mut texts = self.topic.texts();
+        let rest = texts
+            .next()
+            .and_then(|first| topic.strip_prefix(first))
+            .and_then(|rest| texts.try_fold(rest, |rest, text| Some(rest.split_once(text)?.1)));
+        rest.is_some_and(|rest| rest.is_empty() || self.topic.constant().is_none())
+    }
+
     /// The messages that a record becomes, and their bytes. One that was republished becomes none, so that no links form a loop.
     ///
     /// # Errors
@@ -47,9 +69,13 @@ impl LocalPlan {
             return Ok((Vec::new(), 0));
         }
         let published_by = self.republishes.then(|| Arc::new(PublishedBy { is_republished: true, ..by }));
+        let shape = if self.retains { shape.for_retaining(record) } else { shape };
         shape.apply(record, |part| {
+            if part.number > Some(MAXIMUM_PARTS) {
+                return Err(format!("one message becomes at most {MAXIMUM_PARTS} here"));
+            }
             let topic = self.topic.fill_all(part, |field, value| {
-                match value.contains('/') && !matches!(field, Field::Topic) {
+                match value.contains('/') && !self.has_levels(field) {
                     true => Err(format!("{value:?} has a `/`, and would become several levels")),
                     false => Ok(value),
                 }
@@ -61,7 +87,7 @@ impl LocalPlan {
                 qos,
                 retain,
                 published_by: published_by.clone(),
-                ..with_body(record, part.body()?)
+                ..with_body(record, part.body())
             };
             let size = message.size() as usize;
             Ok((message, size))

@@ -80,7 +80,8 @@ impl MqttPlan {
     /// # Errors
     /// Why the record is unreadable.
     pub fn message(&self, shape: &Shape, record: &Record) -> Result<Option<Message>, String> {
-        let Some(body) = shape.apply(record, |part| Ok((part.body()?, 0)))?.0.pop() else { return Ok(None) };
+        let shape = if self.retains { shape.for_retaining(record) } else { shape };
+        let Some(body) = shape.apply(record, |part| Ok((part.body(), 0)))?.0.pop() else { return Ok(None) };
         let message = with_body(record, body);
         let topic = with_prefix(&message.topic, &self.local_prefix, &self.remote_prefix)
             .ok_or("it has no valid topic with the remote prefix")?;

@@ -1,13 +1,16 @@
 //! A checked definition.
 
+use std::time::Duration;
+
 use quartet_packet::{QoS, RetainHandling, SubscriptionOptions, TopicFilter};
 
-use crate::http::HttpPlan;
+use crate::content::Expression;
+use crate::http::{Format, HttpPlan};
 use crate::kafka::{KafkaPlan, KafkaSourcePlan};
 use crate::local::LocalPlan;
 use crate::mqtt::MqttPlan;
 use crate::postgres::PostgresPlan;
-use crate::{LinkDefinition, Shape, TargetUrl, check_name};
+use crate::{Field, LinkDefinition, Shape, TargetUrl, check_name};
 
 /// Most filters in each direction. One log entry subscribes to all of them.
 const MAXIMUM_FILTERS: usize = 64;
@@ -15,10 +18,12 @@ const MAXIMUM_FILTERS: usize = 64;
 const LARGEST_BATCH: u16 = 4096;
 /// The default for HTTP: web frameworks limit a request, some to 100 kB.
 const HTTP_BATCH: u16 = 100;
-/// Its commits are cheap, and the acknowledgements of a larger batch delay clients.
+/// Default messages per batch for PostgreSQL: its commits are cheap, and the acknowledgements of a larger batch delay clients.
 const POSTGRESQL_BATCH: u16 = 1024;
 /// A batch is one log entry, which delays clients.
 const LOCAL_BATCH: u16 = 256;
+/// After 30 s without a batch, the status calls a link stuck.
+const LONGEST_LINGER: Duration = Duration::from_secs(20);
 
 /// What a link does.
 #[derive(Clone, Debug)]
@@ -29,10 +34,12 @@ pub struct LinkPlan {
     pub url: TargetUrl,
     /// The filters of the link's session.
     pub filters: Vec<TopicFilter>,
-    /// What it makes of their content.
+    /// How the link filters and transforms the content of messages.
     pub shape: Shape,
     /// Most messages of a batch.
     pub batch: u16,
+    /// How long a batch may wait to fill.
+    pub linger: Duration,
     /// The part that depends on the kind of target.
     pub target: TargetPlan,
 }
@@ -50,7 +57,7 @@ pub enum TargetPlan {
     Http(HttpPlan),
     /// Topics of this cluster.
     Local(LocalPlan),
-    /// The same for the records of Kafka topics.
+    /// Topics of this cluster, fed by the records of Kafka topics.
     FromKafka(KafkaSourcePlan),
 }
 
@@ -92,10 +99,30 @@ impl LinkPlan {
             return Err(format!("a batch has 1 to {LARGEST_BATCH} messages"));
         }
         let filters = filters(&definition.filters, definition.local_prefix.as_deref())?;
-        Ok(Self { shape: Shape::new(&definition)?, definition, url, filters, batch, target })
+        Ok(Self {
+            linger: linger(&definition, &target)?,
+            shape: Shape::new(&definition)?,
+            definition,
+            url,
+            filters,
+            batch,
+            target,
+        })
     }
 
-    /// Its kind of target, which a link never changes.
+    /// Refuses jq that would not give jq's answer. A link that an earlier release has added keeps running with it.
+    ///
+    /// # Errors
+    /// What to write instead.
+    pub fn check_new(&self) -> Result<(), String> {
+        let columns = if let TargetPlan::Postgres(plan) = &self.target { &plan.columns[..] } else { &[] };
+        let of_columns = columns.iter().filter_map(|column| {
+            if let Field::Jq(expression) = &column.field { Some(expression) } else { None }
+        });
+        self.shape.expressions().chain(of_columns).try_for_each(Expression::check_new)
+    }
+
+    /// The link's kind of target, which never changes.
     #[must_use]
     pub fn kind(&self) -> String {
         format!("{} {}://", if self.definition.from.is_some() { "from" } else { "to" }, self.url.scheme)
@@ -133,7 +160,12 @@ impl LinkPlan {
             // Positions prevent duplicates, so one acknowledgement is enough.
             _ => SubscriptionOptions {
                 qos: QoS::AtLeastOnce,
-                retain_handling: RetainHandling::DoNotSend,
+                // For the certificates of edge nodes that were born before the link.
+                retain_handling: if self.shape.decodes {
+                    RetainHandling::SendIfNew
+                } else {
+                    RetainHandling::DoNotSend
+                },
                 ..BRIDGED
             },
         }
@@ -160,6 +192,8 @@ fn check_options(definition: &LinkDefinition, kind: &str) -> Result<(), String> 
         "remote_filters" | "retired_filters" | "local_prefix" | "remote_prefix" | "client_id"
         | "state_topic" | "alpn" | "no_host_check" => kind == "mqtt",
         "header_secrets" | "headers" | "format" | "method" | "content_type" | "url_secret" => kind == "http",
+        "decode" => !matches!(kind, "mqtt" | "from"),
+        "linger" => matches!(kind, "postgresql" | "kafka" | "http"),
         "batch" | "each" => kind != "mqtt",
         "body" => kind != "postgresql",
         "filters" | "from_stream" | "since" => kind != "from",
@@ -169,6 +203,17 @@ fn check_options(definition: &LinkDefinition, kind: &str) -> Result<(), String> 
     match definition.fields().keys().find(|option| !fits(option)) {
         Some(option) => Err(format!("a link {link}:// has no {}; leave that out", option.replace('_', " "))),
         None => Ok(()),
+    }
+}
+
+fn linger(definition: &LinkDefinition, target: &TargetPlan) -> Result<Duration, String> {
+    match (definition.linger.as_deref().map(humantime::parse_duration), target) {
+        (None, _) => Ok(Duration::ZERO),
+        (_, TargetPlan::Http(http)) if http.format == Format::Single => {
+            Err("--linger needs batches; add --format lines or --format batch".to_owned())
+        }
+        (Some(Ok(linger)), _) if linger <= LONGEST_LINGER => Ok(linger),
+        _ => Err(format!("--linger is a time such as 500ms, and {}s at most", LONGEST_LINGER.as_secs())),
     }
 }
 

@@ -5,7 +5,7 @@ mod connection;
 mod decimal;
 mod value;
 
-use crate::{LinkDefinition, TargetUrl};
+use crate::{Field, LinkDefinition, TargetUrl, sparkplug};
 pub use column::Column;
 use column::check_identifier;
 pub use connection::{ChannelBinding, ConnectionPlan, SslMode};
@@ -17,7 +17,7 @@ const LONGEST_TABLE: usize = 55;
 /// A link to PostgreSQL.
 #[derive(Clone, Debug)]
 pub struct PostgresPlan {
-    /// How it connects.
+    /// How the link connects.
     pub connection: ConnectionPlan,
     /// The schema of the tables; `None`: by the user's search path.
     pub schema: Option<String>,
@@ -27,6 +27,8 @@ pub struct PostgresPlan {
     pub columns: Vec<Column>,
     /// The columns of the key of which only the latest row is kept; none if every message is a row.
     pub upsert: Vec<String>,
+    /// Whether each row is a metric of Sparkplug.
+    pub has_metrics: bool,
 }
 
 impl PostgresPlan {
@@ -37,8 +39,18 @@ impl PostgresPlan {
             .split_once('.')
             .map_or((connection.schema.as_deref(), whole.as_str()), |(schema, table)| (Some(schema), table));
         schema.into_iter().chain([table]).try_for_each(|name| check_identifier(name, LONGEST_TABLE))?;
-        let (schema, table, columns) =
+        let (schema, table, mut columns) =
             (schema.map(str::to_owned), table.to_owned(), Column::parse_all(&definition.columns)?);
+        let has_metrics = definition.decode.is_some();
+        let of_metrics = sparkplug::COLUMNS
+            .into_iter()
+            .filter(|(name, ..)| has_metrics && columns.iter().all(|own| own.name != *name));
+        let of_metrics = Vec::from_iter(of_metrics.map(|(name, sql_type, read)| Column {
+            name: name.to_owned(),
+            sql_type,
+            field: Field::Metric(read),
+        }));
+        columns.splice(..0, of_metrics);
         let upsert: Vec<_> = definition
             .upsert
             .iter()
@@ -51,6 +63,6 @@ impl PostgresPlan {
             return Err(format!("--upsert names {key:?}, which is neither topic nor a --column of the link"));
         }
         definition.time_zone.iter().try_for_each(|zone| check_identifier(zone, LONGEST_TABLE))?;
-        Ok(Self { connection, schema, table, columns, upsert })
+        Ok(Self { connection, schema, table, columns, upsert, has_metrics })
     }
 }

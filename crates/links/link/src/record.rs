@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use quartet_broker::{Ack, AckKind, LinkDelivery, Message, MessageHandle, ServerPacket, Timestamp};
 use quartet_packet::{PacketId, ReasonCode};
+use quartet_sparkplug::Birth;
 
 /// What a link's session gives to its runner.
 #[derive(Clone, Debug)]
@@ -22,6 +23,8 @@ pub struct Record {
     pub delivery: LinkDelivery,
     /// The message as it was published.
     pub message: Arc<Message>,
+    /// In a link that decodes Sparkplug: the birth that was in force at this message, or why none is known.
+    pub birth: Option<Result<Arc<Birth>, &'static str>>,
 }
 
 impl Record {
@@ -32,28 +35,29 @@ impl Record {
         Self {
             delivery: LinkDelivery { handle, packet_id, position, time, dup: false, message_expiry },
             message: message.into(),
+            birth: None,
         }
     }
 
-    /// Its position in the link's stream.
+    /// The record's position in the link's stream.
     #[must_use]
     pub fn position(&self) -> u64 {
         self.delivery.position
     }
 
-    /// When it was published.
+    /// When the message was published.
     #[must_use]
     pub fn time(&self) -> SystemTime {
         SystemTime::UNIX_EPOCH + Duration::from_millis(self.delivery.time.0)
     }
 
-    /// The same in the form of RFC 3339.
+    /// When the message was published, in the form of RFC 3339.
     #[must_use]
     pub fn time_text(&self) -> String {
         humantime::format_rfc3339_millis(self.time()).to_string()
     }
 
-    /// Its acknowledgement, which says whether the target has taken it.
+    /// The record's acknowledgement, which says whether the target has taken it.
     #[must_use]
     pub fn ack(&self, is_taken: bool) -> Ack {
         let reason = if is_taken { ReasonCode::Success } else { ReasonCode::UnspecifiedError };

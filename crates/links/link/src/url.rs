@@ -11,7 +11,7 @@ pub struct TargetUrl {
     pub scheme: &'static str,
     /// Whether the scheme asks for TLS.
     pub tls: bool,
-    /// Whether it asks for a WebSocket.
+    /// Whether the scheme asks for a WebSocket.
     pub websocket: bool,
     /// The user, decoded.
     pub user: Option<String>,

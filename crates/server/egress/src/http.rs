@@ -28,7 +28,7 @@ impl HttpConnection {
         Ok(Self { sender, _task: AbortOnDropHandle::new(tokio::spawn(connection)) })
     }
 
-    /// Waits until it can take another request; `false` if it is closed.
+    /// Waits until the connection can take another request; `false` if it is closed.
     pub async fn is_ready(&mut self) -> bool {
         self.sender.ready().await.is_ok()
     }

@@ -1,5 +1,5 @@
 //! Checks a target's certificate as OpenSSL does, and so as `psql` and Mosquitto's bridge do. They also accept certificates of version 1,
-//! one that is its own authority, and a host that is only the common name.
+//! one that is its own CA, and a host that is only the common name.
 
 use openssl::error::ErrorStack;
 use openssl::nid::Nid;
@@ -10,7 +10,7 @@ use rustls::pki_types::CertificateDer;
 
 use crate::tls::Presented;
 
-/// The authorities that an operator has named for a link.
+/// The CAs that an operator has named for a link.
 pub(crate) struct OwnAuthorities(X509Store);
 
 impl OwnAuthorities {

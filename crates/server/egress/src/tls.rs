@@ -36,9 +36,9 @@ pub fn certificates(pem: &[u8]) -> Option<Vec<CertificateDer<'static>>> {
 /// What a server presents in the handshake.
 #[derive(Debug)]
 pub struct Presented<'a> {
-    /// Its own certificate.
+    /// The server's own certificate.
     pub certificate: &'a CertificateDer<'a>,
-    /// The certificates between that and an authority.
+    /// The certificates between that and a CA.
     pub between: &'a [CertificateDer<'a>],
     /// The name by which it was called.
     pub host: &'a ServerName<'a>,
@@ -133,4 +133,11 @@ impl<F: Fn(&Presented<'_>) -> Result<(), Error> + Send + Sync> ServerCertVerifie
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         PROVIDER.signature_verification_algorithms.supported_schemes()
     }
+}
+
+/// The error of rustls that has caused `error`, if there is one.
+#[must_use]
+pub fn cause<'a>(error: &'a (dyn std::error::Error + 'static)) -> Option<&'a Error> {
+    std::iter::successors(Some(error), |&error| error.source())
+        .find_map(|error| error.downcast_ref::<std::io::Error>()?.get_ref()?.downcast_ref())
 }

@@ -1,4 +1,4 @@
-//! Whom a node trusts when it calls a server of its operator: the authorities that the operator names, or else those of the machine.
+//! Whom a node trusts when it calls a server of its operator: the CAs that the operator names, or else those of the machine.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use rustls::{CertificateError, Error, RootCertStore};
 use crate::own_authorities::{OwnAuthorities, has_common_name};
 use crate::tls;
 
-/// Checks a server's certificate against these authorities, and with `checks_host` its name too.
+/// Checks a server's certificate against these CAs, and with `checks_host` its name too.
 pub fn verifier(
     named: Option<Vec<CertificateDer<'static>>>,
     checks_host: bool,
@@ -18,7 +18,7 @@ pub fn verifier(
         .as_deref()
         .map(OwnAuthorities::new)
         .transpose()
-        .map_err(|error| format!("the authority cannot be read: {error}"))?;
+        .map_err(|error| format!("the CA cannot be read: {error}"))?;
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(named.unwrap_or_else(|| rustls_native_certs::load_native_certs().certs));
     Ok(tls::verifier(move |presented| {
@@ -32,7 +32,11 @@ pub fn verifier(
         // A certificate of version 1 has no alternative names.
         presented.check_host().map_err(|error| match error {
             Error::InvalidCertificate(CertificateError::Other(_)) => {
-                Error::General(format!("the certificate is not valid for name {}", presented.host.to_str()))
+                CertificateError::NotValidForNameContext {
+                    expected: presented.host.to_owned(),
+                    presented: Vec::new(),
+                }
+                .into()
             }
             error => error,
         })

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, Limited};
-use hyper::header::{ACCEPT, CONNECTION, CONTENT_TYPE, HOST, USER_AGENT};
+use hyper::header::{ACCEPT, AUTHORIZATION, CONNECTION, CONTENT_TYPE, HOST, USER_AGENT};
 use hyper::{Method, Request, Response, Uri};
 use rustls::pki_types::{CertificateDer, ServerName};
 use tokio::net::TcpStream;
@@ -28,7 +28,7 @@ impl WebClient {
         Self(None)
     }
 
-    /// A client that trusts these authorities, or else those of the machine. It resumes TLS sessions.
+    /// A client that trusts these CAs, or else those of the machine. It resumes TLS sessions.
     pub fn trusting(authorities: Option<Vec<CertificateDer<'static>>>) -> Result<Self, String> {
         let builder = tls::builder(rustls::DEFAULT_VERSIONS).map_err(text)?.dangerous();
         let config = builder
@@ -38,15 +38,24 @@ impl WebClient {
     }
 
     /// Sends a GET, or a POST with this JSON. Returns the whole answer, or why there is none.
-    pub async fn ask(&self, url: &Uri, json: Option<Bytes>) -> Result<Response<Bytes>, String> {
+    pub async fn ask(
+        &self,
+        url: &Uri,
+        json: Option<Bytes>,
+        bearer: Option<&str>,
+    ) -> Result<Response<Bytes>, String> {
         let mut connection = self.connect(url).await?;
         let request = Request::builder()
             .uri(url.path_and_query().map_or("/", |path| path.as_str()))
             .header(HOST, url.authority().map_or("", |authority| authority.as_str()))
-            .header(ACCEPT, "application/json")
+            // Kubernetes serves its keys only as the second.
+            .header(ACCEPT, "application/json, application/jwk-set+json")
             // Some firewalls refuse requests without it.
             .header(USER_AGENT, concat!("quartet/", env!("CARGO_PKG_VERSION")))
             .header(CONNECTION, "close");
+        let request = bearer
+            .into_iter()
+            .fold(request, |request, token| request.header(AUTHORIZATION, format!("Bearer {token}")));
         let request = match json {
             Some(json) => request.method(Method::POST).header(CONTENT_TYPE, "application/json").body(json),
             None => request.body(Bytes::new()),
@@ -75,12 +84,12 @@ impl WebClient {
         }
         let connector = self.0.as_ref().ok_or("it needs TLS")?;
         let secured = connector.connect(ServerName::try_from(host.to_owned()).map_err(text)?, socket).await;
-        HttpConnection::new(secured.map_err(|error| explained(&error.to_string()))?).await.map_err(text)
+        HttpConnection::new(secured.map_err(|error| explained(&error))?).await.map_err(text)
     }
 }
 
-fn explained(tls_error: &str) -> String {
-    let advice = if tls_error.contains("UnknownIssuer") {
+fn explained(tls_error: &std::io::Error) -> String {
+    let advice = if tls::cause(tls_error) == Some(&rustls::CertificateError::UnknownIssuer.into()) {
         "; name the CA of its certificate with the key `authority`"
     } else {
         ""

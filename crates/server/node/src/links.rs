@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quartet_broker::LinkView;
-use quartet_link::LinkPlan;
+use quartet_link::{LinkPlan, Losses};
 use quartet_link_runner::{LinkProgress, Runner};
 use quartet_replica::Replica;
 
@@ -26,7 +26,7 @@ use secrets::NodeSecrets;
 
 /// This node's runners.
 pub(crate) struct RunningLinks {
-    /// By the name of their link.
+    /// The progress of each link, by the link's name.
     progress: Mutex<BTreeMap<String, Weak<LinkProgress>>>,
     secrets: Arc<NodeSecrets>,
     maximum_packet_size: u32,
@@ -56,6 +56,7 @@ impl RunningLinks {
             plan,
             secrets: Arc::<NodeSecrets>::clone(&self.secrets),
             maximum_packet_size: self.maximum_packet_size,
+            hosts: Default::default(),
             progress,
         }
     }
@@ -78,10 +79,16 @@ impl RunningLinks {
             let runs_here = view.runner.is_some_and(|runner| Some(runner.origin()) == own);
             let progress =
                 self.progress.lock().get(view.name.as_str()).and_then(Weak::upgrade).filter(|_| runs_here);
+            let progress = progress.map(|progress| progress.report());
+            let in_source = progress
+                .as_ref()
+                .and_then(|progress| progress.lag.oldest)
+                .map(|at| at.elapsed().unwrap_or_default());
             LinkReport {
+                losses: losses(replica, &view),
                 view,
-                oldest: age.map(Duration::from_millis),
-                progress: progress.map(|progress| progress.report()),
+                oldest: age.map(Duration::from_millis).max(in_source),
+                progress,
             }
         };
         replica.read(|broker| broker.inspect().links().collect::<Vec<_>>()).into_iter().map(report).collect()
@@ -92,4 +99,10 @@ impl RunningLinks {
 /// neither mistakes an old position at the target for its own.
 pub(crate) fn stream_name(cluster_id: Option<u128>, view: &LinkView) -> String {
     format!("quartet-{:016x}-{}-{}", cluster_id.unwrap_or(0) >> 64, view.name.as_str(), view.link.added_at.0)
+}
+
+pub(crate) fn losses(replica: &Replica, link: &LinkView) -> Losses {
+    replica.read(|broker| {
+        Losses::read(|key| broker.receivers().notes().get(link.slot, key).cloned().unwrap_or_default())
+    })
 }

@@ -3,6 +3,7 @@
 use std::num::{NonZeroU16, NonZeroU32};
 
 use quartet_egress::websocket;
+use quartet_link::Host;
 use quartet_link::mqtt::MqttPlan;
 use quartet_packet::{ConnAck, Connect, Disconnect, Packet, QoS, ReasonCode, Utf8String, Will};
 use tokio_util::either::Either;
@@ -10,8 +11,9 @@ use tokio_util::either::Either;
 use super::UNANSWERED;
 use super::packets::{PacketReader, PacketWriter, split};
 use crate::Runner;
-use crate::failure::{Failure, explained};
-use crate::socket::Dialer;
+use crate::failure::{CONNECT_TIMEOUT, Failure, explained, step};
+use crate::hosts::first_open;
+use crate::socket::{Dialer, Socket};
 
 /// Keep Alive in seconds. Some hosted brokers accept no less.
 const KEEP_ALIVE: u16 = 30;
@@ -23,9 +25,21 @@ pub(super) async fn login(
     runner: &Runner,
     connect: Connect,
 ) -> Result<(PacketReader, PacketWriter, ConnAck), Failure> {
+    let (dialer, connect) = (&Dialer::new(runner)?, &connect);
+    first_open(runner, |host, address| async move {
+        let socket = dialer.connect(host, address).await?;
+        step("logging in", CONNECT_TIMEOUT, greet(runner, host, socket, connect.clone())).await
+    })
+    .await
+}
+
+async fn greet(
+    runner: &Runner,
+    host: &Host,
+    socket: Socket,
+    connect: Connect,
+) -> Result<(PacketReader, PacketWriter, ConnAck), Failure> {
     let url = &runner.plan.url;
-    let host = &url.hosts[runner.progress.report().failures as usize % url.hosts.len()];
-    let socket = Dialer::new(runner)?.connect(host).await?;
     let stream = if url.websocket {
         let address = host.to_string();
         let address = address.strip_suffix(if url.tls { ":443" } else { ":80" }).unwrap_or(&address);

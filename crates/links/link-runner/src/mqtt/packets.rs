@@ -54,7 +54,7 @@ pub(super) struct PacketReader {
 }
 
 impl PacketReader {
-    /// Cancelling it loses nothing.
+    /// Reads more bytes from the socket. Cancelling the call loses nothing.
     pub(super) async fn read(&mut self) -> Result<(), Failure> {
         self.input.reserve(READ_SIZE);
         match (&mut self.socket).take(READ_SIZE as u64).read_buf(&mut self.input).await {

@@ -1,5 +1,9 @@
 //! A connection to PostgreSQL, and the beginning of its transactions.
 
+use std::io::{self, ErrorKind};
+use std::net::SocketAddr;
+
+use quartet_link::Host;
 use quartet_link::postgres::{ChannelBinding, PostgresPlan, SslMode};
 use tokio_postgres::config::{self, TargetSessionAttrs};
 use tokio_postgres::{Client, Config, Error};
@@ -8,7 +12,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::statements::literal;
 use crate::Runner;
-use crate::failure::{CONNECT_TIMEOUT, Failure};
+use crate::failure::{CONNECT_TIMEOUT, Failure, step};
 use crate::tls::{self, Check};
 
 /// A commit must be on disk before the session forgets its messages. The server gives up before the runner does, so that statements do
@@ -28,7 +32,12 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    pub(super) async fn open(runner: &Runner, plan: &PostgresPlan) -> Result<Self, Failure> {
+    pub(super) async fn open(
+        runner: &Runner,
+        plan: &PostgresPlan,
+        host: &Host,
+        address: SocketAddr,
+    ) -> Result<Self, Failure> {
         use config::SslMode::{Disable, Prefer, Require};
         let (check, first, second) = match plan.connection.ssl_mode {
             SslMode::Disable => (Check::Nothing, Disable, None),
@@ -40,19 +49,25 @@ impl Connection {
         };
         let (tls, mut settings) =
             (MakeRustlsConnect::new(tls::config(runner, check)?), settings(runner, plan)?);
+        settings.host(&host.name).hostaddr(address.ip()).port(host.port);
         // As in psql, the other way is tried if TLS fails or pg_hba.conf has no line for this one.
         let is_way = |error: &Error| {
-            error.code().map_or_else(
-                || error.to_string().contains("TLS"),
-                |code| matches!(code.code(), "28000" | "08P01"),
-            )
+            error.code().map_or_else(|| is_of_tls(error), |code| matches!(code.code(), "28000" | "08P01"))
         };
-        let (client, connection) = match (settings.ssl_mode(first).connect(tls.clone()).await, second) {
-            (Err(error), Some(second)) if is_way(&error) => {
-                settings.ssl_mode(second).connect(tls).await.map_err(|_| error)?
+        let connect = async {
+            match (settings.ssl_mode(first).connect(tls.clone()).await, second) {
+                (Err(error), Some(second)) if is_way(&error) => {
+                    Ok(settings.ssl_mode(second).connect(tls).await.map_err(|_| error)?)
+                }
+                (connected, _) => Ok(connected?),
             }
-            (connected, _) => connected?,
         };
+        let (client, connection) = step(
+            "connecting and logging in",
+            plan.connection.connect_timeout.unwrap_or(CONNECT_TIMEOUT),
+            connect,
+        )
+        .await?;
         let has_utf8 = connection.parameter("server_encoding").is_none_or(|encoding| encoding == "UTF8");
         let zone = runner
             .plan
@@ -86,13 +101,16 @@ impl Connection {
     }
 }
 
+/// Whether the TLS handshake may have failed. Old servers and proxies close the connection without an alert.
+fn is_of_tls(error: &Error) -> bool {
+    let kind = std::error::Error::source(error).and_then(|cause| cause.downcast_ref()).map(io::Error::kind);
+    quartet_egress::tls::cause(error).is_some()
+        || matches!(kind, Some(ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset))
+}
+
 fn settings(runner: &Runner, plan: &PostgresPlan) -> Result<Config, String> {
-    let (mut settings, url, plan) = (Config::new(), &runner.plan.url, &plan.connection);
-    // A host that hangs uses up an attempt, so each begins with the next one.
-    let first = runner.progress.report().failures as usize % url.hosts.len();
-    for host in url.hosts[first..].iter().chain(&url.hosts[..first]) {
-        settings.host(&host.name).port(host.port);
-    }
+    let (mut settings, plan) = (Config::new(), &plan.connection);
+
     if let Some(password) = runner.password()? {
         settings.password(password);
     }
@@ -106,7 +124,6 @@ fn settings(runner: &Runner, plan: &PostgresPlan) -> Result<Config, String> {
             plan.application_name.clone().unwrap_or_else(|| format!("quartet link {}", runner.name)),
         )
         .target_session_attrs(TargetSessionAttrs::ReadWrite)
-        .connect_timeout(plan.connect_timeout.unwrap_or(CONNECT_TIMEOUT))
         .channel_binding(match plan.channel_binding {
             ChannelBinding::Disable => config::ChannelBinding::Disable,
             ChannelBinding::Prefer => config::ChannelBinding::Prefer,

@@ -3,7 +3,7 @@
 use std::time::SystemTime;
 
 use quartet_link::message_json::PropertiesJson;
-use quartet_link::{Fate, Field, Hint, Part, Record, Refusal, Rejection, Shape};
+use quartet_link::{Disposition, Field, Hint, Part, Record, Refusal, Rejection, Shape};
 use tokio_postgres::types::{ToSql, Type};
 
 use super::tables::Layout;
@@ -32,25 +32,26 @@ pub(super) struct Rows {
 
 /// What differs between the rows of one record.
 struct Row {
+    time: SystemTime,
     payload: Option<Vec<u8>>,
     /// The values, or why one does not fit its column.
     values: Result<Vec<Option<String>>, String>,
 }
 
 impl Rows {
-    /// The rows of the first records, and the fate of each if the database takes them.
-    pub(super) fn of(shape: &Shape, layout: &Layout, records: &[Record]) -> (Self, Vec<Fate>) {
-        let Shaped { mut fates, parts } = Shaped::new(shape, records, |part| row(layout, part));
+    /// The rows of the first records, and the disposition of each if the database takes them.
+    pub(super) fn of(shape: &Shape, layout: &Layout, records: &[Record]) -> (Self, Vec<Disposition>) {
+        let Shaped { mut dispositions, parts } = Shaped::new(shape, records, |part| row(layout, part));
         let mut rows = Self { fields: vec![Vec::new(); layout.fields.len()], ..Self::default() };
         let (has_topic, has_properties) = (layout.has("topic"), layout.has("properties"));
         for (place, parts) in parts {
             if let Some(why) = parts.iter().find_map(|row| row.values.as_ref().err()) {
-                fates[place] = Fate::Rejected(Rejection::new(Hint::Message, why));
+                dispositions[place] = Disposition::Rejected(Rejection::new(Hint::Message, why));
                 continue;
             }
             let record = &records[place];
-            for Row { payload, values } in parts {
-                rows.push(place, record);
+            for Row { time, payload, values } in parts {
+                rows.push(place, record, time);
                 rows.topics.extend(has_topic.then(|| record.message.topic.as_str().to_owned()));
                 rows.properties.extend(has_properties.then(|| properties(record)));
                 rows.payloads.extend(payload);
@@ -60,17 +61,17 @@ impl Rows {
                     .for_each(|(column, value)| column.push(value));
             }
         }
-        (rows, fates)
+        (rows, dispositions)
     }
 
-    /// The rows for the table of refused messages. The reason is their only field.
+    /// The rows for the table of dead letters. The reason is their only field.
     pub(super) fn of_refused(refused: &[(Record, Refusal)], has_utf8: bool) -> Self {
         let mut rows = Self { fields: vec![Vec::new()], ..Self::default() };
         let text = |text: &str| {
             if has_utf8 || text.is_ascii() { text.to_owned() } else { text.escape_default().to_string() }
         };
         for (record, refusal) in refused {
-            rows.push(0, record);
+            rows.push(0, record, record.time());
             rows.topics.push(text(record.message.topic.as_str()));
             rows.payloads.push(record.message.payload.to_vec());
             rows.properties.push(
@@ -83,10 +84,10 @@ impl Rows {
         rows
     }
 
-    fn push(&mut self, place: usize, record: &Record) {
+    fn push(&mut self, place: usize, record: &Record, time: SystemTime) {
         self.places.push(i32::try_from(place).unwrap_or(i32::MAX));
         self.positions.push(record.position().cast_signed());
-        self.times.push(record.time());
+        self.times.push(time);
     }
 
     pub(super) fn has_several_of_one_record(&self) -> bool {
@@ -114,10 +115,15 @@ fn row(layout: &Layout, part: &Part<'_>) -> Result<(Row, usize), String> {
         .iter()
         .zip(read)
         .map(|(column, value)| column.column_type.text(value, matches!(column.field, Field::Time)));
-    let row = Row { payload: layout.has("payload").then(|| part.bytes().to_vec()), values: texts.collect() };
+    let row = Row {
+        time: part.time(),
+        payload: layout.has("payload").then(|| part.bytes().to_vec()),
+        values: texts.collect(),
+    };
     let (message, values) =
         (&part.record.message, row.values.iter().flatten().flatten().map(String::len).sum::<usize>());
-    let size = values + part.bytes().len() + message.size() as usize - message.payload.len();
+    let size =
+        values + row.payload.as_ref().map_or(0, Vec::len) + message.size() as usize - message.payload.len();
     Ok((row, size))
 }
 

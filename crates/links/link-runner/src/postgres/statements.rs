@@ -28,7 +28,7 @@ fn unnested(fields: usize, array: impl Fn(usize, &str, &str) -> String) -> Strin
     format!("unnest({values}) WITH ORDINALITY AS batch ({}, nth)", list(arrays(fields).map(|(name, _)| name)))
 }
 
-/// The same for the parameters.
+/// The rows of the statement's array parameters, as a table with the column `nth`.
 fn batch(fields: usize) -> String {
     unnested(fields, |nth, _, sql_type| format!("${nth}::{sql_type}[]"))
 }
@@ -45,16 +45,29 @@ fn insert(tables: &Tables<'_>, layout: &Layout, source: &str) -> String {
     }
     let key = list(tables.plan.upsert.iter().map(|name| quoted(name)));
     // A message that is retried comes late, and must not replace a newer one.
-    let is_newer = if layout.has("time") {
-        " WHERE stored.\"time\" IS NULL OR stored.\"time\" <= excluded.\"time\""
-    } else {
-        ""
-    };
+    let age = |table: &str| comparable(&format!("{table}.\"time\""), &layout.time_type);
+    let is_newer = format!(" WHERE ({} > {}) IS NOT TRUE", age("stored"), age("excluded"));
+    // For a unique index, keys with NULL all differ.
+    let (distinct, newest) =
+        (format!("{key}, CASE WHEN num_nulls({key}) > 0 THEN quartet_nth END"), age("made"));
     format!(
-        "{into} SELECT DISTINCT ON ({key}) {} FROM (SELECT {}, nth AS quartet_nth FROM {source}) AS made ORDER BY {key}, quartet_nth DESC
+        "{into} SELECT DISTINCT ON ({distinct}) {} FROM (SELECT {}, nth AS quartet_nth FROM {source}) AS made
+         ORDER BY {distinct}, {newest} DESC NULLS LAST, quartet_nth DESC
          ON CONFLICT ({key}) DO UPDATE SET {}{is_newer}",
-        list(names()), select(layout), list(names().map(|name| format!("{name} = excluded.{name}")))
+        list(names()),
+        select(layout),
+        list(names().map(|name| format!("{name} = excluded.{name}")))
     )
+}
+
+/// A time of this type in a form that sorts, or else NULL. A column without a type is text.
+fn comparable(time: &str, sql_type: &str) -> String {
+    match sql_type {
+"text" | "character varying" => format!("CASE WHEN {time} ~ '^[0-9]+([.][0-9]+)?$' THEN {time}::numeric
+             WHEN {time} ~ '^[0-9]{{4}}-[0-9-]{{5}}[T ][0-9:.Z+-]+$' THEN extract(epoch FROM {time}::timestamptz)::numeric END"),
+"integer" | "bigint" | "numeric" | "real" | "double precision" | "date" => time.to_owned(),
+_ if sql_type.starts_with("timestamp") => time.to_owned(),
+_ => "NULL::integer".to_owned(), }
 }
 
 pub(super) fn insert_all(tables: &Tables<'_>, layout: &Layout) -> String {

@@ -1,7 +1,7 @@
 //! The three tables of a link, and the columns that its own table has now.
 
 use quartet_link::Field;
-use quartet_link::postgres::{ColumnType, PostgresPlan};
+use quartet_link::postgres::{Column, ColumnType, PostgresPlan};
 use tokio_postgres::types::Type;
 use tokio_postgres::{Client, Error};
 
@@ -17,7 +17,7 @@ const STANDARD: [(&str, &str); 5] = [
     ("properties", "jsonb"),
 ];
 
-/// It changes with the columns of table $1.
+/// A query whose result changes with the columns of table $1.
 const FINGERPRINT: &str = "SELECT coalesce(string_agg(concat_ws(' ', attname, atttypid, atttypmod, attnotnull, atthasdef), ',' ORDER BY attnum), '')
     FROM pg_attribute WHERE attrelid = to_regclass($1) AND attnum > 0 AND NOT attisdropped";
 
@@ -31,7 +31,7 @@ const COLUMNS: &str = "WITH RECURSIVE found AS (
     SELECT attname::text, format_type(type, -1), modifier, is_required
     FROM found JOIN pg_type ON pg_type.oid = type AND typtype <> 'd' ORDER BY attnum";
 
-/// Their names in SQL.
+/// The SQL names of a link's tables.
 pub(super) struct Tables<'a> {
     pub(super) plan: &'a PostgresPlan,
     pub(super) rows: String,
@@ -45,10 +45,12 @@ pub(super) struct Layout {
     pub(super) fingerprint: String,
     /// The columns that are written, and their values in SQL.
     pub(super) assignments: Vec<(String, String)>,
-    /// Those whose values the link makes as text.
+    /// The columns whose values the link makes as text.
     pub(super) fields: Vec<FieldColumn>,
     /// The standard columns among the others.
     standard: Vec<&'static str>,
+    /// The type of the column `time`; empty if there is none.
+    pub(super) time_type: String,
 }
 
 pub(super) struct FieldColumn {
@@ -64,7 +66,7 @@ struct Found {
 }
 
 impl<'a> Tables<'a> {
-    /// Like SQL, it takes `sensorlog` for `SensorLog`, unless the table with capitals exists.
+    /// Finds the link's tables. Like SQL, it takes `sensorlog` for `SensorLog`, unless the table with capitals exists.
     pub(super) async fn find(client: &Client, plan: &'a PostgresPlan) -> Result<Self, Failure> {
         let named = |fold: fn(&str) -> String| {
             let name = |table: &str| {
@@ -90,12 +92,21 @@ impl<'a> Tables<'a> {
         Ok(if is_folded { folded } else { exact })
     }
 
+    /// The standard columns of a new table. A metric needs no copy of its message.
+    fn standard(&self) -> impl Iterator<Item = (&'a str, &'static str)> {
+        STANDARD.into_iter().filter(|(name, _)| {
+            !self.plan.has_metrics
+                || ["position", "time"].contains(name)
+                || self.plan.upsert.iter().any(|key| key == name)
+        })
+    }
+
     /// The statements that would create what is missing. A table with all standard columns is the link's own, and gets new columns.
     async fn missing(&self, client: &Client) -> Result<Vec<String>, Failure> {
         let (plan, required) =
             (self.plan, |(name, sql_type)| format!("{} {sql_type} NOT NULL", quoted(name)));
         let standard =
-            || STANDARD.into_iter().filter(|(name, _)| plan.columns.iter().all(|own| own.name != *name));
+            || self.standard().filter(|(name, _)| plan.columns.iter().all(|own| own.name != *name));
         let own = || {
             plan.columns
                 .iter()
@@ -120,7 +131,9 @@ impl<'a> Tables<'a> {
         }
         let found = self.columns(client).await?;
         let has = |name: &str| found.iter().any(|column| column.name == name);
-        if STANDARD.iter().all(|(name, _)| has(name)) {
+        let has_metrics =
+            plan.has_metrics && plan.columns.iter().all(|column| !is_of_metrics(column) || has(&column.name));
+        if has_metrics || STANDARD.iter().all(|(name, _)| has(name)) {
             let new = own().filter(|(column, _)| !has(&column.name));
             statements.extend(
                 new.map(|(_, sql)| format!("ALTER TABLE {} ADD COLUMN IF NOT EXISTS {sql}", self.rows)),
@@ -155,7 +168,7 @@ impl<'a> Tables<'a> {
         }
         if missing.iter().any(|statement| statement.contains(&format!(" {} ", self.rows))) {
             let own = self.plan.columns.iter().map(|column| (column.name.as_str(), column.sql_type));
-            for (name, sql_type) in own.chain(STANDARD) {
+            for (name, sql_type) in own.chain(self.standard()) {
                 let sql_type = sql_type
                     .replace("timestamptz", "timestamp with time zone")
                     .replace("float8", "double precision");
@@ -205,17 +218,28 @@ impl<'a> Tables<'a> {
     fn assign(&self, found: Vec<Found>) -> Result<Layout, String> {
         let (plan, table, mut layout) = (self.plan, &self.rows, Layout::default());
         let lacks = |name: &str| found.iter().all(|column| column.name != name);
-        if let Some(name) =
-            plan.columns.iter().map(|column| &column.name).chain(&plan.upsert).find(|name| lacks(name))
+        if let Some(name) = plan
+            .columns
+            .iter()
+            .filter(|column| !is_of_metrics(column))
+            .map(|column| &column.name)
+            .chain(&plan.upsert)
+            .find(|name| lacks(name))
         {
             return Err(format!("the table {table} has no column {name:?}; add it, or correct the link"));
         }
-        if plan.columns.is_empty() && lacks("payload") {
+        let has_value = |column: &Column| {
+            !is_of_metrics(column) || (column.name.starts_with("value") && !lacks(&column.name))
+        };
+        if !plan.columns.iter().any(has_value) && lacks("payload") {
             return Err(format!(
                 "the table {table} has no column \"payload\"; name its columns with --column"
             ));
         }
         for Found { name, column_type, is_required } in found {
+            if name == "time" {
+                layout.time_type.clone_from(&column_type.name);
+            }
             let own =
                 plan.columns.iter().find(|column| column.name == name).map(|column| column.field.clone());
             let value = if let Some(field) =
@@ -252,4 +276,9 @@ async fn exists(client: &Client, table: &str) -> Result<bool, Error> {
         .query_typed("SELECT 1 WHERE to_regclass($1) IS NOT NULL", &[(&table, Type::TEXT)])
         .await
         .map(|rows| !rows.is_empty())
+}
+
+/// A table that exists gets those of these columns that it has.
+fn is_of_metrics(column: &Column) -> bool {
+    matches!(column.field, Field::Metric(_))
 }

@@ -35,11 +35,11 @@ pub enum BridgeCommand {
     Publish {
         /// The other broker's identifier; `None` at QoS 0.
         packet_id: Option<PacketId>,
-        /// Its DUP flag. After a restart, Mosquitto publishes messages again that it has released.
+        /// The message's DUP flag. After a restart, Mosquitto publishes messages again that it has released.
         dup: bool,
         /// The message, with its topic of this side.
         message: Message,
-        /// Whether it is published here.
+        /// Whether the message is published here.
         verdict: PublishVerdict,
     },
 }
@@ -57,8 +57,8 @@ pub struct BridgeOutput {
     pub filtered: u64,
     /// For each message of the other broker that is refused for good, why.
     pub refused: Vec<String>,
-    /// Records for the link's refused messages. Report each to [`Bridge::set_aside`] once the log has it.
-    pub set_aside: Vec<(Record, Refusal)>,
+    /// Records for the link's dead letters. Report each to [`Bridge::dead_letter`] once the log has it.
+    pub dead_letters: Vec<(Record, Refusal)>,
     bytes: usize,
 }
 
@@ -93,7 +93,7 @@ pub struct Bridge {
     confirmed: usize,
     /// The broker's identifiers that the session holds since an earlier connection.
     inherited: BTreeSet<PacketId>,
-    /// Those that the broker has forgotten. They are released here, and the broker gets no PUBCOMP.
+    /// The inherited identifiers that the broker has forgotten. They are released here, and the broker gets no PUBCOMP.
     forgotten: BTreeSet<PacketId>,
     /// The broker's packets that the session has not answered yet.
     unanswered: usize,
@@ -150,7 +150,7 @@ impl Bridge {
 
     /// Why the connection must end once the output is written. The next one continues from the log.
     #[must_use]
-    pub fn ending(&self) -> Option<String> {
+    pub fn disconnect_reason(&self) -> Option<String> {
         self.full.clone().filter(|_| self.outgoing.is_at_rest() && self.unanswered == 0)
     }
 
@@ -209,8 +209,8 @@ impl Bridge {
         }
     }
 
-    /// The log has this record of [`BridgeOutput::set_aside`].
-    pub fn set_aside(&mut self, record: &Record) {
+    /// The log has this record of [`BridgeOutput::dead_letter`].
+    pub fn dead_letter(&mut self, record: &Record) {
         self.outgoing.leave_out(record, Undelivered::Refused.code(), &mut self.output);
     }
 
@@ -220,7 +220,7 @@ impl Bridge {
         self.outgoing.is_in_doubt()
     }
 
-    /// Whether no message has failed since the last one succeeded or was set aside.
+    /// Whether no message has failed since the last one succeeded or became a dead letter.
     #[must_use]
     pub fn is_moving(&self) -> bool {
         self.outgoing.is_moving

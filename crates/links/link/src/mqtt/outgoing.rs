@@ -16,7 +16,7 @@ use crate::{Hint, Record, Refusal, RefusalReason, Rejection, Shape};
 /// Open handshakes before 5.0, where a broker cannot announce its limit: Mosquitto's default.
 const WINDOW_BEFORE_V5: usize = 20;
 
-/// So many connections in a row must end at one message before that counts. One may be the network.
+/// How many connections in a row must end at one message before the message is suspected. A single end may be the network's fault.
 const ENDS: u32 = 2;
 
 /// What one connection leaves for the next.
@@ -31,11 +31,19 @@ pub struct BridgeHistory {
     at_fault: Option<(u64, Refusal)>,
 }
 
+impl BridgeHistory {
+    /// Whether a message waits for a later one.
+    #[must_use]
+    pub fn lacks_witness(&self) -> bool {
+        self.suspects.len() > 0
+    }
+}
+
 /// A handshake, and the answer that it waits for. `PubRel` comes from the session.
 #[derive(Debug)]
 struct Handshake {
     awaits: AckKind,
-    /// Until the broker has received it.
+    /// The record, kept until the broker has received it.
     record: Option<Record>,
 }
 
@@ -98,12 +106,12 @@ impl Outgoing {
             && !output.is_full()
             && let Some(record) = self.waiting.pop_front()
         {
-            if self.marks.set_aside.contains(&position) {
+            if self.marks.dead_letters.contains(&position) {
                 self.leave_out(&record, Undelivered::Refused.code(), output);
             } else if position <= self.marks.skipped {
-                output.set_aside.push((record, Refusal::skipped()));
+                output.dead_letters.push((record, Refusal::skipped()));
             } else if let Some((_, refusal)) = self.history.at_fault.take_if(|(at, _)| *at == position) {
-                output.set_aside.push((record, refusal));
+                output.dead_letters.push((record, refusal));
             } else if self.history.suspects.waits(position) {
                 self.suspects.insert(position, record);
                 self.is_moving = false;
@@ -116,7 +124,7 @@ impl Outgoing {
     fn send(&mut self, record: Record, output: &mut BridgeOutput) {
         let packet_id = record.delivery.packet_id;
         match self.packet(&record) {
-            Err(refusal) => output.set_aside.push((record, refusal)),
+            Err(refusal) => output.dead_letters.push((record, refusal)),
             Ok(None) => {
                 output.filtered += 1;
                 self.leave_out(&record, ReasonCode::Success, output);
@@ -219,7 +227,7 @@ impl Outgoing {
         // Its identifier is free there now.
         (record.delivery.dup, self.is_moving) = (false, false);
         match self.history.suspects.rejected(record.position(), rejection) {
-            Some(refusal) => output.set_aside.push((record, refusal)),
+            Some(refusal) => output.dead_letters.push((record, refusal)),
             None => self.suspects.extend([(record.position(), record)]),
         }
     }
@@ -241,10 +249,10 @@ impl Outgoing {
     /// No witness has come. Returns why the link stands still, if it does.
     pub(super) fn no_witness(&mut self, output: &mut BridgeOutput) -> Option<String> {
         let (position, refusal) = match self.history.suspects.guess() {
-            Some(guessed) => guessed,
+            Some((position, rejection)) => (position, rejection.into_refusal()),
             None => return self.history.suspects.explain(),
         };
-        output.set_aside.extend(self.suspects.remove(&position).map(|record| (record, refusal)));
+        output.dead_letters.extend(self.suspects.remove(&position).map(|record| (record, refusal)));
         None
     }
 

@@ -27,11 +27,11 @@ const TYPES: [&str; 13] = [
 /// A column and its source.
 #[derive(Clone, Debug)]
 pub struct Column {
-    /// Its name.
+    /// The column's name.
     pub name: String,
-    /// Its type if the link creates the table.
+    /// The column's type if the link creates the table.
     pub sql_type: &'static str,
-    /// Its value.
+    /// The field that supplies the column's value.
     pub field: Field,
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::TargetUrl;
 use crate::url::{choice, decoded};
 
-/// The bounds of `connect_timeout`, in seconds. An attempt has 30 for connecting and opening its tables.
+/// The bounds of `connect_timeout`, in seconds. It holds for each host, and the next one has to get its turn.
 const CONNECT_SECONDS: (u64, u64) = (2, 25);
 
 /// Hints for other clients and for poolers, and what a link decides by itself.
@@ -48,9 +48,9 @@ pub enum SslMode {
     Prefer,
     /// TLS with any certificate.
     Require,
-    /// TLS with a certificate from a known authority.
+    /// TLS with a certificate from a known CA.
     VerifyCa,
-    /// The same with a certificate for the host.
+    /// TLS with a certificate from a known CA that also matches the host name.
     VerifyFull,
 }
 
@@ -59,7 +59,7 @@ pub enum SslMode {
 pub enum ChannelBinding {
     /// Never.
     Disable,
-    /// If the server has it.
+    /// Use channel binding if the server supports it.
     Prefer,
     /// Always.
     Require,
@@ -134,7 +134,7 @@ impl ConnectionPlan {
             );
         }
         plan.ssl_mode = match plan.ssl_mode {
-            Disable if checks => return Err("an authority needs TLS; leave sslmode=disable out".to_owned()),
+            Disable if checks => return Err("a CA needs TLS; leave sslmode=disable out".to_owned()),
             Allow | Prefer | Require if checks => VerifyFull,
             mode => mode,
         };

@@ -37,7 +37,7 @@ impl Decimal {
         if self.digits.is_empty() { i64::MIN } else { -self.exponent }
     }
 
-    /// It times ten to the power of `shift`, without the fraction that is left then.
+    /// The decimal times ten to the power of `shift`, without the fraction that is left then.
     pub(super) fn shifted(&self, shift: i64) -> Option<i128> {
         let exponent = self.exponent + shift;
         let kept = self.digits.len().saturating_sub(usize::try_from(-exponent).unwrap_or(0));
@@ -46,7 +46,7 @@ impl Decimal {
         Some(if self.is_negative { -number } else { number })
     }
 
-    /// Whether it comes back from this floating-point number, if that is printed with as many digits.
+    /// Whether the decimal comes back from this floating-point number, if that is printed with as many digits.
     pub(super) fn survives(&self, stored: impl std::fmt::LowerExp) -> bool {
         let places = self.digits.len().saturating_sub(1);
         [format!("{stored:e}"), format!("{stored:.places$e}")]

@@ -18,9 +18,9 @@ const MICROSECONDS: i64 = 6;
 /// The type of a column, below its domains.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ColumnType {
-    /// As `format_type` writes it without a length.
+    /// The type's name, as `format_type` writes it without a length.
     pub name: String,
-    /// Its `typmod`: length, scale or precision.
+    /// The column's `typmod`: length, scale or precision.
     pub modifier: i32,
 }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quartet_broker::LinkMarks;
-use quartet_link::{Answer, BatchHistory, BatchStep, Batches, Fate, Hint, Record, Rejection};
+use quartet_link::{Answer, BatchHistory, BatchStep, Batches, Disposition, Hint, Record, Rejection};
 
 use crate::record;
 
@@ -28,19 +28,19 @@ struct Trial {
     history: BatchHistory,
     position: u64,
     written: Vec<u64>,
-    set_aside: Vec<u64>,
+    dead_letters: Vec<u64>,
     acknowledged: Vec<u64>,
     requests: Vec<Vec<u64>>,
 }
 
 impl Trial {
     fn new(kind: Kind, hint: Hint) -> Self {
-        let (marks, history, written, set_aside, acknowledged, requests) = Default::default();
-        Self { kind, hint, marks, history, position: 0, written, set_aside, acknowledged, requests }
+        let (marks, history, written, dead_letters, acknowledged, requests) = Default::default();
+        Self { kind, hint, marks, history, position: 0, written, dead_letters, acknowledged, requests }
     }
 
     /// One attempt with the records up to `last` that are not acknowledged. Returns why it has failed.
-    fn attempt(&mut self, last: u16, fate: impl Fn(u64) -> Option<Fate>) -> Option<String> {
+    fn attempt(&mut self, last: u16, disposition: impl Fn(u64) -> Option<Disposition>) -> Option<String> {
         let stored = (self.kind != WithoutTransactions).then_some(self.position);
         let mut batches =
             Batches::new(stored, self.marks.clone().into(), std::mem::take(&mut self.history), 100);
@@ -52,28 +52,34 @@ impl Trial {
             match batches.next_step() {
                 BatchStep::Stage(records) => {
                     let positions: Vec<_> = records.iter().map(Record::position).collect();
-                    let fates: Vec<_> = positions
+                    let dispositions: Vec<_> = positions
                         .iter()
-                        .map(|position| fate(*position).unwrap_or(Fate::Rejected(rejection.clone())))
+                        .map(|position| {
+                            disposition(*position).unwrap_or(Disposition::Rejected(rejection.clone()))
+                        })
                         .collect();
-                    if self.kind != TellsEach && fates.iter().any(|fate| matches!(fate, Fate::Rejected(_))) {
-                        batches.staged(Answer::Whole(fates.len(), rejection.clone()), Duration::ZERO);
+                    if self.kind != TellsEach
+                        && dispositions
+                            .iter()
+                            .any(|disposition| matches!(disposition, Disposition::Rejected(_)))
+                    {
+                        batches.staged(Answer::Whole(dispositions.len(), rejection.clone()), Duration::ZERO);
                     } else {
                         staged.extend(
                             positions
                                 .iter()
-                                .zip(&fates)
-                                .filter(|(_, fate)| **fate == Fate::Written)
+                                .zip(&dispositions)
+                                .filter(|(_, disposition)| **disposition == Disposition::Written)
                                 .map(|(position, _)| *position),
                         );
-                        batches.staged(Answer::Each(fates), Duration::ZERO);
+                        batches.staged(Answer::Each(dispositions), Duration::ZERO);
                     }
                     self.requests.push(positions);
                 }
                 BatchStep::Undo => staged.clear(),
-                BatchStep::SetAside(records) => {
-                    self.set_aside.extend(records.iter().map(|(record, _)| record.position()));
-                    batches.set_aside();
+                BatchStep::DeadLetter(records) => {
+                    self.dead_letters.extend(records.iter().map(|(record, _)| record.position()));
+                    batches.dead_letter();
                 }
                 BatchStep::Commit { until, .. } => {
                     self.written.append(&mut staged);
@@ -91,19 +97,19 @@ impl Trial {
     }
 }
 
-fn unless(is_bad: impl Fn(u64) -> bool) -> impl Fn(u64) -> Option<Fate> {
-    move |position| (!is_bad(position)).then_some(Fate::Written)
+fn unless(is_bad: impl Fn(u64) -> bool) -> impl Fn(u64) -> Option<Disposition> {
+    move |position| (!is_bad(position)).then_some(Disposition::Written)
 }
 
 #[test]
-fn bad_records_are_set_aside_and_the_others_keep_their_order() {
+fn bad_records_are_dead_lettered_and_the_others_keep_their_order() {
     let is_bad = |position: u64| position % 20 == 7 || (500..505).contains(&position);
-    for (kind, most_requests) in [(TellsEach, 13), (TellsNone, 750), (WithoutTransactions, 650)] {
+    for (kind, most_requests) in [(TellsEach, 13), (TellsNone, 850), (WithoutTransactions, 750)] {
         let mut trial = Trial::new(kind, Hint::Open);
         assert_eq!(trial.attempt(1000, unless(is_bad)), None);
         let (bad, good): (Vec<_>, Vec<_>) = (1..=1000).partition(|position| is_bad(*position));
         assert_eq!(
-            (&trial.written, &trial.set_aside, trial.acknowledged.len()),
+            (&trial.written, &trial.dead_letters, trial.acknowledged.len()),
             (&good, &bad, 1000),
             "{kind:?}"
         );
@@ -118,7 +124,7 @@ fn while_all_fail_all_wait() {
         let why = trial.attempt(200, unless(|_| true)).expect("a failure");
         assert!(why.starts_with("no (position 1), and all") && trial.requests.len() < 20, "{kind:?}: {why}");
         assert_eq!(trial.attempt(200, unless(|_| false)), None);
-        assert!(trial.written.iter().copied().eq(1..=200) && trial.set_aside.is_empty(), "{kind:?}");
+        assert!(trial.written.iter().copied().eq(1..=200) && trial.dead_letters.is_empty(), "{kind:?}");
     }
 }
 
@@ -127,7 +133,7 @@ fn a_long_run_of_bad_records_is_passed_after_some_attempts() {
     for kind in KINDS {
         let mut trial = Trial::new(kind, Hint::Open);
         assert!((0..6).any(|_| trial.attempt(201, unless(|position| position <= 200)).is_none()), "{kind:?}");
-        assert_eq!((trial.written, trial.set_aside.len()), (vec![201], 200), "{kind:?}");
+        assert_eq!((trial.written, trial.dead_letters.len()), (vec![201], 200), "{kind:?}");
     }
 }
 
@@ -137,7 +143,7 @@ fn a_target_with_transactions_finds_a_witness_at_the_end_of_the_window() {
         let mut trial = Trial::new(kind, Hint::Open);
         assert_eq!(trial.attempt(1503, unless(|position| position <= 1500)), None, "{kind:?}");
         assert!(
-            trial.written == [1501, 1502, 1503] && trial.set_aside.iter().copied().eq(1..=1500),
+            trial.written == [1501, 1502, 1503] && trial.dead_letters.iter().copied().eq(1..=1500),
             "{kind:?}"
         );
     }
@@ -154,38 +160,38 @@ fn the_last_record_waits_for_a_witness_or_an_operator() {
         );
         trial.marks.skipped = 2;
         assert_eq!(trial.attempt(2, unless(|position| position == 2)), None);
-        assert_eq!((trial.written, trial.set_aside, trial.position), (vec![1], vec![2], 2), "{kind:?}");
+        assert_eq!((trial.written, trial.dead_letters, trial.position), (vec![1], vec![2], 2), "{kind:?}");
     }
 }
 
 #[test]
-fn only_one_record_is_set_aside_by_a_hint() {
+fn only_one_record_is_dead_lettered_by_a_hint() {
     let mut trial = Trial::new(TellsEach, Hint::Message);
     assert_eq!(trial.attempt(1, unless(|_| true)), None);
     assert!(trial.attempt(2, unless(|_| true)).is_some());
-    assert_eq!(trial.set_aside, [1]);
+    assert_eq!(trial.dead_letters, [1]);
 }
 
 #[test]
 fn filtered_records_are_no_witnesses_and_leave_the_window() {
     for kind in KINDS {
         let mut trial = Trial::new(kind, Hint::Open);
-        let fate = |position| match position {
+        let disposition = |position| match position {
             1 => None,
-            2 => Some(Fate::Unreadable("no JSON".to_owned())),
-            300 => Some(Fate::Written),
-            _ => Some(Fate::Filtered),
+            2 => Some(Disposition::Unreadable("no JSON".to_owned())),
+            300 => Some(Disposition::Written),
+            _ => Some(Disposition::Filtered),
         };
         assert!(
-            trial.attempt(299, fate).is_some()
-                && !trial.set_aside.contains(&1)
+            trial.attempt(299, disposition).is_some()
+                && !trial.dead_letters.contains(&1)
                 && trial.acknowledged.len() >= 297,
             "{kind:?}"
         );
-        assert_eq!(trial.attempt(300, fate), None);
-        trial.set_aside.sort_unstable();
+        assert_eq!(trial.attempt(300, disposition), None);
+        trial.dead_letters.sort_unstable();
         assert_eq!(
-            (trial.written, trial.set_aside, trial.position),
+            (trial.written, trial.dead_letters, trial.position),
             (vec![300], vec![1, 2], 300),
             "{kind:?}"
         );
@@ -193,22 +199,22 @@ fn filtered_records_are_no_witnesses_and_leave_the_window() {
 }
 
 #[test]
-fn what_an_earlier_runner_has_set_aside_is_neither_written_nor_set_aside_again() {
+fn what_an_earlier_runner_has_dead_lettered_is_neither_written_nor_dead_lettered_again() {
     let mut trial = Trial::new(TellsEach, Hint::Open);
-    (trial.position, trial.marks.set_aside) = (2, [2, 3].into());
+    (trial.position, trial.marks.dead_letters) = (2, [2, 3].into());
     assert_eq!(trial.attempt(4, unless(|_| false)), None);
-    assert_eq!((trial.written, trial.set_aside, trial.acknowledged), (vec![4], vec![], vec![1, 2, 3, 4]));
+    assert_eq!((trial.written, trial.dead_letters, trial.acknowledged), (vec![4], vec![], vec![1, 2, 3, 4]));
 }
 
 #[test]
 fn an_answer_that_points_to_the_target_repeats_the_batch_before_the_search() {
-    let mut trial = Trial::new(WithoutTransactions, Hint::Target(500));
+    let mut trial = Trial::new(WithoutTransactions, Hint::Target);
     let is_bad = || unless(|position| position % 10 == 3);
     assert!([5, 20, 20].into_iter().all(|last| trial.attempt(last, is_bad()).is_some()));
     assert_eq!(trial.requests, [[1, 2, 3, 4, 5]; 3]);
-    // The second bad record has an answer that is known by then.
-    assert_eq!(trial.attempt(20, is_bad()), None);
-    assert_eq!(trial.set_aside, [3, 13]);
+    // The second bad record gets all its tries too.
+    assert_eq!((0..9).position(|_| trial.attempt(20, is_bad()).is_none()), Some(3));
+    assert_eq!(trial.dead_letters, [3, 13]);
 }
 
 #[test]
@@ -218,7 +224,46 @@ fn a_batch_in_doubt_is_repeated_unchanged_until_it_has_timed_out_twice() {
         let mut attempt = Batches::new(None, Default::default(), history, 8);
         (1..=last).for_each(|position| attempt.push(record(position, "")));
         assert!(matches!(attempt.next_step(), BatchStep::Stage(batch) if batch.len() == count));
-        attempt.failed(Duration::from_secs(30));
+        attempt.staged(
+            Answer::Whole(count, Rejection::new(Hint::Busy(Duration::ZERO), "no answer")),
+            Duration::from_secs(30),
+        );
         history = attempt.into_history();
+    }
+}
+
+const HINTS: [Hint; 6] = [
+    Hint::Silent,
+    Hint::Busy(Duration::ZERO),
+    Hint::Busy(Duration::from_secs(1)),
+    Hint::Target,
+    Hint::Open,
+    Hint::Message,
+];
+
+#[test]
+fn whatever_the_answer_bad_records_are_dead_lettered_and_hiccups_are_not() {
+    for (kind, hint) in
+        [TellsNone, WithoutTransactions].into_iter().flat_map(|kind| HINTS.map(|hint| (kind, hint)))
+    {
+        let (mut trial, tries) = (Trial::new(kind, hint), std::cell::RefCell::new([0; 41]));
+        let fails = |position: u64| {
+            tries.borrow_mut()[position as usize] += 1;
+            [3, 4, 5, 20].contains(&position)
+                || (position.is_multiple_of(3) && tries.borrow()[position as usize] <= 2)
+        };
+        assert!((0..60).any(|_| trial.attempt(40, unless(fails)).is_none()), "{kind:?}, {hint:?}");
+        trial.dead_letters.sort_unstable();
+        assert_eq!((trial.dead_letters, trial.written.len()), (vec![3, 4, 5, 20], 36), "{kind:?}, {hint:?}");
+    }
+}
+
+#[test]
+fn one_success_in_an_outage_sets_nothing_aside() {
+    for (hint, lucky) in HINTS[..3].iter().flat_map(|hint| (0..80).map(move |lucky| (*hint, lucky))) {
+        let (mut trial, calls) = (Trial::new(WithoutTransactions, hint), std::cell::Cell::new(0));
+        (0..9).for_each(|_| drop(trial.attempt(10, unless(|_| calls.replace(calls.get() + 1) != lucky))));
+        assert_eq!(trial.attempt(10, unless(|_| false)), None);
+        assert_eq!(trial.written.len(), 10, "{hint:?}, {lucky}");
     }
 }

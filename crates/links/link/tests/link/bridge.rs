@@ -35,8 +35,9 @@ fn resumed() -> ConnAck {
 fn output(bridge: &mut Bridge) -> String {
     bridge.publish_waiting();
     let output = bridge.take_output();
-    output.set_aside.iter().for_each(|(record, _)| bridge.set_aside(record));
-    let set_aside = output.set_aside.iter().map(|(record, _)| format!("set aside {}", record.position()));
+    output.dead_letters.iter().for_each(|(record, _)| bridge.dead_letter(record));
+    let dead_letters =
+        output.dead_letters.iter().map(|(record, _)| format!("set aside {}", record.position()));
     let packets = output.packets.iter().map(|packet| packet.packet_type().name().to_uppercase());
     let commands = output.commands.iter().flat_map(|command| match command {
         BridgeCommand::Acknowledge(acks) => {
@@ -47,7 +48,7 @@ fn output(bridge: &mut Bridge) -> String {
         }
         BridgeCommand::Publish { .. } => vec!["drop".to_owned()],
     });
-    packets.chain(commands).chain(set_aside).collect::<Vec<_>>().join(", ")
+    packets.chain(commands).chain(dead_letters).collect::<Vec<_>>().join(", ")
 }
 
 #[test]
@@ -63,7 +64,7 @@ fn pubrel_waits_for_the_log_and_the_brokers_window_is_kept() -> Result<(), Strin
     assert_eq!(output(&mut bridge), "PUBLISH, Discard 1");
     // A full broker does not cost the message.
     bridge.packet(Packet::PubRec(PubRec::with_reason(id(2), ReasonCode::QuotaExceeded)))?;
-    assert!(bridge.ending().is_some());
+    assert!(bridge.disconnect_reason().is_some());
     assert_eq!(output(&mut bridge), "");
     Ok(())
 }
@@ -118,7 +119,7 @@ fn a_repeated_message_that_no_longer_fits_frees_its_identifier() {
 }
 
 #[test]
-fn a_rejected_message_is_set_aside_after_a_later_one_and_a_last_try() -> Result<(), String> {
+fn a_rejected_message_is_dead_lettered_after_a_later_one_and_a_last_try() -> Result<(), String> {
     let mut bridge = bridge(json!({ "maximum_qos": 1 }), resumed(), &[]);
     let reject = |bridge: &mut Bridge| {
         bridge.packet(Packet::PubAck(PubAck::with_reason(id(1), ReasonCode::UnspecifiedError)))
@@ -141,15 +142,16 @@ fn a_rejected_message_is_set_aside_after_a_later_one_and_a_last_try() -> Result<
 
 /// The positions that arrive and that are set aside, at a broker that closes the connection at a bad message.
 fn with_closing_broker(connections: usize, is_bad: impl Fn(u16) -> bool) -> (Vec<u16>, Vec<u16>) {
-    let (mut history, mut arrived, mut set_aside) = (BridgeHistory::default(), Vec::new(), Vec::new());
+    let (mut history, mut arrived, mut dead_letters) = (BridgeHistory::default(), Vec::new(), Vec::new());
     for _ in 0..connections {
         let mut bridge = continued(json!({ "maximum_qos": 1 }), resumed(), &[], history);
-        let open = (1..=5).filter(|position| !arrived.contains(position) && !set_aside.contains(position));
+        let open = (1..=5).filter(|position| !arrived.contains(position) && !dead_letters.contains(position));
         open.for_each(|position| bridge.session_event(SessionEvent::Record(record(position, ""))));
         'connection: for _ in 0..10 {
             bridge.publish_waiting();
             let output = bridge.take_output();
-            set_aside.extend(output.set_aside.iter().map(|(record, _)| record.delivery.packet_id.get()));
+            dead_letters
+                .extend(output.dead_letters.iter().map(|(record, _)| record.delivery.packet_id.get()));
             for packet in output.packets {
                 let Packet::Publish(Publish { packet_id: Some(packet_id), .. }) = packet else {
                     panic!("{packet:?}")
@@ -163,7 +165,7 @@ fn with_closing_broker(connections: usize, is_bad: impl Fn(u16) -> bool) -> (Vec
         }
         history = bridge.into_history(true, false);
     }
-    (arrived, set_aside)
+    (arrived, dead_letters)
 }
 
 #[test]

@@ -79,7 +79,12 @@ fn a_definition_of_the_last_release_stays_as_it_is() {
     let definition = plan("http://a/in?q={\"a\":1}&r={x}", old).expect("a link").definition;
     assert_eq!((definition.new_option(), definition.fields().len()), (None, 4));
     assert_eq!(
-        plan("http://a", json!({ "where": "." })).expect("a link").definition.new_option().as_deref(),
+        plan("http://a", json!({ "where": "." }))
+            .expect("a link")
+            .definition
+            .new_option()
+            .map(|(name, _)| name)
+            .as_deref(),
         Some("where")
     );
 }

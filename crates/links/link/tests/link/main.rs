@@ -1,6 +1,7 @@
 //! Definitions, content, batches and handshakes, without any I/O.
 
 mod batches;
+mod births;
 mod bridge;
 mod content;
 mod definitions;

@@ -4,7 +4,7 @@ use quartet_broker::{RelaySink, RelaySource, Timestamp};
 use quartet_link::http::HttpRequest;
 use quartet_link::kafka::{KafkaRecord, message_of};
 use quartet_link::message_json::MessageJson;
-use quartet_link::{Record, Refusal, RefusedMessage, TargetPlan};
+use quartet_link::{DeadLetter, Record, Refusal, TargetPlan};
 use serde_json::{Value, json};
 
 use crate::{plan, record, record_on};
@@ -134,6 +134,36 @@ fn a_refused_message_comes_back_as_it_was() {
         kept.payload,
         "{\"position\":7,\"time\":1500,\"refusal\":{\"reason\":\"unreadable\",\"answer\":\"no way\"}}\ntwo\nlines"
     );
-    let step = RefusedMessage::retry(&Record::outside(1, Timestamp(9), kept)).expect("a step");
+    let step = DeadLetter::retry(&Record::outside(1, Timestamp(9), kept)).expect("a step");
     assert_eq!((step.sink, &step.messages[0]), (RelaySink::Link(Timestamp(1500)), &*original.message));
+}
+
+fn republished(options: Value, message: Value) -> Result<Value, String> {
+    let plan = plan("local://", options)?;
+    let TargetPlan::Local(local) = &plan.target else { panic!("local") };
+    let made = local.messages(&plan.shape, &Record::outside(1, Timestamp(1), crate::message(message)))?.0;
+    Ok(json!(made.first().map(MessageJson::from)))
+}
+
+#[test]
+fn clearing_a_retained_message_clears_its_copy() -> Result<(), String> {
+    let copy = republished(
+        json!({ "topic": "b", "where": ".t > 1", "body": ".t" }),
+        json!({ "topic": "a", "payload": "", "retain": true }),
+    )?;
+    assert!(copy["payload"] == "" && copy["retain"] == true, "{copy}");
+    Ok(())
+}
+
+#[test]
+fn a_key_at_the_end_of_a_topic_may_have_levels() {
+    let topic = |template| {
+        republished(
+            json!({ "topic": template }),
+            json!({ "topic": "a", "payload": "", "properties": { "user": [["kafka.key", "x/y"]] } }),
+        )
+        .map(|made| made["topic"].clone())
+    };
+    assert_eq!(topic("back/{key}"), Ok(json!("back/x/y")));
+    assert!(topic("{key}/set").is_err());
 }

@@ -17,6 +17,8 @@ pub(super) fn wait(
     has_failed: bool,
 ) -> Option<Duration> {
     let own = status.origin.filter(|_| status.serving.is_yes() && !link.link.paused)?;
+    let able = || status.members.iter().filter(|member| !member.placement.is_witness && !member.stands_by());
+    able().find(|member| member.node == own.node)?;
     if let Some(runner) = link.runner.filter(|runner| runner.origin() != own) {
         // Only the leader knows of a silent node, long before that node's boot is ended.
         let member = status.members.iter().find(|member| member.node == runner.node)?;
@@ -25,6 +27,6 @@ pub(super) fn wait(
     }
     // Each link has its own order of nodes, so that links spread over the cluster.
     let weight = |node: NodeId| text_digest(&format!("{}/{}", link.name.as_str(), node.0));
-    let live = status.members.iter().filter(|member| member.boot.is_some_and(|(_, alive)| alive));
+    let live = able().filter(|member| member.boot.is_some_and(|(_, alive)| alive));
     Some(live.filter(|member| has_failed || weight(member.node) > weight(own.node)).map(|_| TURN).sum())
 }

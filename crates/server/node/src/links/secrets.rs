@@ -6,7 +6,7 @@ use quartet_link_runner::Secrets;
 
 use crate::text_file;
 
-/// In bytes: enough for a bundle of authorities.
+/// The maximum size of a secret, in bytes. It is enough for a bundle of CAs.
 const LARGEST: u64 = 1 << 20;
 
 pub(super) struct NodeSecrets {

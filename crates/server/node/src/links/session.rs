@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use quartet_broker::{
-    Ack, Acknowledge, ClusterCommand, ConnectionCommand, LinkView, LogIndex, Publish, RELAY_SINCE, Relay,
+    Ack, Acknowledge, ClusterCommand, ConnectionCommand, LinkNote, LinkView, LogIndex, Publish, Relay,
     RelayStep, Relayed, ServerPacket, TakeLink,
 };
 use quartet_connection::Connection;
@@ -102,7 +102,11 @@ impl LinkSession for TakenLink {
                 .map(|item| match item {
                     // A message is gone only if a later runner has acknowledged it.
                     MailboxItem::Packet { packet: ServerPacket::Linked(delivery), message } => {
-                        Ok(SessionEvent::Record(Record { delivery, message: message.ok_or(LinkLost)? }))
+                        Ok(SessionEvent::Record(Record {
+                            delivery,
+                            message: message.ok_or(LinkLost)?,
+                            birth: None,
+                        }))
                     }
                     MailboxItem::Packet { packet, .. } => Ok(SessionEvent::Answer(packet)),
                     MailboxItem::Stored { .. } | MailboxItem::Close(_) | MailboxItem::Stop(_) => {
@@ -122,16 +126,21 @@ impl LinkSession for TakenLink {
         check_message(&self.context, topic, properties)
     }
 
-    fn can_relay(&self) -> bool {
-        self.context.replica.behaviour() >= RELAY_SINCE
+    fn cluster_version(&self) -> u16 {
+        self.context.replica.cluster_version()
+    }
+
+    fn notes(&self, prefix: &str, most: usize) -> Vec<LinkNote> {
+        self.context.replica.read(|broker| {
+            broker.receivers().notes().with_prefix(self.link.slot, prefix).take(most).collect()
+        })
     }
 
     fn relay(&mut self, steps: Vec<RelayStep>) -> BoxFuture<'_, Result<Relayed, LinkLost>> {
         Box::pin(async move {
-            let (replica, messages) = (&self.context.replica, steps.iter().flat_map(|step| &step.messages));
-            let mut permit = replica
-                .permit(Connection::permit_size(messages.map(|message| message.size() as usize).sum()))
-                .await;
+            let replica = &self.context.replica;
+            let mut permit =
+                replica.permit(Connection::permit_size(steps.iter().map(RelayStep::size).sum())).await;
             let relay = Relay { connection: self.connection.id, session: self.link.slot, steps };
             replica.propose(&mut permit, &ConnectionCommand::Relay(relay));
             drop(permit);

@@ -1,0 +1,71 @@
+//! Finds what a target has lost, and commits losses to the link's notes.
+
+use quartet_broker::{Capability, RelaySource};
+use quartet_link::{Loss, Losses, note, read_note};
+
+use crate::batches::BatchTarget;
+use crate::failure::{Failure, WRITE_TIMEOUT, within};
+use crate::{LinkLost, LinkSession, Runner};
+
+/// The stream and the place at which the link has last had its position.
+const TARGET_NOTE: &str = "target";
+
+/// Commits a loss and these changes in one entry. Before cluster version 5 notes are left out.
+pub(crate) async fn commit(
+    runner: &Runner,
+    session: &mut dyn LinkSession,
+    loss: Option<Loss>,
+    mut changes: Vec<RelaySource>,
+) -> Result<(), LinkLost> {
+    if let Some(loss) = loss {
+        runner.progress.warn(&loss.what);
+        changes.extend(Losses::read(|key| session.note(key)).add(&loss).map(RelaySource::Note));
+    }
+    changes.retain(|change| match change {
+        RelaySource::Note(note) => {
+            Capability::LinkNotes.is_in(session.cluster_version()) && session.note(&note.key) != note.value
+        }
+        _ => true,
+    });
+    if !changes.is_empty() {
+        session.relay(changes.into_iter().map(Into::into).collect()).await?;
+    }
+    Ok(())
+}
+
+/// Compares the target's position with the link's. A gap is closed, so that it counts once.
+pub(crate) async fn compare_positions(
+    runner: &Runner,
+    session: &mut dyn LinkSession,
+    target: &mut impl BatchTarget,
+) -> Result<(), Failure> {
+    let (Some(stored), view) = (target.position(), session.view()?) else { return Ok(()) };
+    if stored > view.last_position {
+        let (stream, reached) = (&runner.stream, view.last_position);
+        return Err(format!("it has position {stored} for {stream}, and the link has reached only {reached}; correct the position there").into());
+    }
+    let (url, written) = (&runner.plan.url, view.first_open - 1);
+    let here = (
+        runner.stream.clone(),
+        format!("{}/{}/{:?}", url.host_list(), url.path, runner.plan.definition.table),
+    );
+    if stored < written && (stored > 0 || !target.may_forget()) {
+        let what = format!(
+            "the target does not have positions {} to {written}, which were written before",
+            stored + 1
+        );
+        match read_note::<(String, String)>(&session.note(TARGET_NOTE)) {
+            before if stored > 0 || before.as_ref() == Some(&here) => {
+                let loss = Loss { count: written - stored, what: format!("{what}: it has lost data") };
+                commit(runner, session, Some(loss), Vec::new()).await?;
+            }
+            Some((stream, _)) if stream == here.0 => {
+                runner.progress.warn(&format!("{what}: it is another one"))
+            }
+            // A restored cluster begins a new stream.
+            _ => {}
+        }
+        within(WRITE_TIMEOUT, target.commit(written, &[])).await?;
+    }
+    Ok(commit(runner, session, None, vec![RelaySource::Note(note(TARGET_NOTE, &here))]).await?)
+}
