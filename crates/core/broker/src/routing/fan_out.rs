@@ -1,4 +1,4 @@
-//! [`FanOut`]: delivers one message to every matching session, and to one consumer of every matching shared subscription, within one entry.
+//! [`FanOut`]: delivers one message to every matching session, and to one consumer of every matching shared subscription.
 //!
 //! All messages reach sessions this way. The message of a PUBLISH is stored when the first session needs it. A message that the state
 //! has kept (a will) is stored already, and its reference passes to the fan-out.
@@ -13,26 +13,27 @@ mod filtered_share;
 mod giving;
 mod matching;
 mod refusal;
+mod spreading;
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use quartet_packet::{QoS, Topic};
+use quartet_packet::{QoS, Topic, sparkplug};
 
+use crate::gate::certificate::Certificate;
 use crate::gate::inbound::Permit;
 use crate::message::retained::{self};
 use crate::message::stored::StoredMessage;
 use crate::routing::routes::MessageCopy;
 use crate::session::Session;
 use crate::session::users::ANONYMOUS;
-use crate::{
-    Broker, Effects, Mark, Message, MessageHandle, RELAY_SINCE, SessionSlot, Timestamp, Undelivered,
-};
+use crate::{Broker, Capability, Effects, Mark, Message, MessageHandle, SessionSlot, Timestamp, Undelivered};
 use collecting::CopyKind;
 use matching::{Matched, matching};
 use refusal::Admitted;
 pub(crate) use refusal::QueueAdmission;
 
-/// So many deliveries take as long as memory needs to answer.
+/// How many deliveries ahead memory is prefetched. That many take about as long as one memory access.
 const AHEAD: usize = 3;
 
 /// A message and its receivers. Created and run within one command: nothing may change the state in between.
@@ -44,13 +45,20 @@ pub(crate) struct FanOut {
     size: u32,
     retention: Retention,
     matched: Matched,
-    /// It is a value of `$SYS`, which is not queued for sessions that are away.
+    /// The message is a value of `$SYS`, which is not queued for sessions that are away.
     system: bool,
     /// See `QueueLoad`.
     takes_reserve: bool,
     admitted: Option<Admitted>,
     /// The time of publishing for a link, if that is not now.
     link_time: Option<Timestamp>,
+    birth: Option<Box<Birth>>,
+}
+
+/// What a birth of Sparkplug needs beyond other messages.
+struct Birth {
+    topic: Topic,
+    certificate: Option<Certificate>,
 }
 
 /// The change to the topic's retained message.
@@ -101,13 +109,23 @@ impl FanOut {
     /// A message of a PUBLISH. `publisher` is its session, for No Local ([MQTT-3.8.3-3]).
     pub(crate) fn of_message(broker: &Broker, mut message: Message, publisher: Option<SessionSlot>) -> Self {
         let matched = matching(broker, &message.topic, (publisher, message.published_by.as_deref()));
-        if matched.has_link && broker.cluster.behaviour >= RELAY_SINCE && message.published_by.is_none() {
+        if matched.has_link && broker.cluster.has(Capability::Relay) && message.published_by.is_none() {
             message.published_by =
                 publisher.and_then(|slot| broker.receivers.sessions.get(slot)).map(Session::as_publisher);
         }
         let retention =
             Retention::of(broker, (message.retain, !message.payload.is_empty()), &message.topic, publisher);
-        Self::new(message, matched, retention)
+        let is_aware = broker.cluster.settings.sparkplug_aware;
+        let birth = ((is_aware || matched.has_link) && sparkplug::is_birth(&message.topic)).then(|| {
+            let user = publisher
+                .and_then(|slot| broker.receivers.sessions.get(slot))
+                .map_or(ANONYMOUS, |session| session.user);
+            Box::new(Birth {
+                topic: message.topic.clone(),
+                certificate: is_aware.then(|| Certificate::of(&message, user)).flatten(),
+            })
+        });
+        Self { birth, ..Self::new(message, matched, retention) }
     }
 
     /// A message for one link alone, whatever its filters. It was published at `time`.
@@ -134,6 +152,7 @@ impl FanOut {
             takes_reserve: false,
             admitted: None,
             link_time: None,
+            birth: None,
         }
     }
 
@@ -156,18 +175,22 @@ impl FanOut {
             takes_reserve: false,
             admitted: None,
             link_time: None,
+            birth: None,
         }
     }
 
-    /// Counts its retained message towards the limits of this user.
+    /// Counts the retained message towards the limits of this user.
     pub(crate) fn retained_for(mut self, owner: u64) -> Self {
         if let Retention::Set { user, .. } = &mut self.retention {
             *user = owner;
         }
+        if let Some(certificate) = self.birth.as_mut().and_then(|birth| birth.certificate.as_mut()) {
+            certificate.user = owner;
+        }
         self
     }
 
-    /// Whether any session receives it. Run it even if none does.
+    /// Whether any session receives the message. Run the fan-out even if none does.
     pub(crate) fn is_wanted(&self) -> bool {
         self.width() > 0
     }
@@ -179,9 +202,10 @@ impl FanOut {
             .unwrap_or(u32::MAX)
     }
 
-    /// Sends it to connected receivers, queues it for the others, and retains it if requested. Returns whether a receiver keeps it, or
-    /// has to acknowledge it.
-    pub(crate) fn run(self, _: Permit, broker: &mut Broker, effects: &mut Effects) -> bool {
+    /// Sends the message to connected receivers, queues it for the others, and retains it if requested. Returns whether a receiver keeps
+    /// it, or has to acknowledge it.
+    pub(crate) fn run(mut self, _: Permit, broker: &mut Broker, effects: &mut Effects) -> bool {
+        let is_spread = self.is_spread(broker);
         let expires_at = self.message_expiry.map(|seconds| broker.cluster.time.plus_seconds(seconds));
         let (handle, unstored, is_new) = match self.bytes {
             MessageBytes::Brought(message) => (broker.store.messages.next(), Some(message), true),
@@ -203,6 +227,7 @@ impl FanOut {
             takes_reserve: self.takes_reserve,
             admitted: self.admitted,
             link_time: self.link_time,
+            birth: self.birth.as_ref().map(|birth| &birth.topic),
             is_new,
             unstored,
             in_backlogs: None,
@@ -210,6 +235,15 @@ impl FanOut {
             holds_reference: !is_new,
             is_taken: false,
         };
+        // Before any copy is given: to catch up may drop messages, whose references have to be counted by then.
+        if is_spread {
+            self.matched
+                .sessions
+                .retain(|(slot, copy, kind)| !(matches!(kind, CopyKind::Plain) && run.postpone(*slot, copy)));
+        }
+        if run.broker.is_broadcasting() {
+            self.matched.sessions.iter().for_each(|(slot, ..)| run.broker.catch_up(*slot, run.effects));
+        }
         for receiver in self.matched.denied.into_iter().filter(|_| !self.system) {
             run.broker.queues().count_matched(1);
             run.drop_copy(receiver, Undelivered::ReceiverDenied);
@@ -240,6 +274,9 @@ impl FanOut {
         if let Some(replaced) = replaced {
             broker.store.messages.release(replaced, effects);
         }
+        if let Some(certificate) = self.birth.and_then(|birth| birth.certificate) {
+            certificate.publish(broker, effects);
+        }
         is_taken
     }
 }
@@ -258,15 +295,17 @@ struct FanOutRun<'a> {
     takes_reserve: bool,
     admitted: Option<Admitted>,
     link_time: Option<Timestamp>,
-    /// Whether its handle is the next one, and not used up yet.
+    /// The message's topic, if it is a birth of Sparkplug.
+    birth: Option<&'a Topic>,
+    /// Whether the message's handle is the next free one, and not used up yet.
     is_new: bool,
     unstored: Option<Message>,
     /// The copy that backlogs share, once one needs it.
     in_backlogs: Option<MessageHandle>,
     /// New references to the message in the state.
     references: u32,
-    /// Whether the fan-out has one itself, which it gives up at its end.
+    /// Whether the fan-out holds a reference itself, which it gives up when it finishes.
     holds_reference: bool,
-    /// Whether a receiver keeps it, or has to acknowledge it.
+    /// Whether a receiver keeps the message, or has to acknowledge it.
     is_taken: bool,
 }

@@ -7,17 +7,17 @@ use quartet_packet::{QoS, Topic};
 use super::{FanOutRun, Matched};
 use crate::routing::routes::{MatchedSubscriptions, MessageCopy, merge};
 use crate::{
-    BacklogId, Broker, Collector, Cursor, Delivery, Effect, Label, Limit, Loss, Mark, PublishedBy, QueueName,
-    RouteChange, SessionSlot, TopicSignature, Undelivered, Weakness, WhenQueueFull,
+    BacklogId, Broker, Collector, Cursor, Delivery, Effect, Label, Limit, Loss, Mark, Mutant, PublishedBy,
+    QueueName, RouteChange, SessionSlot, TopicSignature, Undelivered, WhenQueueFull,
 };
 
 /// Why a session gets a copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum CopyKind {
     Plain,
-    /// It is the link of a work queue. The job has this key, if any.
+    /// The session is the link of a work queue. The job has this key, if any.
     Job(Option<u64>),
-    /// It reads the stream in this slot.
+    /// The session reads the stream in this slot.
     Read(SessionSlot),
 }
 
@@ -82,9 +82,9 @@ impl Matched {
 }
 
 impl FanOutRun<'_> {
-    /// Whether streams take it. A QoS 0 message cannot be refused, and would fill a disk that is short.
+    /// Whether streams take the message. A QoS 0 message cannot be refused, and would fill a disk that is short.
     fn is_kept(&self) -> bool {
-        !self.system && (self.qos > QoS::AtMostOnce || !self.broker.cluster.streams.short_of_disk())
+        !self.system && (self.qos > QoS::AtMostOnce || !self.broker.cluster.proposal_cursors.short_of_disk())
     }
 
     pub(super) fn append(&mut self, slot: SessionSlot, signature: TopicSignature) {
@@ -99,7 +99,7 @@ impl FanOutRun<'_> {
         }
     }
 
-    /// A reader gets it at the QoS of its subscription, and in its order even at QoS 0.
+    /// A reader gets the message at the QoS of its subscription, and in its order even at QoS 0.
     pub(super) fn give_to_reader(&mut self, slot: SessionSlot, merged: MessageCopy, stream: SessionSlot) {
         let stream = self.broker.receivers.collectors.stream(stream).filter(|_| self.is_kept());
         let Some((stream, position)) = stream.map(|stream| (stream.items.id, stream.positions().end - 1))
@@ -147,7 +147,8 @@ impl FanOutRun<'_> {
             && outbound.replays().is_empty();
         let is_sent =
             self.broker.cluster.live(session).is_some() && (outbound.sends_at_once() || needs_no_place);
-        if !self.broker.cluster.mends(Weakness::ReaderQueueDrops) || is_sent && outbound.cursors.0.is_empty()
+        if !self.broker.cluster.has_fix_for(Mutant::ReaderQueueDrops)
+            || is_sent && outbound.cursors.0.is_empty()
         {
             return Some(Mark::Position(position));
         }

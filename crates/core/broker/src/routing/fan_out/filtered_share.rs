@@ -1,8 +1,8 @@
 //! Shared subscriptions that were granted unchecked (`when_subscription_denied`).
 //!
-//! A message in a group's queue may go to any consumer, so only consumers that may receive everything take part in a group. If a share has no
-//! such consumer, each message goes straight to the session of one consumer that may receive its topic. A message that no consumer may receive is
-//! not kept: clients without rights must not fill a queue.
+//! A message in a group's queue may go to any consumer, so only consumers that may receive everything take part in a group. If a share has
+//! no such consumer, each message goes straight to the session of one consumer that may receive its topic. A message that no consumer may
+//! receive is not kept: clients without rights must not fill a queue.
 
 use alloc::vec::Vec;
 
@@ -21,7 +21,7 @@ pub(super) enum ShareReceiver {
     Consumer(SessionSlot, MessageCopy),
     /// The work queue that stands in for the group. It has a subscription of its own.
     WorkQueue,
-    /// No consumer may receive it.
+    /// No consumer may receive the message.
     Nobody,
 }
 

@@ -11,8 +11,8 @@ use crate::session::queue::Delivery;
 use crate::session::queue::room::QueueLoad;
 use crate::shared::consumers::ConsumerChoice;
 use crate::{
-    BACKLOG_SINCE, ConnectionId, Effect, GroupId, Label, Limit, Mark, MessageHandle, QueueName, ServerPacket,
-    SessionSlot, Undelivered, WhenQueueFull,
+    Capability, ConnectionId, Effect, GroupId, Label, Limit, Mark, MessageHandle, MissedBirths, QueueName,
+    ServerPacket, SessionSlot, Undelivered, WhenQueueFull,
 };
 impl FanOutRun<'_> {
     pub(super) fn give(&mut self, slot: SessionSlot, merged: MessageCopy, mark: Mark) {
@@ -26,7 +26,7 @@ impl FanOutRun<'_> {
         self.broker.queues().count_matched(1);
         match (qos, to) {
             // A QoS 0 message for a link cannot be refused, and would fill the disk.
-            _ if qos > self.qos && self.broker.cluster.streams.short_of_disk() => {
+            _ if qos > self.qos && self.broker.cluster.proposal_cursors.short_of_disk() => {
                 self.drop_qos0(QueueName::Session(slot), Undelivered::ShortOfDisk)
             }
             (qos @ QoS::AtMostOnce, to) if self.keeps_qos0(slot, to) => {
@@ -40,6 +40,9 @@ impl FanOutRun<'_> {
 
     pub(super) fn drop_copy(&mut self, receiver: QueueName, reason: Undelivered) {
         self.broker.queues().count_undelivered(receiver, reason, 1, self.effects);
+        if let (Some(topic), QueueName::Session(slot)) = (self.birth, receiver) {
+            MissedBirths::add(self.broker, slot, topic);
+        }
     }
 
     pub(super) fn drop_qos0(&mut self, receiver: QueueName, reason: Undelivered) {
@@ -59,12 +62,12 @@ impl FanOutRun<'_> {
             Some(_) => session.outbound.holds_qos0(),
             None => {
                 let queues = self.broker.cluster.settings.queue_qos0_messages && session.session_expiry > 0;
-                queues && !self.broker.cluster.streams.short_of_disk()
+                queues && !self.broker.cluster.proposal_cursors.short_of_disk()
             }
         })
     }
 
-    /// Sends it at QoS 0 to a connected subscriber.
+    /// Sends the message at QoS 0 to a connected subscriber.
     pub(super) fn send_once(&mut self, to: ConnectionId, merged: MessageCopy, label: Label) {
         self.store();
         self.broker.queues().count_delivered(1);
@@ -153,7 +156,8 @@ impl FanOutRun<'_> {
         let delivery =
             delivery.with_age_limit(self.broker.cluster.time, self.broker.ledger().limits(name).age);
         let delivery = self.broker.receivers.as_waiting(&self.broker.cluster, name, delivery);
-        if !self.broker.ledger().spills(name) {
+        // A postponed copy has its message among the backlogs only.
+        if self.in_backlogs != Some(self.handle) && !self.broker.ledger().spills(name) {
             return Some(self.refer(delivery));
         }
         let handle = self.store_for_backlogs();
@@ -194,11 +198,11 @@ impl FanOutRun<'_> {
         QueueLoad { count: 1, size: self.size, takes_reserve: self.takes_reserve }
     }
 
-    /// Begins it with one consumer of a shared subscription, or queues it until a consumer takes it.
+    /// Sends the message to one consumer of a shared subscription, or queues it until a consumer takes it.
     pub(super) fn share(&mut self, id: GroupId) {
         let name = QueueName::Group(id);
-        // Before behaviour 4 room was made also for a message that does not wait.
-        let early = (self.broker.cluster.behaviour < BACKLOG_SINCE).then(|| self.limit(name));
+        // Before cluster version 4 room was made also for a message that does not wait.
+        let early = (!self.broker.cluster.has(Capability::Backlogs)).then(|| self.limit(name));
         let broker = &mut *self.broker;
         let group = broker.counts.faults.expect(broker.receivers.groups.get(id), FaultKind::Group);
         let Some(waits) = group.map(|group| group.waits()) else {
@@ -277,7 +281,7 @@ impl FanOutRun<'_> {
             Retention::Deleted(topic) => return self.broker.store.retained.remove(&topic),
             Retention::Set { topic, publisher, user } => (topic, publisher, user),
         };
-        let short = self.broker.cluster.streams.short_of_disk();
+        let short = self.broker.cluster.proposal_cursors.short_of_disk();
         let limit = self.broker.queues().retained_limit(&topic, self.size, user, self.effects);
         let grows = || short && self.broker.store.retained.grows_by(&topic, self.size);
         if let Some(limit) = limit.or_else(|| grows().then_some(Limit::DiskReserve)) {

@@ -14,11 +14,11 @@ use crate::{Broker, Effects, Limit, SessionSlot, WhenQueueFull};
 /// What happens to a message, as far as queues matter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum QueueAdmission {
-    /// It is delivered. Full queues that publishers do not wait for drop it.
+    /// The message is delivered. Full queues that publishers do not wait for drop it.
     Free,
-    /// It is delivered, and full queues store it in their reserve. Its publisher cannot be refused and is slowed down.
+    /// The message is delivered, and full queues store it in their reserve. Its publisher cannot be refused and is slowed down.
     Reserve,
-    /// Its publisher is refused because of this limit, and nobody gets it.
+    /// The message's publisher is refused because of this limit, and nobody gets it.
     Full(Limit),
 }
 
@@ -56,7 +56,7 @@ impl FanOut {
         }
     }
 
-    /// The same for a message that has passed [`queue_admission`](Self::queue_admission) together with others.
+    /// Admits a message that has passed [`queue_admission`](Self::queue_admission) together with others.
     pub(crate) fn admitted(self) -> Self {
         Self { admitted: (self.qos > QoS::AtMostOnce).then_some(Admitted { exempt: None }), ..self }
     }
@@ -160,7 +160,11 @@ impl FanOut {
     ) -> Option<Limit> {
         let session = broker.receivers.sessions.get(slot)?;
         let live = broker.cluster.live(session).is_some();
-        let count = if live { session.outbound.would_wait(copies) } else { copies };
+        let count = if live {
+            session.outbound.would_wait(copies)
+        } else {
+            copies + if copies > 0 { length(broker.receivers.broadcasts.owed(slot)) } else { 0 }
+        };
         if count == 0 {
             return None;
         }
