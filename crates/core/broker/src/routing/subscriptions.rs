@@ -14,11 +14,11 @@
 //! The code does not recurse and does not iterate over the hash table. The order in the arena is not visible: callers sort the matches by
 //! session. The trie is derived from the sessions' filters and built when a state is loaded.
 
+mod level;
 mod reach;
 mod share;
+mod subscribers;
 
-use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::hash::Hasher;
 use core::num::NonZeroU32;
@@ -28,9 +28,10 @@ use quartet_packet::{SubscriptionOptions, Topic, TopicFilter};
 use siphasher::sip::SipHasher13;
 
 use crate::SessionSlot;
+use level::Level;
 use reach::Reach;
 pub(crate) use share::Share;
-use share::Shares;
+use subscribers::{NodeSubscribers, Subscribers};
 
 /// The options of one filter of one session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -47,29 +48,15 @@ struct NodeIndex(u32);
 
 const ROOT: NodeIndex = NodeIndex(0);
 
-type Subscribers = BTreeMap<SessionSlot, Subscription>;
-
 #[derive(Clone, Debug)]
 struct TrieNode {
     parent: NodeIndex,
-    edge: Edge,
+    level: Level,
     /// Number of children by name, which are found through the table.
     named: u32,
     /// The child for `+`.
     plus: Option<NodeIndex>,
-    /// Filters that end here.
-    exact: Subscribers,
-    /// Filters that end with a `#` after here.
-    multi: Subscribers,
-    /// Shared subscriptions that end here; most nodes have none.
-    shares: Option<Box<Shares>>,
-}
-
-/// The edge from a node's parent.
-#[derive(Clone, Debug)]
-enum Edge {
-    Named(Box<[u8]>),
-    Plus,
+    subscribers: NodeSubscribers,
 }
 
 /// The trie.
@@ -88,7 +75,7 @@ impl Subscriptions {
     pub(crate) fn new(seed: u64) -> Self {
         Self {
             seed,
-            nodes: Vec::from([node(ROOT, Edge::Plus)]),
+            nodes: Vec::from([node(ROOT, b"")]),
             free: Vec::new(),
             named: HashTable::new(),
             count: 0,
@@ -122,25 +109,16 @@ impl Subscriptions {
                 None => self.grow(place, level),
             };
         }
-        let subscribers = if filter.is_shared() {
-            let shares = self.nodes[index(place)].shares.get_or_insert_default();
-            let shares = if multi { &mut shares.multi } else { &mut shares.exact };
-            let count = &mut self.shares;
-            let share = shares.entry(filter.clone()).or_insert_with(|| {
-                *count += 1;
-                Share::default()
-            });
-            &mut share.consumers
-        } else {
-            self.subscribers_mut(place, multi)
-        };
-        if subscribers.insert(session, subscription).is_none() {
-            let now = subscribers.len();
-            self.count += 1;
-            if !filter.is_shared() {
-                self.reach.changed(filter, now - 1, now);
+        self.nodes[index(place)].subscribers.change(multi, |Subscribers { sessions, shares }| {
+            if filter.is_shared() {
+                let share = shares.entry(filter.clone()).or_default();
+                self.shares += usize::from(share.consumers.is_empty());
+                self.count += usize::from(share.consumers.insert(session, subscription).is_none());
+            } else if sessions.insert(session, subscription).is_none() {
+                self.count += 1;
+                self.reach.changed(filter, sessions.len() - 1, sessions.len());
             }
-        }
+        });
     }
 
     /// Removes a subscription and the nodes that only it needed. False if it was missing, or its branch was incomplete.
@@ -153,42 +131,23 @@ impl Subscriptions {
                 None => return false,
             }
         }
-        let removed = if filter.is_shared() {
-            self.leave(place, multi, filter, session)
-        } else {
-            self.subscribers_mut(place, multi).remove(&session).is_some()
-        };
-        if !removed {
-            return false;
-        }
-        self.count -= 1;
-        if !filter.is_shared() {
-            let now = self.subscribers_mut(place, multi).len();
-            self.reach.changed(filter, now + 1, now);
-        }
-        self.prune(place)
-    }
-
-    /// Removes a consumer from a share, and the share with its last consumer. False if it was no consumer.
-    fn leave(&mut self, place: NodeIndex, multi: bool, filter: &TopicFilter, session: SessionSlot) -> bool {
-        let Some(shares) = self.shares_mut(place, multi) else {
-            return false;
-        };
-        let Some(share) = shares.get_mut(filter) else {
-            return false;
-        };
-        if share.consumers.remove(&session).is_none() {
-            return false;
-        }
-        if share.consumers.is_empty() {
-            shares.remove(filter);
-            self.shares -= 1;
-            let node = self.node_mut(place);
-            if node.shares.as_ref().is_some_and(|shares| shares.is_empty()) {
-                node.shares = None;
-            }
-        }
-        true
+        let removed =
+            self.nodes[index(place)].subscribers.change(multi, |Subscribers { sessions, shares }| {
+                if filter.is_shared() {
+                    let consumers = &mut shares.get_mut(filter)?.consumers;
+                    consumers.remove(&session)?;
+                    if consumers.is_empty() {
+                        shares.remove(filter);
+                        self.shares -= 1;
+                    }
+                } else {
+                    sessions.remove_entry(&session)?;
+                    self.reach.changed(filter, sessions.len() + 1, sessions.len());
+                }
+                self.count -= 1;
+                Some(())
+            });
+        removed.is_some() && self.prune(place)
     }
 
     /// Passes on all matching subscriptions and shares, in no particular order.
@@ -201,26 +160,24 @@ impl Subscriptions {
         self.matching_levels(topic.as_bytes().split(|byte| *byte == b'/'), visit, visit_share);
     }
 
-    /// The same for the topic with these levels.
+    /// Visits all subscriptions and shares that match the topic with these levels.
     pub(crate) fn matching_levels<'a>(
         &self,
         levels: impl Iterator<Item = &'a [u8]>,
         mut visit: impl FnMut(SessionSlot, &Subscription),
         mut visit_share: impl FnMut(&TopicFilter, &Share),
     ) {
-        let show = |subscribers: &Subscribers| {
-            subscribers.iter().for_each(|(session, subscription)| visit(*session, subscription))
-        };
-        self.walk(levels, show, |shares| {
-            shares.iter().for_each(|(filter, share)| visit_share(filter, share))
+        self.walk(levels, |Subscribers { sessions, shares }| {
+            sessions.iter().for_each(|(session, subscription)| visit(*session, subscription));
+            shares.iter().for_each(|(filter, share)| visit_share(filter, share));
         });
     }
 
     /// The number of subscriptions and groups that match. It costs the same for any number of subscribers.
     pub(crate) fn count<'a>(&self, levels: impl Iterator<Item = &'a [u8]>) -> usize {
-        let (mut own, mut shared) = (0, 0);
-        self.walk(levels, |subscribers| own += subscribers.len(), |shares| shared += shares.len());
-        own + shared
+        let mut count = 0;
+        self.walk(levels, |Subscribers { sessions, shares }| count += sessions.len() + shares.len());
+        count
     }
 
     /// The names of the streams that have readers.
@@ -228,27 +185,22 @@ impl Subscriptions {
         self.reach.streams()
     }
 
-    fn walk<'a>(
-        &self,
-        levels: impl Iterator<Item = &'a [u8]>,
-        mut show: impl FnMut(&Subscribers),
-        mut show_shares: impl FnMut(&BTreeMap<TopicFilter, Share>),
-    ) {
-        let levels: smallvec::SmallVec<[&[u8]; 16]> = levels.collect();
+    fn walk<'a>(&self, topic: impl Iterator<Item = &'a [u8]>, mut show: impl FnMut(&Subscribers)) {
+        // Filled in place: `collect` would copy the whole array.
+        let mut levels = smallvec::SmallVec::<[&[u8]; 16]>::new();
+        levels.extend(topic);
         let dollar = levels.first().is_some_and(|first| first.starts_with(b"$"));
-        let mut open: smallvec::SmallVec<[(NodeIndex, usize); 16]> = smallvec::smallvec![(ROOT, 0)];
+        let mut open = smallvec::SmallVec::<[(NodeIndex, usize); 16]>::new();
+        open.push((ROOT, 0));
         while let Some((place, depth)) = open.pop() {
             let node = self.node(place);
             // A filter that begins with a wildcard does not match a topic that begins with `$` [MQTT-4.7.2-1].
             let wild = !(dollar && depth == 0);
-            let shares = node.shares.as_deref();
             if wild {
-                show(&node.multi);
-                shares.into_iter().for_each(|shares| show_shares(&shares.multi));
+                node.subscribers.show(true, &mut show);
             }
             let Some(level) = levels.get(depth) else {
-                show(&node.exact);
-                shares.into_iter().for_each(|shares| show_shares(&shares.exact));
+                node.subscribers.show(false, &mut show);
                 continue;
             };
             if let (Some(plus), true) = (node.plus, wild) {
@@ -269,33 +221,29 @@ impl Subscriptions {
                 return;
             };
             let node = self.node(NodeIndex(start));
-            if let Some(shares) = &node.shares {
-                for (filter, share) in shares.exact.iter().chain(&shares.multi) {
-                    for (session, subscription) in &share.consumers {
-                        visit(filter.as_bytes(), *session, subscription);
-                    }
-                }
-            }
-            if node.exact.is_empty() && node.multi.is_empty() {
+            if node.subscribers.is_empty() {
                 continue;
             }
             let mut path: Vec<&[u8]> = Vec::new();
             let mut place = NodeIndex(start);
             while place != ROOT {
                 let node = self.node(place);
-                path.push(match &node.edge {
-                    Edge::Named(level) => level,
-                    Edge::Plus => b"+",
-                });
+                path.push(node.level.as_bytes());
                 place = node.parent;
             }
             path.reverse();
-            for (session, subscription) in &node.exact {
-                visit(&path.join(&b'/'), *session, subscription);
-            }
-            path.push(b"#");
-            for (session, subscription) in &node.multi {
-                visit(&path.join(&b'/'), *session, subscription);
+            for multi in [false, true] {
+                path.extend(multi.then_some(b"#".as_slice()));
+                node.subscribers.show(multi, |Subscribers { sessions, shares }| {
+                    sessions
+                        .iter()
+                        .for_each(|(session, subscription)| visit(&path.join(&b'/'), *session, subscription));
+                    for (filter, share) in shares {
+                        share.consumers.iter().for_each(|(session, subscription)| {
+                            visit(filter.as_bytes(), *session, subscription)
+                        });
+                    }
+                });
             }
         }
     }
@@ -314,16 +262,6 @@ impl Subscriptions {
         &mut self.nodes[index(place)]
     }
 
-    fn subscribers_mut(&mut self, place: NodeIndex, multi: bool) -> &mut Subscribers {
-        let node = self.node_mut(place);
-        if multi { &mut node.multi } else { &mut node.exact }
-    }
-
-    fn shares_mut(&mut self, place: NodeIndex, multi: bool) -> Option<&mut BTreeMap<TopicFilter, Share>> {
-        let shares = self.node_mut(place).shares.as_deref_mut()?;
-        Some(if multi { &mut shares.multi } else { &mut shares.exact })
-    }
-
     fn child(&self, parent: NodeIndex, level: &[u8]) -> Option<NodeIndex> {
         if level == b"+" { self.node(parent).plus } else { self.named_child(parent, level) }
     }
@@ -336,8 +274,7 @@ impl Subscriptions {
 
     fn grow(&mut self, parent: NodeIndex, level: &[u8]) -> NodeIndex {
         let plus = level == b"+";
-        let edge = if plus { Edge::Plus } else { Edge::Named(level.into()) };
-        let fresh = node(parent, edge);
+        let fresh = node(parent, level);
         let place = match self.free.pop() {
             Some(place) => {
                 *self.node_mut(place) = fresh;
@@ -355,9 +292,9 @@ impl Subscriptions {
         }
         self.node_mut(parent).named += 1;
         let (seed, nodes) = (self.seed, &self.nodes);
-        let rehash = |place: &NodeIndex| match &nodes[index(*place)] {
-            TrieNode { edge: Edge::Named(level), parent, .. } => hash(seed, *parent, level),
-            TrieNode { edge: Edge::Plus, .. } => 0,
+        let rehash = |place: &NodeIndex| {
+            let TrieNode { parent, level, .. } = &nodes[index(*place)];
+            hash(seed, *parent, level.as_bytes())
         };
         self.named.insert_unique(hash(seed, parent, level), place, rehash);
         place
@@ -368,20 +305,15 @@ impl Subscriptions {
         let (mut place, mut found_all) = (from, true);
         while place != ROOT {
             let node = self.node_mut(place);
-            let needed = node.named > 0
-                || node.plus.is_some()
-                || !node.exact.is_empty()
-                || !node.multi.is_empty()
-                || node.shares.is_some();
+            let needed = node.named > 0 || node.plus.is_some() || !node.subscribers.is_empty();
             if needed {
                 return found_all;
             }
             let parent = node.parent;
-            let edge = core::mem::replace(&mut node.edge, Edge::Plus);
-            match edge {
-                Edge::Plus => self.node_mut(parent).plus = None,
-                Edge::Named(level) => {
-                    let hash = hash(self.seed, parent, &level);
+            match core::mem::replace(&mut node.level, Level::new(b"")).as_bytes() {
+                b"+" => self.node_mut(parent).plus = None,
+                level => {
+                    let hash = hash(self.seed, parent, level);
                     match self.named.find_entry(hash, |found| *found == place) {
                         Ok(entry) => drop(entry.remove()),
                         Err(_) => found_all = false,
@@ -396,9 +328,8 @@ impl Subscriptions {
     }
 }
 
-fn node(parent: NodeIndex, edge: Edge) -> TrieNode {
-    let (exact, multi) = (Subscribers::new(), Subscribers::new());
-    TrieNode { parent, edge, named: 0, plus: None, exact, multi, shares: None }
+fn node(parent: NodeIndex, level: &[u8]) -> TrieNode {
+    TrieNode { parent, level: Level::new(level), named: 0, plus: None, subscribers: NodeSubscribers::None }
 }
 
 /// The pattern's levels before a final `#`, and whether there is one.
@@ -417,10 +348,7 @@ fn levels(filter: &TopicFilter) -> (impl Iterator<Item = &[u8]>, bool) {
 
 fn hangs(nodes: &[TrieNode], place: NodeIndex, parent: NodeIndex, level: &[u8]) -> bool {
     let node = &nodes[index(place)];
-    match &node.edge {
-        Edge::Named(name) => node.parent == parent && **name == *level,
-        Edge::Plus => false,
-    }
+    node.parent == parent && node.level.as_bytes() == level
 }
 
 fn hash(seed: u64, parent: NodeIndex, level: &[u8]) -> u64 {

@@ -1,32 +1,15 @@
 //! The consumers of one shared subscription in the trie, and the turn for QoS 0 messages.
 //!
 //! Two subscriptions share if both share name *and* pattern are equal (MQTT 5.0, 4.8.2), so a share is found by its whole filter. The turn
-//! is not part of the replicated state: QoS 0 messages bypass the log, and each publishing node chooses connected consumers in turn. `apply`
-//! never reads it.
+//! is not part of the replicated state: QoS 0 messages bypass the log, and each publishing node chooses connected consumers in turn.
+//! `apply` never reads it.
 
 use alloc::collections::BTreeMap;
 use core::ops::Bound::{Excluded, Unbounded};
 use core::sync::atomic::{AtomicU32, Ordering};
 
-use quartet_packet::TopicFilter;
-
 use crate::SessionSlot;
 use crate::routing::subscriptions::Subscription;
-
-/// The shares whose pattern ends at one node of the trie.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Shares {
-    /// Shares whose pattern ends here.
-    pub(crate) exact: BTreeMap<TopicFilter, Share>,
-    /// Shares whose pattern ends with a `#` after here.
-    pub(crate) multi: BTreeMap<TopicFilter, Share>,
-}
-
-impl Shares {
-    pub(crate) fn is_empty(&self) -> bool {
-        self.exact.is_empty() && self.multi.is_empty()
-    }
-}
 
 /// One share.
 #[derive(Debug, Default)]

@@ -1,0 +1,45 @@
+//! The name of one topic level in the trie.
+
+use alloc::boxed::Box;
+
+/// The most bytes that fit beside the tag and the length in two words.
+const INLINE: usize = 14;
+
+/// Most levels are short, and need no allocation.
+#[derive(Clone, Debug)]
+pub(super) enum Level {
+    Short(u8, [u8; INLINE]),
+    /// Boxed twice, since the pointer to a slice has two words itself.
+    Long(Box<Box<[u8]>>),
+}
+
+impl Level {
+    pub(super) fn new(name: &[u8]) -> Self {
+        let mut bytes = [0; INLINE];
+        let (Ok(length), Some(used)) = (u8::try_from(name.len()), bytes.get_mut(..name.len())) else {
+            return Self::Long(Box::new(name.into()));
+        };
+        used.copy_from_slice(name);
+        Self::Short(length, bytes)
+    }
+
+    pub(super) fn as_bytes(&self) -> &[u8] {
+        match self {
+            Self::Short(length, bytes) => &bytes[..usize::from(*length)],
+            Self::Long(bytes) => bytes,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_of_any_length_is_kept() {
+        for length in [0, 1, INLINE, INLINE + 1, 256, 257] {
+            let name = "x".repeat(length);
+            assert_eq!(Level::new(name.as_bytes()).as_bytes(), name.as_bytes());
+        }
+    }
+}

@@ -1,0 +1,87 @@
+//! The subscribers of the filters that end at one node of the trie.
+
+use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
+use core::mem;
+
+use quartet_packet::TopicFilter;
+
+use super::{Share, Subscription};
+use crate::effect::SessionSlot;
+use crate::small_map::SmallMap;
+
+/// The subscribers of one pattern.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Subscribers {
+    pub(super) sessions: SmallMap<SessionSlot, Subscription>,
+    pub(super) shares: BTreeMap<TopicFilter, Share>,
+}
+
+/// The subscribers of a node's two patterns: the one that ends there, and the one with a `#` after it (`multi`).
+/// In a fleet nearly every node has one subscriber or none.
+#[derive(Clone, Debug, Default)]
+pub(super) enum NodeSubscribers {
+    #[default]
+    None,
+    One {
+        multi: bool,
+        session: SessionSlot,
+        subscription: Subscription,
+    },
+    /// Indexed by `multi`.
+    Many(Box<[Subscribers; 2]>),
+}
+
+impl NodeSubscribers {
+    pub(super) fn is_empty(&self) -> bool {
+        matches!(self, Self::None)
+    }
+
+    /// Shows the subscribers of one pattern, if there may be any.
+    pub(super) fn show(&self, multi: bool, show: impl FnOnce(&Subscribers)) {
+        match *self {
+            Self::One { multi: own, session, subscription } if own == multi => {
+                show(&Subscribers {
+                    sessions: SmallMap::One(session, subscription),
+                    shares: BTreeMap::new(),
+                });
+            }
+            Self::Many(ref both) => show(&both[usize::from(multi)]),
+            Self::None | Self::One { .. } => {}
+        }
+    }
+
+    /// Changes the subscribers of one pattern.
+    pub(super) fn change<R>(&mut self, multi: bool, change: impl FnOnce(&mut Subscribers) -> R) -> R {
+        let mut both = mem::take(self).unpack();
+        let result = change(&mut both[usize::from(multi)]);
+        *self = Self::pack(both);
+        result
+    }
+
+    fn unpack(self) -> [Subscribers; 2] {
+        let mut both = <[Subscribers; 2]>::default();
+        match self {
+            Self::None => {}
+            Self::One { multi, session, subscription } => {
+                both[usize::from(multi)].sessions = SmallMap::One(session, subscription)
+            }
+            Self::Many(many) => both = *many,
+        }
+        both
+    }
+
+    fn pack(both: [Subscribers; 2]) -> Self {
+        match (&both[0].sessions, &both[1].sessions) {
+            _ if both.iter().any(|one| !one.shares.is_empty()) => Self::Many(Box::new(both)),
+            (SmallMap::Empty, SmallMap::Empty) => Self::None,
+            (&SmallMap::One(session, subscription), SmallMap::Empty) => {
+                Self::One { multi: false, session, subscription }
+            }
+            (SmallMap::Empty, &SmallMap::One(session, subscription)) => {
+                Self::One { multi: true, session, subscription }
+            }
+            _ => Self::Many(Box::new(both)),
+        }
+    }
+}
