@@ -1,5 +1,6 @@
-//! The rule of behaviour 3 for a QoS 2 PUBLISH that its client repeats although it has released the message already. It loses messages of
-//! programs that start again. `doubts.rs` replaces it, and it stays as it is for old logs and for clusters with nodes of 0.3.0.
+//! The rule of cluster version 3 for a QoS 2 PUBLISH that its client repeats although it has released the message already. It loses
+//! messages of programs that start again. `deduplication.rs` replaces it, and it stays as it is for old logs and for clusters with nodes of
+//! 0.3.0.
 //!
 //! When PUBCOMP did not reach the client, it must repeat PUBREL ([MQTT-4.4.0-1]). Some libraries repeat the PUBLISH instead:
 //! `paho.mqtt.golang`, and `paho-mqtt` after a failed attempt to reconnect. The identifier is free by then, so the message would be
@@ -62,9 +63,9 @@ pub(crate) type Content = [u64; 2];
 /// A remembered message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RememberedMessage {
-    /// Hash of its topic, payload, properties and RETAIN.
+    /// Hash of the message's topic, payload, properties and RETAIN.
     pub content: Content,
-    /// When it was published.
+    /// When the message was published, on the session's logical clock.
     pub begun: u64,
     /// Whether the client has released it, so that it is in doubt.
     pub released: bool,
@@ -214,7 +215,7 @@ impl Repetitions {
         self.unheard == unheard(&self.messages)
     }
 
-    /// Its hash in the digest.
+    /// The hash of this deduplication state in the digest.
     pub(crate) fn element(&self) -> u64 {
         let mixer = DigestHasher::new(DigestKind::Repetitions)
             .word(self.clock)

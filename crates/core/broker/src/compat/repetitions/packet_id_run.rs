@@ -20,21 +20,21 @@ use crate::stored::digest::DigestHasher;
 /// hundred times, and a run needs three.
 const NEAR: u16 = 64;
 
-/// So many ascending identifiers are not chance, even with gaps: one series of eight in 40,320 ascends. A shorter run must have no gaps.
+/// This many ascending identifiers are not chance, even with gaps: one series of eight in 40,320 ascends. A shorter run must have no gaps.
 const MANY: u32 = 8;
 
 /// The current run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PacketIdRun {
-    /// Its first identifier.
+    /// The run's first identifier.
     pub first: PacketId,
-    /// Its highest identifier.
+    /// The run's highest identifier.
     pub top: PacketId,
     /// The identifier that was chosen last.
     pub last: PacketId,
     /// Which of the 64 identifiers up to the highest were chosen; the lowest bit stands for the highest identifier.
     pub seen: u64,
-    /// When it began.
+    /// When the run began.
     pub since: u64,
     /// The lowest identifier above the first one that was in use then.
     pub open: Option<PacketId>,

@@ -1,5 +1,5 @@
-//! How behaviours 1 to 3 tell a new QoS 2 message from a known one: by the held identifier alone, and then by `repetitions.rs`. Old logs
-//! and clusters with nodes of 0.3.0 need it as it is.
+//! How cluster versions 1 to 3 tell a new QoS 2 message from a known one: by the held identifier alone, and then by `repetitions.rs`. Old
+//! logs and clusters with nodes of 0.3.0 need it as it is.
 
 use alloc::boxed::Box;
 
@@ -7,8 +7,8 @@ use quartet_packet::PacketId;
 
 use super::Inbound;
 use crate::LogIndex;
-use crate::session::doubts::KnownMessage;
-use crate::session::repetitions::{Content, Repetitions};
+use crate::compat::repetitions::{Content, Repetitions};
+use crate::session::deduplication::KnownMessage;
 
 impl Inbound {
     /// Checks a PUBLISH whose identifier is free. Returns true if it repeats a released message; its identifier is held again then.

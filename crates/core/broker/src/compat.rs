@@ -1,0 +1,105 @@
+//! What older clusters and logs need. To read today's rules, take every `has(Capability::…)`, `is_in` and `has_fix_for` as true.
+//!
+//! A new command, a new effect of `apply`, or a new field of a command or row is a [`Capability`]. It is used only when its cluster version
+//! is in force, because all nodes must apply an entry in the same way. Code that only older cluster versions run is in modules named
+//! `compat`.
+
+pub(crate) mod repetitions;
+
+use crate::Mutant;
+use crate::cluster::ClusterState;
+
+/// Defines the enum, and the cluster version that has brought each value.
+macro_rules! capabilities {
+    ($($(#[$doc:meta])* $cluster_version:literal $name:ident,)*) => {
+        /// Something that the first cluster version lacks.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub enum Capability {
+            $($(#[$doc])* $name,)*
+        }
+
+        impl Capability {
+            /// The first cluster version with this capability.
+            #[must_use]
+            #[inline]
+            pub const fn since(self) -> u16 {
+                match self {
+                    $(Self::$name => $cluster_version,)*
+                }
+            }
+        }
+    };
+}
+
+capabilities! {
+    /// Operators can remove a session and a retained message.
+    2 Removals,
+    /// The six settings for policies take effect.
+    3 Policies,
+    /// UNSUBSCRIBE with an invalid filter gets 0x8F. Before, it gets the code of a missing subscription.
+    3 InvalidFilterCode,
+    /// An expired message leaves its queue at once. Before, it is dropped when its turn comes.
+    3 EarlyExpiry,
+    /// There are links, events, and publishing with an idempotency key.
+    3 Links,
+    /// Queues continue on disk, within a budget, and single queues have their own rules.
+    4 Backlogs,
+    /// Settings are stored as number and value.
+    4 NumberedSettings,
+    /// There are streams, work queues and delayed messages.
+    4 Collectors,
+    /// Links move messages inside the cluster, and a message names its publisher.
+    4 Relay,
+    /// Each copy of a message is counted. The counts begin with the messages that wait at the upgrade.
+    4 Accounts,
+    /// The cluster has users, bans, tokens and an audit trail.
+    4 Registry,
+    /// `%u` and `%c` count anywhere in a pattern of Mosquitto's ACL.
+    4 NamesAsText,
+    /// QoS 2 duplicates are found by the rules of `session/deduplication.rs`. Before, those of `compat/repetitions.rs` apply.
+    4 Deduplication,
+    /// A member of a shared subscription passes on the messages that it cannot take.
+    4 PassingOn,
+    /// Large log entries may lie in files, since no node goes back to a release that cannot read them.
+    4 PayloadFiles,
+    /// The basis of the budget is stored. Before, it is the smallest of the nodes' last reports.
+    5 BudgetBasis,
+    /// Every kind of receiver has the same gates and the same ledger, and work queues keep failed jobs.
+    5 CommonGates,
+    /// Left-over work takes turns, and one step of a search passes many retained topics.
+    5 Turns,
+    /// The cluster has a date. Before, the date is replicated time.
+    5 Calendar,
+    /// Users publish over HTTP, and not only operators.
+    5 UsersPublish,
+    /// A token can be limited to groups, a removed user leaves no will, and a reassigned client id is free.
+    5 Scopes,
+    /// `apply` asks whether a worker may receive all topics of its queue. Before, only the worker's node asks for all.
+    5 WorkerRights,
+    /// Earlier ACLs are kept.
+    5 AccessHistory,
+    /// A link keeps notes in the state, and may widen its window to find a good message.
+    5 LinkNotes,
+    /// There are sites, fences and forks.
+    5 Sites,
+}
+
+impl Capability {
+    /// Whether a cluster with this cluster version has the capability.
+    #[must_use]
+    #[inline]
+    pub const fn is_in(self, cluster_version: u16) -> bool {
+        cluster_version >= self.since()
+    }
+}
+
+impl ClusterState {
+    pub(crate) fn has(&self, capability: Capability) -> bool {
+        capability.is_in(self.cluster_version)
+    }
+
+    /// Whether a bug of 0.4.0 is fixed. Older cluster versions must repeat it, and a test can plant it again.
+    pub(crate) fn has_fix_for(&self, bug: Mutant) -> bool {
+        self.has(Capability::CommonGates) && !self.mutants.has(bug)
+    }
+}
