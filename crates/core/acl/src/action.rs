@@ -1,4 +1,4 @@
-//! The actions that an access list decides about.
+//! The actions that an ACL decides about.
 
 use core::fmt;
 
@@ -14,7 +14,7 @@ pub enum Action {
 }
 
 impl Action {
-    /// Its keyword.
+    /// The action's keyword.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {

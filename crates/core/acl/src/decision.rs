@@ -24,7 +24,7 @@ impl LineNumber {
         NonZeroU32::new(number).map(Self)
     }
 
-    /// Its number, from 1.
+    /// The line's number, from 1.
     #[must_use]
     pub const fn number(self) -> u32 {
         self.0.get()

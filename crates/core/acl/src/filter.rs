@@ -36,7 +36,7 @@ const UNCHECKED: Decision = Decision { allowed: true, rule: None };
 /// The levels of a filter; `+` becomes [`Level::Fresh`].
 pub(crate) struct Pattern<'a> {
     pub(crate) levels: Vec<Level<'a>>,
-    /// Whether it ends with `#`.
+    /// Whether the filter ends with `#`.
     pub(crate) multi: bool,
 }
 
@@ -53,7 +53,7 @@ impl<'a> Pattern<'a> {
         Self { levels, multi: false }
     }
 
-    /// Whether it matches only topics that begin with `$`.
+    /// Whether the filter matches only topics that begin with `$`.
     pub(crate) fn is_dollar(&self) -> bool {
         self.levels.first().is_some_and(|level| level.is_dollar())
     }

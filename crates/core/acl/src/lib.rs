@@ -1,4 +1,4 @@
-//! Access lists: who may publish and receive what.
+//! ACLs: who may publish and receive what.
 //!
 //! An [`AccessList`] is read from a text, in Quartet's format or in that of Mosquitto's `acl_file`. It decides whether a [`Subject`] may do
 //! an [`Action`] with a topic, or may have a subscription, and names the line that decided. This crate knows no sessions, files or cluster.
@@ -23,7 +23,7 @@
 //! client can choose a name that gives it more than its level. Mosquitto's format puts names in as text (`name_patterns.rs`).
 //!
 //! ```
-//! use quartet_access::{AccessList, Action, Subject};
+//! use quartet_acl::{AccessList, Action, Subject};
 //! use quartet_packet::{Topic, TopicFilter};
 //!
 //! # fn main() -> Result<(), Box<dyn std::error::Error>> {

@@ -1,4 +1,4 @@
-//! The compiled access list and its decisions.
+//! The compiled ACL and its decisions.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -21,7 +21,7 @@ use crate::{
     Action, Decision, Format, LineNumber, Problem, Rule, RuleSubject, Subject, Substitution, typed_text,
 };
 
-/// An access list, or none ([`Default`]), which allows everything. Cheap to clone; compared and hashed by its text.
+/// An ACL, or none ([`Default`]), which allows everything. Cheap to clone; compared and hashed by its text.
 #[derive(Clone, Default)]
 pub struct AccessList(Option<Arc<Compiled>>);
 
@@ -67,7 +67,7 @@ impl AccessList {
         Ok(Self(Some(Arc::new(Compiled::new(text, &parsed, Substitution::Text)))))
     }
 
-    /// The same list with this substitution; `None` if it decides so already.
+    /// Returns a copy of the ACL with this substitution, or `None` if the ACL already uses it.
     #[must_use]
     pub fn with(&self, substitution: Substitution) -> Option<Self> {
         let list =
@@ -100,7 +100,7 @@ impl AccessList {
         Self::parse(&text)
     }
 
-    /// The text that it was read from; empty if there is no list.
+    /// The text that the ACL was read from; empty if there is no list.
     #[must_use]
     pub fn text(&self) -> &str {
         self.0.as_deref().map_or("", |list| &list.text)
@@ -112,7 +112,7 @@ impl AccessList {
         self.0.is_some()
     }
 
-    /// Its format; `None` if there is no list.
+    /// The ACL's format; `None` if there is no list.
     #[must_use]
     pub fn format(&self) -> Option<Format> {
         self.0.as_deref().map(|list| list.format)
@@ -130,7 +130,7 @@ impl AccessList {
         self.0.as_deref().map_or(0, |list| list.rules)
     }
 
-    /// Whether it has no rules: there is no list, or only a default.
+    /// Whether the ACL has no rules: there is no list, or only a default.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0

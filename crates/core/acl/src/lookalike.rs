@@ -2,7 +2,7 @@
 
 use core::fmt;
 
-/// Such a character.
+/// A character that is invisible, or that a word processor has inserted in place of the typed one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Lookalike {
     character: char,
@@ -41,7 +41,7 @@ impl Lookalike {
         Some(Self { character, kind })
     }
 
-    /// Whether it looks like a quotation mark.
+    /// Whether the character looks like a quotation mark.
     #[must_use]
     pub fn is_quote(self) -> bool {
         self.kind == Kind::Quote

@@ -31,7 +31,7 @@ pub enum Substitution {
 /// The patterns of a list that have a name.
 #[derive(Debug, Default)]
 pub(crate) struct NamePatterns {
-    /// Those with a name inside a level come first.
+    /// Patterns with a name inside a level come first.
     all: Box<[NamePattern]>,
     /// How many have a name inside a level.
     inside: usize,
@@ -45,7 +45,7 @@ pub(crate) struct NamePattern {
     publish: bool,
     receive: bool,
     has_user: bool,
-    /// Whether its first level has a name.
+    /// Whether the pattern's first level has a name.
     begins_with_name: bool,
 }
 
@@ -126,7 +126,8 @@ impl NamePattern {
         pieces.flatten().copied()
     }
 
-    /// Compares it with a topic, or with a filter: there [`Level::Fresh`] is a `+`, and `multi` says that a `#` follows the levels.
+    /// Compares the pattern with a topic, or with a filter: there [`Level::Fresh`] is a `+`, and `multi` says that a `#` follows the
+    /// levels.
     pub(crate) fn overlap<L: Levels + ?Sized>(
         &self,
         subject: Subject<'_>,

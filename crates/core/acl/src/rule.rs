@@ -39,14 +39,14 @@ impl Rank {
 /// One rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rule {
-    /// Its line.
+    /// The rule's line.
     pub line: LineNumber,
     pub(crate) rank: Rank,
-    /// The clients that it applies to.
+    /// The clients that the rule applies to.
     pub subject: RuleSubject,
-    /// Whether it concerns publishing.
+    /// Whether the rule concerns publishing.
     pub publish: bool,
-    /// Whether it concerns receiving and subscribing.
+    /// Whether the rule concerns receiving and subscribing.
     pub receive: bool,
     /// The topics: a filter without `$share`.
     pub filter: String,
@@ -55,7 +55,7 @@ pub struct Rule {
 }
 
 impl Rule {
-    /// Whether it allows; otherwise it denies.
+    /// Whether the rule allows; otherwise it denies.
     #[must_use]
     pub const fn allows(&self) -> bool {
         self.rank.allows()

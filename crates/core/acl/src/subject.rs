@@ -1,4 +1,4 @@
-//! The client that an access list is asked about.
+//! The client that an ACL is asked about.
 
 use alloc::boxed::Box;
 
@@ -7,7 +7,7 @@ use alloc::boxed::Box;
 pub struct Subject<'a> {
     /// The user name; empty for an anonymous client.
     pub user: &'a str,
-    /// The client id of its session.
+    /// The client id.
     pub client_id: &'a str,
     /// The groups that the cluster has for its user. Those that the list itself gives it count too.
     pub groups: &'a [Box<str>],
@@ -20,7 +20,7 @@ impl<'a> Subject<'a> {
         Self { user, client_id, groups: &[] }
     }
 
-    /// The same client with these groups.
+    /// Returns the client with its groups set to `groups`.
     #[must_use]
     pub fn in_groups(self, groups: &'a [Box<str>]) -> Self {
         Self { groups, ..self }
@@ -36,7 +36,7 @@ impl<'a> Subject<'a> {
         level(self.client_id)
     }
 
-    /// Whether Mosquitto would refuse it every right by patterns.
+    /// Whether Mosquitto would refuse the client every right by patterns.
     pub(crate) fn is_refused_by_mosquitto(self) -> bool {
         [self.user, self.client_id].iter().any(|name| name.contains(['+', '#']))
     }

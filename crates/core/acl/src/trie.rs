@@ -52,7 +52,7 @@ impl RuleVerdict {
         Self(line_bits(line) | rank << LINE_BITS)
     }
 
-    /// Whether it allows.
+    /// Whether the verdict allows.
     pub(crate) fn allows(self) -> bool {
         (self.0.get() >> LINE_BITS) & 1 == 1
     }
@@ -102,7 +102,7 @@ impl RightVerdicts {
 /// A node of a trie: one level.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct TrieNode {
-    /// Its named children: a range of [`Trie::children`].
+    /// The trie node's named children: a range of [`Trie::children`].
     children: (u32, u32),
     pub(crate) plus: Option<NodeIndex>,
     /// The child for `%u`.

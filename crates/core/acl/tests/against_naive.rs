@@ -5,7 +5,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
 use proptest::test_runner::RngSeed;
-use quartet_access::{AccessList, Action, Subject, Substitution};
+use quartet_acl::{AccessList, Action, Subject, Substitution};
 use quartet_packet::{Topic, TopicFilter, matches};
 
 /// Levels of topics: names in rules, a user name, one that begins with `$`, the empty one, one that no rule has, and two that stand for

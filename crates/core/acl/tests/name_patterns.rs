@@ -4,7 +4,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
 use proptest::test_runner::RngSeed;
-use quartet_access::{AccessList, Action, Subject, Substitution};
+use quartet_acl::{AccessList, Action, Subject, Substitution};
 use quartet_packet::{Topic, TopicFilter};
 
 const ACCESSES: [&str; 4] = ["read", "write", "readwrite", "deny"];

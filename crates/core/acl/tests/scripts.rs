@@ -7,7 +7,7 @@
 use std::fs;
 use std::path::Path;
 
-use quartet_access::{AccessList, Action, Subject};
+use quartet_acl::{AccessList, Action, Subject};
 use quartet_packet::{Topic, TopicFilter};
 
 #[test]

@@ -1,7 +1,8 @@
-//! `quartet acl …`: the access list of the cluster.
+//! `quartet acl …`: the ACL of the cluster.
 
 mod clear;
 mod difference;
+mod history;
 mod load;
 mod show;
 mod test;
@@ -11,7 +12,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context, bail};
 use clap::Subcommand;
-use quartet_access::AccessList;
+use quartet_acl::AccessList;
 use quartet_admin::access::{self, GetAccessList, ReplaceAccessList};
 use quartet_admin::members::Member;
 use quartet_admin::nodes::Node;
@@ -21,13 +22,15 @@ use quartet_replica::Serving;
 
 use super::target::Target;
 
-/// Show, test and change the access list, which says who may publish and receive what.
+/// Show, test and change the ACL, which says who may publish and receive what.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     Load(load::Arguments),
     Show(show::Arguments),
     Test(test::Arguments),
     Clear(clear::Arguments),
+    History(history::History),
+    Rollback(history::Rollback),
 }
 
 pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
@@ -35,6 +38,8 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Load(arguments) => load::run(arguments).await,
         Command::Show(arguments) => show::run(arguments).await,
         Command::Test(arguments) => test::run(arguments).await,
+        Command::History(history) => history.run().await,
+        Command::Rollback(rollback) => rollback.run().await,
         Command::Clear(arguments) => clear::run(arguments).await,
     }
 }
@@ -54,16 +59,18 @@ async fn in_force(target: &Target) -> anyhow::Result<(Member, access::AccessList
         bail!("no node serves: {}", faults.join("; "));
     };
     let reply = member.address.ask(GetAccessList {}).await;
-    let reply = reply.with_context(|| format!("the access list cannot be read from {}", member.name))?;
+    let reply = reply.with_context(|| format!("the ACL cannot be read from {}", member.name))?;
     let list = AccessList::restore(&reply.text).map_err(|problems| {
         anyhow::anyhow!(
-            "this version of quartet cannot read the access list of {} ({}); use the version that the nodes run",
+            "this version of quartet cannot read the ACL of {} ({}); use the version that the nodes run",
             member.name,
             problems.first().map(ToString::to_string).unwrap_or_default()
         )
     })?;
-    let behaviour = member.status.as_ref().ok().and_then(|status| u16::try_from(status.behaviour).ok());
-    let as_there = behaviour.and_then(|behaviour| list.with(quartet_broker::substitution_in(behaviour)));
+    let cluster_version =
+        member.status.as_ref().ok().and_then(|status| u16::try_from(status.cluster_version).ok());
+    let as_there = cluster_version
+        .and_then(|cluster_version| list.with(quartet_broker::substitution_in(cluster_version)));
     Ok((member, reply, as_there.unwrap_or(list)))
 }
 

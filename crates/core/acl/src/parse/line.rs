@@ -12,7 +12,7 @@ const SHOWN: usize = 60;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Token<'a> {
     pub(crate) text: &'a str,
-    /// Its first character in the line, from 1.
+    /// The column of the token's first character, counted from 1.
     pub(crate) column: u32,
 }
 

@@ -8,11 +8,11 @@ use clap::Args;
 use crate::commands::style::WARNING;
 use crate::commands::target::Target;
 
-/// Remove the access list: every client that is authenticated may then publish and receive everything
+/// Remove the ACL: every client that is authenticated may then publish and receive everything
 ///
-/// To deny everything instead, load a list that says `default deny`.
+/// To deny everything instead, load an ACL that says `default deny`.
 ///
-/// Exit codes: 0 there is no access list now; 1 this was not committed.
+/// Exit codes: 0 there is no ACL now; 1 this was not committed.
 #[derive(Args, Debug)]
 #[command(verbatim_doc_comment)]
 pub(crate) struct Arguments {

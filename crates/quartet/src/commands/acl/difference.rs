@@ -1,8 +1,8 @@
-//! The difference between two access lists, as lines of the lists.
+//! The difference between two ACLs, as lines of the lists.
 
 use std::fmt::Write as _;
 
-use quartet_access::AccessList;
+use quartet_acl::AccessList;
 
 use crate::commands::style::{BAD, FAINT, GOOD};
 

@@ -6,22 +6,23 @@ use std::process::ExitCode;
 
 use anyhow::ensure;
 use clap::Args;
+use quartet_acl::AccessList;
 use quartet_admin::access::{LoadAccessList, NewAccessList};
 
 use super::difference::difference;
 use crate::commands::style::WARNING;
 use crate::commands::target::Target;
 
-/// Load an access list for the whole cluster, in place of the one in force
+/// Load an ACL for the whole cluster, in place of the one in force
 ///
-/// The file is in quartet's format or in that of Mosquitto's acl_file. It is checked first, and every
-/// fault is printed with its line and column. Then the changes are printed. The new list is in force on
-/// all nodes from the same log entry on.
+/// The file is in quartet's format or in that of Mosquitto's acl_file. It is checked first, and every error
+/// is printed with its line and column. Then the changes are printed. The new ACL is in force on all nodes
+/// from the same log entry on.
 ///
 /// If a node's configuration names a file (access.file), the later change wins: that file is loaded
 /// again when it changes.
 ///
-/// Exit codes: 0 the list is in force; 1 it has a fault, or it was not committed.
+/// Exit codes: 0 the ACL is in force; 1 it has an error, or it was not committed.
 ///
 /// Examples:
 ///   quartet acl load acl.txt --dry-run
@@ -29,7 +30,7 @@ use crate::commands::target::Target;
 #[derive(Args, Debug)]
 #[command(verbatim_doc_comment)]
 pub(crate) struct Arguments {
-    /// File with the access list
+    /// File with the ACL
     #[arg(value_name = "FILE")]
     file: PathBuf,
 
@@ -37,7 +38,7 @@ pub(crate) struct Arguments {
     #[arg(long)]
     dry_run: bool,
 
-    /// Load it only if the list in force is still the one from this entry, which `quartet acl show` prints; 0: there never was one
+    /// Load the file only if the current ACL is still the one from this log entry (see `quartet acl show`); 0 means none was ever loaded
     #[arg(long, value_name = "ENTRY")]
     replaces: Option<u64>,
 
@@ -46,10 +47,19 @@ pub(crate) struct Arguments {
 }
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
-    let list = super::read(&arguments.file)?;
-    let (member, reply, old) = super::in_force(&arguments.target).await?;
+    let Arguments { file, dry_run, replaces, target } = arguments;
+    load(&target, &super::read(&file)?, replaces, dry_run).await
+}
+
+pub(super) async fn load(
+    target: &Target,
+    list: &AccessList,
+    replaces: Option<u64>,
+    dry_run: bool,
+) -> anyhow::Result<ExitCode> {
+    let (member, reply, old) = super::in_force(target).await?;
     ensure!(
-        arguments.replaces.is_none_or(|seen| seen == reply.loaded),
+        replaces.is_none_or(|seen| seen == reply.loaded),
         "the list in force is that of entry {}; read it with quartet acl show, and make your change to it",
         reply.loaded
     );
@@ -69,9 +79,9 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
         }
     }
     let mut out = anstream::stdout();
-    let rules = super::count_rules(&list);
-    write!(out, "{}", difference(&old, &list))?;
-    if arguments.dry_run {
+    let rules = super::count_rules(list);
+    write!(out, "{}", difference(&old, list))?;
+    if dry_run {
         writeln!(out, "{rules}; nothing is loaded")?;
         return Ok(ExitCode::SUCCESS);
     }

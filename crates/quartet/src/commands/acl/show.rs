@@ -8,9 +8,9 @@ use clap::Args;
 use crate::commands::style::FAINT;
 use crate::commands::target::Target;
 
-/// Print the access list in force, as it was loaded
+/// Print the ACL in force, as it was loaded
 ///
-/// Only the list goes to standard output, so it can be saved, changed and loaded again.
+/// Only the ACL goes to standard output, so it can be saved, changed and loaded again.
 ///
 /// Examples:
 ///   quartet acl show > acl.txt

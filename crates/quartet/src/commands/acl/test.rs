@@ -6,17 +6,17 @@ use std::process::ExitCode;
 
 use anyhow::{Context, bail};
 use clap::{Args, ValueEnum};
-use quartet_access::{Decision, Subject};
+use quartet_acl::{Decision, Subject};
 use quartet_admin::Error;
 use quartet_admin::users::GetUser;
 use quartet_admin::work_queues::GetWorkQueue;
-use quartet_broker::{ClientRights, NEWEST_BEHAVIOUR, QUEUE_PREFIX, queue_named_by};
+use quartet_broker::{ClientRights, NEWEST_CLUSTER_VERSION, QUEUE_PREFIX, queue_named_by};
 use quartet_packet::{Topic, TopicFilter};
 
 use crate::commands::style::{BAD, GOOD};
 use crate::commands::target::Target;
 
-/// Test whether a client may do something, and print the line of the access list that decides
+/// Test whether a client may do something, and print the line of the ACL that decides
 ///
 /// Exit codes: 0 allowed; 1 denied, or an error.
 ///
@@ -43,11 +43,11 @@ pub(crate) struct Arguments {
     #[arg(value_name = "TOPIC")]
     topic: String,
 
-    /// Test the access list in this file; no cluster is needed
+    /// Test the ACL in this file; no cluster is needed
     #[arg(long, value_name = "FILE", conflicts_with_all = ["dir", "address"])]
     file: Option<PathBuf>,
 
-    /// A group of the user, besides those that the cluster has for it. Repeat it for more
+    /// Treat the user as a member of this group, in addition to its groups in the cluster; may be repeated
     #[arg(long = "group", value_name = "NAME")]
     groups: Vec<String>,
 
@@ -64,7 +64,7 @@ enum ClientAction {
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let mut groups: Vec<Box<str>> = arguments.groups.iter().map(|group| group.as_str().into()).collect();
-    let (mut jobs, mut behaviour) = (None, NEWEST_BEHAVIOUR);
+    let (mut jobs, mut cluster_version) = (None, NEWEST_CLUSTER_VERSION);
     let list = match &arguments.file {
         Some(file) => super::read(file)?,
         None => {
@@ -92,13 +92,16 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
                     Err(error) => bail!("{} {error}", member.name),
                 }
             }
-            behaviour =
-                member.status.iter().find_map(|status| status.behaviour.try_into().ok()).unwrap_or(behaviour);
+            cluster_version = member
+                .status
+                .iter()
+                .find_map(|status| status.cluster_version.try_into().ok())
+                .unwrap_or(cluster_version);
             list
         }
     };
     let subject = arguments.subject().in_groups(&groups);
-    let decision = arguments.ask(ClientRights { list: &list, subject, behaviour }, jobs)?;
+    let decision = arguments.ask(ClientRights { list: &list, subject, cluster_version }, jobs)?;
     let (word, style) = if decision.allowed { ("allowed", GOOD) } else { ("denied", BAD) };
     writeln!(anstream::stdout(), "{style}{word}{style:#} {}", list.reason(decision))?;
     Ok(if decision.allowed { ExitCode::SUCCESS } else { ExitCode::FAILURE })
@@ -134,7 +137,7 @@ impl Arguments {
 
 #[cfg(test)]
 mod tests {
-    use quartet_access::AccessList;
+    use quartet_acl::AccessList;
 
     use super::*;
 
@@ -146,8 +149,11 @@ mod tests {
             let (user, client_id, topic) = (user.to_owned(), "c".to_owned(), topic.to_owned());
             let arguments =
                 Arguments { user, client_id, action, topic, file: None, groups: Vec::new(), target };
-            let rights =
-                ClientRights { list: &list, subject: arguments.subject(), behaviour: NEWEST_BEHAVIOUR };
+            let rights = ClientRights {
+                list: &list,
+                subject: arguments.subject(),
+                cluster_version: NEWEST_CLUSTER_VERSION,
+            };
             arguments.ask(rights, None).map(|decision| (decision.allowed, list.reason(decision)))
         };
         let said = |allowed, why: &str| (allowed, why.to_owned());

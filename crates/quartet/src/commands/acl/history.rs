@@ -1,0 +1,89 @@
+//! `quartet acl history` and `rollback`.
+
+use std::io::Write;
+use std::process::ExitCode;
+
+use anyhow::anyhow;
+use clap::Args;
+use quartet_acl::AccessList;
+use quartet_admin::access::{GetEarlierAccessList, ListAccessHistory};
+use serde_json::json;
+
+use crate::commands::table::{Align, Cell, Table};
+use crate::commands::target::Target;
+
+/// List the ACLs that were in force before, or print one
+///
+/// The cluster keeps the last 32 ACLs, up to 4 MiB in total. `quartet audit` shows who loaded each.
+///
+/// Examples:
+///   quartet acl history
+///   quartet acl history 1207 | diff - acl.txt
+#[derive(Args, Debug)]
+#[command(verbatim_doc_comment)]
+pub(crate) struct History {
+    /// Print the ACL that was loaded at this log entry
+    #[arg(value_name = "ENTRY", conflicts_with = "json")]
+    entry: Option<u64>,
+    #[command(flatten)]
+    target: Target,
+    /// Print JSON for programs
+    #[arg(long)]
+    json: bool,
+}
+
+/// Roll back to an earlier ACL
+///
+/// Exit codes: 0 the ACL is in force; 1 it is not in the history, or the change was not committed.
+///
+/// Examples:
+///   quartet acl rollback 1207 --dry-run
+#[derive(Args, Debug)]
+#[command(verbatim_doc_comment)]
+pub(crate) struct Rollback {
+    /// Log entry at which the ACL was loaded, as shown by `quartet acl history`
+    #[arg(value_name = "ENTRY")]
+    entry: u64,
+    /// Only print what would change
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    target: Target,
+}
+
+impl History {
+    pub(super) async fn run(self) -> anyhow::Result<ExitCode> {
+        let text = match self.entry {
+            Some(loaded) => self.target.ask(GetEarlierAccessList { loaded }).await?.text,
+            None => self.listing().await?,
+        };
+        write!(anstream::stdout(), "{text}")?;
+        Ok(ExitCode::SUCCESS)
+    }
+
+    async fn listing(&self) -> anyhow::Result<String> {
+        let history = self.target.ask(ListAccessHistory {}).await?;
+        let mut table =
+            Table::new(&[("entry", Align::Right), ("in force until", Align::Left), ("lines", Align::Right)]);
+        for list in &history.lists {
+            table.row(vec![Cell::plain(list.loaded), Cell::plain(&list.until), Cell::plain(list.lines)]);
+        }
+        Ok(match (self.json, history.lists.is_empty()) {
+            (true, _) => format!("{:#}\n", json!(history)),
+            (false, true) => {
+                "no earlier list is kept; the cluster keeps them from behaviour 5 on\n".to_owned()
+            }
+            (false, false) => table.to_string(),
+        })
+    }
+}
+
+impl Rollback {
+    pub(super) async fn run(self) -> anyhow::Result<ExitCode> {
+        let text = self.target.ask(GetEarlierAccessList { loaded: self.entry }).await?.text;
+        let list = AccessList::restore(&text).map_err(|_| {
+            anyhow!("this version of quartet cannot read that list; use the version that the nodes run")
+        })?;
+        super::load::load(&self.target, &list, None, self.dry_run).await
+    }
+}
