@@ -11,19 +11,21 @@
 //!                                   content released in bounded steps, no longer matched or found
 //! ```
 
-pub(crate) mod doubts;
+pub(crate) mod dead_letters;
+pub(crate) mod deduplication;
 pub(crate) mod ended;
 pub(crate) mod filters;
 pub(crate) mod inbound;
 pub(crate) mod inflight;
 pub(crate) mod link;
+pub(crate) mod link_notes;
+pub(crate) mod missed_births;
 pub(crate) mod outbound;
 pub(crate) mod ownership;
 pub(crate) mod pulls;
 pub(crate) mod pump_context;
 pub(crate) mod queue;
-pub(crate) mod refused;
-pub(crate) mod repetitions;
+
 pub(crate) mod replays;
 pub(crate) mod slab;
 pub(crate) mod users;
@@ -34,6 +36,7 @@ use alloc::sync::Arc;
 
 use quartet_packet::{PacketId, TopicFilter, Utf8String, Version};
 
+use crate::lazy_box::LazyBox;
 use crate::message::accounts::mix_counts;
 use crate::routing::access::ClientIdentity;
 use crate::session::users::{ANONYMOUS, user};
@@ -65,25 +68,25 @@ pub(crate) struct Session {
     pub(crate) last_connect: LogIndex,
     /// Session Expiry Interval in force, in seconds.
     pub(crate) session_expiry: u32,
-    /// When it expires; `None` while attached, or if it never expires.
+    /// When the session expires; `None` while attached, or if it never expires.
     pub(crate) expires_at: Option<Timestamp>,
-    /// When its client left, if publishers wait for full queues, or it has messages to give back to a group.
+    /// When the session's client left, if publishers wait for full queues, or it has messages to give back to a group.
     pub(crate) left_at: Option<Timestamp>,
-    /// It has ended, and its content is being released.
+    /// The session is deleted, and its content is being released.
     pub(crate) ending: bool,
     /// The work budget of an entry ran out before its window was filled.
     pub(crate) unpumped: bool,
     /// Messages that were not queued because of its limits.
     pub(crate) overflowed: u64,
-    /// Messages that it will never get; most sessions have none.
+    /// Messages that the session will never get; most sessions have none.
     pub(crate) undelivered: Option<Box<UndeliveredCounts>>,
-    /// Its last connection takes no packet above this size.
+    /// The session's last connection takes no packet above this size in bytes.
     pub(crate) maximum_packet_size: Option<u32>,
-    /// How its last connection came in.
+    /// How the session's last connection logged in.
     pub(crate) login: Login,
-    /// The first PUBLISH of its connection that waits for room in a queue.
+    /// The first PUBLISH of the session's connection that waits for room in a queue.
     pub(crate) deferred: Option<PacketId>,
-    pub(crate) inbound: Inbound,
+    pub(crate) inbound: LazyBox<Inbound>,
     pub(crate) outbound: Outbound,
     pub(crate) filters: Filters,
     /// Published when the connection ends without DISCONNECT; most sessions have none.
@@ -125,7 +128,7 @@ impl Session {
             maximum_packet_size: None,
             login: Login::default(),
             deferred: None,
-            inbound: Inbound::default(),
+            inbound: LazyBox::default(),
             outbound: Outbound::new(window),
             filters: Filters::default(),
             will: None,
@@ -135,11 +138,17 @@ impl Session {
         }
     }
 
+    /// Frees the tables that are empty. A connected session keeps them, since its next message would need them again.
+    pub(crate) fn shrink(&mut self) {
+        self.inbound.shrink();
+        self.outbound.shrink();
+    }
+
     pub(crate) fn kind(&self) -> ReceiverKind {
         self.linked.as_ref().map_or(ReceiverKind::Client, |receiver| receiver.kind)
     }
 
-    /// Its client id, or the name that an operator has given it.
+    /// The session's client id, or the name that an operator has given it.
     pub(crate) fn name(&self) -> &Utf8String {
         self.linked.as_ref().map_or(&self.client_id, |receiver| &receiver.name)
     }
@@ -163,7 +172,7 @@ impl Session {
         self.kind().is_of_clients() && (self.principal == *principal || is_unclaimed)
     }
 
-    /// Gives it to a user that it [`admits`](Self::admits).
+    /// Gives the session to a user that it [`admits`](Self::admits).
     pub(crate) fn claim(&mut self, seed: u64, principal: &Principal) {
         if self.principal != *principal {
             self.principal = Principal(principal.0.detach());
@@ -172,7 +181,7 @@ impl Session {
         }
     }
 
-    /// Makes it the session of a link.
+    /// Makes this the session of a link.
     pub(crate) fn set_link(&mut self, link: Box<Link>) {
         self.link = Some(link);
         self.linked =
@@ -180,41 +189,41 @@ impl Session {
         self.outbound.is_link = true;
     }
 
-    /// Whether it has expired.
+    /// Whether the session has expired.
     pub(crate) fn expired(&self, now: Timestamp) -> bool {
         self.expires_at.is_some_and(|at| at <= now)
     }
 
-    /// Its part of what is open in the [`Accounts`](crate::Accounts). At its end all is counted that cannot go back to a group.
+    /// The session's part of what is open in the [`Accounts`](crate::Accounts). At its end all is counted that cannot go back to a group.
     pub(crate) fn waiting(&self) -> u64 {
         let held = self.outbound.held();
         if self.ending { held.returnable } else { self.outbound.queue().len() + held.messages }
     }
 
-    /// Since when its client is away with messages that other consumers of a group could have.
+    /// Since when the session's client is away with messages that other consumers of a group could have.
     pub(crate) fn consumer_away_since(&self) -> Option<Timestamp> {
         let is_away = self.connection.is_none() && !self.ending && self.outbound.held().returnable > 0;
-        // Without a time it left before behaviour 4.
+        // Without a time it left before cluster version 4.
         is_away.then(|| self.left_at.unwrap_or(Timestamp(0)))
     }
 
-    /// The window of its connection; 0 if nobody reads its queue.
+    /// The window of the session's connection; 0 if nobody reads its queue.
     pub(crate) fn reader_window(&self) -> u16 {
         self.connection.map_or(0, |_| self.outbound.window())
     }
 
-    /// Whether its reader will soon need items from disk.
-    pub(crate) fn is_hungry(&self) -> bool {
+    /// Whether the session's reader will soon need items from disk.
+    pub(crate) fn needs_refill(&self) -> bool {
         let queue = self.outbound.queue();
-        queue.is_hungry(2 * u64::from(self.reader_window())) || queue.is_pulled_dry()
+        queue.needs_refill(2 * u64::from(self.reader_window())) || queue.is_pulled_dry()
     }
 
     /// The reading that will soon need messages of its stream, with its filter.
-    pub(crate) fn hungry_reading(&self) -> Option<(&TopicFilter, &Reading)> {
-        self.outbound.due_reading().filter(|(_, reading)| reading.is_hungry(self.reader_window()))
+    pub(crate) fn reading_to_refill(&self) -> Option<(&TopicFilter, &Reading)> {
+        self.outbound.due_reading().filter(|(_, reading)| reading.needs_refill(self.reader_window()))
     }
 
-    /// Whether all its content is released.
+    /// Whether all the session's content is released.
     pub(crate) fn is_released(&self) -> bool {
         self.filters.len() == 0
             && self.outbound.queue().is_empty()

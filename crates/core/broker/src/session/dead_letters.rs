@@ -1,5 +1,5 @@
-//! The messages that a link has set aside. They wait in a second link, `NAME/refused`, which has no filters and no runner. So they are on
-//! disk, in backups and within the budget like all others. An operator who retries them takes that link for a moment.
+//! A link's dead letters. They wait in a second link, `NAME/refused`, which has no filters and no runner. So they are on disk, in backups
+//! and within the budget like all others. An operator who retries them takes that link for a moment.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -7,16 +7,16 @@ use alloc::vec::Vec;
 use crate::stored::digest::length;
 use crate::{Inspector, MessageHandle, QueueName, ReceiverKind, RefillRequest};
 
-/// The name of the link that keeps what the link `name` has set aside.
+/// The name of the link that keeps the dead letters of the link `name`.
 #[must_use]
-pub fn refused_queue_name(name: &str) -> String {
+pub fn dead_letter_queue_name(name: &str) -> String {
     ReceiverKind::DeadLetters.link(name)
 }
 
-/// Some refused messages, the oldest first.
+/// A page of dead letters, the oldest first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct RefusedPage {
-    /// Those whose items are in memory.
+pub struct DeadLetterPage {
+    /// The dead letters whose items are in memory.
     pub handles: Vec<MessageHandle>,
     /// The items that follow on disk.
     pub on_disk: Option<RefillRequest>,
@@ -25,14 +25,14 @@ pub struct RefusedPage {
 }
 
 impl Inspector<'_> {
-    /// Up to `most` refused messages of a link, from a place on. The first page also has those that a retry holds.
+    /// Up to `most` dead letters of a link, from a place on. The first page also has those that a retry holds.
     #[must_use]
-    pub fn refused_page(self, link: &str, from: u64, most: usize) -> RefusedPage {
-        let slot = self.receivers.links.get(refused_queue_name(link).as_bytes()).copied();
+    pub fn dead_letter_page(self, link: &str, from: u64, most: usize) -> DeadLetterPage {
+        let slot = self.receivers.links.get(dead_letter_queue_name(link).as_bytes()).copied();
         let Some((slot, session)) = slot.zip(slot.and_then(|slot| self.receivers.sessions.get(slot))) else {
-            return RefusedPage::default();
+            return DeadLetterPage::default();
         };
-        let (queue, mut page, mut from) = (session.outbound.queue(), RefusedPage::default(), from);
+        let (queue, mut page, mut from) = (session.outbound.queue(), DeadLetterPage::default(), from);
         if from == 0 {
             page.handles
                 .extend(session.outbound.inflight().values().filter_map(|message| message.step.handle()));
@@ -60,6 +60,6 @@ impl Inspector<'_> {
         let end = queue.backlog().map_or(queue.places().end, |backlog| {
             backlog.runs().last().map_or(0, |run| run.first + run.count)
         });
-        RefusedPage { next: (!queue.is_empty() && from < end).then_some(from), ..page }
+        DeadLetterPage { next: (!queue.is_empty() && from < end).then_some(from), ..page }
     }
 }

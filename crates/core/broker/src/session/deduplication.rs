@@ -1,4 +1,4 @@
-//! Tells a new QoS 2 message from an old one with the same identifier and content. **In doubt, deliver.**
+//! QoS 2 deduplication: tells a new QoS 2 message from an old one with the same identifier and content. **In doubt, deliver.**
 //!
 //! **After PUBREL.** When PUBCOMP did not reach the client, it must repeat PUBREL ([MQTT-4.4.0-1]). `paho.mqtt.golang` repeats the PUBLISH
 //! instead, in any order and with new ones in between. The identifier is free by then, so the message would be published twice.
@@ -17,10 +17,10 @@
 //! - its client was known to count its identifiers up when it chose this one, and has not begun again since ([`IdCount`]).
 //!
 //! **Before PUBREL.** A program that starts again without its state leaves held identifiers behind, and will use them for new messages.
-//! Other content shows that (`inbound.rs`). The same content counts as new only if the client has *given up* the identifier: it has begun
-//! a new count on a connection on which it never named that one, or its count has gone round. DUP cannot decide, since MQTT.js never sets it.
+//! Other content shows that (`inbound.rs`). The same content counts as new only if the client has *given up* the identifier: it has begun a
+//! new count on a connection on which it never named that one, or its count has gone round. DUP cannot decide, since MQTT.js never sets it.
 //!
-//! `crates/sim/MODEL.md` has the search for a loss, and what remains.
+//! `crates/testing/sim/MODEL.md` has the search for a loss, and what remains.
 
 pub(crate) mod id_count;
 
@@ -33,21 +33,19 @@ use crate::faults::{FaultKind, Faults};
 use crate::stored::digest::{DigestHasher, DigestKind, length};
 use id_count::IdCount;
 
-/// The first behaviour with these rules. Behaviour 3 has those of `repetitions.rs`.
-pub const DOUBTS_SINCE: u16 = 4;
-
 /// Most identifiers in doubt for one session, 80 KiB: the default `receive_maximum` for this connection and for the one before. Further
 /// messages are published, but their repetitions are not recognised.
 pub(crate) const MAXIMUM_IN_DOUBT: usize = 2048;
 
-/// What is known of a message whose identifier is held or in doubt. The default is that of a message from before [`DOUBTS_SINCE`].
+/// What is known of a message whose identifier is held or in doubt. The default is that of a message from before
+/// `Capability::Deduplication`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct KnownMessage {
-    /// The hash of its content.
+    /// The hash of the message's content.
     pub content: Option<NonZeroU64>,
-    /// When it was published.
+    /// When the message was published, on the session's logical clock.
     pub begun: u64,
-    /// When its first PUBREC on the last connection that named it was sent or, after its release, its last PUBCOMP.
+    /// When the message's first PUBREC on the last connection that named it was sent or, after its release, its last PUBCOMP.
     pub answered: u64,
 }
 
@@ -59,8 +57,8 @@ impl KnownMessage {
 
 /// Values of a session's clock, which counts the client's packets and connections from 1.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct DoubtTimes {
-    /// The last value.
+pub struct DeduplicationTimes {
+    /// The last value of the clock.
     pub now: u64,
     /// When this connection began.
     pub connected: u64,
@@ -70,27 +68,31 @@ pub struct DoubtTimes {
     pub count_connected: u64,
     /// Held identifiers that were last answered before this are given up.
     pub given_up: u64,
-    /// The same when this connection began.
+    /// The value that `given_up` had when this connection began.
     pub given_up_earlier: u64,
 }
 
 /// A session's memory of its client's QoS 2 messages.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Doubts {
-    /// Its clock.
-    pub times: DoubtTimes,
+pub struct Deduplication {
+    /// The session's clock, and the moments that are noted on it.
+    pub times: DeduplicationTimes,
     /// How the client chooses identifiers.
     pub count: IdCount,
-    /// The messages in doubt.
+    /// The messages in doubt: the client has released them, but may not have read their PUBCOMP.
     pub released: PagedMap<PacketId, KnownMessage>,
-    /// Those whose PUBCOMP was sent on this connection, in sending order. Derived from `released`.
+    /// The released messages whose PUBCOMP was sent on this connection, in sending order. Derived from `released`.
     unheard: PagedMap<u64, PacketId>,
 }
 
-impl Doubts {
+impl Deduplication {
     /// Restores the memory.
     #[must_use]
-    pub fn new(times: DoubtTimes, count: IdCount, released: PagedMap<PacketId, KnownMessage>) -> Self {
+    pub fn new(
+        times: DeduplicationTimes,
+        count: IdCount,
+        released: PagedMap<PacketId, KnownMessage>,
+    ) -> Self {
         let unheard = released.iter().filter(|(_, message)| message.answered > times.connected);
         let unheard = unheard.map(|(packet_id, message)| (message.answered, *packet_id)).collect();
         Self { times, count, released, unheard }
@@ -220,12 +222,13 @@ impl Doubts {
         Some(message)
     }
 
-    /// Its hash in the digest.
+    /// The hash of this deduplication state in the digest.
     pub(super) fn element(&self) -> u64 {
-        let DoubtTimes { now, connected, fresh, count_connected, given_up, given_up_earlier } = self.times;
+        let DeduplicationTimes { now, connected, fresh, count_connected, given_up, given_up_earlier } =
+            self.times;
         let words =
             [now, connected, fresh, count_connected, given_up, given_up_earlier, length(self.released.len())];
-        let mixer = words.into_iter().fold(DigestHasher::new(DigestKind::Doubts), DigestHasher::word);
+        let mixer = words.into_iter().fold(DigestHasher::new(DigestKind::Deduplication), DigestHasher::word);
         let released = self.released.iter();
         let mixer = released.fold(mixer, |mixer, (id, message)| message.mix(mixer.word(id.get().into())));
         self.count.mix(mixer).finish()

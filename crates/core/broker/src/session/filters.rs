@@ -1,21 +1,20 @@
 //! The subscriptions of one session, from which the matching trie is built.
 
-use alloc::collections::BTreeMap;
-use alloc::sync::Arc;
 use core::ops::Bound::{Excluded, Included, Unbounded};
 
 use quartet_packet::TopicFilter;
 
 use crate::routing::subscriptions::Subscription;
+use crate::small_map::SmallMap;
 use crate::stored::digest::{DigestHasher, DigestKind, length};
 
 /// Filters and their options. Copies share the map: a session may have a hundred thousand filters, and most changes do not concern them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Filters {
-    by_filter: Arc<BTreeMap<TopicFilter, Subscription>>,
+    by_filter: SmallMap<TopicFilter, Subscription>,
     /// Number of shared filters.
     shared: u32,
-    /// Bytes that they take, see [`cost`].
+    /// Bytes that the filters take, see [`cost`].
     cost: u64,
     digest: u64,
 }
@@ -40,16 +39,13 @@ impl Filters {
                 self.cost += cost(&filter);
             }
         }
-        Arc::make_mut(&mut self.by_filter).insert(filter, subscription);
+        self.by_filter.insert(filter, subscription);
         old
     }
 
     /// Removes a filter by its bytes ([MQTT-3.10.4-1]).
     pub(crate) fn remove(&mut self, filter: &[u8]) -> Option<(TopicFilter, Subscription)> {
-        if !self.by_filter.contains_key(filter) {
-            return None;
-        }
-        let (filter, old) = Arc::make_mut(&mut self.by_filter).remove_entry(filter)?;
+        let (filter, old) = self.by_filter.remove_entry(filter)?;
         self.digest ^= element(&filter, &old);
         self.shared -= u32::from(filter.is_shared());
         self.cost -= cost(&filter);
@@ -57,7 +53,7 @@ impl Filters {
     }
 
     pub(crate) fn first(&self) -> Option<&TopicFilter> {
-        self.by_filter.first_key_value().map(|(filter, _)| filter)
+        self.by_filter.iter().next().map(|(filter, _)| filter)
     }
 
     pub(crate) fn get(&self, filter: &TopicFilter) -> Option<&Subscription> {
@@ -65,7 +61,7 @@ impl Filters {
     }
 
     pub(crate) fn contains(&self, filter: &TopicFilter) -> bool {
-        self.by_filter.contains_key(filter)
+        self.by_filter.get(filter).is_some()
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -78,7 +74,7 @@ impl Filters {
 
     /// The filters from `first` on, ordered by their bytes.
     pub(crate) fn beginning_with(&self, first: &str) -> impl Iterator<Item = (&TopicFilter, &Subscription)> {
-        self.by_filter.range::<[u8], _>((Included(first.as_bytes()), Unbounded))
+        self.by_filter.range::<[u8]>((Included(first.as_bytes()), Unbounded))
     }
 
     /// Bytes that all filters count towards the session's limit.
@@ -95,14 +91,14 @@ impl Filters {
     pub(crate) fn shared(&self) -> impl Iterator<Item = (&TopicFilter, &Subscription)> {
         // They are neighbours: the byte after `/` is `0`.
         let bounds = (Included(b"$share/".as_slice()), Excluded(b"$share0".as_slice()));
-        let range = (self.shared > 0).then(|| self.by_filter.range::<[u8], _>(bounds));
+        let range = (self.shared > 0).then(|| self.by_filter.range::<[u8]>(bounds));
         range.into_iter().flatten()
     }
 
     /// The filters under `$SYS`, for which nothing is queued while the session is away.
     pub(crate) fn of_system(&self) -> impl Iterator<Item = (&TopicFilter, &Subscription)> {
         let bounds = (Included(b"$SYS/".as_slice()), Excluded(b"$SYS0".as_slice()));
-        self.by_filter.range::<[u8], _>(bounds)
+        self.by_filter.range::<[u8]>(bounds)
     }
 
     pub(crate) fn digest(&self) -> u64 {

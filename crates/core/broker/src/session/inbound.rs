@@ -9,9 +9,9 @@
 //! ```
 //!
 //! An identifier becomes free at PUBREL, never by time: a client may reuse it at once, and its new message must not be dropped as a
-//! duplicate. `doubts.rs` decides where identifier and content are those of an earlier message.
+//! duplicate. `deduplication.rs` decides where identifier and content are those of an earlier message.
 
-mod before_doubts;
+mod compat;
 
 use alloc::boxed::Box;
 use core::hash::Hasher as _;
@@ -20,21 +20,27 @@ use core::num::NonZeroU64;
 use quartet_packet::PacketId;
 use siphasher::sip::SipHasher13;
 
+use crate::compat::repetitions::Repetitions;
 use crate::faults::Faults;
-use crate::session::doubts::{Doubts, KnownMessage};
-use crate::session::repetitions::Repetitions;
+use crate::lazy_box::Empty;
+use crate::session::deduplication::{Deduplication, KnownMessage};
 use crate::stored::digest::{DigestHasher, DigestKind, length};
-use crate::{LogIndex, Message, PagedMap, Receivers, SessionSlot, Weakness, Weaknesses};
+use crate::{LogIndex, Message, Mutants, PagedMap, Receivers, SessionSlot, mutant};
 
 /// The held identifiers: at most 65,535. The front end enforces our Receive Maximum.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Inbound {
     unreleased: PagedMap<PacketId, KnownMessage>,
     digest: u64,
-    /// The memory of behaviour 3. It goes with the first QoS 2 message of a later one.
+    /// The deduplication state of cluster version 3. The first QoS 2 message under a later version deletes it.
     repetitions: Option<Box<Repetitions>>,
     /// `None` before the first QoS 2 message, and for sessions that end with their connection.
-    doubts: Option<Box<Doubts>>,
+    deduplication: Option<Box<Deduplication>>,
+}
+
+impl Empty for Inbound {
+    const EMPTY: &'static Self =
+        &Self { unreleased: PagedMap::EMPTY, digest: 0, repetitions: None, deduplication: None };
 }
 
 /// A QoS 2 PUBLISH, as far as it can be told from earlier ones.
@@ -43,9 +49,9 @@ pub(crate) struct Arriving {
     pub(crate) packet_id: PacketId,
     pub(crate) content: NonZeroU64,
     pub(crate) dup: bool,
-    /// Whether it may be taken for the repetition of a released message.
+    /// Whether the PUBLISH may be taken for the repetition of a released message.
     pub(crate) may_repeat: bool,
-    /// Whether its session may see another connection.
+    /// Whether the session may be resumed by another connection.
     pub(crate) may_return: bool,
 }
 
@@ -58,7 +64,7 @@ pub(crate) enum Recognised {
     Repeated,
     /// A new message. If it is accepted, [`hold`](Inbound::hold) its identifier.
     New(KnownMessage),
-    /// The same, under an identifier that was held for another message.
+    /// A new message, under an identifier that was held for another message.
     Replacing(KnownMessage),
 }
 
@@ -80,26 +86,35 @@ impl Inbound {
         Some(held)
     }
 
+    /// From now on every PUBLISH is new. The identifiers stay held, so that their PUBRELs still succeed.
+    pub(crate) fn forget_contents(&mut self) {
+        // No message has this hash, but by a chance of one in 2^64.
+        let unknown = KnownMessage { content: Some(NonZeroU64::MAX), ..KnownMessage::default() };
+        for packet_id in core::mem::take(self).iter() {
+            self.hold(packet_id, unknown);
+        }
+    }
+
     /// Tells a new message from a known one.
-    pub(crate) fn recognise(&mut self, arriving: Arriving, weaknesses: Weaknesses) -> Recognised {
+    pub(crate) fn recognise(&mut self, arriving: Arriving, mutants: Mutants) -> Recognised {
         let Arriving { packet_id, content, dup, may_repeat, may_return } = arriving;
         self.repetitions = None;
         if may_return {
-            self.doubts.get_or_insert_default();
+            self.deduplication.get_or_insert_default();
         }
         let held = self.unreleased.get(&packet_id).copied();
-        let doubts = self.doubts.as_deref_mut();
-        match (held, doubts) {
+        let deduplication = self.deduplication.as_deref_mut();
+        match (held, deduplication) {
             (Some(held), _) if held.content.is_some_and(|other| other != content) => {}
             (Some(_), None) => return Recognised::Open,
-            (Some(held), Some(doubts)) if !doubts.is_given_up(packet_id, held, dup) => {
-                let held = doubts.answer_again(held);
+            (Some(held), Some(deduplication)) if !deduplication.is_given_up(packet_id, held, dup) => {
+                let held = deduplication.answer_again(held);
                 self.hold(packet_id, held);
                 return Recognised::Open;
             }
-            (None, Some(doubts)) if may_repeat => {
+            (None, Some(deduplication)) if may_repeat => {
                 if let Some(message) =
-                    doubts.take_back(packet_id, content, weaknesses.has(Weakness::RepeatsByDoubt))
+                    deduplication.take_back(packet_id, content, mutant!(mutants, RepeatsByDoubt))
                 {
                     self.hold(packet_id, message);
                     return Recognised::Repeated;
@@ -107,7 +122,7 @@ impl Inbound {
             }
             (Some(_) | None, _) => {}
         }
-        let now = self.doubts.as_mut().map_or(0, |doubts| doubts.choose(packet_id, dup));
+        let now = self.deduplication.as_mut().map_or(0, |deduplication| deduplication.choose(packet_id, dup));
         let message = KnownMessage { content: Some(content), begun: now, answered: now };
         if self.free(packet_id).is_some() { Recognised::Replacing(message) } else { Recognised::New(message) }
     }
@@ -117,15 +132,15 @@ impl Inbound {
         &mut self,
         packet_id: PacketId,
         connected: LogIndex,
-        weaknesses: Weaknesses,
+        mutants: Mutants,
         faults: &mut Faults,
     ) -> bool {
         if let Some(repetitions) = &mut self.repetitions {
             repetitions.release(packet_id, connected, faults);
         }
         let held = self.free(packet_id);
-        if let Some(doubts) = &mut self.doubts {
-            doubts.release(packet_id, held, weaknesses.has(Weakness::FreeWithoutOrder), faults);
+        if let Some(deduplication) = &mut self.deduplication {
+            deduplication.release(packet_id, held, mutant!(mutants, FreeWithoutOrder), faults);
         }
         held.is_some()
     }
@@ -134,23 +149,27 @@ impl Inbound {
         if let Some(repetitions) = &mut self.repetitions {
             repetitions.pass(packet_id, &self.unreleased, connected);
         }
-        if let Some(doubts) = &mut self.doubts {
-            doubts.pass(packet_id, dup);
+        if let Some(deduplication) = &mut self.deduplication {
+            deduplication.pass(packet_id, dup);
         }
     }
 
-    pub(crate) fn doubts(&self) -> Option<&Doubts> {
-        self.doubts.as_deref()
+    pub(crate) fn deduplication(&self) -> Option<&Deduplication> {
+        self.deduplication.as_deref()
     }
 
-    pub(crate) fn doubts_mut(&mut self) -> Option<&mut Doubts> {
-        self.doubts.as_deref_mut()
+    pub(crate) fn deduplication_mut(&mut self) -> Option<&mut Deduplication> {
+        self.deduplication.as_deref_mut()
     }
 
-    /// Restores the memory from a row.
-    pub(crate) fn restore(&mut self, repetitions: Option<Box<Repetitions>>, doubts: Option<Doubts>) {
+    /// Restores the deduplication state from a row.
+    pub(crate) fn restore(
+        &mut self,
+        repetitions: Option<Box<Repetitions>>,
+        deduplication: Option<Deduplication>,
+    ) {
         self.repetitions = repetitions;
-        self.doubts = doubts.map(Box::new);
+        self.deduplication = deduplication.map(Box::new);
     }
 
     /// Number of held identifiers.
@@ -174,9 +193,10 @@ impl Inbound {
         self.messages().fold(self.memory_digest(), |digest, (id, message)| digest ^ element(id, message))
     }
 
-    /// Hashed on demand, since it changes with each packet.
+    /// The deduplication state is hashed on demand, since it changes with each packet.
     fn memory_digest(&self) -> u64 {
-        self.repetitions().map_or(0, Repetitions::element) ^ self.doubts().map_or(0, Doubts::element)
+        self.repetitions().map_or(0, Repetitions::element)
+            ^ self.deduplication().map_or(0, Deduplication::element)
     }
 }
 
@@ -184,7 +204,7 @@ impl Receivers {
     /// Notes that a packet other than a QoS 2 PUBLISH uses this identifier.
     pub(crate) fn pass_identifier(&mut self, slot: SessionSlot, packet_id: PacketId, dup: bool) {
         let Some(session) = self.sessions.get(slot) else { return };
-        if session.inbound.repetitions.is_some() || session.inbound.doubts.is_some() {
+        if session.inbound.repetitions.is_some() || session.inbound.deduplication.is_some() {
             let connected = session.last_connect;
             self.sessions.change_inbound(slot, |inbound| inbound.pass(packet_id, dup, connected));
         }

@@ -42,11 +42,11 @@ impl Inflight {
 pub struct InflightMessage {
     /// Counts first sends in the session: the original order ([MQTT-4.6.0-1]).
     pub sequence: u64,
-    /// Whether it still waits to be sent again on this connection, whose window is smaller than the number of unfinished messages.
+    /// Whether the message still waits to be sent again on this connection, whose window is smaller than the number of unfinished messages.
     pub owed: bool,
-    /// The group that it came from, until the client has received it.
+    /// The group that the message came from, until the client has received it.
     pub from: Option<GroupSource>,
-    /// The answer that it waits for.
+    /// The answer that the message waits for.
     pub step: Inflight,
 }
 
@@ -55,7 +55,7 @@ pub struct InflightMessage {
 pub(crate) struct HeldMessages {
     pub(crate) messages: u64,
     pub(crate) bytes: u64,
-    /// Those that can go back to a group.
+    /// The number of messages that can go back to a group.
     pub(crate) returnable: u64,
     /// Jobs of work queues. They are not among `messages`, since their queues account for them.
     pub(crate) jobs: u64,
@@ -63,6 +63,8 @@ pub(crate) struct HeldMessages {
 }
 
 impl HeldMessages {
+    pub(crate) const NONE: Self = Self { messages: 0, bytes: 0, returnable: 0, jobs: 0, jobs_at_qos1: 0 };
+
     pub(crate) fn add(&mut self, message: &InflightMessage) {
         self.messages += u64::from(message.step.delivery().is_some_and(|delivery| !delivery.is_job()));
         self.jobs += u64::from(message.is_job());
@@ -89,7 +91,7 @@ impl InflightMessage {
         matches!(&self.step, Inflight::AwaitingPubAck(delivery) if delivery.is_job())
     }
 
-    /// Whether it is a QoS 1 message of a group.
+    /// Whether the message is a QoS 1 message of a group.
     pub(crate) fn is_returnable(&self) -> bool {
         self.from.is_some() && matches!(self.step, Inflight::AwaitingPubAck(_))
     }

@@ -5,7 +5,7 @@
 //! - Operators create and end it ([`ChangeLink`](crate::ChangeLink)), and a node's *runner* owns it ([`TakeLink`](crate::TakeLink)).
 //! - Every message waits for an acknowledgement, also one that was published at QoS 0.
 //! - Each message has a time and a *position*: its number among the session's first sends, from 1. Both stay when it is sent again.
-//! - The access list does not apply.
+//! - The ACL does not apply.
 //!
 //! The core does not read a link's definition.
 
@@ -16,15 +16,12 @@ use alloc::sync::Arc;
 use quartet_packet::{PacketId, Utf8String};
 
 use super::Session;
-use super::refused::refused_queue_name;
+use super::dead_letters::dead_letter_queue_name;
 use crate::stored::digest::{DigestHasher, DigestKind, length};
 use crate::{
     ConnectionId, Inspector, LogIndex, MessageHandle, Receiver, Receivers, SessionSlot, Timestamp,
     Undelivered,
 };
-
-/// The first behaviour with links, events and [`PublishOnce`](crate::PublishOnce).
-pub const LINKS_SINCE: u16 = 3;
 
 /// Most links of a cluster. Each has a connection to its target, metrics, and a window of messages in memory.
 pub const MAXIMUM_LINKS: usize = 128;
@@ -33,7 +30,12 @@ pub const MAXIMUM_LINKS: usize = 128;
 pub const MAXIMUM_PARTITIONS: usize = 4096;
 
 /// No further message is sent to a runner that has this many bytes unacknowledged: it holds them in memory.
-pub(crate) const LINK_WINDOW_BYTES: u64 = 16 << 20;
+pub const LINK_WINDOW_BYTES: u64 = 16 << 20;
+/// The window of a runner that has found no good message in its usual one. It is above all usual ones, and has room for
+/// two messages of any size.
+pub const SEARCH_WINDOW: u16 = 10_000;
+/// The bytes of that window: a run of a hundred messages that are just too large for Kafka.
+pub(crate) const SEARCH_WINDOW_BYTES: u64 = 128 << 20;
 
 pub(crate) const CLIENT_ID_PREFIX: &str = "$link/";
 
@@ -42,9 +44,9 @@ pub(crate) const CLIENT_ID_PREFIX: &str = "$link/";
 pub struct Link {
     /// The target and its options, for runners. It has no secrets.
     pub definition: Arc<str>,
-    /// Whether no node may run it. Its messages wait.
+    /// Whether no node may run the link. Its messages wait.
     pub paused: bool,
-    /// The entry that added it. A link that is added again under the same name counts its positions anew.
+    /// The entry that added the link. A link that is added again under the same name counts its positions anew.
     pub added_at: LogIndex,
     /// The entry of the last change by an operator.
     pub changed_at: LogIndex,
@@ -52,13 +54,13 @@ pub struct Link {
     pub marks: Arc<LinkMarks>,
 }
 
-/// The progress of a link beside its session. It is empty before behaviour 4.
+/// The progress of a link beside its session. It is empty before cluster version 4.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct LinkMarks {
     /// An operator has skipped the messages up to this position.
     pub skipped: u64,
     /// Positions in flight whose messages are kept as refused. The link's window bounds them.
-    pub set_aside: BTreeSet<u64>,
+    pub dead_letters: BTreeSet<u64>,
     /// The next offset of each partition that the link reads.
     pub offsets: BTreeMap<Partition, u64>,
 }
@@ -66,22 +68,22 @@ pub struct LinkMarks {
 /// A partition of Kafka.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Partition {
-    /// The name of its topic.
+    /// The name of the partition's topic.
     pub topic: Utf8String,
-    /// Its number there.
+    /// The partition's number in its topic.
     pub number: u32,
 }
 
 impl LinkMarks {
-    /// Whether it has no mark.
+    /// Whether no mark is set.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
 
     fn mix(&self, hasher: DigestHasher) -> DigestHasher {
-        let hasher = hasher.word(self.skipped).word(length(self.set_aside.len()));
-        let hasher = self.set_aside.iter().copied().fold(hasher, DigestHasher::word);
+        let hasher = hasher.word(self.skipped).word(length(self.dead_letters.len()));
+        let hasher = self.dead_letters.iter().copied().fold(hasher, DigestHasher::word);
         self.offsets.iter().fold(hasher, |hasher, (partition, next)| {
             hasher.bytes(partition.topic.as_bytes()).word(partition.number.into()).word(*next)
         })
@@ -89,7 +91,7 @@ impl LinkMarks {
 }
 
 impl Link {
-    /// Its hash in the digest. Sessions are hashed often, so `changed_at` stands for the text of the definition.
+    /// The link's hash in the digest. Sessions are hashed often, so `changed_at` stands for the text of the definition.
     pub(crate) fn element(&self) -> u64 {
         let hasher =
             DigestHasher::new(DigestKind::Link).word(length(self.definition.len())).flag(self.paused);
@@ -104,11 +106,11 @@ impl Link {
 pub struct LinkDelivery {
     /// The message.
     pub handle: MessageHandle,
-    /// The identifier that acknowledges it.
+    /// The identifier that acknowledges the message.
     pub packet_id: PacketId,
-    /// Its position in the link's stream.
+    /// The message's position in the link's stream.
     pub position: u64,
-    /// When it was published, or when the link got it as a retained message.
+    /// When the message was published, or when the link got it as a retained message.
     pub time: Timestamp,
     /// Whether a runner had it before.
     pub dup: bool,
@@ -119,13 +121,13 @@ pub struct LinkDelivery {
 /// A link, for runners and operators.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LinkView {
-    /// Its name.
+    /// The link's name.
     pub name: Utf8String,
-    /// Its definition and changes.
+    /// The link's definition and changes.
     pub link: Link,
-    /// Its session.
+    /// The link's session.
     pub slot: SessionSlot,
-    /// Its runner, if the runner's boot is alive.
+    /// The link's runner, if the runner's boot is alive.
     pub runner: Option<ConnectionId>,
     /// The entry in which a runner last took it, or that added it.
     pub taken_at: LogIndex,
@@ -141,10 +143,10 @@ pub struct LinkView {
     pub waiting_bytes: u64,
     /// Messages that were not queued because of the session's limits.
     pub overflowed: u64,
-    /// Messages that expired in its queue.
+    /// Messages that expired in the link's queue.
     pub expired: u64,
-    /// Refused messages that are kept.
-    pub set_aside: u64,
+    /// The number of dead letters that are kept.
+    pub dead_letters: u64,
     /// An identifier that no message in flight has.
     pub free_packet_id: PacketId,
 }
@@ -207,7 +209,7 @@ impl Inspector<'_> {
         let session = self.receivers.sessions.get(*slot)?;
         let outbound = &session.outbound;
         let first = outbound.inflight().values().map(|message| message.sequence).min();
-        let refused = self.receivers.links.get(refused_queue_name(name.as_str()).as_bytes());
+        let refused = self.receivers.links.get(dead_letter_queue_name(name.as_str()).as_bytes());
         Some(LinkView {
             name: name.clone(),
             link: session.link.as_deref()?.clone(),
@@ -221,7 +223,7 @@ impl Inspector<'_> {
             waiting_bytes: outbound.queue().bytes() + outbound.held().bytes,
             overflowed: session.overflowed,
             expired: session.undelivered.as_ref().map_or(0, |counts| counts.of(Undelivered::Expired)),
-            set_aside: refused
+            dead_letters: refused
                 .and_then(|slot| self.receivers.sessions.get(*slot))
                 .map_or(0, Session::waiting),
             free_packet_id: outbound.free_packet_id(),

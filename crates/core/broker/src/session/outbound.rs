@@ -11,7 +11,7 @@
 //!                                                                      │        └──┘
 //!                                                                      ▼ PUBCOMP
 //!                                                                     done
-//!   from any of the three: Discard (the front end could not deliver it), Withheld (the access list denies it) ──► done
+//!   from any of the three: Discard (the front end could not deliver it), Withheld (the ACL denies it) ──► done
 //! ```
 //!
 //! Done frees the identifier and its place, and the next message is sent. An acknowledgement of the wrong type never counts. Identifiers
@@ -28,12 +28,13 @@
 //! retained messages have places between the items of the queue (`replays.rs`); `replaying.rs` continues them.
 
 mod acknowledgements;
+pub(crate) mod freeing;
 mod inherited;
 mod past;
 mod qos0_batch;
 mod replaying;
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use quartet_packet::{PacketId, QoS, ReasonCode, TopicFilter};
@@ -41,8 +42,9 @@ use quartet_packet::{PacketId, QoS, ReasonCode, TopicFilter};
 use crate::collector::history::cursor::Cursors;
 use crate::effect::send;
 use crate::faults::{FaultKind, Faults};
+use crate::lazy_box::{Empty, LazyBox};
 use crate::session::inflight::{HeldMessages, Inflight, InflightMessage};
-use crate::session::link::LINK_WINDOW_BYTES;
+use crate::session::link::{LINK_WINDOW_BYTES, SEARCH_WINDOW, SEARCH_WINDOW_BYTES};
 use crate::session::pulls::{PullOutcome, Pulls};
 use crate::session::pump_context::{PumpContext, Subscriber};
 use crate::session::queue::{Delivery, ExpiryChange, Queue, QueueItem};
@@ -60,20 +62,40 @@ pub(crate) struct Outbound {
     window: u16,
     /// The identifier to try next.
     next_packet_id: PacketId,
+    /// How many identifiers the client may hold from before a fork (`freeing.rs`).
+    unfreed: u16,
     next_sequence: u64,
     queue: Queue,
-    replays: Replays,
+    replays: LazyBox<Replays>,
     pub(crate) cursors: Cursors,
+    sent: LazyBox<SentMessages>,
+    /// Whether the session sends to the runner of a link.
+    pub(super) is_link: bool,
+    /// Faults since the last change of the session; `Sessions` collects them.
+    pub(crate) faults: Faults,
+}
+
+/// The messages whose handshakes are open.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct SentMessages {
     inflight: PagedMap<PacketId, InflightMessage>,
     /// Messages that wait to be sent again, in the original order; derived from `inflight`.
     owed: BTreeMap<u64, PacketId>,
     /// Derived from `inflight`.
     held: HeldMessages,
-    /// Whether it sends to the runner of a link.
-    pub(super) is_link: bool,
+    /// The identifiers whose messages wait until the client has freed them.
+    freeing: LazyBox<BTreeSet<PacketId>>,
     digest: u64,
-    /// Faults since the last change of the session; `Sessions` collects them.
-    pub(crate) faults: Faults,
+}
+
+impl Empty for SentMessages {
+    const EMPTY: &'static Self = &Self {
+        inflight: PagedMap::EMPTY,
+        owed: BTreeMap::new(),
+        held: HeldMessages::NONE,
+        freeing: LazyBox::UNUSED,
+        digest: 0,
+    };
 }
 
 impl Outbound {
@@ -81,15 +103,13 @@ impl Outbound {
         Self {
             window,
             next_packet_id: PacketId::MIN,
+            unfreed: 0,
             next_sequence: 0,
             queue: Queue::default(),
-            replays: Replays::default(),
+            replays: LazyBox::default(),
             cursors: Cursors::default(),
-            inflight: PagedMap::default(),
-            owed: BTreeMap::new(),
-            held: HeldMessages::default(),
+            sent: LazyBox::default(),
             is_link: false,
-            digest: 0,
             faults: Faults::default(),
         }
     }
@@ -102,17 +122,24 @@ impl Outbound {
         replays: Replays,
         inflight: impl IntoIterator<Item = (PacketId, InflightMessage)>,
     ) -> Self {
-        let mut outbound = Self { next_packet_id, next_sequence, queue, replays, ..Self::new(window) };
+        let mut outbound =
+            Self { next_packet_id, next_sequence, queue, replays: replays.into(), ..Self::new(window) };
         for (packet_id, message) in inflight {
             outbound.put(packet_id, message);
         }
         outbound
     }
 
+    pub(super) fn shrink(&mut self) {
+        self.queue.shrink();
+        self.replays.shrink();
+        self.sent.shrink();
+    }
+
     /// How many of `count` new messages would have to wait.
     pub(crate) fn would_wait(&self, count: u64) -> u64 {
         // More may be in flight than the window allows, if it has become smaller.
-        let places = u64::from(self.window).saturating_sub(length(self.inflight.len()));
+        let places = u64::from(self.window).saturating_sub(length(self.sent.inflight.len()));
         if self.sends_at_once() { count.saturating_sub(places) } else { count }
     }
 
@@ -162,16 +189,17 @@ impl Outbound {
 
     /// The number of PUBRELs that a new connection gets at once.
     pub(crate) fn releases(&self) -> u32 {
-        let received = self.inflight.values().filter(|message| message.step == Inflight::AwaitingPubComp);
+        let received =
+            self.sent.inflight.values().filter(|message| message.step == Inflight::AwaitingPubComp);
         received.fold(0, |count, _| count + 1)
     }
 
     /// Sends unfinished messages again on a new connection, as far as its window allows. The previous one must be detached.
     pub(crate) fn resume(&mut self, window: u16, to: ConnectionId, now: Timestamp, effects: &mut Effects) {
         self.window = window;
-        let mut order: Vec<(u64, PacketId)> = Vec::with_capacity(self.inflight.len());
+        let mut order: Vec<(u64, PacketId)> = Vec::with_capacity(self.sent.inflight.len());
         let mut released = 0_u64;
-        for (packet_id, message) in self.inflight.iter() {
+        for (packet_id, message) in self.sent.inflight.iter() {
             order.push((message.sequence, *packet_id));
             released += u64::from(message.step == Inflight::AwaitingPubComp);
         }
@@ -202,11 +230,11 @@ impl Outbound {
 
     /// The connection has ended. The next one decides again which messages are owed.
     pub(crate) fn detach(&mut self) {
-        while let Some((_, packet_id)) = self.owed.first_key_value() {
+        while let Some((_, packet_id)) = self.sent.owed.first_key_value() {
             let packet_id = *packet_id;
             let Some(message) = self.take(packet_id) else {
                 self.faults.count(FaultKind::Identifier);
-                self.owed.pop_first();
+                self.sent.owed.pop_first();
                 continue;
             };
             self.put(packet_id, InflightMessage { owed: false, ..message });
@@ -271,7 +299,7 @@ impl Outbound {
         step: &mut Qos0Batch,
     ) -> bool {
         loop {
-            if let Some((_, packet_id)) = self.owed.first_key_value() {
+            if let Some((_, packet_id)) = self.sent.owed.first_key_value() {
                 let packet_id = *packet_id;
                 if !self.has_place() {
                     return false;
@@ -376,16 +404,16 @@ impl Outbound {
     }
 
     pub(crate) fn inflight(&self) -> &PagedMap<PacketId, InflightMessage> {
-        &self.inflight
+        &self.sent.inflight
     }
 
     /// The number of a message in flight among the first sends of this session.
     pub(crate) fn sequence_of(&self, packet_id: PacketId) -> Option<u64> {
-        self.inflight.get(&packet_id).map(|message| message.sequence)
+        self.sent.inflight.get(&packet_id).map(|message| message.sequence)
     }
 
     pub(crate) fn owed(&self) -> &BTreeMap<u64, PacketId> {
-        &self.owed
+        &self.sent.owed
     }
 
     pub(crate) fn window(&self) -> u16 {
@@ -401,18 +429,18 @@ impl Outbound {
     }
 
     pub(crate) fn digest(&self) -> u64 {
-        self.seal(self.digest, self.queue.digest(), self.replays.digest())
+        self.seal(self.sent.digest, self.queue.digest(), self.replays.digest())
     }
 
     pub(crate) fn recompute_digest(&self) -> u64 {
-        let elements = self.inflight.iter();
+        let elements = self.sent.inflight.iter();
         let inflight = elements.fold(0, |digest, (id, message)| digest ^ message.element(*id));
         self.seal(inflight, self.queue.recompute_digest(), self.replays.recompute_digest())
     }
 
     fn seal(&self, inflight: u64, queue: u64, replays: u64) -> u64 {
         self.cursors
-            .mix(DigestHasher::new(DigestKind::Inflight))
+            .mix(self.mix_unfreed(DigestHasher::new(DigestKind::Inflight)))
             .word(u64::from(self.window))
             .word(u64::from(self.next_packet_id.get()))
             .word(self.next_sequence)
@@ -424,22 +452,26 @@ impl Outbound {
 
     /// The number of messages in flight, if another one could be begun at once.
     pub(crate) fn load(&self) -> Option<u64> {
-        self.sends_at_once().then(|| length(self.inflight.len()))
+        self.sends_at_once().then(|| length(self.sent.inflight.len()))
     }
 
     /// Whether the window has a free place. Owed messages take none until they are sent again.
     fn has_place(&self) -> bool {
-        let unfinished = self.inflight.len() - self.owed.len();
+        let unfinished = self.sent.inflight.len() - self.sent.owed.len();
         length(unfinished) < u64::from(self.window) && !self.is_full_of_bytes()
     }
 
     /// Whether a link's runner holds all the bytes that it may.
     pub(crate) fn is_full_of_bytes(&self) -> bool {
-        self.is_link && self.held.bytes >= LINK_WINDOW_BYTES && self.owed.is_empty()
+        self.is_link
+            && self.sent.held.bytes >= LINK_WINDOW_BYTES
+            && self.sent.owed.is_empty()
+            && (self.window != SEARCH_WINDOW
+                || (self.sent.held.bytes >= SEARCH_WINDOW_BYTES && self.sent.inflight.len() > 1))
     }
 
     pub(crate) fn held(&self) -> HeldMessages {
-        self.held
+        self.sent.held
     }
 
     /// The QoS of a delivery. A link acknowledges every message.
@@ -454,7 +486,7 @@ impl Outbound {
 
     /// Whether a new message would be sent at once, if a client is connected.
     pub(crate) fn sends_at_once(&self) -> bool {
-        self.queue.is_empty() && self.replays.is_empty() && self.owed.is_empty() && self.has_place()
+        self.queue.is_empty() && self.replays.is_empty() && self.sent.owed.is_empty() && self.has_place()
     }
 
     /// Sends a message for the first time: chooses an identifier, sends PUBLISH with DUP 0.
@@ -468,6 +500,7 @@ impl Outbound {
     ) {
         let packet_id = self.free_packet_id();
         self.next_packet_id = following(packet_id);
+        self.free_first(packet_id, delivery.qos);
         effects.send(to, || self.publish(packet_id, self.next_sequence, &delivery, false, now));
         let message = InflightMessage {
             sequence: self.next_sequence,
@@ -486,7 +519,7 @@ impl Outbound {
     /// while others are owed.
     pub(crate) fn free_packet_id(&self) -> PacketId {
         let mut chosen = self.next_packet_id;
-        while self.inflight.contains_key(&chosen) {
+        while self.sent.inflight.contains_key(&chosen) {
             chosen = following(chosen);
         }
         chosen
@@ -500,6 +533,9 @@ impl Outbound {
         dup: bool,
         now: Timestamp,
     ) -> ServerPacket {
+        if self.is_freeing(packet_id) {
+            return ServerPacket::FreeId(packet_id);
+        }
         let (handle, message_expiry) = (delivery.handle, delivery.remaining(now));
         if self.is_link {
             let (position, time) = (sequence + 1, delivery.link_time);
@@ -525,21 +561,21 @@ impl Outbound {
     }
 
     fn put(&mut self, packet_id: PacketId, message: InflightMessage) {
-        self.digest ^= message.element(packet_id);
+        self.sent.digest ^= message.element(packet_id);
         if message.owed {
-            self.owed.insert(message.sequence, packet_id);
+            self.sent.owed.insert(message.sequence, packet_id);
         }
-        self.held.add(&message);
-        let other = self.inflight.insert(packet_id, message);
+        self.sent.held.add(&message);
+        let other = self.sent.inflight.insert(packet_id, message);
         self.faults.require(other.is_none(), FaultKind::Identifier);
     }
 
     fn take(&mut self, packet_id: PacketId) -> Option<InflightMessage> {
-        let message = self.inflight.remove(&packet_id)?;
-        self.held.remove(&message);
-        self.digest ^= message.element(packet_id);
+        let message = self.sent.inflight.remove(&packet_id)?;
+        self.sent.held.remove(&message);
+        self.sent.digest ^= message.element(packet_id);
         if message.owed {
-            self.faults.expect(self.owed.remove(&message.sequence), FaultKind::Identifier);
+            self.faults.expect(self.sent.owed.remove(&message.sequence), FaultKind::Identifier);
         }
         Some(message)
     }

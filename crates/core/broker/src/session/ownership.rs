@@ -5,7 +5,6 @@
 use quartet_packet::Utf8String;
 
 use crate::cluster::ClusterState;
-use crate::cluster::behaviour::TURNS_SINCE;
 use crate::inspect::events::SessionEnd;
 use crate::message::retained::RetainedMessages;
 use crate::routing::access::ClientIdentity;
@@ -13,11 +12,10 @@ use crate::session::NEVER;
 use crate::session::pulls::Pulls;
 use crate::session::pump_context::{PumpContext, Subscriber, WorkBudget};
 use crate::session::queue::Queue;
-use crate::shared::passing_on::PASSING_ON_SINCE;
 use crate::views::Queues;
 use crate::{
-    Broker, CloseReason, ConnectionId, Effect, Effects, Inspector, QueueName, Receivers, RouteChange,
-    SessionSlot, Timestamp, Undelivered, Weakness,
+    Broker, Capability, CloseReason, ConnectionId, Effect, Effects, Inspector, QueueName, Receivers,
+    RouteChange, SessionSlot, Timestamp, Undelivered, mutant,
 };
 
 impl Receivers {
@@ -27,15 +25,15 @@ impl Receivers {
         let Some(session) = self.sessions.get(slot) else {
             return false;
         };
-        if cluster.weaknesses.has(Weakness::NoFencing) {
+        if mutant!(cluster.mutants, NoFencing) {
             return !session.ending;
         }
-        session.connection == Some(connection) && cluster.streams.alive(connection.origin())
+        session.connection == Some(connection) && cluster.proposal_cursors.alive(connection.origin())
     }
 }
 
 impl Broker {
-    /// The same for a command; counts it if it is rejected.
+    /// Whether this connection owns this session, so that its command may be applied. Counts a rejected command.
     pub(crate) fn admits(&mut self, connection: ConnectionId, slot: SessionSlot) -> bool {
         let owns = self.receivers.owns(&self.cluster, connection, slot);
         if !owns {
@@ -85,7 +83,7 @@ impl Broker {
         effects: &mut Effects,
     ) -> u32 {
         let (is_awaited, may_give_back) =
-            (self.cluster.awaits_full_queues(), self.cluster.behaviour >= PASSING_ON_SINCE);
+            (self.cluster.awaits_full_queues(), self.cluster.has(Capability::PassingOn));
         let expiry = self.receivers.sessions.change(slot, |session| {
             session.connection = None;
             session.left_at =
@@ -110,9 +108,10 @@ impl Broker {
         work
     }
 
-    /// Ends a session: it cannot be found any more. Its will, if it still has one, is published, but not to the session itself. Returns
+    /// Deletes a session: it cannot be found any more. Its will, if it still has one, is published, but not to the session itself. Returns
     /// the work that this cost. `release_session` releases the session's content.
     pub(crate) fn end_session(&mut self, slot: SessionSlot, end: SessionEnd, effects: &mut Effects) -> u32 {
+        self.catch_up(slot, effects);
         let ended = self.receivers.sessions.change(slot, |session| {
             let waiting = session.waiting();
             session.ending = true;
@@ -146,7 +145,7 @@ impl Broker {
         let (groups, seed, access) =
             (&mut self.receivers.groups, self.cluster.seed, self.acl.rights(&self.registry, &self.cluster));
         let (now, retained, messages) = (self.cluster.time, &self.store.retained, &mut self.store.messages);
-        let search = if self.cluster.behaviour >= TURNS_SINCE {
+        let search = if self.cluster.has(Capability::Turns) {
             RetainedMessages::stride
         } else {
             RetainedMessages::step

@@ -54,12 +54,12 @@ impl Subscriber<'_> {
             && retained.publisher == retained::publisher(self.seed, self.client.client_id.as_bytes())
     }
 
-    /// Whether the access list allows it to take messages of this shared subscription.
+    /// Whether the ACL allows it to take messages of this shared subscription.
     pub(crate) fn may_share(&self, filter: &TopicFilter) -> bool {
         self.access.shares(self.client, filter)
     }
 
-    /// Whether the access list allows it the message of a match; `next` is the position after it.
+    /// Whether the ACL allows it the message of a match; `next` is the position after it.
     pub(super) fn may_receive(&self, next: &[u8]) -> bool {
         !self.access.list.is_loaded() || self.access.receives(self.client, &retained::topic_before(next))
     }

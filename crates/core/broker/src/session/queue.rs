@@ -12,6 +12,7 @@ use core::ops::Range;
 
 use quartet_packet::QoS;
 
+use crate::lazy_box::{Empty, LazyBox};
 use crate::session::NEVER;
 use crate::stored::digest::{DigestHasher, DigestKind, length};
 use crate::{Backlog, Mark, MessageHandle, Timestamp};
@@ -34,7 +35,7 @@ pub struct Delivery {
     pub subscription_identifiers: Vec<u32>,
     /// For a link and from a stream: when that got the message. Otherwise 0, since an `Option` would make every queue larger.
     pub link_time: Timestamp,
-    /// Whether it was too large for another consumer of a shared subscription. It may then be behind later messages.
+    /// Whether the message was too large for another consumer of a shared subscription. It may then be behind later messages.
     pub passed_on: bool,
     /// If the queue's limit of age has set `expires_at`: the seconds by which the Message Expiry Interval is longer, or `u32::MAX` if there
     /// is none. Otherwise 0.
@@ -63,7 +64,7 @@ impl Delivery {
         }
     }
 
-    /// The same in a queue where it may wait for so many seconds from `now`.
+    /// Returns the delivery for a queue where it may wait for at most `seconds` from `now`.
     pub(crate) fn with_age_limit(self, now: Timestamp, seconds: u32) -> Self {
         let outlives =
             self.remaining(now).map_or(NEVER, |remaining| remaining.saturating_sub(seconds).min(NEVER - 1));
@@ -73,7 +74,7 @@ impl Delivery {
         Self { expires_at: Some(now.plus_seconds(seconds)), outlives, ..self }
     }
 
-    /// Whether it has expired and must not be sent any more ([MQTT-3.3.2-5]).
+    /// Whether the message has expired and must not be sent any more ([MQTT-3.3.2-5]).
     pub(crate) fn expired(&self, now: Timestamp) -> bool {
         self.expires_at.is_some_and(|at| at <= now)
     }
@@ -116,7 +117,7 @@ pub enum QueueItem {
 }
 
 impl QueueItem {
-    /// The number of its kind in stored forms.
+    /// The number of the item's kind in stored forms.
     #[must_use]
     pub fn kind(&self) -> u8 {
         match self {
@@ -124,28 +125,28 @@ impl QueueItem {
         }
     }
 
-    /// The message, if it is one.
+    /// The delivery, if the item is one.
     pub(crate) fn delivery(&self) -> Option<&Delivery> {
         match self {
             Self::Message(delivery) => Some(delivery),
         }
     }
 
-    /// The message that it refers to.
+    /// The message that the item refers to.
     pub(crate) fn handle(&self) -> MessageHandle {
         match self {
             Self::Message(delivery) => delivery.handle,
         }
     }
 
-    /// Whether it is a QoS 0 message, which needs no place in the window.
+    /// Whether the item is a QoS 0 message, which needs no place in the window.
     pub(crate) fn is_qos0(&self) -> bool {
         match self {
             Self::Message(delivery) => delivery.qos == QoS::AtMostOnce,
         }
     }
 
-    /// Bytes that it counts towards the session's limit.
+    /// Bytes that the item counts towards the session's limit.
     pub(crate) fn size(&self) -> u64 {
         match self {
             Self::Message(delivery) => u64::from(delivery.size),
@@ -169,16 +170,33 @@ type Placed = (u64, QueueItem);
 pub(crate) struct Queue {
     /// The place of the first item, or of the next one if the queue is empty.
     passed: u64,
+    content: LazyBox<QueueContent>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+struct QueueContent {
     chunks: VecDeque<Arc<VecDeque<Placed>>>,
     len: u64,
     bytes: u64,
     /// Number of QoS 0 items.
     qos0: u64,
     digest: u64,
-    /// The rest of it. The fields above are those of the head.
+    /// The part of the queue that is on disk. The fields above describe the part in memory.
     backlog: Option<Box<Backlog>>,
-    /// Changes since [`take_expiries`](Self::take_expiries).
+    /// Expiry changes since [`Queue::take_expiries`].
     expiries: Vec<ExpiryChange<u64>>,
+}
+
+impl Empty for QueueContent {
+    const EMPTY: &'static Self = &Self {
+        chunks: VecDeque::new(),
+        len: 0,
+        bytes: 0,
+        qos0: 0,
+        digest: 0,
+        backlog: None,
+        expiries: Vec::new(),
+    };
 }
 
 /// An item that can expire came to a place (`waits`), or left it.
@@ -191,11 +209,16 @@ pub(crate) struct ExpiryChange<P> {
 
 impl Queue {
     pub(crate) fn restored(passed: u64, items: Vec<Placed>, backlog: Option<Box<Backlog>>) -> Self {
-        let mut queue = Self { passed, backlog, ..Self::default() };
+        let mut queue =
+            Self { passed, content: QueueContent { backlog, ..QueueContent::EMPTY.clone() }.into() };
         for (place, item) in items {
             queue.restore(place, item);
         }
         queue
+    }
+
+    pub(super) fn shrink(&mut self) {
+        self.content.shrink();
     }
 
     /// Adds an item at the end, at the place `from` or a later one.
@@ -207,24 +230,24 @@ impl Queue {
 
     /// Restores an item at its place, without an expiry change.
     pub(crate) fn restore(&mut self, place: u64, item: QueueItem) {
-        if self.len == 0 {
+        if self.content.len == 0 {
             self.passed = place;
         }
-        self.digest ^= element(place, &item);
-        self.bytes += item.size();
-        self.qos0 += u64::from(item.is_qos0());
-        self.len += 1;
-        match self.chunks.back_mut() {
+        self.content.digest ^= element(place, &item);
+        self.content.bytes += item.size();
+        self.content.qos0 += u64::from(item.is_qos0());
+        self.content.len += 1;
+        match self.content.chunks.back_mut() {
             Some(chunk) if chunk.len() < CHUNK => Arc::make_mut(chunk).push_back((place, item)),
-            Some(_) | None => self.chunks.push_back(Arc::new(VecDeque::from([(place, item)]))),
+            Some(_) | None => self.content.chunks.push_back(Arc::new(VecDeque::from([(place, item)]))),
         }
     }
 
     pub(crate) fn pop(&mut self) -> Option<QueueItem> {
-        let chunk = Arc::make_mut(self.chunks.front_mut()?);
+        let chunk = Arc::make_mut(self.content.chunks.front_mut()?);
         let (place, item) = chunk.pop_front()?;
         if chunk.is_empty() {
-            self.chunks.pop_front();
+            self.content.chunks.pop_front();
         }
         self.left(place, &item);
         Some(item)
@@ -233,12 +256,12 @@ impl Queue {
     /// Removes the item at a place.
     pub(crate) fn remove(&mut self, place: u64) -> Option<QueueItem> {
         let first = |chunk: &Arc<VecDeque<Placed>>| chunk.front().map_or(0, |(place, _)| *place);
-        let at = self.chunks.partition_point(|chunk| first(chunk) <= place).checked_sub(1)?;
-        let found = self.chunks[at].binary_search_by_key(&place, |(place, _)| *place).ok()?;
-        let chunk = Arc::make_mut(&mut self.chunks[at]);
+        let at = self.content.chunks.partition_point(|chunk| first(chunk) <= place).checked_sub(1)?;
+        let found = self.content.chunks[at].binary_search_by_key(&place, |(place, _)| *place).ok()?;
+        let chunk = Arc::make_mut(&mut self.content.chunks[at]);
         let (_, item) = chunk.remove(found)?;
         if chunk.is_empty() {
-            self.chunks.remove(at);
+            self.content.chunks.remove(at);
         } else {
             self.join(at);
             at.checked_sub(1).into_iter().for_each(|before| self.join(before));
@@ -249,12 +272,12 @@ impl Queue {
 
     /// Joins a small chunk with the next one, so that a few items that stay do not keep the memory of many that expired.
     fn join(&mut self, at: usize) {
-        let next = self.chunks.get(at + 1).map_or(CHUNK, |next| next.len());
-        if self.chunks[at].len() + next > CHUNK / 2 {
+        let next = self.content.chunks.get(at + 1).map_or(CHUNK, |next| next.len());
+        if self.content.chunks[at].len() + next > CHUNK / 2 {
             return;
         }
-        if let Some(next) = self.chunks.remove(at + 1) {
-            let chunk = Arc::make_mut(&mut self.chunks[at]);
+        if let Some(next) = self.content.chunks.remove(at + 1) {
+            let chunk = Arc::make_mut(&mut self.content.chunks[at]);
             chunk.extend(next.iter().cloned());
             chunk.shrink_to(CHUNK / 2);
         }
@@ -262,51 +285,51 @@ impl Queue {
 
     /// Updates the counters after an item was removed.
     fn left(&mut self, place: u64, item: &QueueItem) {
-        self.digest ^= element(place, item);
-        self.bytes -= item.size();
-        self.qos0 -= u64::from(item.is_qos0());
-        self.len -= 1;
-        let first = self.chunks.front().and_then(|chunk| chunk.front());
+        self.content.digest ^= element(place, item);
+        self.content.bytes -= item.size();
+        self.content.qos0 -= u64::from(item.is_qos0());
+        self.content.len -= 1;
+        let first = self.content.chunks.front().and_then(|chunk| chunk.front());
         self.passed = first.map_or(place + 1, |(place, _)| *place);
         self.expiry_changes(place, item, false);
     }
 
     fn expiry_changes(&mut self, place: u64, item: &QueueItem, waits: bool) {
         let at = item.delivery().and_then(|delivery| delivery.expires_at);
-        self.expiries.extend(at.map(|at| ExpiryChange { at, place, waits }));
+        self.content.expiries.extend(at.map(|at| ExpiryChange { at, place, waits }));
     }
 
     /// Expiry changes since the last call, for the index of expiries.
     pub(crate) fn take_expiries(&mut self) -> Vec<ExpiryChange<u64>> {
-        core::mem::take(&mut self.expiries)
+        self.content.if_used().map(|content| core::mem::take(&mut content.expiries)).unwrap_or_default()
     }
 
     /// The expiry and place of each item that can expire.
     pub(crate) fn expiries(&self) -> impl Iterator<Item = (Timestamp, u64)> {
-        let placed = self.chunks.iter().flat_map(|chunk| chunk.iter());
+        let placed = self.content.chunks.iter().flat_map(|chunk| chunk.iter());
         let on_disk = self.backlog().and_then(Backlog::expires_at).map(|at| (at, IN_BACKLOG));
         placed.filter_map(|(place, item)| Some((item.delivery()?.expires_at?, *place))).chain(on_disk)
     }
 
     pub(crate) fn front(&self) -> Option<&QueueItem> {
-        self.chunks.front()?.front().map(|(_, item)| item)
+        self.content.chunks.front()?.front().map(|(_, item)| item)
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.len == 0 && self.backlog.is_none()
+        self.content.len == 0 && self.content.backlog.is_none()
     }
 
     pub(crate) fn len(&self) -> u64 {
-        self.len + self.on_disk().messages
+        self.content.len + self.on_disk().messages
     }
 
     pub(crate) fn bytes(&self) -> u64 {
-        self.bytes + self.on_disk().bytes
+        self.content.bytes + self.on_disk().bytes
     }
 
     /// Number of QoS 0 items in memory.
     pub(crate) fn qos0(&self) -> u64 {
-        self.qos0
+        self.content.qos0
     }
 
     /// The place of the first item, or of the next one if the queue is empty.
@@ -315,12 +338,12 @@ impl Queue {
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = &QueueItem> {
-        self.chunks.iter().flat_map(|chunk| chunk.iter().map(|(_, item)| item))
+        self.content.chunks.iter().flat_map(|chunk| chunk.iter().map(|(_, item)| item))
     }
 
     /// The range from the first item's place to the next item's place.
     pub(crate) fn places(&self) -> Range<u64> {
-        let last = self.chunks.back().and_then(|chunk| chunk.back());
+        let last = self.content.chunks.back().and_then(|chunk| chunk.back());
         self.passed..last.map_or(self.passed, |(place, _)| place + 1)
     }
 
@@ -328,14 +351,14 @@ impl Queue {
     pub(crate) fn items_at(&self, from: u64) -> impl Iterator<Item = (u64, &QueueItem)> {
         let ends_before =
             move |chunk: &&Arc<VecDeque<Placed>>| chunk.back().is_some_and(|(place, _)| *place < from);
-        self.chunks.iter().skip_while(ends_before).flat_map(move |chunk| {
+        self.content.chunks.iter().skip_while(ends_before).flat_map(move |chunk| {
             let skipped = chunk.partition_point(|(place, _)| *place < from);
             chunk.iter().skip(skipped).map(|(place, item)| (*place, item))
         })
     }
 
     pub(crate) fn digest(&self) -> u64 {
-        self.digest ^ self.backlog().map_or(0, Backlog::digest)
+        self.content.digest ^ self.backlog().map_or(0, Backlog::digest)
     }
 
     pub(crate) fn recompute_digest(&self) -> u64 {
@@ -349,8 +372,8 @@ impl Queue {
 impl PartialEq for Queue {
     fn eq(&self, other: &Self) -> bool {
         self.passed == other.passed
-            && self.len == other.len
-            && self.backlog == other.backlog
+            && self.content.len == other.content.len
+            && self.content.backlog == other.content.backlog
             && self.items_at(0).eq(other.items_at(0))
     }
 }
@@ -409,7 +432,11 @@ mod tests {
             assert_eq!(queue.remove(place), None, "it is gone");
         }
         assert_eq!(queue.iter().cloned().collect::<Vec<_>>(), [0, 1_000, 2_000, 3_000, 4_000].map(item));
-        assert_eq!((queue.len(), queue.bytes(), queue.chunks.len()), (5, 15, 1), "small chunks are joined");
+        assert_eq!(
+            (queue.len(), queue.bytes(), queue.content.chunks.len()),
+            (5, 15, 1),
+            "small chunks are joined"
+        );
         assert_eq!(queue.places(), 0..4_001, "the next place follows from what is there");
         assert_eq!((queue.digest(), &queue), (queue.recompute_digest(), &restored(&queue)));
         assert_eq!((queue.pop(), queue.passed()), (Some(item(0)), 1_000));
@@ -418,7 +445,7 @@ mod tests {
         queue.push(0, item(2));
         assert_eq!(queue.items_at(4_000).map(|(place, _)| place).collect::<Vec<_>>(), [4_000, 7_000, 7_001]);
         while queue.pop().is_some() {}
-        assert_eq!((queue.places(), queue.chunks.len()), (7_002..7_002, 0));
+        assert_eq!((queue.places(), queue.content.chunks.len()), (7_002..7_002, 0));
         assert_eq!(
             (frozen.len(), frozen.digest()),
             (5_000, frozen.recompute_digest()),
@@ -454,7 +481,7 @@ mod tests {
             let rebuilt = restored(&queue);
             assert_eq!(rebuilt, queue, "cut elsewhere, and the same");
         }
-        assert!(queue.is_empty() && queue.pop().is_none() && queue.chunks.is_empty());
+        assert!(queue.is_empty() && queue.pop().is_none() && queue.content.chunks.is_empty());
     }
 
     #[test]

@@ -26,18 +26,19 @@ use quartet_packet::TopicFilter;
 
 use crate::Reading;
 use crate::faults::{FaultKind, Faults};
+use crate::lazy_box::Empty;
 use crate::stored::digest::{DigestHasher, DigestKind};
 
 /// One replay.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Replay {
-    /// Its place in the queue, counted like [`passed`](crate::SessionPart::passed): it comes before the item there.
+    /// The replay's place in the queue, counted like [`passed`](crate::SessionPart::passed): it comes before the item there.
     pub place: u64,
     /// Only messages with a lower number are shown; others come through the subscription.
     pub below: u64,
     /// The position of the walk over the retained topics; empty at the beginning.
     pub from: Vec<u8>,
-    /// With this it shows the past of a stream, and no retained messages.
+    /// If set, the replay shows the past of a stream, and no retained messages.
     pub reading: Option<Box<Reading>>,
 }
 
@@ -50,6 +51,11 @@ pub(crate) struct Replays {
     /// Whether the connection has not yet written the last batch of QoS 0 messages.
     writing: bool,
     digest: u64,
+}
+
+impl Empty for Replays {
+    const EMPTY: &'static Self =
+        &Self { due: BTreeMap::new(), places: BTreeMap::new(), writing: false, digest: 0 };
 }
 
 impl Replays {
@@ -78,6 +84,7 @@ impl Replays {
         if let Some(((_, filter), replay)) = faults.expect(due, FaultKind::Index) {
             self.digest ^= element(&filter, &replay);
         }
+        self.spare_memory();
         true
     }
 
@@ -87,7 +94,15 @@ impl Replays {
         let ((_, filter), replay) = entry.remove_entry();
         faults.expect(self.places.remove(&filter), FaultKind::Index);
         self.digest ^= element(&filter, &replay);
+        self.spare_memory();
         Some((filter, replay))
+    }
+
+    /// An empty `BTreeMap` keeps its last node. These two have 1.5 kB, more than the rest of a session.
+    fn spare_memory(&mut self) {
+        if self.due.is_empty() {
+            (self.due, self.places) = Default::default();
+        }
     }
 
     /// Whether the first replay is due when the queue has reached `passed`.

@@ -22,6 +22,7 @@ use alloc::vec::Vec;
 use quartet_packet::{QoS, TopicFilter, Utf8String};
 
 use crate::faults::{FaultKind, Faults};
+use crate::lazy_box::LazyBox;
 use crate::message::expiry::{first, follow_expiries, reschedule};
 use crate::session::Session;
 use crate::session::inbound::Inbound;
@@ -43,10 +44,10 @@ struct Slot {
     element: u64,
     /// Whether that hash is up to date.
     sealed: bool,
-    /// Its rows.
+    /// Tracks changes to the session's rows.
     mark: SessionMark,
     /// When the messages of its queue expire, with their places. Not part of the session, which is copied when it changes after a freeze.
-    expiries: BTreeSet<(Timestamp, u64)>,
+    expiries: LazyBox<BTreeSet<(Timestamp, u64)>>,
 }
 
 /// All sessions.
@@ -160,8 +161,12 @@ impl Sessions {
         if !expiries.is_empty() {
             let before = first(&held.expiries);
             let followed = follow_expiries(&mut held.expiries, expiries);
+            held.expiries.shrink();
             let moved = reschedule(&mut self.expiries, slot, before, first(&held.expiries));
             self.faults.require(followed && moved, FaultKind::Index);
+        }
+        if session.connection.is_none() {
+            session.shrink();
         }
         if !session.outbound.faults.is_empty() {
             self.faults.add(&session.outbound.faults.take());
@@ -355,7 +360,7 @@ impl Sessions {
         let mut firsts = BTreeSet::new();
         let is_true = |(held, slot): (&Slot, u32)| {
             firsts.extend(first(&held.expiries).map(|at| (at, SessionSlot(slot))));
-            held.expiries == held.session.outbound.queue().expiries().collect()
+            *held.expiries == held.session.outbound.queue().expiries().collect()
         };
         held.map(is_true).fold(true, |all, one| all & one) && firsts == self.expiries
     }
@@ -425,7 +430,8 @@ impl Sessions {
         let expiries: BTreeSet<_> = session.outbound.queue().expiries().collect();
         let came = reschedule(&mut self.expiries, slot, None, first(&expiries));
         self.faults.require(came, FaultKind::Index);
-        self.slots[slot.index()] = Some(Slot { session, element, sealed: true, mark, expiries });
+        self.slots[slot.index()] =
+            Some(Slot { session, element, sealed: true, mark, expiries: expiries.into() });
         self.indexes.follow(slot, Facets::default(), facets, &mut self.faults);
     }
 }

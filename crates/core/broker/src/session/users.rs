@@ -1,7 +1,7 @@
 //! Usage of each user, for the limits of one user: sums over its sessions and over the retained messages that it published.
 //!
-//! A user is a [`Principal`](crate::Principal), identified by a keyed hash, so that retained messages need not keep its name. Anonymous clients have no
-//! limits as a user. All of it is derived from sessions and retained messages, so it is not stored.
+//! A user is a [`Principal`](crate::Principal), identified by a keyed hash, so that retained messages need not keep its name. Anonymous
+//! clients have no limits as a user. All of it is derived from sessions and retained messages, so it is not stored.
 
 use alloc::collections::BTreeMap;
 use core::hash::Hasher;
@@ -23,14 +23,14 @@ pub(crate) struct UserUsage {
     pub(crate) connections: u64,
     /// Messages in the queues of its sessions.
     pub(crate) queued: Amount,
-    /// Those of sessions with an owner.
+    /// The queued messages of sessions that have a connection.
     pub(crate) queued_connected: Amount,
     pub(crate) retained: u64,
     pub(crate) retained_bytes: u64,
 }
 
 impl UserUsage {
-    /// That of one living session.
+    /// The usage of one live session.
     pub(crate) fn of_session(queued: Amount, is_connected: bool) -> Self {
         let queued_connected = if is_connected { queued } else { Amount::default() };
         Self { sessions: 1, connections: is_connected.into(), queued, queued_connected, ..Self::default() }

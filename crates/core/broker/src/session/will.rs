@@ -25,7 +25,7 @@ pub struct SessionWill {
     pub message: StoredMessage,
     /// Will Delay Interval, in seconds.
     pub delay_interval: u32,
-    /// When it is published; `None` while the session is attached. It is the end of the delay or of the session, whichever is earlier
+    /// When the will is published; `None` while the session is attached. It is the end of the delay or of the session, whichever is earlier
     /// ([MQTT-3.1.3-9]; MQTT 5.0, 3.1.3.2.2).
     pub due_at: Option<Timestamp>,
 }

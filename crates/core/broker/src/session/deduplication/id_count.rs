@@ -20,7 +20,7 @@ const LAP: u64 = 65_535;
 /// The largest step upwards. A library may have thousands of messages from an outage to send, in any order.
 const FAR: u64 = LAP / 4;
 
-/// So many rising identifiers are not chance, even with gaps: one series of eight in 40,320 rises.
+/// This many rising identifiers are not chance, even with gaps: one series of eight in 40,320 rises.
 const MANY: u64 = 8;
 
 /// A client that has used an identifier twice on one connection takes them from a few. It counts only after so many without that.
@@ -53,16 +53,16 @@ impl RecentIds {
     }
 }
 
-/// The present count. Times are values of the clock of [`Doubts`](super::Doubts).
+/// The present count. Times are values of the clock of [`Deduplication`](super::Deduplication).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct IdCount {
-    /// Its last places.
+    /// The most recent identifiers of the count.
     pub now: RecentIds,
-    /// The same when this connection began; empty if the count began later.
+    /// The value of `now` when this connection began; empty if the count began later.
     pub before: RecentIds,
-    /// The number of its places.
+    /// The number of the count's places.
     pub length: u64,
-    /// When it began.
+    /// When the count began.
     pub since: u64,
     /// The first place that the client knows to be free.
     pub idle: Option<u64>,

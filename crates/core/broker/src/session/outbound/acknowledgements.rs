@@ -39,7 +39,7 @@ pub(crate) enum Released {
 
 impl Outbound {
     pub(crate) fn puback(&mut self, packet_id: PacketId) -> AckOutcome {
-        match self.inflight.get(&packet_id).map(|message| &message.step) {
+        match self.sent.inflight.get(&packet_id).map(|message| &message.step) {
             Some(Inflight::AwaitingPubAck(_)) => self.discard(packet_id),
             Some(Inflight::AwaitingPubRec(_) | Inflight::AwaitingPubComp) => AckOutcome::WrongType,
             None => AckOutcome::Unknown,
@@ -47,21 +47,22 @@ impl Outbound {
     }
 
     pub(crate) fn pubrec(&mut self, packet_id: PacketId, reason: ReasonCode) -> AckOutcome {
-        let Some(message) = self.inflight.get_mut(&packet_id) else {
+        let sent = &mut *self.sent;
+        let Some(message) = sent.inflight.get_mut(&packet_id) else {
             return AckOutcome::Unknown;
         };
         match &message.step {
             Inflight::AwaitingPubRec(_) if reason.is_error() => self.discard(packet_id),
             Inflight::AwaitingPubRec(delivery) => {
                 let handle = delivery.handle;
-                self.held.remove(message);
-                self.digest ^= message.element(packet_id);
+                sent.held.remove(message);
+                sent.digest ^= message.element(packet_id);
                 if core::mem::take(&mut message.owed) {
-                    self.faults.expect(self.owed.remove(&message.sequence), FaultKind::Identifier);
+                    self.faults.expect(sent.owed.remove(&message.sequence), FaultKind::Identifier);
                 }
                 message.from = None;
                 message.step = Inflight::AwaitingPubComp;
-                self.digest ^= message.element(packet_id);
+                sent.digest ^= message.element(packet_id);
                 AckOutcome::Received(handle)
             }
             Inflight::AwaitingPubComp => AckOutcome::ReceivedBefore,
@@ -70,7 +71,7 @@ impl Outbound {
     }
 
     pub(crate) fn pubcomp(&mut self, packet_id: PacketId) -> AckOutcome {
-        match self.inflight.get(&packet_id).map(|message| &message.step) {
+        match self.sent.inflight.get(&packet_id).map(|message| &message.step) {
             Some(Inflight::AwaitingPubComp) => self.discard(packet_id),
             Some(Inflight::AwaitingPubAck(_) | Inflight::AwaitingPubRec(_)) => AckOutcome::WrongType,
             None => AckOutcome::Unknown,
@@ -101,7 +102,7 @@ impl Outbound {
 
     /// Gives up to `most` QoS 1 messages back to their groups, and returns their number. Those whose group has ended stay here for good.
     pub(crate) fn return_to_groups(&mut self, most: u32, groups: &mut Groups) -> u32 {
-        let returnable = self.inflight.iter().filter(|(_, message)| message.is_returnable());
+        let returnable = self.sent.inflight.iter().filter(|(_, message)| message.is_returnable());
         let due: Vec<_> = (1..=most).zip(returnable.map(|(packet_id, _)| *packet_id)).collect();
         for (_, packet_id) in &due {
             match self.take(*packet_id) {
@@ -119,14 +120,14 @@ impl Outbound {
 
     /// Takes the QoS 1 jobs out of the window, since they go to other workers. Returns their references.
     pub(crate) fn drop_jobs_at_qos1(&mut self) -> Vec<MessageHandle> {
-        let jobs = self.inflight.iter().filter(|(_, message)| message.is_job_at_qos1());
+        let jobs = self.sent.inflight.iter().filter(|(_, message)| message.is_job_at_qos1());
         let jobs = Vec::from_iter(jobs.map(|(packet_id, _)| *packet_id));
         jobs.into_iter().filter_map(|packet_id| self.take(packet_id)?.step.handle()).collect()
     }
 
     /// Whether the message with this identifier is a job.
     pub(crate) fn has_job(&self, packet_id: PacketId) -> bool {
-        self.held.jobs > 0 && self.inflight.get(&packet_id).is_some_and(InflightMessage::is_job)
+        self.sent.held.jobs > 0 && self.sent.inflight.get(&packet_id).is_some_and(InflightMessage::is_job)
     }
 
     /// Releases one item of an ended session; `None` when nothing is left.
@@ -137,7 +138,7 @@ impl Outbound {
         if let Some(item) = self.queue.pop() {
             return Some(Released::Message(item.handle()));
         }
-        let packet_id = *self.inflight.first_key_value()?.0;
+        let packet_id = *self.sent.inflight.first_key_value()?.0;
         let InflightMessage { from, step, .. } = self.take(packet_id)?;
         Some(match (step, from) {
             (Inflight::AwaitingPubAck(delivery), Some(from)) => {

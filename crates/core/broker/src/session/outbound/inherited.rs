@@ -8,7 +8,7 @@ use crate::session::inflight::{Inflight, InflightMessage};
 impl Outbound {
     /// Whether this identifier is free, and another one stays free.
     pub(crate) fn can_inherit(&self, packet_id: PacketId) -> bool {
-        !self.inflight.contains_key(&packet_id) && self.inflight.len() + 1 < usize::from(u16::MAX)
+        !self.sent.inflight.contains_key(&packet_id) && self.sent.inflight.len() + 1 < usize::from(u16::MAX)
     }
 
     /// Continues a handshake, after those that it has.

@@ -26,7 +26,8 @@ impl Outbound {
 
     /// Changes that reading.
     pub(crate) fn change_reading<R>(&mut self, change: impl FnOnce(&mut Reading) -> R) -> Option<R> {
-        let (filter, mut replay) = self.replays.take_due(self.reached(), &mut self.faults)?;
+        let reached = self.reached();
+        let (filter, mut replay) = self.replays.take_due(reached, &mut self.faults)?;
         let result = replay.reading.as_deref_mut().map(change);
         self.replays.put(filter, replay, &mut self.faults);
         result

@@ -15,9 +15,9 @@ use crate::session::replays::Replay;
 /// Why a replay stops in this call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ReplayPause {
-    /// It is complete.
+    /// The replay is complete.
     Over,
-    /// It waits for a free place in the window, or until the connection has written the last batch.
+    /// The replay waits for a free place in the window, or until the connection has written the last batch.
     Waits,
     /// The work budget of this entry is used up.
     OutOfWork,
@@ -35,7 +35,8 @@ impl Outbound {
         if self.replays.is_writing() {
             return ReplayPause::Waits;
         }
-        let Some((filter, mut replay)) = self.replays.take_due(self.reached(), &mut self.faults) else {
+        let reached = self.reached();
+        let Some((filter, mut replay)) = self.replays.take_due(reached, &mut self.faults) else {
             return ReplayPause::Over;
         };
         let replayed = self.walk(to, &filter, &mut replay, subscriber, context, step);

@@ -38,7 +38,7 @@ pub enum QueueName {
 /// A queue that was full when a message came.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct FullQueue {
-    /// When its client was last seen to take a message, or left.
+    /// When the queue's client was last seen to take a message, or left.
     pub since: Timestamp,
     /// The queue's count of taken messages at that time.
     pub taken: u64,

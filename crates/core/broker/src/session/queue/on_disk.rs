@@ -18,11 +18,11 @@ const AHEAD: u64 = 2048;
 impl Queue {
     /// Whether the consumers of a group, or the workers of a work queue, will soon need items from disk.
     pub(crate) fn is_pulled_dry(&self) -> bool {
-        self.backlog().is_some_and(|backlog| backlog.is_pulled) && self.is_hungry(AHEAD)
+        self.backlog().is_some_and(|backlog| backlog.is_pulled) && self.needs_refill(AHEAD)
     }
 
     pub(crate) fn backlog(&self) -> Option<&Backlog> {
-        self.backlog.as_deref()
+        self.content.backlog.as_deref()
     }
 
     pub(crate) fn on_disk(&self) -> Amount {
@@ -35,13 +35,14 @@ impl Queue {
 
     /// The place of the first item, wherever it is.
     pub(crate) fn first_place(&self) -> Option<u64> {
-        if self.len > 0 { Some(self.passed) } else { self.backlog().map(Backlog::first) }
+        if self.content.len > 0 { Some(self.passed) } else { self.backlog().map(Backlog::first) }
     }
 
-    /// Whether it should be refilled, to have so many items in memory.
-    pub(crate) fn is_hungry(&self, wanted: u64) -> bool {
+    /// Whether the queue should be refilled, to have so many items in memory.
+    pub(crate) fn needs_refill(&self, wanted: u64) -> bool {
         self.backlog().is_some_and(|backlog| {
-            self.len < wanted && (self.len == 0 || backlog.first() - self.places().end <= WIDEST_GAP)
+            self.content.len < wanted
+                && (self.content.len == 0 || backlog.first() - self.places().end <= WIDEST_GAP)
         })
     }
 
@@ -55,7 +56,7 @@ impl Queue {
         name: impl FnOnce() -> BacklogId,
     ) -> Option<(BacklogId, u64)> {
         let place = from.max(self.places().end);
-        self.backlog.get_or_insert_with(|| Box::new(Backlog::new(name(), place)));
+        self.content.backlog.get_or_insert_with(|| Box::new(Backlog::new(name(), place)));
         self.change_backlog(|backlog| (backlog.id, backlog.push(delivery, now, shortest_run)))
     }
 
@@ -78,22 +79,22 @@ impl Queue {
     }
 
     pub(crate) fn take_backlog(&mut self) -> Option<Box<Backlog>> {
-        self.backlog.take().inspect(|backlog| self.follow_backlog_expiry(backlog.expires_at(), None))
+        self.content.backlog.take().inspect(|backlog| self.follow_backlog_expiry(backlog.expires_at(), None))
     }
 
     /// Continues with the backlog of another queue. This one must have none, and end before its first place.
     pub(crate) fn adopt_backlog(&mut self, backlog: Box<Backlog>) {
         self.follow_backlog_expiry(None, backlog.expires_at());
-        self.backlog = Some(backlog);
+        self.content.backlog = Some(backlog);
     }
 
     /// Changes the backlog, if there is one. It ends when it is empty.
     pub(crate) fn change_backlog<R>(&mut self, change: impl FnOnce(&mut Backlog) -> R) -> Option<R> {
-        let backlog = self.backlog.as_deref_mut()?;
+        let backlog = self.content.backlog.as_deref_mut()?;
         let before = backlog.expires_at();
         let result = change(backlog);
         let after = backlog.expires_at();
-        self.backlog.take_if(|backlog| backlog.messages() == 0);
+        self.content.backlog.take_if(|backlog| backlog.messages() == 0);
         self.follow_backlog_expiry(before, after);
         Some(result)
     }
@@ -101,7 +102,9 @@ impl Queue {
     fn follow_backlog_expiry(&mut self, before: Option<Timestamp>, after: Option<Timestamp>) {
         if before != after {
             let change = |waits| move |at| ExpiryChange { at, place: IN_BACKLOG, waits };
-            self.expiries.extend(before.map(change(false)).into_iter().chain(after.map(change(true))));
+            self.content
+                .expiries
+                .extend(before.map(change(false)).into_iter().chain(after.map(change(true))));
         }
     }
 }

@@ -3,7 +3,7 @@
 
 use crate::backlog::summary::Amount;
 use crate::views::Queues;
-use crate::{BACKLOG_SINCE, Effects, Limit, QueueName};
+use crate::{Capability, Effects, Limit, QueueName};
 
 /// Most times that others give way for one message. Later messages continue the work.
 pub(crate) const GIVING_WAY: u32 = 64;
@@ -13,7 +13,7 @@ pub(crate) const GIVING_WAY: u32 = 64;
 pub(crate) struct QueueLoad {
     pub(crate) count: u64,
     pub(crate) size: u32,
-    /// Their publisher cannot be refused. They may use a reserve of a quarter, for what it sent before it was slowed down.
+    /// The publisher of these messages cannot be refused. They may use a reserve of a quarter, for what it sent before it was slowed down.
     pub(crate) takes_reserve: bool,
 }
 
@@ -61,7 +61,7 @@ impl Queues<'_> {
             if given_way == 0 && self.may_make_room(&mut steps) && expires(self, effects) {
                 continue;
             }
-            if self.cluster.behaviour < BACKLOG_SINCE
+            if !self.cluster.has(Capability::Backlogs)
                 || !self.ledger().could_take(name, load)
                 || !self.give_way(name, excess, effects)
             {
@@ -86,7 +86,7 @@ impl Queues<'_> {
         left.is_some()
     }
 
-    /// So many messages were dropped because of this limit.
+    /// Records that `count` messages were dropped because of this limit.
     pub(crate) fn count_overflow(&mut self, queue: QueueName, limit: Limit, count: u64) {
         self.counts.counters.overflowed += count;
         self.counts.counters.reached.count(limit);

@@ -18,7 +18,7 @@ use crate::{ConnectionId, LogIndex, Origin, SessionSlot, Timestamp};
 pub(crate) struct Totals {
     pub(crate) queued: u64,
     pub(crate) queued_bytes: u64,
-    /// The part of them in sessions that have ended, and are not released yet.
+    /// The part of `queued_bytes` in sessions that are deleted but not yet released.
     pub(crate) ended_bytes: u64,
     pub(crate) on_disk: Amount,
     pub(crate) waiting: u64,
@@ -37,12 +37,12 @@ pub(super) struct Facets {
     expires_at: Option<Timestamp>,
     pub(super) ending: bool,
     unpumped: bool,
-    is_hungry: bool,
+    needs_refill: bool,
     is_reading: bool,
     size_class: u32,
     will_due_at: Option<Timestamp>,
     consumer_away_since: Option<Timestamp>,
-    /// `None` if it has ended and is no consumer of a group.
+    /// `None` if the session has ended and is no consumer of a group.
     pub(super) consumer_state: Option<ConsumerState>,
     user: u64,
     totals: Totals,
@@ -57,8 +57,8 @@ impl Facets {
             expires_at: session.expires_at,
             ending: session.ending,
             unpumped: session.unpumped,
-            is_hungry: session.is_hungry(),
-            is_reading: session.hungry_reading().is_some(),
+            needs_refill: session.needs_refill(),
+            is_reading: session.reading_to_refill().is_some(),
             size_class: if session.ending {
                 0
             } else {
@@ -84,7 +84,7 @@ impl Facets {
         }
     }
 
-    /// What it counts towards its user's limits. Ended sessions count nothing.
+    /// What the session counts towards its user's limits. Ended sessions count nothing.
     fn usage(&self) -> UserUsage {
         if self.consumer_state.is_none() {
             return UserUsage::default();
@@ -93,7 +93,7 @@ impl Facets {
         UserUsage::of_session(queued, self.connection.is_some())
     }
 
-    /// Its key in the index of sizes by user, if it is there.
+    /// The session's key in the index of sizes by user, if it is there.
     fn user_size(&self, slot: SessionSlot) -> Option<(u64, bool, u32, SessionSlot)> {
         (self.size_class > 0 && self.user != ANONYMOUS).then_some((
             self.user,
@@ -115,10 +115,10 @@ pub(crate) struct Indexes {
     consumers_away: BTreeSet<(Timestamp, SessionSlot)>,
     ending: BTreeSet<SessionSlot>,
     unpumped: BTreeSet<SessionSlot>,
-    hungry: BTreeSet<SessionSlot>,
+    needing_refill: BTreeSet<SessionSlot>,
     reading: BTreeSet<SessionSlot>,
     by_size: BTreeSet<(u32, SessionSlot)>,
-    /// By user, whether it is connected, and size.
+    /// Sessions ordered by user, by whether they are connected, and by size.
     by_user_and_size: BTreeSet<(u64, bool, u32, SessionSlot)>,
     users: Users,
     pub(super) totals: Totals,
@@ -165,7 +165,7 @@ impl Indexes {
         self.unpumped.first().copied()
     }
 
-    /// The one whose turn it is in this entry. Multiples of the golden ratio spread evenly, and need no cursor in the state.
+    /// The unpumped session whose turn it is in this entry. Multiples of the golden ratio spread evenly, and need no cursor in the state.
     pub(crate) fn unpumped_at(&self, index: LogIndex) -> Option<SessionSlot> {
         let (first, last) = (self.unpumped.first()?.0, self.unpumped.last()?.0);
         let fraction = index.0.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32;
@@ -178,8 +178,8 @@ impl Indexes {
     }
 
     /// The sessions whose readers need items from disk.
-    pub(crate) fn hungry(&self) -> &BTreeSet<SessionSlot> {
-        &self.hungry
+    pub(crate) fn needing_refill(&self) -> &BTreeSet<SessionSlot> {
+        &self.needing_refill
     }
 
     /// The sessions that need messages of a stream's past.
@@ -258,7 +258,7 @@ impl Indexes {
         faults.require(ends && wills && away, FaultKind::Index);
         consumer(&mut self.ending, slot, after.ending);
         consumer(&mut self.unpumped, slot, after.unpumped);
-        consumer(&mut self.hungry, slot, after.is_hungry);
+        consumer(&mut self.needing_refill, slot, after.needs_refill);
         consumer(&mut self.reading, slot, after.is_reading);
         let sizes =
             [before, after].map(|facets| (facets.size_class > 0).then_some((facets.size_class, slot)));

@@ -35,7 +35,7 @@ pub(crate) struct SessionChange {
 /// The state of one slot.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SessionMark {
-    /// The checkpoint that its last change belongs to; 0 if it has not changed.
+    /// The checkpoint that the session's last change belongs to; 0 if it has not changed.
     changed_for: u64,
     rows: QueueRows,
 }
@@ -83,7 +83,7 @@ impl SessionMarks {
         self.changed.insert(slot);
     }
 
-    /// Call it before the change.
+    /// Marks the session as changed. Call this before the change.
     pub(crate) fn changes(&mut self, slot: SessionSlot, session: &Arc<Session>, mark: &mut SessionMark) {
         if mark.changed_for == self.taking {
             return;

@@ -12,7 +12,7 @@ use crate::command::connect::Will;
 use crate::faults::FaultKind;
 use crate::gate::inbound::{Content, Publisher};
 use crate::session::will::SessionWill;
-use crate::{Broker, Effect, Effects, SessionSlot, StoredMessage, Timestamp};
+use crate::{Broker, Capability, Effect, Effects, SessionSlot, StoredMessage, Timestamp};
 
 impl Broker {
     /// A connection gets the session: its will replaces the previous one, which is dropped.
@@ -21,7 +21,7 @@ impl Broker {
         let Some(Will { mut message, delay_interval }) = will else {
             return;
         };
-        if !self.receivers.links.is_empty() && self.cluster.behaviour >= crate::RELAY_SINCE {
+        if !self.receivers.links.is_empty() && self.cluster.has(Capability::Relay) {
             message.published_by = self.receivers.sessions.get(slot).map(|session| session.as_publisher());
         }
         let handle = self.store.messages.name();
@@ -67,7 +67,7 @@ impl Broker {
         let Some(will) = self.take_will(slot) else {
             return 0;
         };
-        // The access list may have changed since CONNECT, or was not asked then.
+        // The ACL may have changed since CONNECT, or was not asked then.
         let handle = will.message.handle;
         let Ok(work) = self.publish(Publisher::Will(slot), Content::Stored(will.message), effects) else {
             self.counts.counters.wills_denied += 1;
