@@ -1,7 +1,7 @@
 //! Measures how many commands one core applies per second, without network and log: QoS 2 messages from one publisher to one subscriber,
 //! four commands each (PUBLISH, PUBREC, PUBREL, PUBCOMP), many in each entry.
 //!
-//! `cargo run --release --example apply_speed [messages] [window] [clients in an access list]`
+//! `cargo run --release --example apply_speed [messages] [window] [clients in an ACL]`
 
 use std::io::Write;
 use std::time::Instant;
@@ -98,7 +98,7 @@ impl Driver {
         count
     }
 
-    /// Loads an access list with two rules for each client: publisher, subscriber and so many others; none for 0.
+    /// Loads an ACL with two rules for each client: publisher, subscriber and so many others; none for 0.
     fn load(&mut self, clients: u64) {
         let others = (0..clients).map(|number| format!("client-{number}"));
         let clients = others

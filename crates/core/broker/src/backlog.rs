@@ -19,9 +19,6 @@ pub(crate) mod rules;
 pub(crate) mod spill;
 pub(crate) mod summary;
 
-/// The first behaviour with backlogs, their budget, and rules for single queues.
-pub const BACKLOG_SINCE: u16 = 4;
-
 /// Bytes that one item counts beside its message.
 pub const ITEM_BYTES: u64 = 8;
 

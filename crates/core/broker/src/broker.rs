@@ -1,5 +1,6 @@
 //! [`Broker`]: the whole replicated state, its entry points and its queries.
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::hash::{Hash, Hasher};
@@ -7,8 +8,8 @@ use core::hash::{Hash, Hasher};
 use quartet_packet::Topic;
 
 use crate::cluster::ClusterState;
-use crate::cluster::behaviour::FIRST_BEHAVIOUR;
-use crate::cluster::stream::Streams;
+use crate::cluster::cluster_version::FIRST_CLUSTER_VERSION;
+use crate::cluster::stream::ProposalCursors;
 use crate::cluster::votes::Votes;
 use crate::collector::Collectors;
 use crate::counts::Counts;
@@ -19,6 +20,7 @@ use crate::message::publish_keys::PublishKeys;
 use crate::message::references::Messages;
 use crate::message::retained::RetainedMessages;
 use crate::message::store::Store;
+use crate::mutants::Mutants;
 use crate::routing::access::{AccessState, Acl, FILTER_STEPS, text_digest};
 use crate::routing::routes::{Routes, SlotOwner};
 use crate::routing::subscriptions::Subscriptions;
@@ -27,11 +29,11 @@ use crate::session::queue::full::FullQueues;
 use crate::session::slab::Sessions;
 use crate::shared::table::Groups;
 use crate::stored::digest::{DigestHasher, DigestKind, length};
-use crate::weaknesses::Weaknesses;
 use crate::{
-    Admission, Boot, Calendar, CloseReason, ClusterCommand, Command, CommandNumber, ConnectionCommand,
-    ConnectionId, DigestVerdict, Effects, EventCounters, GroupId, LogIndex, MessageHandle, NodeId, Origin,
-    QueueRules, Receivers, Registry, RetainedMessage, Room, Settings, Statistics, Timestamp,
+    Admission, Boot, Broadcasts, Calendar, CloseReason, ClusterCommand, Command, CommandNumber,
+    ConnectionCommand, ConnectionId, DigestVerdict, Effects, EventCounters, GroupId, LinkNotes, LogIndex,
+    MessageHandle, NodeId, Origin, QueueRules, Receivers, Registry, RetainedMessage, Room, Settings,
+    Statistics, Timestamp,
 };
 
 /// Every session, subscription and open handshake of the cluster.
@@ -61,25 +63,27 @@ impl Broker {
             },
             cluster: ClusterState {
                 seed,
-                behaviour: FIRST_BEHAVIOUR,
+                cluster_version: FIRST_CLUSTER_VERSION,
                 settings,
                 index: LogIndex(0),
                 time: Timestamp(0),
                 calendar: Calendar::default(),
-                streams: Streams::default(),
+                proposal_cursors: ProposalCursors::default(),
                 ended_boots: BTreeMap::new(),
                 votes: Votes::default(),
-                weaknesses: Weaknesses::default(),
+                mutants: Mutants::default(),
             },
             receivers: Receivers {
                 sessions: Sessions::default(),
                 groups: Groups::new(GroupId(1)),
                 collectors: Collectors::default(),
                 ends: EndedSessions::default(),
+                broadcasts: Broadcasts::default(),
                 full_queues: FullQueues::default(),
                 queue_rules: QueueRules::default(),
                 queue_rules_changed: false,
                 links: BTreeMap::new(),
+                notes: LinkNotes::default(),
                 subscriptions: Subscriptions::new(seed),
             },
             store: Store {
@@ -111,8 +115,8 @@ impl Broker {
     /// Checks `number` against the cursor of `origin`. After [`Admission::Next`] the cursor has moved and the command must be applied
     /// (or reported as poisoned). After any other answer it must not be applied.
     pub fn admit(&mut self, origin: Origin, number: CommandNumber) -> Admission {
-        let weaknesses = self.cluster.weaknesses;
-        self.cluster.streams.admit(origin, number, weaknesses)
+        let mutants = self.cluster.mutants;
+        self.cluster.proposal_cursors.admit(origin, number, mutants)
     }
 
     /// Applies one command and appends its effects, in order.
@@ -202,32 +206,33 @@ impl Broker {
     /// The last number applied of this boot; `None` if the boot is not alive.
     #[must_use]
     pub fn cursor(&self, origin: Origin) -> Option<CommandNumber> {
-        let stream = self.cluster.streams.get(origin.node)?;
+        let stream = self.cluster.proposal_cursors.get(origin.node)?;
         (stream.alive && stream.boot == origin.boot).then_some(stream.cursor)
     }
 
     /// The highest known boot of a node, and whether it is alive.
     #[must_use]
     pub fn highest_boot(&self, node: NodeId) -> Option<(Boot, bool)> {
-        let stream = self.cluster.streams.get(node)?;
+        let stream = self.cluster.proposal_cursors.get(node)?;
         Some((stream.boot, stream.alive))
     }
 
     /// Whether a live node is short of disk, so that commands which make the state grow are refused.
     #[must_use]
     pub fn is_short_of_disk(&self) -> bool {
-        self.cluster.streams.short_of_disk()
+        self.cluster.proposal_cursors.short_of_disk()
     }
 
     /// The live nodes that reported to be short of disk.
     pub fn short_of_disk(&self) -> impl Iterator<Item = NodeId> {
-        let short = self.cluster.streams.iter().filter(|(_, stream)| stream.alive && stream.short_of_disk);
+        let short =
+            self.cluster.proposal_cursors.iter().filter(|(_, stream)| stream.alive && stream.short_of_disk);
         short.map(|(node, _)| node)
     }
 
     /// The highest boot of every node, ascending by node, and whether it is alive.
     pub fn boots(&self) -> impl Iterator<Item = (Origin, bool)> {
-        self.cluster.streams.iter().map(|(node, stream)| {
+        self.cluster.proposal_cursors.iter().map(|(node, stream)| {
             let boot = stream.boot;
             (Origin { node, boot }, stream.alive)
         })
@@ -237,6 +242,7 @@ impl Broker {
     #[must_use]
     pub fn has_work(&self) -> bool {
         !self.cluster.ended_boots.is_empty()
+            || self.is_broadcasting()
             || self.receivers.sessions.indexes().ending() > 0
             || self.receivers.sessions.indexes().first_unpumped().is_some()
             || self.receivers.groups.first_unpumped().is_some()
@@ -320,13 +326,13 @@ impl Broker {
 
     /// The guards that a test has removed.
     #[must_use]
-    pub fn weaknesses(&self) -> Weaknesses {
-        self.cluster.weaknesses
+    pub fn mutants(&self) -> Mutants {
+        self.cluster.mutants
     }
 
     /// Removes guards, for a test.
-    pub fn weaken(&mut self, weaknesses: Weaknesses) {
-        self.cluster.weaknesses = weaknesses;
+    pub fn set_mutants(&mut self, mutants: Mutants) {
+        self.cluster.mutants = mutants;
     }
 
     /// The settings in force.
@@ -335,10 +341,10 @@ impl Broker {
         &self.cluster.settings
     }
 
-    /// The behaviour version in force.
+    /// The cluster version in force.
     #[must_use]
-    pub fn behaviour(&self) -> u16 {
-        self.cluster.behaviour
+    pub fn cluster_version(&self) -> u16 {
+        self.cluster.cluster_version
     }
 
     /// The seed of the hashed look-ups.
@@ -384,10 +390,12 @@ impl Broker {
         ) ^ self.store.publish_keys.digest()
             ^ self.registry.digest()
             ^ self.receivers.collectors.digest()
+            ^ self.receivers.broadcasts.digest()
             ^ self.store.delayed.digest()
+            ^ self.receivers.notes.digest()
     }
 
-    /// The same computed from scratch. If it differs from [`digest`](Self::digest), the incremental update has a bug.
+    /// Computes the digest from scratch. If it differs from [`digest`](Self::digest), the incremental update has a bug.
     #[must_use]
     pub fn recompute_digest(&self) -> u64 {
         let sessions = self.receivers.sessions.iter().fold(0, |digest, (slot, session)| {
@@ -404,7 +412,9 @@ impl Broker {
         ) ^ self.store.publish_keys.recompute_digest()
             ^ self.registry.recompute_digest()
             ^ self.receivers.collectors.digest()
+            ^ self.receivers.broadcasts.digest()
             ^ self.store.delayed.recompute_digest()
+            ^ self.receivers.notes.recompute_digest()
     }
 
     /// The stored messages that this state refers to, ascending, without those of backlogs.
@@ -429,15 +439,14 @@ impl Broker {
     pub fn routes(&self) -> Routes {
         let mut owners = Vec::new();
         for (slot, session) in self.receivers.sessions.iter() {
-            owners.resize(slot.index(), SlotOwner::Nobody);
-            owners.push(match self.cluster.live(session) {
-                Some(id) => SlotOwner::Connection {
-                    id,
-                    holds_qos0: session.outbound.holds_qos0(),
-                    maximum_packet_size: session.maximum_packet_size,
-                },
-                None => SlotOwner::Nobody,
-            });
+            owners.resize(slot.index(), None);
+            let (holds_qos0, maximum_packet_size) =
+                (session.outbound.holds_qos0(), session.maximum_packet_size);
+            owners.push(
+                self.cluster
+                    .live(session)
+                    .map(|id| Box::new(SlotOwner { id, holds_qos0, maximum_packet_size })),
+            );
         }
         Routes::new(
             self.receivers.subscriptions.clone(),
@@ -454,7 +463,7 @@ impl Broker {
             .calendar
             .mix(DigestHasher::new(DigestKind::Header))
             .word(self.cluster.seed)
-            .word(u64::from(self.cluster.behaviour))
+            .word(u64::from(self.cluster.cluster_version))
             .word(self.cluster.index.0)
             .word(self.cluster.time.0)
             .word(self.store.messages.next().0)
@@ -470,7 +479,7 @@ impl Broker {
             .word(access)
             .optional(self.acl.recheck_from.map(|id| id.0))
             .finish();
-        for (node, stream) in self.cluster.streams.iter() {
+        for (node, stream) in self.cluster.proposal_cursors.iter() {
             digest ^= DigestHasher::new(DigestKind::Stream)
                 .word(node.0)
                 .word(stream.boot.0)
@@ -545,6 +554,7 @@ impl PartialEq for Broker {
             && self.receivers.full_queues == other.receivers.full_queues
             && self.store.room == other.store.room
             && self.receivers.queue_rules == other.receivers.queue_rules
+            && self.receivers.notes.all() == other.receivers.notes.all()
             && self.store.publish_keys.iter().eq(other.store.publish_keys.iter())
             && self.registry == other.registry
             && self.receivers.collectors.iter().eq(other.receivers.collectors.iter())

@@ -1,7 +1,7 @@
-//! What the state knows of the cluster: boots and their numbered streams, time, behaviour, settings and votes.
+//! What the state knows of the cluster: boots and their numbered streams, time, cluster version, settings and votes.
 
-pub(crate) mod behaviour;
 pub(crate) mod calendar;
+pub(crate) mod cluster_version;
 pub(crate) mod connection_id;
 pub(crate) mod limit;
 pub(crate) mod node_removal;
@@ -12,27 +12,26 @@ pub(crate) mod votes;
 
 use alloc::collections::BTreeMap;
 
-use crate::cluster::behaviour::mends;
-use crate::cluster::stream::Streams;
+use crate::cluster::stream::ProposalCursors;
 use crate::cluster::votes::Votes;
 use crate::session::Session;
-use crate::{Calendar, ConnectionId, LogIndex, Origin, Settings, Timestamp, Weakness, Weaknesses};
+use crate::{Calendar, ConnectionId, LogIndex, Mutants, Origin, Settings, Timestamp};
 
 /// The part of the state that all others read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ClusterState {
     pub(crate) seed: u64,
-    pub(crate) behaviour: u16,
+    pub(crate) cluster_version: u16,
     pub(crate) settings: Settings,
     pub(crate) index: LogIndex,
     pub(crate) time: Timestamp,
     pub(crate) calendar: Calendar,
-    pub(crate) streams: Streams,
+    pub(crate) proposal_cursors: ProposalCursors,
     /// Boots that have ended while sessions still name them as owner, and when they ended.
     pub(crate) ended_boots: BTreeMap<Origin, Timestamp>,
     pub(crate) votes: Votes,
     /// Guards removed by a test.
-    pub(crate) weaknesses: Weaknesses,
+    pub(crate) mutants: Mutants,
 }
 
 impl ClusterState {
@@ -40,13 +39,8 @@ impl ClusterState {
         self.calendar.due_date(self.time)
     }
 
-    /// See [`mends`].
-    pub(crate) fn mends(&self, fault: Weakness) -> bool {
-        mends(self.behaviour, self.weaknesses, fault)
-    }
-
     /// The session's connection, if its boot is alive. Only such a connection can receive packets.
     pub(crate) fn live(&self, session: &Session) -> Option<ConnectionId> {
-        session.connection.filter(|connection| self.streams.alive(connection.origin()))
+        session.connection.filter(|connection| self.proposal_cursors.alive(connection.origin()))
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   PUBLISH ─► the collector's link ─┬─► stream: a backlog whose places are positions ─► readers (history/)
-//!              has its filters       └─► work queue: the link's queue ─► a line for each key ─► workers (work_queue/)
+//!              has its filters       └─► work queue: the link's queue ─► a key queue for each key ─► workers (work_queue/)
 //! ```
 //! Each has a link without a runner, `NAME/stream` or `NAME/queue`. So it is matched, added, removed, limited and stored like a link, and
 //! QoS 0 messages for it take the log. This table has what a link lacks.
@@ -23,12 +23,9 @@ use quartet_packet::{QoS, RetainHandling, SubscriptionOptions, TopicFilter};
 use crate::backlog::summary::Amount;
 use crate::stored::digest::{DigestHasher, DigestKind};
 use crate::{
-    Backlog, BacklogId, Broker, Delivery, Effects, Ledger, Line, MessageStream, ReceiverKind, Receivers,
-    SessionSlot, StreamRules, Timestamp, Weakness, WorkQueue, WorkRules,
+    Backlog, BacklogId, Broker, Delivery, Effects, KeyQueue, Ledger, MessageStream, Mutant, ReceiverKind,
+    Receivers, SessionSlot, StreamRules, Timestamp, WorkQueue, WorkRules,
 };
-
-/// The first behaviour with collectors and delayed messages.
-pub const COLLECTORS_SINCE: u16 = 4;
 
 /// Most streams and work queues together. Each entry looks at all of them.
 pub const MAXIMUM_COLLECTORS: usize = 128;
@@ -45,18 +42,18 @@ pub(crate) const OPTIONS: SubscriptionOptions = SubscriptionOptions {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(clippy::large_enum_variant, reason = "there are few, and each is behind an Arc")]
 pub enum Collector {
-    /// It keeps messages for a time.
+    /// A stream keeps messages for a time.
     Stream(MessageStream),
-    /// It hands each message to one worker.
+    /// A work queue hands each message to one worker.
     Queue(WorkQueue),
 }
 
 /// What an operator says about a collector.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum CollectorRules {
-    /// Those of a stream.
+    /// The rules of a stream.
     Stream(StreamRules),
-    /// Those of a work queue.
+    /// The rules of a work queue.
     Queue(WorkRules),
 }
 
@@ -80,7 +77,7 @@ pub(crate) struct Collectors {
 pub(crate) type CollectorChanges = Vec<(SessionSlot, Option<Arc<Collector>>)>;
 
 impl CollectorKind {
-    /// Its name for people.
+    /// The kind's name for people.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -95,7 +92,7 @@ impl CollectorKind {
         self.receiver().link(name)
     }
 
-    /// The same kind among all receivers.
+    /// The corresponding kind of receiver.
     #[must_use]
     pub fn receiver(self) -> ReceiverKind {
         match self {
@@ -106,7 +103,7 @@ impl CollectorKind {
 }
 
 impl Collector {
-    /// Its name.
+    /// The collector's name.
     #[must_use]
     pub fn name(&self) -> &str {
         match self {
@@ -115,7 +112,7 @@ impl Collector {
         }
     }
 
-    /// A copy of its rules.
+    /// A copy of the collector's rules.
     #[must_use]
     pub fn rules(&self) -> CollectorRules {
         match self {
@@ -124,18 +121,18 @@ impl Collector {
         }
     }
 
-    /// What it has on disk beside the queue of its link.
+    /// The collector's backlogs on disk, apart from the queue of its link.
     pub fn backlogs(&self) -> impl Iterator<Item = &Backlog> {
         let items = match self {
             Self::Stream(stream) => Some(&stream.items),
             Self::Queue(queue) => queue.failed.as_deref(),
         };
-        items.into_iter().chain(self.lines().filter_map(|line| line.backlog.as_deref()))
+        items.into_iter().chain(self.key_queues().filter_map(|key_queue| key_queue.backlog.as_deref()))
     }
 
-    /// The jobs that it has in memory.
+    /// The jobs that the collector has in memory.
     pub fn jobs(&self) -> impl Iterator<Item = &Delivery> {
-        self.lines().flat_map(|line| &line.jobs)
+        self.key_queues().flat_map(|key_queue| &key_queue.jobs)
     }
 
     pub(crate) fn on_disk(&self) -> Amount {
@@ -145,14 +142,14 @@ impl Collector {
         }
     }
 
-    fn lines(&self) -> impl Iterator<Item = &Line> {
+    fn key_queues(&self) -> impl Iterator<Item = &KeyQueue> {
         let queue = if let Self::Queue(queue) = self { Some(queue) } else { None };
-        queue.into_iter().flat_map(WorkQueue::lines).map(|(_, line)| line)
+        queue.into_iter().flat_map(WorkQueue::key_queues).map(|(_, key_queue)| key_queue)
     }
 }
 
 impl CollectorRules {
-    /// Its kind.
+    /// The kind of collector that these rules are for.
     #[must_use]
     pub fn kind(&self) -> CollectorKind {
         match self {
@@ -244,7 +241,7 @@ impl Collectors {
             .collect()
     }
 
-    /// What they have on disk beside the queues of their links.
+    /// What the collectors have on disk beside the queues of their links.
     pub(crate) fn on_disk(&self) -> Amount {
         self.iter().map(|(_, collector)| collector.on_disk()).fold(Amount::default(), Amount::plus)
     }
@@ -305,7 +302,7 @@ impl Receivers {
 }
 
 impl Ledger<'_> {
-    /// The bytes of all streams and delayed messages, and of the long lines of work queues. Each counts its own.
+    /// The bytes of all streams and delayed messages, and of the long key queues of work queues. Each counts its own.
     #[must_use]
     pub fn collected_bytes(&self) -> u64 {
         self.receivers.collectors.on_disk().plus(self.store.delayed.size()).weight()
@@ -321,7 +318,7 @@ impl Broker {
         rules: CollectorRules,
         effects: &mut Effects,
     ) {
-        let knows_shares = self.cluster.mends(Weakness::ShareBesideQueue);
+        let knows_shares = self.cluster.has_fix_for(Mutant::ShareBesideQueue);
         match (self.receivers.collectors.get_mut(slot), rules) {
             (Some(Collector::Stream(stream)), CollectorRules::Stream(rules)) => stream.rules = rules,
             (Some(Collector::Queue(queue)), CollectorRules::Queue(rules)) => {
@@ -356,7 +353,7 @@ impl Broker {
             Collector::Stream(stream) => self.store.room.free(stream.size()),
             Collector::Queue(queue) => {
                 self.work_queues().drop_jobs(slot, queue, effects);
-                if self.cluster.mends(Weakness::ShareBesideQueue) {
+                if self.cluster.has_fix_for(Mutant::ShareBesideQueue) {
                     self.restore_members(queue, effects);
                 }
             }

@@ -20,14 +20,11 @@ use alloc::borrow::Cow;
 use quartet_packet::ReasonCode;
 
 use crate::{
-    AckKind, Acknowledge, AdvanceTime, ChangeLink, ChangeRegistry, Configure, Connect, ConnectionId,
-    DOUBTS_SINCE, Disconnect, EndSession, LoadAccess, Login, NodeDown, NodeUp, Publish, PublishOnce,
+    AckKind, Acknowledge, AdvanceTime, Capability, ChangeLink, ChangeRegistry, Configure, Connect,
+    ConnectionId, Disconnect, EndSession, LoadAccess, Login, NodeDown, NodeUp, Publish, PublishOnce,
     PublishSystem, Refill, Relay, RemoveRetained, ReportDisk, ReportNode, ReportRefusal, ReportRoom,
     SetQueueRule, Subscribe, TakeLink, Unsubscribe, Upgrade, VoteDigest,
 };
-
-/// The first behaviour with [`EndSession`] and [`RemoveRetained`]. Before it they are not proposed and have no effect.
-pub const REMOVALS_SINCE: u16 = 2;
 
 /// A command of either kind.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -68,7 +65,7 @@ pub enum ClusterCommand {
     AdvanceTime(AdvanceTime),
     /// New settings.
     Configure(Configure),
-    /// A new behaviour, once every member knows it.
+    /// A new cluster version, once every member knows it.
     Upgrade(Upgrade),
     /// One node's digest of its state.
     VoteDigest(VoteDigest),
@@ -78,7 +75,7 @@ pub enum ClusterCommand {
     ReportDisk(ReportDisk),
     /// Updates `$SYS`.
     PublishSystem(PublishSystem),
-    /// A new access list.
+    /// A new ACL.
     LoadAccess(LoadAccess),
     /// An operator ends a session.
     EndSession(EndSession),
@@ -113,7 +110,7 @@ pub enum ClusterCommand {
 }
 
 impl ConnectionCommand {
-    /// The connection that sent it.
+    /// The connection that sent the command.
     #[must_use]
     pub fn connection(&self) -> ConnectionId {
         match self {
@@ -127,10 +124,10 @@ impl ConnectionCommand {
         }
     }
 
-    /// The command for a cluster in which `behaviour` is in force: without what its older nodes could not read.
+    /// The command for a cluster in which `cluster_version` is in force: without what its older nodes could not read.
     #[must_use]
-    pub fn known_to(&self, behaviour: u16) -> Cow<'_, Self> {
-        if behaviour >= DOUBTS_SINCE {
+    pub fn known_to(&self, cluster_version: u16) -> Cow<'_, Self> {
+        if Capability::Deduplication.is_in(cluster_version) {
             return Cow::Borrowed(self);
         }
         Cow::Owned(match self {
@@ -168,7 +165,7 @@ impl ConnectionCommand {
 }
 
 impl Command {
-    /// The connection that sent it, if any.
+    /// The connection that sent the command, if any.
     #[must_use]
     pub fn connection(&self) -> Option<ConnectionId> {
         match self {

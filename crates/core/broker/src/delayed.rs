@@ -18,8 +18,8 @@ use crate::gate::inbound::{Content, Publisher};
 use crate::routing::fan_out::FanOut;
 use crate::session::queue::room::GIVING_WAY;
 use crate::{
-    Broker, CALENDAR_SINCE, COLLECTORS_SINCE, Delay, DelayedBy, DelayedMessage, DiskReads, Due, DueMessage,
-    Effect, Effects, Limit, Message, MessageHandle, RECEIVERS_SINCE, Weakness,
+    Broker, Capability, Delay, DelayedBy, DelayedMessage, DiskReads, Due, DueMessage, Effect, Effects, Limit,
+    Message, MessageHandle, Mutant, mutant,
 };
 
 /// Most delayed messages of one user. All users together have an eighth more. Each takes about 200 bytes of memory on every node.
@@ -28,7 +28,7 @@ pub const MAXIMUM_DELAYED: usize = 1_000_000;
 /// An operator cancels delayed messages.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct CancelDelayed {
-    /// Their numbers, which are never used again. The proposer keeps the list short.
+    /// The numbers of the messages to cancel. Numbers are never used again. The proposer keeps the list short.
     pub numbers: Vec<u64>,
 }
 
@@ -59,7 +59,7 @@ impl Broker {
         let replaced = delay
             .key_hash(self.cluster.seed)
             .and_then(|key| self.store.delayed.get(self.store.delayed.with_key(key)?));
-        if !self.cluster.mends(Weakness::DelayedUnowned) {
+        if !self.cluster.has_fix_for(Mutant::DelayedUnowned) {
             let has_row = replaced.is_some() || self.store.delayed.len() < MAXIMUM_DELAYED;
             return (has_row && self.queues().make_room(u64::from(size) + ITEM_BYTES))
                 .then_some(())
@@ -91,11 +91,11 @@ impl Broker {
         effects: &mut Effects,
     ) -> Result<(), Limit> {
         let (key, size) = (delay.key_hash(self.cluster.seed), message.size());
-        // A request over HTTP has no client id, and its name is that of an operator.
+        // An operator's request has no client id, and its name is no user's.
         let by = message.published_by.as_ref().filter(|by| !by.client_id.is_empty());
         let name = by.map_or("", |by| by.user.as_str());
         self.admit_delayed(delay, name, size, effects)?;
-        let by = (self.cluster.behaviour >= RECEIVERS_SINCE).then(|| {
+        let by = self.cluster.has(Capability::CommonGates).then(|| {
             Arc::new(DelayedBy {
                 user: name.into(),
                 added: self.registry.users.get(name).map(|user| user.added),
@@ -111,7 +111,7 @@ impl Broker {
         self.store.delayed.put(DelayedMessage {
             number: handle.number(),
             due,
-            is_date: delay.is_date() && self.cluster.behaviour >= CALENDAR_SINCE,
+            is_date: delay.is_date() && self.cluster.has(Capability::Calendar),
             size,
             key,
             by,
@@ -124,7 +124,7 @@ impl Broker {
     pub(crate) fn publish_delayed(&mut self, handle: MessageHandle, message: Message, effects: &mut Effects) {
         let by = self.store.delayed.get(handle.number()).and_then(|one| one.by.as_deref());
         let (added, address) = by.map_or((None, None), |by| (by.added, by.address));
-        if (self.forget_delayed(handle.number()) || self.cluster.weaknesses.has(Weakness::DelayedRepeated))
+        if (self.forget_delayed(handle.number()) || mutant!(self.cluster.mutants, DelayedRepeated))
             && let Some(delay) = Delay::of(&message.topic)
         {
             let content = Content::New(Message { topic: delay.topic, ..message });
@@ -142,14 +142,14 @@ impl Broker {
 impl ClusterState {
     /// What a topic asks for, if it is that of a delayed message.
     pub(crate) fn delay_of(&self, topic: &Topic) -> Option<Delay> {
-        Delay::of(topic).filter(|_| self.behaviour >= COLLECTORS_SINCE)
+        Delay::of(topic).filter(|_| Capability::Collectors.is_in(self.cluster_version))
     }
 }
 
 impl DiskReads<'_> {
     /// The messages that the leader has to read, in their order.
     pub(crate) fn due_delayed(self) -> impl Iterator<Item = DueMessage> {
-        let is_early = self.cluster.weaknesses.has(Weakness::DelayIgnored);
+        let is_early = mutant!(self.cluster.mutants, DelayIgnored);
         let due = self
             .store
             .delayed

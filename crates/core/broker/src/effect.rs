@@ -47,14 +47,14 @@ pub enum Effect {
     },
     /// Every node: keep this message under this handle.
     Store {
-        /// Its handle.
+        /// The message's handle.
         handle: MessageHandle,
-        /// Its content.
+        /// The message's content.
         message: Message,
     },
     /// Every node: nothing in the state refers to this message any more.
     Release {
-        /// Its handle.
+        /// The message's handle.
         handle: MessageHandle,
     },
     /// Every node: keep a copy of a stored message under a handle of backlogs.
@@ -68,7 +68,7 @@ pub enum Effect {
     Spill {
         /// The backlog.
         backlog: BacklogId,
-        /// Its place there, above all earlier ones.
+        /// The item's place in the backlog, above all earlier ones.
         place: u64,
         /// The item.
         delivery: Delivery,
@@ -82,7 +82,7 @@ pub enum Effect {
     EndedByOperator {
         /// The session's client.
         client_id: Utf8String,
-        /// The entry that applied its last CONNECT.
+        /// The entry that applied the session's last CONNECT.
         last_connect: LogIndex,
     },
     /// Every node: say in the log that a receiver will never get some messages.
@@ -132,7 +132,7 @@ pub enum ServerPacket {
         message_expiry: Option<u32>,
         /// Identifiers of the subscriptions that this copy is for ([MQTT-3.3.4-3]).
         subscription_identifiers: Vec<u32>,
-        /// Its position in a stream, or its attempt as a job.
+        /// The message's position in a stream, or its attempt as a job.
         label: crate::Label,
     },
     /// Answer to a QoS 1 PUBLISH. Before 5.0 [`QuotaExceeded`](ReasonCode::QuotaExceeded) means that the message was accepted though a
@@ -142,6 +142,8 @@ pub enum ServerPacket {
     PubRec(PacketId, ReasonCode),
     /// Follows the client's PUBREC, once that is committed.
     PubRel(PacketId, ReasonCode),
+    /// A PUBREL that answers nothing. It frees an identifier that the client may hold from before a fork.
+    FreeId(PacketId),
     /// Answer to the client's PUBREL.
     PubComp(PacketId, ReasonCode),
     /// Answer to SUBSCRIBE: one code a filter, in order.
@@ -157,7 +159,7 @@ pub enum ServerPacket {
     Deferred {
         /// The command.
         publish: Box<Publish>,
-        /// Whether it met the full queue itself. Otherwise it is behind one that did.
+        /// Whether the message met the full queue itself. Otherwise it is behind one that did.
         is_first: bool,
     },
     /// No packet. A message for the runner of a link.
@@ -169,7 +171,7 @@ pub enum ServerPacket {
 }
 
 impl ServerPacket {
-    /// The message that it carries, if any.
+    /// The message that the packet carries, if any.
     #[must_use]
     pub fn handle(&self) -> Option<MessageHandle> {
         if let Self::Publish { handle, .. } | Self::Linked(LinkDelivery { handle, .. }) = self {
@@ -191,7 +193,7 @@ pub enum CloseReason {
     Superseded,
     /// The session belongs to another principal: 0x87.
     NotAuthorized,
-    /// The access list does not allow the will's topic: 0x87.
+    /// The ACL does not allow the will's topic: 0x87.
     WillNotAuthorized,
     /// The registry does not admit the client, or no longer.
     Withdrawn(Withdrawal),
@@ -214,7 +216,7 @@ pub enum RouteChange {
         session: SessionSlot,
         /// The filter.
         filter: TopicFilter,
-        /// Its options and identifier.
+        /// The subscription's options and identifier.
         subscription: crate::routing::subscriptions::Subscription,
     },
     /// A session's filter is gone.
@@ -228,9 +230,9 @@ pub enum RouteChange {
     Attached {
         /// The session.
         session: SessionSlot,
-        /// Its owner.
+        /// The session's owner.
         connection: ConnectionId,
-        /// Whether QoS 0 messages wait in its queue, so that later ones must go through the log, behind them.
+        /// Whether QoS 0 messages wait in the session's queue, so that later ones must go through the log, behind them.
         holds_qos0: bool,
         /// The largest packet that the owner takes, if it has a limit.
         maximum_packet_size: Option<u32>,
@@ -248,13 +250,15 @@ pub enum RouteChange {
     },
     /// A link begins or ends. QoS 0 messages for it go through the log.
     Link {
-        /// Its session.
+        /// The link's session.
         session: SessionSlot,
-        /// Whether it exists now.
+        /// Whether the link exists now.
         exists: bool,
     },
     /// Whether QoS 0 messages are queued for sessions without an owner.
     QueuesQos0(bool),
+    /// The setting `sparkplug_aware` has changed.
+    SparkplugAware(bool),
     /// Whether a session gets one copy of a message for each matching subscription identifier.
     CopyForEachIdentifier(bool),
     /// Whether messages may have control characters in the strings of their properties.

@@ -5,6 +5,8 @@
 //!
 //! Faults are not part of the replicated state: they are in no digest and no row, and `apply` never depends on them.
 
+use crate::lazy_box::LazyBox;
+
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::fmt;
@@ -34,7 +36,7 @@ pub enum FaultKind {
 }
 
 impl FaultKind {
-    /// All of them.
+    /// All kinds of fault.
     pub const ALL: [Self; 9] = [
         Self::Message,
         Self::Session,
@@ -47,7 +49,7 @@ impl FaultKind {
         Self::Packet,
     ];
 
-    /// Its label in the metrics.
+    /// The kind's label in the metrics.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -69,7 +71,7 @@ impl FaultKind {
 pub struct Fault {
     /// The kind.
     pub kind: FaultKind,
-    /// Where it was found.
+    /// Where the fault was found.
     pub at: &'static Location<'static>,
 }
 
@@ -82,7 +84,7 @@ impl fmt::Display for Fault {
 /// Faults and their counts: at most one entry for each check in the source.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Faults {
-    found: BTreeMap<Fault, u64>,
+    found: LazyBox<BTreeMap<Fault, u64>>,
 }
 
 impl Faults {

@@ -7,6 +7,7 @@
 //! Only a gate can make a `Permit` or a `Cleared`, and no message moves without one. Both gates ask [`rights::ClientRights`], and so do
 //! `quartet acl test` and `quartet why`.
 
+pub(crate) mod certificate;
 pub(crate) mod inbound;
 pub(crate) mod outbound;
 pub(crate) mod rights;

@@ -40,9 +40,9 @@ use crate::Broker;
 /// A property of one state.
 #[derive(Clone, Copy, Debug)]
 pub struct Invariant {
-    /// Its name in reports.
+    /// The invariant's name in reports.
     pub id: &'static str,
-    /// Checks it. Walks the whole state: for tests, not for a serving node.
+    /// Checks the invariant. Walks the whole state: for tests, not for a serving node.
     pub check: fn(&Broker) -> Result<(), Violation>,
 }
 
@@ -52,7 +52,7 @@ pub struct Invariant {
 pub struct Violation {
     /// The property.
     pub id: &'static str,
-    /// Where and how it is violated.
+    /// Where and how the invariant is violated.
     pub detail: String,
 }
 

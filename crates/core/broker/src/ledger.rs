@@ -14,7 +14,7 @@ use crate::session::Session;
 use crate::session::queue::Queue;
 use crate::shared::group::Group;
 use crate::{
-    BacklogUse, BudgetBasis, MessageStream, QueueName, ReceiverKind, Receivers, Settings, Weakness, WorkQueue,
+    BacklogUse, BudgetBasis, MessageStream, Mutant, QueueName, ReceiverKind, Receivers, Settings, WorkQueue,
 };
 
 /// The parts of the state that own bytes or limit them.
@@ -31,7 +31,7 @@ impl<'a> Ledger<'a> {
         Self { cluster, receivers, store, settings: &cluster.settings }
     }
 
-    /// The same ledger under other settings.
+    /// Returns a view of the ledger with other settings.
     #[must_use]
     pub fn with(self, settings: &'a Settings) -> Self {
         Self { settings, ..self }
@@ -54,8 +54,11 @@ impl<'a> Ledger<'a> {
         let slot = match name {
             QueueName::Session(slot) => slot,
             QueueName::Group(id) => {
-                let group =
-                    self.receivers.groups.get(id).filter(|_| self.cluster.mends(Weakness::ReturnedUnowned));
+                let group = self
+                    .receivers
+                    .groups
+                    .get(id)
+                    .filter(|_| self.cluster.has_fix_for(Mutant::ReturnedUnowned));
                 return group.map_or(queued, Group::size);
             }
         };
@@ -69,7 +72,7 @@ impl<'a> Ledger<'a> {
                 .receivers
                 .collectors
                 .queue(slot)
-                .filter(|_| self.cluster.mends(Weakness::LinesUncounted))
+                .filter(|_| self.cluster.has_fix_for(Mutant::KeyQueuesUncounted))
                 .map(WorkQueue::size),
         };
         queued.plus(beside.unwrap_or_default())
@@ -93,16 +96,19 @@ impl<'a> Ledger<'a> {
         Amount { messages: sessions.messages + groups.messages, bytes: sessions.bytes + groups.bytes }
     }
 
-    fn lines_in_memory(&self) -> Amount {
-        let queues =
-            self.receivers.collectors.queues().filter(|_| self.cluster.mends(Weakness::LinesUncounted));
+    fn key_queues_in_memory(&self) -> Amount {
+        let queues = self
+            .receivers
+            .collectors
+            .queues()
+            .filter(|_| self.cluster.has_fix_for(Mutant::KeyQueuesUncounted));
         queues.map(|(_, queue)| queue.in_memory()).fold(Amount::default(), Amount::plus)
     }
 
     /// What ended sessions and groups still have in memory. It is released in steps, and nobody has to give way for it meanwhile.
     fn ended_bytes(&self) -> u64 {
         let Receivers { sessions, groups, .. } = self.receivers;
-        if self.cluster.mends(Weakness::EndedQueuesCounted) {
+        if self.cluster.has_fix_for(Mutant::EndedQueuesCounted) {
             sessions.indexes().totals().ended_bytes + groups.abandoned_bytes()
         } else {
             0
@@ -112,7 +118,7 @@ impl<'a> Ledger<'a> {
     /// The basis of the budget; `None` until it is found.
     #[must_use]
     pub fn budget_basis(&self) -> Option<BudgetBasis> {
-        if self.cluster.mends(Weakness::DiskLowersBudget) {
+        if self.cluster.has_fix_for(Mutant::DiskLowersBudget) {
             self.store.room.basis
         } else {
             self.store.room.smallest_report()
@@ -122,7 +128,7 @@ impl<'a> Ledger<'a> {
     /// The budget and its use.
     #[must_use]
     pub fn usage(&self) -> BacklogUse {
-        let (in_memory, on_disk) = (self.in_memory().plus(self.lines_in_memory()), self.on_disk());
+        let (in_memory, on_disk) = (self.in_memory().plus(self.key_queues_in_memory()), self.on_disk());
         let kept = on_disk.plus(self.receivers.collectors.on_disk()).plus(self.store.delayed.size());
         // Sums over queues are too high where queues share messages, and the other two while they lag behind.
         let used = in_memory.bytes.saturating_sub(self.ended_bytes()).min(self.store.messages.bytes())

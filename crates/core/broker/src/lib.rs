@@ -38,8 +38,9 @@
 //!
 //! | folder | what it holds |
 //! | --- | --- |
-//! | `cluster/` | whether a command counts: boots and numbered streams; also time, behaviour and settings |
+//! | `cluster/` | whether a command counts: boots and numbered streams; also time, cluster version and settings |
 //! | `command/` | what each command does |
+//! | `compat/` | what each cluster version has added, and the rules that only old logs need |
 //! | `collector/` | streams with their readers, and work queues with their workers |
 //! | `delayed/` | messages that are published later |
 //! | `registry/` | who may connect: users and bans; also the tokens of operators, and the audit trail |
@@ -71,6 +72,7 @@ mod broker;
 mod cluster;
 mod collector;
 mod command;
+mod compat;
 mod counts;
 mod delayed;
 mod effect;
@@ -78,8 +80,10 @@ mod faults;
 mod gate;
 mod inspect;
 pub mod invariants;
+mod lazy_box;
 mod ledger;
 mod message;
+mod mutants;
 mod paged_map;
 mod prefetch;
 mod receiver;
@@ -87,25 +91,25 @@ mod registry;
 mod routing;
 mod session;
 mod shared;
+mod small_map;
 mod stored;
 mod views;
-mod weaknesses;
 mod work;
 
+pub use backlog::ITEM_BYTES;
 pub use backlog::budget::{BacklogMeasure, BacklogUse, NodeRoom, ReportRoom, Room};
-pub use backlog::budget_basis::{BUDGET_BASIS_SINCE, BudgetBasis, RaiseBudget};
+pub use backlog::budget_basis::{BudgetBasis, RaiseBudget};
 pub use backlog::refill::{Refill, RefillPart, RefillRequest};
 pub use backlog::rules::{MAXIMUM_QUEUE_RULES, QueueLimits, QueueRule, QueueRules, RuleHolder, SetQueueRule};
 pub use backlog::summary::{Backlog, BacklogId, BacklogRun};
-pub use backlog::{BACKLOG_SINCE, ITEM_BYTES};
 pub use broker::Broker;
-pub use cluster::behaviour::{NEWEST_BEHAVIOUR, RECEIVERS_SINCE, release_with};
-pub use cluster::calendar::{CALENDAR_SINCE, Calendar, SetDate};
+pub use cluster::calendar::{Calendar, SetDate};
+pub use cluster::cluster_version::{NEWEST_CLUSTER_VERSION, release_with};
 pub use cluster::connection_id::{Boot, ConnectionId, NodeId, Origin};
 pub use cluster::limit::{Limit, LimitCounts};
 pub use cluster::settings::{
-    NUMBERED_SETTINGS_SINCE, POLICIES_SINCE, SETTINGS, Setting, SettingKind, Settings, WhenLinkQueueFull,
-    WhenPublishDenied, WhenQueueFull, WhenSubscriptionDenied, WhenWillDenied,
+    SETTINGS, Setting, SettingKind, Settings, WhenLinkQueueFull, WhenPublishDenied, WhenQueueFull,
+    WhenSubscriptionDenied, WhenWillDenied,
 };
 pub use cluster::stream::{Admission, CommandNumber, CommandStream};
 pub use cluster::timestamp::{LogIndex, Timestamp};
@@ -116,12 +120,12 @@ pub use collector::history::request::{SHARED_STREAM_PREFIX, STARTS, STREAM_PREFI
 pub use collector::history::signature::{SignatureFilter, TopicSignature};
 pub use collector::history::stream::{MessageStream, StreamRules};
 pub use collector::mark::{Label, Mark};
-pub use collector::work_queue::line::{Handling, JobFailure, Line, OpenJob, Stage};
+pub use collector::work_queue::key_queue::{Handling, JobFailure, KeyQueue, OpenJob, Stage};
 pub use collector::work_queue::operator::{JobAction, JobChange};
 pub use collector::work_queue::rules::{JobKey, WorkRules};
 pub use collector::work_queue::view::{JobView, Stall, WorkView};
 pub use collector::work_queue::{FailedJob, QUEUE_PREFIX, WorkProgress, WorkQueue};
-pub use collector::{COLLECTORS_SINCE, Collector, CollectorKind, CollectorRules, MAXIMUM_COLLECTORS};
+pub use collector::{Collector, CollectorKind, CollectorRules, MAXIMUM_COLLECTORS};
 pub use command::acknowledge::{Ack, AckKind, Acknowledge};
 pub use command::cluster::{
     AdvanceTime, Configure, EndSession, LoadAccess, NodeDown, NodeUp, PublishSystem, RemoveRetained,
@@ -133,10 +137,13 @@ pub use command::link::{ChangeLink, LinkChange, TakeLink};
 pub use command::publish::{Publish, PublishVerdict};
 pub use command::publish_due::{Due, DueMessage, PublishDue};
 pub use command::publish_once::{PublishOnce, PublishOutcome};
-pub use command::relay::{RELAY_SINCE, Relay, RelaySink, RelaySource, RelayStep, Relayed};
+pub use command::relay::{Relay, RelaySink, RelaySource, RelayStep, Relayed};
 pub use command::subscribe::{FilterRequest, Subscribe};
 pub use command::unsubscribe::Unsubscribe;
-pub use command::{ClusterCommand, Command, ConnectionCommand, REMOVALS_SINCE};
+pub use command::{ClusterCommand, Command, ConnectionCommand};
+pub use compat::Capability;
+pub use compat::repetitions::packet_id_run::PacketIdRun;
+pub use compat::repetitions::{RememberedMessage, Repetitions};
 pub use delayed::table::{DelayedBy, DelayedMessage, DelayedMessages};
 pub use delayed::topic::Delay;
 pub use delayed::{CancelDelayed, MAXIMUM_DELAYED};
@@ -154,12 +161,13 @@ pub use inspect::view::{GroupView, SessionView};
 pub use ledger::Ledger;
 pub use ledger::limits::LEFT_FOR_OTHERS;
 pub use ledger::listing::{Holding, Owner};
-pub use message::accounts::{ACCOUNTS_SINCE, Accounts};
+pub use message::accounts::Accounts;
 pub use message::publish_keys::{PublishKey, UsedKey};
 pub use message::retained::RetainedMessage;
 pub use message::stored::StoredMessage;
 pub use message::undelivered::{Undelivered, UndeliveredCounts};
 pub use message::{Message, MessageHandle, PublishedBy};
+pub use mutants::{Mutant, Mutants};
 pub use paged_map::{NumberKey, PagedMap};
 pub use receiver::{Receiver, ReceiverKind, Receivers};
 pub use registry::admission::{Login, Withdrawal};
@@ -175,22 +183,26 @@ pub use registry::user::{SecretHash, SecretId, User, UserDetails, UserGroups};
 pub use registry::user_edit::{Expects, SecretEdit, UserEdit};
 pub use registry::user_table::UserTable;
 pub use registry::withdrawal::Sweep;
-pub use registry::{REGISTRY_SINCE, Registry, RegistryHead};
-pub use routing::access::{AccessState, WORKER_RIGHTS_SINCE, substitution_in, text_digest};
+pub use registry::withdrawal::UserClient;
+pub use registry::{Registry, RegistryHead};
+pub use routing::access::{AccessState, substitution_in, text_digest};
+pub use routing::access_history::{AccessHistory, EarlierAccess};
+pub use routing::broadcasts::{Broadcast, Broadcasts};
 pub use routing::routes::{MessageCopy, Routes};
 pub use routing::subscriptions::Subscription;
-pub use session::doubts::id_count::{IdCount, RecentIds};
-pub use session::doubts::{DOUBTS_SINCE, DoubtTimes, Doubts, KnownMessage};
+pub use session::dead_letters::{DeadLetterPage, dead_letter_queue_name};
+pub use session::deduplication::id_count::{IdCount, RecentIds};
+pub use session::deduplication::{Deduplication, DeduplicationTimes, KnownMessage};
 pub use session::inflight::{Inflight, InflightMessage};
 pub use session::link::{
-    LINKS_SINCE, Link, LinkDelivery, LinkMarks, LinkView, MAXIMUM_LINKS, MAXIMUM_PARTITIONS, Partition,
-    link_client_id, link_name,
+    LINK_WINDOW_BYTES, Link, LinkDelivery, LinkMarks, LinkView, MAXIMUM_LINKS, MAXIMUM_PARTITIONS, Partition,
+    SEARCH_WINDOW, link_client_id, link_name,
 };
+pub use session::link_notes::{ADDED_NOTE, DEFINED_NOTE, LinkNote, LinkNotes};
+pub use session::missed_births::MissedBirths;
+pub use session::outbound::freeing::UnfreedIds;
 pub use session::queue::full::{FullQueue, QueueName};
 pub use session::queue::{Delivery, QueueItem};
-pub use session::refused::{RefusedPage, refused_queue_name};
-pub use session::repetitions::packet_id_run::PacketIdRun;
-pub use session::repetitions::{RememberedMessage, Repetitions};
 pub use session::replays::Replay;
 pub use session::will::SessionWill;
 pub use shared::group::{GroupId, GroupSource};
@@ -202,7 +214,6 @@ pub use stored::import::{ImportedDelivery, ImportedLink, ImportedSession, Import
 pub use stored::parts::{BrokerParts, GroupPart, RetainedPart, SessionPart, StateHeader};
 pub use stored::rows::{Row, RowChange, RowKey, Rows};
 pub use views::{DiskReads, Inspector};
-pub use weaknesses::{Weakness, Weaknesses};
 
-/// Whether this build has the feature `weakened`, with which tests remove guards. Not for production.
-pub const WEAKENED: bool = cfg!(feature = "weakened");
+/// Whether this build has the feature `mutants`, with which tests remove guards. Not for production.
+pub const HAS_MUTANTS: bool = cfg!(feature = "mutants");

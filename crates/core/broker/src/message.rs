@@ -43,7 +43,7 @@ pub struct Message {
 /// Who has published a message.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct PublishedBy {
-    /// Empty for a request over HTTP.
+    /// Empty for an operator's request over HTTP.
     pub client_id: Utf8String,
     /// Empty for an anonymous client.
     pub user: Utf8String,
@@ -71,7 +71,7 @@ impl Message {
         }
     }
 
-    /// Whether it is such a stand-in.
+    /// Whether this is the placeholder for a message that a recovery could not read.
     #[must_use]
     pub fn is_lost(&self) -> bool {
         self.payload.is_empty() && self.topic.as_bytes() == LOST.as_bytes()
@@ -111,13 +111,13 @@ pub struct MessageHandle(pub u64);
 const IN_BACKLOG: u64 = 1 << 63;
 
 impl MessageHandle {
-    /// Whether it is in the store of backlogs.
+    /// Whether the message is in the store of backlogs.
     #[must_use]
     pub fn is_in_backlog(self) -> bool {
         self.0 & IN_BACKLOG != 0
     }
 
-    /// Its number in the order of publishing.
+    /// The message's number in the order of publishing.
     #[must_use]
     pub fn number(self) -> u64 {
         self.0 & !IN_BACKLOG
@@ -130,7 +130,7 @@ impl MessageHandle {
     }
 }
 
-/// By number, wherever they are stored.
+/// Handles are ordered by number, wherever their messages are stored.
 impl Ord for MessageHandle {
     fn cmp(&self, other: &Self) -> Ordering {
         self.0.rotate_left(1).cmp(&other.0.rotate_left(1))

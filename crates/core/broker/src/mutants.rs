@@ -1,24 +1,39 @@
-//! Guards of the pure crates that a test can remove, to prove that the simulation and the model check notice it.
+//! A *mutant* is a planted bug: it removes one guard of a pure crate. The tests must notice each, which proves that they check something.
 //!
-//! Without the cargo feature `weakened` the set is always empty, and the compiler drops every question to it. Nothing in the log can change
-//! it. Only `sim` and its tests use the feature; [`WEAKENED`](crate::WEAKENED) says whether a build has it.
+//! Without the cargo feature `mutants` the set is always empty, and the compiler drops every question to it. Nothing in the log can change
+//! it. Only `sim` and its tests use the feature; [`HAS_MUTANTS`](crate::HAS_MUTANTS) says whether a build has it.
+
+/// Marks a planted bug. In the product `mutant!(set, Name)` is false, and `mutant!(set, Name, right = A, wrong = B)` is `A`.
+#[macro_export]
+macro_rules! mutant {
+    ($set:expr, $name:ident $(,)?) => {
+        $set.has($crate::Mutant::$name)
+    };
+    ($set:expr, $name:ident, right = $right:expr, wrong = $wrong:expr $(,)?) => {
+        if $crate::mutant!($set, $name) { $wrong } else { $right }
+    };
+}
 
 /// Defines the enum, and the list of all its values with the invariant that each breaks.
-macro_rules! weaknesses {
+macro_rules! mutants {
     ($($home:ident { $($(#[$doc:meta])* $invariant:literal $name:ident,)* })*) => {
         /// One removed guard.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-        pub enum Weakness { $($($(#[$doc])* $name,)*)* }
+        pub enum Mutant { $($($(#[$doc])* $name,)*)* }
 
-        impl Weakness {
-            /// All of them, each with its crate and the number of the invariant in ARCHITECTURE.md that it breaks.
+        impl Mutant {
+            /// All mutants, each with its crate and the number of the invariant in docs/invariants.md that it breaks.
             pub const ALL: &[(Self, &str, u8)] = &[$($((Self::$name, stringify!($home), $invariant),)*)*];
         }
     };
 }
 
-weaknesses! {
+mutants! {
     broker {
+        /// After a fork, a PUBLISH under an identifier that was held counts as a repetition.
+        35 ForkKeepsHeldIds,
+        /// After a fork, identifiers are used that a subscriber may still hold.
+        35 ForkReusesIds,
         /// A resumed session does not send its open messages again.
         3 InflightNotResent,
         /// A refusal also meets the PUBLISH of an open handshake.
@@ -49,8 +64,8 @@ weaknesses! {
         21 RefillRepeated,
         /// Messages that give way for others are not counted.
         20 GivingWayUncounted,
-        /// A message in flight does not remember that it was set aside.
-        22 SetAsideUnmarked,
+        /// A message in flight does not remember that it was dead-lettered.
+        22 DeadLetterUnmarked,
         /// A PUBLISH under a held identifier is published again.
         20 HeldIdentifierRouted,
         /// A PUBLISH counts as repeated if its identifier is in doubt, however its client chooses identifiers.
@@ -85,8 +100,8 @@ weaknesses! {
         26 DelayedRepeated,
         /// The budget follows the last report of the smallest disk.
         27 DiskLowersBudget,
-        /// Jobs in the lines of their keys count towards no limit.
-        27 LinesUncounted,
+        /// Jobs in the key queues of their keys count towards no limit.
+        27 KeyQueuesUncounted,
         /// The queue of a session that has ended takes room until it is released.
         27 EndedQueuesCounted,
         /// The messages that consumers return to their group have no owner.
@@ -152,8 +167,8 @@ weaknesses! {
         /// A node keeps its connections after the log has ended their boot.
         7 ConnectionsOutliveBoot,
         /// A CONNECT does not wait for the node of its client's last connection.
-        8 LastWordsNotAwaited,
-        /// That node answers before the connection's commands are applied.
+        8 TakeoverDrainSkipped,
+        /// The node of the client's last connection answers before the connection's commands are applied.
         8 LastCommandsNotAwaited,
         /// The connection of a poisoned command stays open.
         14 PoisonedClientKept,
@@ -189,49 +204,49 @@ weaknesses! {
     link {
         /// A runner writes records again that its target has.
         19 PositionIgnored,
-        /// A message that fails is set aside, although no later one has succeeded.
+        /// A message that fails is dead-lettered, although no later one has succeeded.
         22 BlamedWithoutWitness,
         /// The target's position passes a refused message before the log has it.
-        22 PassedBeforeSetAside,
+        22 PassedBeforeDeadLetter,
     }
 }
 
-impl Weakness {
+impl Mutant {
     /// The reference model (`tests/reference`) has to find the faults of these invariants. The simulation finds the others.
     pub const OF_REFERENCE_MODEL: core::ops::RangeInclusive<u8> = 27..=30;
 }
 
 /// The removed guards. The default is none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Weaknesses(#[cfg(feature = "weakened")] u128);
+pub struct Mutants(#[cfg(feature = "mutants")] u128);
 
-#[cfg(feature = "weakened")]
+#[cfg(feature = "mutants")]
 #[expect(clippy::as_conversions, reason = "the number of a variant")]
-impl Weaknesses {
+impl Mutants {
     /// Whether this guard is removed.
     #[must_use]
-    pub fn has(self, weakness: Weakness) -> bool {
-        self.0 >> weakness as u8 & 1 == 1
+    pub fn has(self, mutant: Mutant) -> bool {
+        self.0 >> mutant as u8 & 1 == 1
     }
 
-    /// The same without one more guard.
+    /// Returns the set with `mutant` added, which removes one more guard.
     #[must_use]
-    pub fn with(self, weakness: Weakness) -> Self {
-        Self(self.0 | 1 << weakness as u8)
+    pub fn with(self, mutant: Mutant) -> Self {
+        Self(self.0 | 1 << mutant as u8)
     }
 }
 
-#[cfg(not(feature = "weakened"))]
-impl Weaknesses {
+#[cfg(not(feature = "mutants"))]
+impl Mutants {
     /// Whether this guard is removed: never in this build.
     #[must_use]
-    pub fn has(self, _: Weakness) -> bool {
+    pub fn has(self, _: Mutant) -> bool {
         false
     }
 
-    /// The same: this build cannot remove a guard.
+    /// Returns the set unchanged: this build cannot remove a guard.
     #[must_use]
-    pub fn with(self, _: Weakness) -> Self {
+    pub fn with(self, _: Mutant) -> Self {
         self
     }
 }

@@ -22,7 +22,7 @@ const PAGE_KEYS: u64 = 64;
 
 /// A key of a [`PagedMap`].
 pub trait NumberKey: Copy {
-    /// The number that orders it. Different keys have different numbers.
+    /// The number that orders the key. Different keys have different numbers.
     fn key(self) -> u64;
 }
 
@@ -49,7 +49,7 @@ impl NumberKey for MessageHandle {
 pub struct PagedMap<K, V> {
     /// The page with the highest keys, and its number. In an empty map it is the empty page 0.
     last: (u64, MapPage<K, V>),
-    /// The pages before it. None is empty.
+    /// The pages before the last one. None is empty.
     earlier: BTreeMap<u64, MapPage<K, V>>,
     len: usize,
 }
@@ -91,9 +91,13 @@ impl<K, V> MapPage<K, V> {
     }
 }
 
+impl<K, V> PagedMap<K, V> {
+    pub(crate) const EMPTY: Self = Self { last: (0, MapPage::EMPTY), earlier: BTreeMap::new(), len: 0 };
+}
+
 impl<K, V> Default for PagedMap<K, V> {
     fn default() -> Self {
-        Self { last: (0, MapPage::EMPTY), earlier: BTreeMap::new(), len: 0 }
+        Self::EMPTY
     }
 }
 

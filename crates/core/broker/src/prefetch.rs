@@ -29,6 +29,7 @@ impl Receivers {
     pub fn prefetch(&self, slots: &[SessionSlot]) {
         let sessions = || slots.iter().filter_map(|slot| self.sessions.get(*slot));
         sessions().for_each(|session| prefetch(session));
+        sessions().for_each(|session| prefetch(session.outbound.inflight()));
         sessions().for_each(|session| session.outbound.inflight().prefetch_first());
     }
 

@@ -17,7 +17,7 @@ use crate::session::queue::Queue;
 use crate::session::queue::full::FullQueues;
 use crate::session::slab::Sessions;
 use crate::shared::table::Groups;
-use crate::{QueueName, QueueRules, SessionSlot};
+use crate::{Broadcasts, LinkNotes, QueueName, QueueRules, SessionSlot};
 
 /// What a receiver is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -39,7 +39,7 @@ pub enum ReceiverKind {
 /// A receiver as operators know it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Receiver {
-    /// What it is.
+    /// What the receiver is.
     pub kind: ReceiverKind,
     /// A client id, a shared filter, or the name of a link, stream or work queue. Dead letters have the name of their link.
     pub name: Utf8String,
@@ -53,19 +53,21 @@ pub struct Receivers {
     pub(crate) groups: Groups,
     pub(crate) collectors: Collectors,
     pub(crate) ends: EndedSessions,
+    pub(crate) broadcasts: Broadcasts,
     /// Full queues for which publishers are refused.
     pub(crate) full_queues: FullQueues,
     pub(crate) queue_rules: QueueRules,
-    /// Whether they still have to be written to their row.
+    /// Whether the queue rules still have to be written to their row.
     pub(crate) queue_rules_changed: bool,
     /// The sessions of links by name; derived from the sessions.
     pub(crate) links: BTreeMap<Utf8String, SessionSlot>,
+    pub(crate) notes: LinkNotes,
     /// Derived from the sessions' filters.
     pub(crate) subscriptions: Subscriptions,
 }
 
 impl ReceiverKind {
-    /// Its name in sentences.
+    /// The kind's name in sentences.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -121,7 +123,7 @@ impl Receiver {
         Self { kind, name: name.try_into().unwrap_or_default() }
     }
 
-    /// The client id or filter under which it is stored, such as `$link/plant/stream`.
+    /// The client id or filter under which the receiver is stored, such as `$link/plant/stream`.
     #[must_use]
     pub fn stored_name(&self) -> String {
         let prefix = if self.kind.is_of_clients() { "" } else { CLIENT_ID_PREFIX };
@@ -149,5 +151,13 @@ impl Receivers {
             }
             QueueName::Group(id) => self.groups.change(id, |group| change(group.queue_mut())),
         }
+    }
+}
+
+impl Receivers {
+    /// The number of living sessions.
+    #[must_use]
+    pub fn session_count(&self) -> usize {
+        self.sessions.len()
     }
 }

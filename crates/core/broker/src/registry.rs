@@ -32,9 +32,6 @@ use token::{ApiToken, CookieId};
 use user_table::UserTable;
 use withdrawal::Sweep;
 
-/// The first behaviour with a registry.
-pub const REGISTRY_SINCE: u16 = 4;
-
 /// Users, bans, tokens of the API, and the audit trail. It changes only through its rows (`rows.rs`).
 #[derive(Clone, Debug, Default)]
 pub struct Registry {
@@ -42,7 +39,7 @@ pub struct Registry {
     pub(crate) users: UserTable,
     pub(crate) bans: Bans,
     tokens: BTreeMap<Box<str>, ApiToken>,
-    /// Cookies that were signed out, until they would have ended.
+    /// Cookies that were signed out, until they would have expired.
     sign_outs: Expiring<CookieId, ()>,
     /// The answers to recent requests, as long as a copy of one could still count.
     answers: Expiring<u64, Answer>,
@@ -103,7 +100,7 @@ impl Registry {
         self.head
     }
 
-    /// When the next user, secret or ban ends. Other rows wait for any later entry: nothing depends on when they go.
+    /// When the next user, secret or ban expires. Other rows wait for any later entry: nothing depends on when they are deleted.
     pub(crate) fn next_deadline(&self) -> Option<Timestamp> {
         let user = self.users.first_deadline().map(|(at, _)| at);
         user.into_iter().chain(self.bans.first_deadline().map(|(at, _)| at)).min()

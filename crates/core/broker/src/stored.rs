@@ -4,6 +4,7 @@ pub(crate) mod builder;
 pub(crate) mod changes;
 pub(crate) mod digest;
 pub(crate) mod error;
+pub(crate) mod fork;
 pub(crate) mod frozen;
 pub(crate) mod import;
 pub(crate) mod parts;

@@ -22,7 +22,7 @@ pub(crate) struct Queues<'a> {
     pub(crate) counts: &'a mut Counts,
 }
 
-/// Moves jobs between their lines and their workers.
+/// Moves jobs between their key queues and their workers.
 pub(crate) struct WorkQueues<'a> {
     pub(crate) cluster: &'a ClusterState,
     pub(crate) receivers: &'a mut Receivers,

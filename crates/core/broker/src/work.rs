@@ -1,16 +1,15 @@
 //! Left-over work: work that one entry caused but that would take too long within it, done in bounded steps at the end of each entry.
 //!
-//! It comes from the end of a node with many connections, mass expiry of sessions and messages, delayed wills, ended sessions and groups
-//! with many messages, replays of retained messages, messages that were returned to a group, withdrawn users, a new access list, lower limits, and `$SYS`.
-//! What is left is part of the state, so every node does the same step at the same index, also after a restart. For queries it is done
-//! already: the boot is not alive, the session is not found, the retained message is not returned.
+//! It comes from broadcasts, the end of a node with many connections, mass expiry of sessions and messages, delayed wills, ended sessions
+//! and groups with many messages, replays of retained messages, messages that were returned to a group, withdrawn users, a new ACL, lower
+//! limits, and `$SYS`. What is left is part of the state, so every node does the same step at the same index, also after a restart. For
+//! queries it is done already: the boot is not alive, the session is not found, the retained message is not returned.
 
-use crate::cluster::behaviour::TURNS_SINCE;
 use crate::faults::FaultKind;
 use crate::inspect::events::{NODE_LOST, SessionEnd};
 use crate::session::outbound::Released;
 use crate::views::Queues;
-use crate::{Broker, Effect, Effects, QueueName, RouteChange, SessionSlot, Undelivered};
+use crate::{Broker, Capability, Effect, Effects, QueueName, RouteChange, SessionSlot, Undelivered};
 
 impl Broker {
     /// Ends an entry with a bounded step of left-over work (`Settings::work_per_entry`). The last item of a step may exceed the budget.
@@ -19,7 +18,8 @@ impl Broker {
         let mut budget = self.cluster.settings.work_per_entry.max(1);
         self.counts.spare = 0;
         // Ends and wills, the windows of sessions, and all the rest have a budget each, so that none starves the others.
-        let own_budget = (self.cluster.behaviour >= TURNS_SINCE).then_some(budget);
+        let own_budget = self.cluster.has(Capability::Turns).then_some(budget);
+        self.continue_broadcasts(budget, effects);
         self.detach_ended_boots(&mut budget, effects);
         self.withdraw(&mut budget, effects);
         self.expire_sessions(&mut budget, effects);
@@ -79,7 +79,7 @@ impl Broker {
 
     fn next_unpumped(&self) -> Option<SessionSlot> {
         let indexes = self.receivers.sessions.indexes();
-        if self.cluster.behaviour >= TURNS_SINCE {
+        if self.cluster.has(Capability::Turns) {
             indexes.unpumped_at(self.cluster.index)
         } else {
             indexes.first_unpumped()

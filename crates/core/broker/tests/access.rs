@@ -1,6 +1,6 @@
-//! The cost of checking filters against an access list.
+//! The cost of checking filters against an ACL.
 
-use quartet_access::AccessList;
+use quartet_acl::AccessList;
 use quartet_broker::{
     Boot, Broker, ClusterCommand, Connect, ConnectionCommand, ConnectionId, Effect, Effects, FilterRequest,
     LoadAccess, LogIndex, NodeId, NodeUp, Origin, Principal, ServerPacket, SessionSlot, Settings, Subscribe,

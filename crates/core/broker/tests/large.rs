@@ -1,11 +1,13 @@
 //! Large amounts of left-over work: each entry does a bounded step, and all of it gets done.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use quartet_broker::{
     Ack, AckKind, Acknowledge, AdvanceTime, Boot, Broker, ClusterCommand, Command, Configure, Connect,
-    ConnectionCommand, ConnectionId, Disconnect, Effect, Effects, FilterRequest, LogIndex, Message, NodeDown,
-    NodeId, NodeUp, Origin, Principal, Publish, PublishVerdict, ServerPacket, SessionSlot, Settings,
-    Subscribe, Timestamp, invariants,
+    ConnectionCommand, ConnectionId, Disconnect, Effect, Effects, FilterRequest, LogIndex, Message,
+    NEWEST_CLUSTER_VERSION, NodeDown, NodeId, NodeUp, Origin, Principal, Publish, PublishVerdict,
+    ServerPacket, SessionSlot, Settings, Subscribe, Timestamp, Upgrade, WhenQueueFull, invariants,
 };
 use quartet_packet::{
     PacketId, PublishProperties, QoS, ReasonCode, SubscriptionOptions, Topic, TopicFilter, Utf8String,
@@ -231,9 +233,70 @@ fn a_lowered_limit_of_memory_is_reached_in_steps() {
     }
     assert_eq!(cluster.broker.statistics().remembered_ends, 1_000);
     let settings = Settings { remembered_ends: 10, ..cluster.broker.settings().clone() };
-    cluster
-        .entry(Some(ClusterCommand::Configure(Configure::new(settings, cluster.broker.behaviour())).into()));
+    cluster.entry(Some(
+        ClusterCommand::Configure(Configure::new(settings, cluster.broker.cluster_version())).into(),
+    ));
     assert_eq!(cluster.broker.statistics().remembered_ends, 1_000 - u64::from(WORK));
     cluster.settle();
     assert_eq!(cluster.broker.statistics().remembered_ends, 10);
+}
+
+/// A fleet of absent clients, to which notices and single messages are sent while some return and some expire. Returns the messages that
+/// each backlog has got, what was refused or dropped, and the most copies of one entry.
+fn notices(work_per_entry: u32, when_queue_full: WhenQueueFull) -> (impl PartialEq + std::fmt::Debug, usize) {
+    let mut cluster = Cluster::new();
+    let settings = Settings {
+        work_per_entry,
+        queued_in_memory: 0,
+        maximum_queued_messages: 4,
+        when_queue_full,
+        ..Settings::default()
+    };
+    cluster.broker = Broker::new(3, settings);
+    cluster.entry(Some(ClusterCommand::Upgrade(Upgrade { cluster_version: NEWEST_CLUSTER_VERSION }).into()));
+    for origin in [A, B] {
+        cluster.entry(Some(ClusterCommand::NodeUp(NodeUp { origin }).into()));
+    }
+    for number in 0..500 {
+        let (client, _) = cluster.connect(A, number, &number.to_string(), if number == 3 { 1 } else { 99 });
+        cluster.subscribe(client, ["all".to_owned(), format!("to/{number}")].into_iter());
+    }
+    cluster.entry(Some(ClusterCommand::NodeDown(NodeDown { origin: A }).into()));
+    while cluster.broker.has_work() {
+        cluster.entry(None);
+    }
+    let (backend, _) = cluster.connect(B, 1, "backend", 0);
+    let mut entries = Vec::from(
+        ["all", "to/1", "all", "all", "to/4", "all", "to/5"].map(|topic| cluster.publish(backend, topic, 0)),
+    );
+    entries.push(cluster.connect(B, 2, "2", 99).1);
+    assert_eq!(cluster.broker.disk_reads().refill_requests(None).count(), 1, "who returns has its messages");
+    cluster.time += 2000;
+    entries.push(cluster.entry(None));
+    while cluster.broker.has_work() {
+        invariants::check_all(&cluster.broker).expect("every invariant");
+        cluster.broker = Broker::thaw(cluster.broker.freeze().parts()).expect("a state");
+        entries.push(cluster.entry(None));
+    }
+    let mut backlogs = BTreeMap::<_, Vec<_>>::new();
+    for effect in entries.iter().flat_map(|effects| effects.iter()) {
+        if let Effect::Spill { backlog, delivery, .. } = effect {
+            backlogs.entry(*backlog).or_default().push(delivery.handle);
+        }
+    }
+    let mut backlogs = Vec::from_iter(backlogs.into_values());
+    backlogs.sort();
+    (
+        (backlogs, cluster.broker.counters().accounts),
+        entries.iter().map(|effects| effects.len()).max().expect("entries"),
+    )
+}
+
+#[test]
+fn a_broadcast_in_steps_queues_the_same_as_one_at_once() {
+    for rule in [WhenQueueFull::Keep, WhenQueueFull::Drop, WhenQueueFull::DropOldest] {
+        let [(in_steps, short), (at_once, long)] = [1, WORK].map(|work| notices(work, rule));
+        assert_eq!(in_steps, at_once, "{rule:?}");
+        assert!(short < 50 && long >= 500, "{short} and {long} effects of one entry");
+    }
 }

@@ -4,9 +4,9 @@ use bytes::Bytes;
 use quartet_broker::{
     AUDIT_RECORDS, AdvanceTime, Ban, BanTarget, Boot, Broker, ChangeRegistry, CloseReason, ClusterCommand,
     Command, Connect, ConnectionCommand, ConnectionId, Effect, Effects, Expects, LogIndex, Login, Message,
-    NEWEST_BEHAVIOUR, NodeId, NodeUp, Obstacle, Origin, Principal, Publish, PublishVerdict, RegistryChange,
-    SecretEdit, SecretHash, ServerPacket, SessionSlot, Settings, Timestamp, Unchanged, Upgrade, UserEdit,
-    Will, Withdrawal, invariants,
+    NEWEST_CLUSTER_VERSION, NodeId, NodeUp, Obstacle, Origin, Principal, Publish, PublishVerdict,
+    RegistryChange, SecretEdit, SecretHash, ServerPacket, SessionSlot, Settings, Timestamp, Unchanged,
+    Upgrade, UserEdit, Will, Withdrawal, invariants,
 };
 use quartet_packet::{PacketId, PublishProperties, QoS, Topic, Utf8String, Version};
 
@@ -27,16 +27,16 @@ struct Cluster {
 impl Cluster {
     /// With the user `ann`, whose secret is [`OLD`].
     fn new() -> Self {
-        let mut cluster = Self::at(NEWEST_BEHAVIOUR);
+        let mut cluster = Self::at(NEWEST_CLUSTER_VERSION);
         cluster.edit(secret(SecretEdit::Replace(OLD)));
         cluster
     }
 
-    fn at(behaviour: u16) -> Self {
+    fn at(cluster_version: u16) -> Self {
         let broker =
             Broker::new(3, Settings { work_per_entry: WORK, maximum_users: 3, ..Settings::default() });
         let mut cluster = Self { broker, time: 0, closed: Vec::new() };
-        cluster.entry(ClusterCommand::Upgrade(Upgrade { behaviour }));
+        cluster.entry(ClusterCommand::Upgrade(Upgrade { cluster_version }));
         cluster.entry(ClusterCommand::NodeUp(NodeUp { origin: NODE }));
         cluster
     }
@@ -199,7 +199,7 @@ fn a_connection_that_names_no_secret_ends_with_any_secret_of_its_user() {
         (edit(SecretEdit::Replace(NEW)), Some(Withdrawal::SecretEnded)),
         (edit(SecretEdit::Rotate(NEW, None)), None),
     ] {
-        let mut cluster = Cluster::at(NEWEST_BEHAVIOUR);
+        let mut cluster = Cluster::at(NEWEST_CLUSTER_VERSION);
         let phone = cluster.connect("phone", "ann", None).expect("it is changed");
         cluster.edit(secret(SecretEdit::Replace(OLD)));
         cluster.change(change);
@@ -317,9 +317,17 @@ fn the_audit_trail_keeps_the_newest() {
 }
 
 #[test]
-fn before_its_behaviour_there_is_no_registry() {
+fn before_its_cluster_version_there_is_no_registry() {
     let mut cluster = Cluster::at(3);
     cluster.entry(cluster.request(disabled(true)));
     assert!(cluster.connect("phone", "ann", None).is_ok());
     assert!(cluster.broker.registry().users().is_empty());
+}
+
+#[test]
+fn a_removed_user_with_another_proof_leaves_no_will() {
+    let mut cluster = Cluster::new();
+    cluster.connect("phone", "ann", None).expect("a connection");
+    cluster.change(RegistryChange::RemoveUser("ann".into()));
+    assert_eq!((cluster.closed.len(), cluster.wills_published()), (1, 0));
 }

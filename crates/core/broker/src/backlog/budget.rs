@@ -5,10 +5,9 @@
 
 use alloc::collections::BTreeMap;
 
-use super::BACKLOG_SINCE;
 use super::summary::Amount;
 use crate::stored::digest::{DigestHasher, DigestKind};
-use crate::{BacklogId, Broker, BudgetBasis, Ledger, LogIndex, NodeId, Origin};
+use crate::{BacklogId, Broker, BudgetBasis, Capability, Ledger, LogIndex, NodeId, Origin};
 
 /// The size of all backlogs after one entry. It is the same on every node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -24,9 +23,9 @@ pub struct BacklogMeasure {
 /// What one node has reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct NodeRoom {
-    /// Bytes that backlogs could use on its disk, with those that they use.
+    /// Bytes that backlogs could use on the node's disk, with those that they use.
     pub disk: u64,
-    /// Whether it is far above its memory mark.
+    /// Whether the node is far above its memory mark.
     pub short_of_memory: bool,
 }
 
@@ -48,13 +47,13 @@ pub struct Room {
 /// A node reports its room.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct ReportRoom {
-    /// Its live boot.
+    /// The node's live boot.
     pub origin: Origin,
     /// See [`NodeRoom::disk`].
     pub disk: u64,
     /// See [`NodeRoom::short_of_memory`].
     pub short_of_memory: bool,
-    /// Its last measure. It counts if it is the newest.
+    /// The node's last measure. It counts if it is the newest.
     pub measured: Option<BacklogMeasure>,
 }
 
@@ -63,7 +62,7 @@ pub struct ReportRoom {
 pub struct BacklogUse {
     /// Bytes that all queues, streams and delayed messages use. A message for several queues counts once.
     pub used: u64,
-    /// The most that they may use; `None` without a budget.
+    /// The most bytes that backlogs may use; `None` without a budget.
     pub budget: Option<u64>,
     /// What the budget is a share of, unless `Settings::backlog_budget` sets it.
     pub basis: Option<BudgetBasis>,
@@ -90,7 +89,7 @@ impl Room {
         self.measure.live.saturating_add_signed(self.balance.wrapping_sub(self.measure.balance).cast_signed())
     }
 
-    /// 0 while it is empty, so that older releases get the same digest.
+    /// The digest is 0 while nothing is recorded, so that older releases get the same digest.
     pub(crate) fn digest(&self) -> u64 {
         if *self == Self::default() {
             return 0;
@@ -108,7 +107,7 @@ impl Room {
 impl ReportRoom {
     pub(crate) fn apply(self, broker: &mut Broker) {
         let Self { origin, disk, short_of_memory, measured } = self;
-        if broker.cluster.behaviour < BACKLOG_SINCE || !broker.cluster.streams.alive(origin) {
+        if !broker.cluster.has(Capability::Backlogs) || !broker.cluster.proposal_cursors.alive(origin) {
             return;
         }
         broker.store.room.nodes.insert(origin.node, NodeRoom { disk, short_of_memory });
@@ -142,7 +141,7 @@ impl Ledger<'_> {
     /// Whether a live node is far above its memory mark.
     #[must_use]
     pub fn is_short_of_memory(&self) -> bool {
-        let is_alive = |node| self.cluster.streams.get(node).is_some_and(|stream| stream.alive);
+        let is_alive = |node| self.cluster.proposal_cursors.get(node).is_some_and(|stream| stream.alive);
         self.store.room.nodes.iter().any(|(node, room)| room.short_of_memory && is_alive(*node))
     }
 }

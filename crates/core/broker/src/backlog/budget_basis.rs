@@ -2,10 +2,7 @@
 //!
 //! Queues drop messages at the budget. So no measurement may lower it: a disk that fills up refuses new messages at its reserve instead.
 
-use crate::{Broker, Ledger, NodeId, Room};
-
-/// The first behaviour that stores the basis. Before, it is the smallest of the nodes' last reports.
-pub const BUDGET_BASIS_SINCE: u16 = 5;
+use crate::{Broker, Capability, Ledger, NodeId, Room};
 
 /// The first budget of a restored or imported cluster is at least this many percent of what it has stored. One queue gets only eight
 /// ninths of a budget, so 100 would drop messages.
@@ -14,9 +11,9 @@ const PERCENT_OF_STORED: u64 = 125;
 /// The room that the smallest node had.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BudgetBasis {
-    /// Bytes that backlogs could use on its disk.
+    /// Bytes that backlogs could use on the node's disk.
     pub disk: u64,
-    /// That node.
+    /// The node whose disk was measured.
     pub node: NodeId,
 }
 
@@ -54,15 +51,15 @@ impl Ledger<'_> {
         self.store.room.smallest_report().filter(|smallest| self.is_raised_by(smallest.disk))
     }
 
-    /// What a node with so many bytes of room reports. Under an older behaviour the budget follows each report, so none may be lower.
+    /// What a node with so many bytes of room reports. Under an older cluster version the budget follows each report, so none may be lower.
     #[must_use]
     pub fn disk_to_report(&self, disk: u64) -> u64 {
-        if self.cluster.behaviour >= BUDGET_BASIS_SINCE { disk } else { disk.max(self.least_basis()) }
+        if self.cluster.has(Capability::BudgetBasis) { disk } else { disk.max(self.least_basis()) }
     }
 
     /// A full disk gives no basis: a budget of nothing would drop every message.
     fn is_raised_by(&self, disk: u64) -> bool {
-        self.cluster.behaviour >= BUDGET_BASIS_SINCE
+        self.cluster.has(Capability::BudgetBasis)
             && disk > self.store.room.basis.map_or(0, |basis| basis.disk)
     }
 

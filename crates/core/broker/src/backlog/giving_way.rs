@@ -6,8 +6,8 @@ use crate::session::queue::Queue;
 use crate::session::queue::room::Excess;
 use crate::views::Queues;
 use crate::{
-    Effect, Effects, GroupId, Limit, Loss, MessageHandle, QueueName, ReceiverKind, RouteChange, SessionSlot,
-    Undelivered, Weakness, WhenQueueFull,
+    Effect, Effects, GroupId, Limit, Loss, MessageHandle, Mutant, QueueName, ReceiverKind, RouteChange,
+    SessionSlot, Undelivered, WhenQueueFull, mutant,
 };
 
 /// A queue that is read and lighter than this is in no index of sizes: its size changes with every message.
@@ -27,7 +27,7 @@ impl Queues<'_> {
     /// Drops some messages to make room in the queue `name`; false if no queue gives way.
     pub(crate) fn give_way(&mut self, name: QueueName, excess: Excess, effects: &mut Effects) -> bool {
         if excess.limit == Limit::BacklogBudget
-            && !self.cluster.mends(Weakness::SmallerStreamGivesWay)
+            && !self.cluster.has_fix_for(Mutant::SmallerStreamGivesWay)
             && self.stream_gives_way(excess.by.bytes, self.stream_to_beat(name))
         {
             return true;
@@ -38,7 +38,7 @@ impl Queues<'_> {
         loser.is_some_and(|loser| self.shed(loser, excess, effects))
     }
 
-    /// The same for an owner of so many bytes that has no queue: a stream, or a user's delayed messages.
+    /// Like `give_way`, for an owner of `weight` bytes that has no queue: a stream, or a user's delayed messages.
     pub(crate) fn larger_gives_way(&mut self, weight: u64, excess: Excess, effects: &mut Effects) -> bool {
         let loser = self.ledger().largest_above(clearly_above(weight));
         loser.is_some_and(|loser| self.shed(loser, excess, effects))
@@ -56,26 +56,26 @@ impl Queues<'_> {
                 | ReceiverKind::Link
                 | ReceiverKind::DeadLetters => None,
                 ReceiverKind::Stream => return self.trim_stream(slot, excess.by.bytes),
-                ReceiverKind::WorkQueue => self.shed_line(slot, is_oldest, excess.by, effects),
+                ReceiverKind::WorkQueue => self.shed_key_queue(slot, is_oldest, excess.by, effects),
             },
         };
         let dropped = beside_queue.unwrap_or_else(|| self.shed_queue(loser, is_oldest, excess, effects));
-        if dropped > 0 && !self.cluster.weaknesses.has(Weakness::GivingWayUncounted) {
+        if dropped > 0 && !mutant!(self.cluster.mutants, GivingWayUncounted) {
             self.count_overflow(loser, excess.limit, dropped);
             self.count_undelivered(loser, Undelivered::QueueFull, dropped, effects);
         }
         dropped > 0
     }
 
-    /// Drops jobs of the longest line of a work queue, unless it is the turn of the newer jobs that are in no line yet.
-    fn shed_line(
+    /// Drops jobs of the longest key queue of a work queue, unless it is the turn of the newer jobs that are in no key queue yet.
+    fn shed_key_queue(
         &mut self,
         slot: SessionSlot,
         is_oldest: bool,
         wanted: Amount,
         effects: &mut Effects,
     ) -> Option<u64> {
-        if !self.cluster.mends(Weakness::LinesUncounted)
+        if !self.cluster.has_fix_for(Mutant::KeyQueuesUncounted)
             || !(is_oldest || self.receivers.queue(QueueName::Session(slot))?.is_empty())
         {
             return None;
@@ -88,7 +88,7 @@ impl Queues<'_> {
 
     /// Drops a message that a consumer has returned to its group, unless it is the turn of the group's queue.
     fn shed_returned(&mut self, id: GroupId, is_oldest: bool, effects: &mut Effects) -> Option<u64> {
-        if !self.cluster.mends(Weakness::ReturnedUnowned) {
+        if !self.cluster.has_fix_for(Mutant::ReturnedUnowned) {
             return None;
         }
         self.store.messages.release(self.receivers.groups.remove_returned(id, is_oldest)?, effects);
@@ -129,7 +129,7 @@ impl Queues<'_> {
         })
     }
 
-    /// Before behaviour 5, a stream that is larger than this gives way for the queue `name`. For one that keeps, any stream does.
+    /// Before cluster version 5, a stream that is larger than this gives way for the queue `name`. For one that keeps, any stream does.
     fn stream_to_beat(&self, name: QueueName) -> u64 {
         let keeps = self.ledger().limits(name).when_full == WhenQueueFull::Keep;
         self.ledger()

@@ -5,14 +5,13 @@ use alloc::vec::Vec;
 use crate::faults::FaultKind;
 use crate::session::queue::QueueItem;
 use crate::{
-    BacklogId, Broker, Delivery, DiskReads, Effects, QueueName, RECEIVERS_SINCE, ReceiverKind, Timestamp,
-    Weakness,
+    BacklogId, Broker, Capability, Delivery, DiskReads, Effects, QueueName, ReceiverKind, Timestamp, mutant,
 };
 
 /// A reader gets this many windows at once, and the next refill is read when two are left.
 const WINDOWS: u64 = 4;
 
-/// It gets at least so many, since a refill costs a read and a log entry however short it is.
+/// A reader gets at least this many items, since even a short refill costs a read and a log entry.
 const FEWEST: u64 = 128;
 
 /// Most items of one refill: about a millisecond of `apply`.
@@ -23,7 +22,7 @@ const MOST: u64 = 4096;
 pub struct RefillRequest {
     /// The queue.
     pub queue: QueueName,
-    /// Its backlog.
+    /// The queue's backlog.
     pub backlog: BacklogId,
     /// The place of the first item.
     pub from: u64,
@@ -43,7 +42,7 @@ pub struct Refill {
 pub struct RefillPart {
     /// The queue.
     pub queue: QueueName,
-    /// Its backlog.
+    /// The queue's backlog.
     pub backlog: BacklogId,
     /// The place of the first item.
     pub from: u64,
@@ -62,11 +61,12 @@ impl RefillPart {
         let Self { queue, backlog, from, mut items } = self;
         let Some(wanted) = broker.disk_reads().refill_of(queue, backlog) else { return };
         // The first items may have been dropped or refilled since they were read.
-        let gone = if broker.cluster.weaknesses.has(Weakness::RefillRepeated) {
-            Some(0)
-        } else {
-            wanted.from.checked_sub(from)
-        };
+        let gone = mutant!(
+            broker.cluster.mutants,
+            RefillRepeated,
+            right = wanted.from.checked_sub(from),
+            wrong = Some(0)
+        );
         let Some(gone) = gone.and_then(|gone| usize::try_from(gone).ok()).filter(|gone| *gone < items.len())
         else {
             return;
@@ -79,12 +79,12 @@ impl RefillPart {
         }
         items.iter().for_each(|item| broker.store.messages.refer(item.handle, item.size, 1));
         if let QueueName::Session(slot) = queue
-            && broker.disk_reads().line_refill(slot, backlog).is_some()
+            && broker.disk_reads().key_queue_refill(slot, backlog).is_some()
         {
-            return broker.work_queues().refill_line(slot, backlog, items);
+            return broker.work_queues().refill_key_queue(slot, backlog, items);
         }
         // The messages that a work queue has inherited from a shared subscription have no time of their own.
-        if broker.cluster.behaviour >= RECEIVERS_SINCE
+        if broker.cluster.has(Capability::CommonGates)
             && broker.ledger().kind(queue) == ReceiverKind::WorkQueue
             && let Some(run) = broker.receivers.queue(queue).and_then(|queue| queue.backlog()?.runs().first())
         {
@@ -104,35 +104,42 @@ impl RefillPart {
 impl DiskReads<'_> {
     /// The queues whose readers need items from disk, in a circle that begins behind `after`.
     pub fn refill_requests(self, after: Option<QueueName>) -> impl Iterator<Item = RefillRequest> {
-        let sessions = self.receivers.sessions.indexes().hungry().iter().copied().map(QueueName::Session);
-        let all = sessions.chain(self.receivers.groups.hungry().iter().copied().map(QueueName::Group));
+        let sessions =
+            self.receivers.sessions.indexes().needing_refill().iter().copied().map(QueueName::Session);
+        let all =
+            sessions.chain(self.receivers.groups.needing_refill().iter().copied().map(QueueName::Group));
         let later = all.clone().skip_while(move |name| Some(*name) <= after);
         later
             .chain(all.take_while(move |name| Some(*name) <= after))
             .filter_map(move |name| self.refill_request(name))
-            .chain(self.receivers.collectors.queues().flat_map(move |(slot, _)| self.line_refills(slot)))
+            .chain(self.receivers.collectors.queues().flat_map(move |(slot, _)| self.key_queue_refills(slot)))
     }
 
-    /// What this backlog of a queue has to give, if anything. A work queue has one for each long line too.
+    /// What this backlog of a queue has to give, if anything. A work queue has one for each long key queue too.
     #[must_use]
     pub fn refill_of(self, queue: QueueName, backlog: BacklogId) -> Option<RefillRequest> {
-        let of_line =
-            || if let QueueName::Session(slot) = queue { self.line_refill(slot, backlog) } else { None };
-        self.refill_request(queue).filter(|wanted| wanted.backlog == backlog).or_else(of_line)
+        let of_key_queue =
+            || if let QueueName::Session(slot) = queue { self.key_queue_refill(slot, backlog) } else { None };
+        self.refill_request(queue).filter(|wanted| wanted.backlog == backlog).or_else(of_key_queue)
     }
 
     /// What this queue needs from disk, if anything.
     fn refill_request(self, queue: QueueName) -> Option<RefillRequest> {
         let window = match queue {
             QueueName::Session(slot) => {
-                match self.receivers.sessions.get(slot).filter(|session| session.is_hungry())?.reader_window()
+                match self
+                    .receivers
+                    .sessions
+                    .get(slot)
+                    .filter(|session| session.needs_refill())?
+                    .reader_window()
                 {
                     0 => self.cluster.settings.maximum_inflight,
                     window => window,
                 }
             }
             QueueName::Group(id) => {
-                self.receivers.groups.get(id).filter(|group| group.is_hungry())?;
+                self.receivers.groups.get(id).filter(|group| group.needs_refill())?;
                 self.cluster.settings.maximum_inflight
             }
         };

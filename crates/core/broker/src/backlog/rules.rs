@@ -5,12 +5,10 @@ use alloc::sync::Arc;
 
 use quartet_packet::Utf8String;
 
-use super::BACKLOG_SINCE;
 use crate::cluster::ClusterState;
 use crate::stored::digest::{DigestHasher, DigestKind, length};
 use crate::{
-    Broker, Ledger, LogIndex, QueueName, RECEIVERS_SINCE, Receivers, SessionSlot, WhenLinkQueueFull,
-    WhenQueueFull,
+    Broker, Capability, Ledger, LogIndex, QueueName, Receivers, SessionSlot, WhenLinkQueueFull, WhenQueueFull,
 };
 
 /// Most rules. Each change hashes and stores all of them.
@@ -63,7 +61,7 @@ pub struct QueueRules {
 /// An operator sets or removes a rule. Lower limits remove nothing by themselves.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct SetQueueRule {
-    /// Whom it is for.
+    /// Whom the rule is for.
     pub holder: RuleHolder,
     /// The whole new rule; the default removes it.
     pub rule: QueueRule,
@@ -72,7 +70,7 @@ pub struct SetQueueRule {
 }
 
 impl QueueRules {
-    /// These rules, as of that entry.
+    /// Creates the rules as they were set by the log entry `changed_at`.
     pub fn new(changed_at: LogIndex, rules: impl IntoIterator<Item = (RuleHolder, QueueRule)>) -> Self {
         let by_holder: BTreeMap<_, _> = rules.into_iter().collect();
         let mut hasher =
@@ -116,7 +114,7 @@ impl SetQueueRule {
     pub(crate) fn apply(self, broker: &mut Broker) {
         let rules = &broker.receivers.queue_rules;
         let has_room = rules.iter().len() < MAXIMUM_QUEUE_RULES || rules.get(&self.holder).is_some();
-        if broker.cluster.behaviour >= BACKLOG_SINCE && rules.changed_at <= self.read_at && has_room {
+        if broker.cluster.has(Capability::Backlogs) && rules.changed_at <= self.read_at && has_room {
             broker.receivers.set_queue_rule(&broker.cluster, self.holder, self.rule);
         }
     }
@@ -151,7 +149,7 @@ impl Ledger<'_> {
         settings.when_queue_full == WhenQueueFull::Keep
             || (settings.when_link_queue_full == WhenLinkQueueFull::Keep && !self.receivers.links.is_empty())
             || !self.receivers.queue_rules.is_empty()
-            || (self.cluster.behaviour >= RECEIVERS_SINCE
+            || (self.cluster.has(Capability::CommonGates)
                 && self.receivers.collectors.queues().next().is_some())
     }
 }

@@ -1,11 +1,11 @@
 //! Whether a message that has to wait stays in memory, and how it goes to a backlog.
 
+use super::ITEM_BYTES;
 use super::summary::Amount;
-use super::{BACKLOG_SINCE, ITEM_BYTES};
 use crate::cluster::ClusterState;
 use crate::session::queue::Queue;
 use crate::views::Queues;
-use crate::{Delivery, Effect, Effects, Ledger, MessageHandle, QueueName};
+use crate::{Capability, Delivery, Effect, Effects, Ledger, MessageHandle, QueueName};
 
 /// One queue may have this part of `Settings::queued_in_memory`.
 const QUEUE_PART: u64 = 8;
@@ -26,7 +26,7 @@ impl ClusterState {
 impl Ledger<'_> {
     /// Whether the next message of this queue goes to its backlog.
     pub(crate) fn spills(&self, name: QueueName) -> bool {
-        let Some(queue) = self.receivers.queue(name).filter(|_| self.cluster.behaviour >= BACKLOG_SINCE)
+        let Some(queue) = self.receivers.queue(name).filter(|_| self.cluster.has(Capability::Backlogs))
         else {
             return false;
         };

@@ -24,13 +24,13 @@ pub struct BacklogId(pub u64);
 /// Items at consecutive places.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct BacklogRun {
-    /// The place of its first item.
+    /// The place of the run's first item.
     pub first: u64,
-    /// The number of its items, at least 1.
+    /// The number of the run's items, at least 1.
     pub count: u64,
-    /// Bytes of their messages. An estimate after some of them were dropped unseen.
+    /// Bytes of the run's messages. An estimate after some of them were dropped unseen.
     pub bytes: u64,
-    /// When its first item was queued, or earlier.
+    /// When the run's first item was queued, or earlier.
     pub since: Timestamp,
     /// When all have expired; `None` if one never does.
     pub expires_by: Option<Timestamp>,
@@ -39,18 +39,18 @@ pub struct BacklogRun {
 /// The summary of a backlog. Only that of a stream may be empty.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Backlog {
-    /// Its name.
+    /// The backlog's name.
     pub id: BacklogId,
     /// The place of the next item.
     pub end: u64,
     /// No item from this place on has QoS 0.
     pub qos0_below: u64,
-    /// A hash of all items that it ever had, for the digest.
+    /// A hash of all items that the backlog ever had, for the digest.
     pub chain: u64,
     /// For a group or a work queue: a consumer has asked for messages since the last refill.
     pub is_pulled: bool,
     runs: Vec<BacklogRun>,
-    /// The others follow from the runs.
+    /// This field and the following ones are derived from the runs.
     size: Amount,
     expires_at: Option<Timestamp>,
     digest: u64,
@@ -112,18 +112,18 @@ impl Backlog {
         }
     }
 
-    /// An empty one for [`push`](Self::push), whose first item gets this place.
+    /// Creates an empty backlog for [`push`](Self::push), whose first item gets this place.
     pub(crate) fn new(id: BacklogId, place: u64) -> Self {
         Self { end: place, ..Self::of_runs(id, vec![]) }
     }
 
-    /// Its runs, ascending. There may be gaps between them.
+    /// The backlog's runs, ascending. There may be gaps between them.
     #[must_use]
     pub fn runs(&self) -> &[BacklogRun] {
         &self.runs
     }
 
-    /// The number of its items.
+    /// The number of the backlog's items.
     #[must_use]
     pub fn messages(&self) -> u64 {
         self.size.messages
@@ -133,7 +133,7 @@ impl Backlog {
         self.size
     }
 
-    /// The place of its first item.
+    /// The place of the backlog's first item.
     pub(crate) fn first(&self) -> u64 {
         self.runs.first().map_or(self.end, |run| run.first)
     }
@@ -164,7 +164,7 @@ impl Backlog {
         self.push_to(delivery, now, Some(shortest_run))
     }
 
-    /// The same. Without `shortest_run` the item begins a run.
+    /// Adds an item and returns its place. Without `shortest_run` the item begins a new run.
     pub(crate) fn push_to(
         &mut self,
         delivery: &Delivery,
@@ -219,7 +219,7 @@ impl Backlog {
         self.shorten_first(Amount { messages, bytes: average.saturating_mul(messages) })
     }
 
-    /// Whether it has an item at this place.
+    /// Whether the backlog has an item at this place.
     #[must_use]
     pub fn has(&self, place: u64) -> bool {
         self.run_with(place).is_some()

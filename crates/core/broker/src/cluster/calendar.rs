@@ -7,10 +7,7 @@
 use alloc::vec::Vec;
 
 use crate::stored::digest::DigestHasher;
-use crate::{Broker, Label, LinkDelivery, ServerPacket, Timestamp};
-
-/// The first behaviour with a date. Before it, the date is replicated time.
-pub const CALENDAR_SINCE: u16 = 5;
+use crate::{Broker, Capability, Label, LinkDelivery, ServerPacket, Timestamp};
 
 /// Most corrections that are kept: each checkpoint writes them. Beyond that the smallest is forgotten, which shifts the dates of
 /// some old messages by as much.
@@ -34,7 +31,7 @@ impl SetDate {
         let cluster = &mut broker.cluster;
         // The messages of this millisecond keep their date: a reader may have it already.
         let next = Timestamp(cluster.time.0.saturating_add(1));
-        if cluster.behaviour >= CALENDAR_SINCE && cluster.calendar.correct(self, next) {
+        if cluster.has(Capability::Calendar) && cluster.calendar.correct(self, next) {
             cluster.time = next;
         }
     }

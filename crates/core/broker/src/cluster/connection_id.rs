@@ -16,7 +16,7 @@ pub struct Boot(pub u64);
 pub struct Origin {
     /// The node.
     pub node: NodeId,
-    /// Its boot.
+    /// The node's boot.
     pub boot: Boot,
 }
 
@@ -32,7 +32,7 @@ pub struct ConnectionId {
 }
 
 impl ConnectionId {
-    /// The boot that it belongs to.
+    /// The boot that the connection belongs to.
     #[must_use]
     pub fn origin(self) -> Origin {
         Origin { node: self.node, boot: self.boot }

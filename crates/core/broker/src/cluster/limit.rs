@@ -32,7 +32,7 @@ pub enum Limit {
 /// The number of limits.
 const COUNT: usize = 12;
 
-/// The number of those that behaviour 3 has.
+/// The number of limits that cluster version 3 has.
 const OLD_COUNT: usize = 11;
 
 impl Limit {
@@ -52,7 +52,7 @@ impl Limit {
         Self::BacklogBudget,
     ];
 
-    /// Its label in the metrics.
+    /// The limit's label in the metrics.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -82,7 +82,7 @@ impl LimitCounts {
         Limit::ALL.into_iter().zip(self.0)
     }
 
-    /// The counts that behaviour 3 has, in the order of [`Limit::ALL`].
+    /// The counts that cluster version 3 has, in the order of [`Limit::ALL`].
     #[must_use]
     pub fn values(self) -> [u64; OLD_COUNT] {
         core::array::from_fn(|at| self.0[at])

@@ -14,7 +14,7 @@ impl Boot {
 impl Broker {
     /// Ends the node's boot, if it is alive, and refuses all later ones. Call it within an entry. Repeating it changes nothing.
     pub fn remove_node(&mut self, node: NodeId, effects: &mut Effects) {
-        if let Some(boot) = self.cluster.streams.remove(node) {
+        if let Some(boot) = self.cluster.proposal_cursors.remove(node) {
             self.end_boot(Origin { node, boot }, effects);
         }
         self.system.nodes.remove(&node);

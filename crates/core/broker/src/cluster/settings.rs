@@ -5,10 +5,10 @@
 //!
 //! ```text
 //! /// The text that users read in `quartet settings` and docs/configuration.md.
-//! NUMBER key: TYPE = OLD VALUE => DEFAULT OF NEW CLUSTERS, KIND, since BEHAVIOUR;
+//! NUMBER key: TYPE = OLD VALUE => DEFAULT OF NEW CLUSTERS, KIND, since CLUSTER VERSION;
 //! ```
 //!
-//! A new setting takes the next number and the behaviour of the next release. The old value is what clusters did before they had the
+//! A new setting takes the next number and the cluster version of the next release. The old value is what clusters did before they had the
 //! setting. It is never stored or hashed, so a new entry changes no bytes and no digest. For the same reason a number and an old value
 //! never change. Another default goes behind `=>`, which is left out where both are the same.
 
@@ -17,18 +17,17 @@ mod table;
 
 use quartet_packet::Version;
 
-pub use forms::{NUMBERED_SETTINGS_SINCE, POLICIES_SINCE};
 pub use table::{Setting, SettingKind};
 use table::{SettingValue, choice, settings};
 
 settings! {
-    /// Most QoS 1 and 2 messages in flight to one client, even if the client accepts more.
+    /// Maximum QoS 1 and 2 messages in flight to one client, even if the client accepts more.
     // Bounds the mailbox of a connection and the work of resuming a session.
     1 maximum_inflight: u16 = 1024, CountAboveZero, since 1;
-    /// Most messages queued for one session, and for one shared subscription. Beyond it, `when_queue_full` decides. Clusters formed before
+    /// Maximum messages queued for one session, and for one shared subscription. Beyond it, `when_queue_full` decides. Clusters formed before
     /// 0.4.0 have 100,000.
     2 maximum_queued_messages: u32 = 100_000 => u32::MAX, CountAboveZero, since 1;
-    /// Most bytes of topics, properties and payloads queued for one session, and for one shared subscription. Clusters formed before 0.4.0
+    /// Maximum bytes of topics, properties and payloads queued for one session, and for one shared subscription. Clusters formed before 0.4.0
     /// have 256 MiB.
     3 maximum_queued_bytes: u64 = 256 << 20 => u64::MAX, BytesAboveZero, since 1;
     /// Whether QoS 0 messages are queued for a session whose client is away.
@@ -39,34 +38,34 @@ settings! {
     /// How long a session of MQTT 3.1 or 3.1.1 without Clean Session lasts after its connection. Without it, or with `never`, for ever.
     // Such a client cannot say, and 3.1.1 requires for ever unless an administrator decides otherwise.
     6 session_expiry_before_v5: u32 = u32::MAX, Expiry, since 1;
-    /// Most sessions in the cluster. Every node keeps all of them in memory.
+    /// Maximum sessions in the cluster. Every node keeps all of them in memory.
     7 maximum_sessions: u32 = 1_000_000, CountAboveZero, since 1;
-    /// Most sessions of one user. Limits for users do not apply to anonymous clients.
+    /// Maximum sessions of one user. Limits for users do not apply to anonymous clients.
     // Half of the maximum, so that others have room.
     8 maximum_user_sessions: u32 = 500_000, CountAboveZero, since 1;
-    /// Most connections of one user in the whole cluster. Without it the limits of the nodes count. Clusters formed before 0.4.0 have
+    /// Maximum connections of one user in the whole cluster. Without it the limits of the nodes count. Clusters formed before 0.4.0 have
     /// 10,000.
     9 maximum_user_connections: u32 = 10_000 => u32::MAX, CountAboveZero, since 1;
-    /// Most messages queued for all sessions of one user. Beyond it, the user's longest queue gives way. Clusters formed before 0.4.0
+    /// Maximum messages queued for all sessions of one user. Beyond it, the user's longest queue gives way. Clusters formed before 0.4.0
     /// have 10,000,000.
     10 maximum_user_queued_messages: u32 = 10_000_000 => u32::MAX, CountAboveZero, since 1;
-    /// Most bytes queued for all sessions of one user. Clusters formed before 0.4.0 have 16 GiB.
+    /// Maximum bytes queued for all sessions of one user. Clusters formed before 0.4.0 have 16 GiB.
     11 maximum_user_queued_bytes: u64 = 16 << 30 => u64::MAX, BytesAboveZero, since 1;
-    /// Most subscriptions of one session.
+    /// Maximum subscriptions of one session.
     12 maximum_subscriptions: u32 = 100_000, CountAboveZero, since 1;
-    /// Most bytes of the topic filters of one session. Each level of a filter counts as 128 bytes more.
+    /// Maximum bytes of the topic filters of one session. Each level of a filter counts as 128 bytes more.
     // A filter may have 64 KiB or 128 levels, and every node keeps them in memory as a tree.
     13 maximum_subscription_bytes: u64 = 64 << 20, BytesAboveZero, since 1;
-    /// Most shared subscriptions of one session.
+    /// Maximum shared subscriptions of one session.
     // Each change of a session's window updates all its groups.
     14 maximum_shared_subscriptions: u32 = 256, CountAboveZero, since 1;
-    /// Most retained messages in the cluster. Every node keeps all of them. Beyond it, no message of a new topic is retained.
+    /// Maximum retained messages in the cluster. Every node keeps all of them. Beyond it, no message of a new topic is retained.
     15 maximum_retained_messages: u32 = 1_000_000, Count, since 1;
-    /// Most bytes of topics, properties and payloads of all retained messages.
+    /// Maximum bytes of topics, properties and payloads of all retained messages.
     16 maximum_retained_bytes: u64 = 1 << 30, Bytes, since 1;
-    /// Most retained messages that one user has published.
+    /// Maximum retained messages that one user has published.
     17 maximum_user_retained_messages: u32 = 500_000, Count, since 1;
-    /// Most bytes of topics, properties and payloads of the retained messages that one user has published.
+    /// Maximum bytes of topics, properties and payloads of the retained messages that one user has published.
     18 maximum_user_retained_bytes: u64 = 512 << 20, Bytes, since 1;
     /// Units of deferred work, such as the end of a large session, that one log entry may do. More would delay the entries behind it.
     19 work_per_entry: u32 = 256, CountAboveZero, since 1;
@@ -81,7 +80,7 @@ settings! {
     /// What the queue of a session or a shared subscription does at a limit: `drop-newest` (or `drop`) and `drop-oldest` discard messages
     /// and count them, `keep` refuses publishers for as long as it takes, `refuse` does so until its client has taken nothing for a minute.
     23 when_queue_full: WhenQueueFull = WhenQueueFull::Drop, Choice(WhenQueueFull::NAMES), since 3;
-    /// What happens when a client before MQTT 5.0 publishes what the access list denies: `acknowledge` acknowledges and drops the message,
+    /// What happens when a client before MQTT 5.0 publishes what the ACL denies: `acknowledge` acknowledges and drops the message,
     /// `close` closes the connection.
     24 when_publish_denied: WhenPublishDenied = WhenPublishDenied::Close => WhenPublishDenied::Acknowledge,
         Choice(WhenPublishDenied::NAMES), since 3;
@@ -91,8 +90,8 @@ settings! {
     /// Whether the cluster publishes a message under `$events/` when a client connects, disconnects, subscribes, unsubscribes or is
     /// refused, and when a session ends.
     26 events: bool = false, Flag, since 3;
-    /// Whether it also recognises such a message without DUP, as paho for Python sends it after a failed reconnect. Only for clients whose
-    /// payloads never repeat: a program that starts again can lose a message that equals one of its last.
+    /// Whether a repeated QoS 2 message is also recognised without DUP, as paho for Python sends it after a failed reconnect. Use it only
+    /// if payloads never repeat: a program that restarts can lose a message that equals one of its last.
     27 recognise_repetitions_without_dup: bool = false, Flag, since 4;
     /// How long a member of a shared subscription may stay away before its unacknowledged QoS 1 messages go to the other members. Clusters
     /// formed before 0.4.0 have `never`.
@@ -101,19 +100,20 @@ settings! {
     /// What happens when a client connects with a will that it may not publish: `refuse` refuses the client, `drop` lets it in and drops
     /// the will if it is still denied when it is due, as Mosquitto does.
     29 when_will_denied: WhenWillDenied = WhenWillDenied::Refuse, Choice(WhenWillDenied::NAMES), since 4;
-    /// What happens when the access list denies a subscription: `refuse` says so in SUBACK, `filter` grants it and delivers only what the
+    /// What happens when the ACL denies a subscription: `refuse` says so in SUBACK, `filter` grants it and delivers only what the
     /// list allows, as Mosquitto does.
     30 when_subscription_denied: WhenSubscriptionDenied = WhenSubscriptionDenied::Refuse,
         Choice(WhenSubscriptionDenied::NAMES), since 4;
     /// Whether a client with Clean Start may take the client id of another user's session, as in Mosquitto. That session ends, and its
     /// queue is lost. Otherwise the client is refused.
     31 clean_start_across_users: bool = false, Flag, since 4;
-    /// Most queued messages that stay in memory, for all queues together; one queue has an eighth of it. Further ones wait on disk. Queues
+    /// Maximum queued messages that stay in memory, for all queues together; one queue has an eighth of it. Further ones wait on disk. Queues
     /// that are being read may have as many again, and some windows each.
     32 queued_in_memory: u32 = 65_536, Count, since 4;
-    /// Most bytes that all queues may use together. A message for several queues counts once.
+    /// Maximum bytes that all queues may use together. A message for several queues counts once.
     33 backlog_budget: u64 = u64::MAX, BytesAboveZero, since 4;
-    /// The same in percent of the room that the smallest node had above its disk reserve; 0 turns it off. The lower of both is the budget.
+    /// The limit of all queues in percent of the room that the smallest node had above its disk reserve; 0 turns it off. The budget is the
+    /// lower of this and `backlog_budget`.
     /// It rises when all disks have more room, and never falls by itself. Clusters formed before 0.4.0 have 0.
     // The rest is for messages that are read and not deleted yet, and for a snapshot that a node receives.
     34 backlog_disk_percent: u16 = 0 => 50, Count, since 4;
@@ -122,7 +122,7 @@ settings! {
     /// What the queue of a link does at a limit; `same` is as `when_queue_full`. Clusters formed before 0.4.0 have `same`.
     36 when_link_queue_full: WhenLinkQueueFull = WhenLinkQueueFull::Same => WhenLinkQueueFull::Keep,
         Choice(WhenLinkQueueFull::NAMES), since 4;
-    /// Most users of the cluster (`quartet user`). Every node keeps all of them in memory.
+    /// Maximum users of the cluster (`quartet user`). Every node keeps all of them in memory.
     37 maximum_users: u32 = 2_000_000, Count, since 4;
     /// Whether a node closes the connections whose certificate is revoked, or whose user is gone from its password file. Clusters formed
     /// before 0.4.0 have `false`.
@@ -130,18 +130,22 @@ settings! {
     /// Whether the limits of a node for connections and CONNECTs follow from its open files, memory and cores, where its configuration
     /// has none. Clusters formed before 0.4.0 have `false`.
     39 limits_follow_machine: bool = false => true, Flag, since 4;
+
+    /// Whether the cluster is Sparkplug Aware: it retains each NBIRTH and DBIRTH under `$sparkplug/certificates/`, and nobody else may
+    /// publish under `$sparkplug/`.
+    40 sparkplug_aware: bool = false, Flag, since 5;
 }
 
 choice! {
     /// What happens to a message for a session whose queue is full.
     WhenQueueFull {
-        /// It is not queued for that session, and counted. The publisher gets success.
+        /// The message is not queued for that session, and counted. The publisher gets success.
         0 Drop "drop" "drop-newest",
         /// The publisher is refused, and the message is queued for nobody, until the queue's client has taken nothing for a minute.
         1 Refuse "refuse",
-        /// The oldest messages of the queue make room, and are counted. Since behaviour 4.
+        /// The oldest messages of the queue make room, and are counted. Since cluster version 4.
         2 DropOldest "drop-oldest",
-        /// The publisher is refused for as long as it takes. Since behaviour 4.
+        /// The publisher is refused for as long as it takes. Since cluster version 4.
         3 Keep "keep",
     }
 }
@@ -149,7 +153,7 @@ choice! {
 choice! {
     /// What happens to a message for a link whose queue is full.
     WhenLinkQueueFull {
-        /// The same as for sessions.
+        /// Links follow the policy for sessions.
         0 Same "same",
         /// See [`WhenQueueFull::Keep`].
         1 Keep "keep",
@@ -181,11 +185,11 @@ choice! {
 }
 
 choice! {
-    /// What happens when the access list denies a subscription.
+    /// What happens when the ACL denies a subscription.
     WhenSubscriptionDenied {
         /// SUBACK refuses the filter.
         0 Refuse "refuse",
-        /// It is granted, and each message is judged.
+        /// The subscription is granted, and each message is judged.
         1 Filter "filter",
     }
 }

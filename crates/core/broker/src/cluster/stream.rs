@@ -20,8 +20,8 @@
 //! kept for ever.
 use alloc::collections::BTreeMap;
 
-use crate::weaknesses::Weaknesses;
-use crate::{Boot, NodeId, Origin, Weakness};
+use crate::mutants::Mutants;
+use crate::{Boot, NodeId, Origin, mutant};
 
 /// The number of a proposal in its node's stream. The first is 1; a cursor of 0 means that none was applied.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -32,11 +32,11 @@ pub struct CommandNumber(pub u64);
 pub enum Admission {
     /// The next one: the cursor has moved, apply it.
     Next,
-    /// Applied before: skip it.
+    /// The command was applied before: skip it.
     Repeated,
     /// An earlier command is missing: skip the rest of the segment. Its node will send it again.
     Gap,
-    /// Its boot is unknown or has ended: skip it.
+    /// The command's boot is unknown or has ended: skip it.
     NotAlive,
 }
 
@@ -56,36 +56,30 @@ pub struct CommandStream {
 /// The result of a NodeUp.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NodeUpOutcome {
-    /// It was late or repeated, and changed nothing.
+    /// The `NodeUp` was late or repeated, and changed nothing.
     Stale,
     /// The boot is alive now.
     Alive {
-        /// The boot that it ended, if the one before was still alive.
+        /// The node's previous boot, if it was still alive and this command has ended it.
         ended: Option<Origin>,
     },
 }
 
-/// The streams of all nodes: one for each node id ever given; they are never removed.
+/// How far the proposals of each node are applied. Each node id that was ever given keeps its entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Streams {
+pub(crate) struct ProposalCursors {
     by_node: BTreeMap<NodeId, CommandStream>,
     /// Derived: whether a live node is short of disk.
     short_of_disk: bool,
 }
 
-impl Streams {
-    pub(crate) fn admit(
-        &mut self,
-        origin: Origin,
-        number: CommandNumber,
-        weaknesses: Weaknesses,
-    ) -> Admission {
+impl ProposalCursors {
+    pub(crate) fn admit(&mut self, origin: Origin, number: CommandNumber, mutants: Mutants) -> Admission {
         let Some(stream) =
             self.by_node.get_mut(&origin.node).filter(|stream| stream.alive && stream.boot == origin.boot)
         else {
-            let forgotten =
-                weaknesses.has(Weakness::BootsForgotten) && !self.by_node.contains_key(&origin.node);
-            if weaknesses.has(Weakness::BootsIgnored) || forgotten {
+            let forgotten = mutant!(mutants, BootsForgotten) && !self.by_node.contains_key(&origin.node);
+            if mutant!(mutants, BootsIgnored) || forgotten {
                 let (boot, alive, cursor) = (origin.boot, true, number);
                 self.by_node.insert(origin.node, CommandStream { boot, alive, cursor, short_of_disk: false });
                 return Admission::Next;
@@ -93,13 +87,9 @@ impl Streams {
             return Admission::NotAlive;
         };
         if number <= stream.cursor {
-            return if weaknesses.has(Weakness::RepeatsAccepted) {
-                Admission::Next
-            } else {
-                Admission::Repeated
-            };
+            return mutant!(mutants, RepeatsAccepted, right = Admission::Repeated, wrong = Admission::Next);
         }
-        if number.0 - stream.cursor.0 > 1 && !weaknesses.has(Weakness::GapsAccepted) {
+        if number.0 - stream.cursor.0 > 1 && !mutant!(mutants, GapsAccepted) {
             return Admission::Gap;
         }
         stream.cursor = number;
@@ -107,10 +97,10 @@ impl Streams {
     }
 
     /// Applies a NodeUp: boot and cursor change together.
-    pub(crate) fn begin(&mut self, origin: Origin, weaknesses: Weaknesses) -> NodeUpOutcome {
+    pub(crate) fn begin(&mut self, origin: Origin, mutants: Mutants) -> NodeUpOutcome {
         let before = self.by_node.get(&origin.node).copied();
         let reopened = |stream: CommandStream| {
-            weaknesses.has(Weakness::BootsReopened) && stream.boot == origin.boot && !stream.alive
+            mutant!(mutants, BootsReopened) && stream.boot == origin.boot && !stream.alive
         };
         if before.is_some_and(|stream| stream.boot >= origin.boot && !reopened(stream)) {
             return NodeUpOutcome::Stale;
@@ -120,17 +110,17 @@ impl Streams {
         self.by_node.insert(origin.node, fresh);
         self.look_at_disks();
         let ended = before
-            .filter(|stream| stream.alive && !weaknesses.has(Weakness::EarlierBootsKept))
+            .filter(|stream| stream.alive && !mutant!(mutants, EarlierBootsKept))
             .map(|stream| Origin { node: origin.node, boot: stream.boot });
         NodeUpOutcome::Alive { ended }
     }
 
     /// Applies a NodeDown; true if that boot was alive.
-    pub(crate) fn end(&mut self, origin: Origin, weaknesses: Weaknesses) -> bool {
+    pub(crate) fn end(&mut self, origin: Origin, mutants: Mutants) -> bool {
         let ended = match self.by_node.get_mut(&origin.node) {
             Some(stream) if stream.alive && stream.boot == origin.boot => {
                 stream.alive = false;
-                if weaknesses.has(Weakness::BootsForgotten) {
+                if mutant!(mutants, BootsForgotten) {
                     self.by_node.remove(&origin.node);
                 }
                 true
@@ -198,7 +188,7 @@ impl Streams {
 mod tests {
     use super::*;
 
-    const NONE: fn() -> Weaknesses = Weaknesses::default;
+    const NONE: fn() -> Mutants = Mutants::default;
 
     fn origin(boot: u64) -> Origin {
         Origin { node: NodeId(1), boot: Boot(boot) }
@@ -206,9 +196,9 @@ mod tests {
 
     #[test]
     fn numbers_are_taken_once_and_in_order() {
-        let mut streams = Streams::default();
-        assert_eq!(streams.begin(origin(1), NONE()), NodeUpOutcome::Alive { ended: None });
-        let mut admit = |number| streams.admit(origin(1), CommandNumber(number), NONE());
+        let mut cursors = ProposalCursors::default();
+        assert_eq!(cursors.begin(origin(1), NONE()), NodeUpOutcome::Alive { ended: None });
+        let mut admit = |number| cursors.admit(origin(1), CommandNumber(number), NONE());
         assert_eq!(admit(0), Admission::Repeated);
         assert_eq!(admit(2), Admission::Gap);
         assert_eq!(admit(1), Admission::Next);
@@ -220,30 +210,30 @@ mod tests {
 
     #[test]
     fn unknown_ended_and_older_boots_are_not_alive() {
-        let mut streams = Streams::default();
+        let mut cursors = ProposalCursors::default();
         let number = CommandNumber(1);
-        assert_eq!(streams.admit(origin(1), number, NONE()), Admission::NotAlive);
-        assert!(!streams.end(origin(1), NONE()), "an unknown boot does not end");
-        streams.begin(origin(5), NONE());
-        assert_eq!(streams.admit(origin(4), number, NONE()), Admission::NotAlive);
-        assert_eq!(streams.admit(origin(6), number, NONE()), Admission::NotAlive);
-        assert!(!streams.end(origin(4), NONE()) && !streams.end(origin(6), NONE()));
-        assert!(streams.end(origin(5), NONE()) && !streams.end(origin(5), NONE()), "once");
-        assert_eq!(streams.admit(origin(5), number, NONE()), Admission::NotAlive);
-        assert_eq!(streams.begin(origin(5), NONE()), NodeUpOutcome::Stale, "never reopened");
-        assert_eq!(streams.begin(origin(6), NONE()), NodeUpOutcome::Alive { ended: None });
+        assert_eq!(cursors.admit(origin(1), number, NONE()), Admission::NotAlive);
+        assert!(!cursors.end(origin(1), NONE()), "an unknown boot does not end");
+        cursors.begin(origin(5), NONE());
+        assert_eq!(cursors.admit(origin(4), number, NONE()), Admission::NotAlive);
+        assert_eq!(cursors.admit(origin(6), number, NONE()), Admission::NotAlive);
+        assert!(!cursors.end(origin(4), NONE()) && !cursors.end(origin(6), NONE()));
+        assert!(cursors.end(origin(5), NONE()) && !cursors.end(origin(5), NONE()), "once");
+        assert_eq!(cursors.admit(origin(5), number, NONE()), Admission::NotAlive);
+        assert_eq!(cursors.begin(origin(5), NONE()), NodeUpOutcome::Stale, "never reopened");
+        assert_eq!(cursors.begin(origin(6), NONE()), NodeUpOutcome::Alive { ended: None });
     }
 
     #[test]
     fn a_higher_boot_ends_the_earlier_one_and_starts_at_1() {
-        let mut streams = Streams::default();
-        streams.begin(origin(1), NONE());
-        streams.admit(origin(1), CommandNumber(1), NONE());
+        let mut cursors = ProposalCursors::default();
+        cursors.begin(origin(1), NONE());
+        cursors.admit(origin(1), CommandNumber(1), NONE());
         let ended = Some(origin(1));
-        assert_eq!(streams.begin(origin(3), NONE()), NodeUpOutcome::Alive { ended });
-        assert_eq!(streams.begin(origin(2), NONE()), NodeUpOutcome::Stale, "late");
-        assert_eq!(streams.begin(origin(3), NONE()), NodeUpOutcome::Stale, "repeated");
-        assert_eq!(streams.admit(origin(3), CommandNumber(2), NONE()), Admission::Gap);
-        assert_eq!(streams.admit(origin(3), CommandNumber(1), NONE()), Admission::Next);
+        assert_eq!(cursors.begin(origin(3), NONE()), NodeUpOutcome::Alive { ended });
+        assert_eq!(cursors.begin(origin(2), NONE()), NodeUpOutcome::Stale, "late");
+        assert_eq!(cursors.begin(origin(3), NONE()), NodeUpOutcome::Stale, "repeated");
+        assert_eq!(cursors.admit(origin(3), CommandNumber(2), NONE()), Admission::Gap);
+        assert_eq!(cursors.admit(origin(3), CommandNumber(1), NONE()), Admission::Next);
     }
 }

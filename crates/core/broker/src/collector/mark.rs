@@ -6,7 +6,7 @@ use crate::{Delivery, JobFailure, Timestamp, TopicSignature};
 /// The note of a [`Delivery`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Mark {
-    /// It has nothing to do with a collector.
+    /// The message has nothing to do with a collector.
     #[default]
     None,
     /// In a stream: its topic in short.
@@ -32,7 +32,7 @@ pub enum Label {
     /// Nothing.
     #[default]
     None,
-    /// Its position in a stream, and when it came there.
+    /// The message's position in a stream, and when it came there.
     Position(u64, Timestamp),
     /// The number of this attempt.
     Attempt(u32),

@@ -4,7 +4,7 @@
 //! | --- | --- |
 //! | `$stream/NAME@START/FILTER` | `$stream/NAME/FILTER` |
 //! | `$queue/NAME`, `$queue/NAME/FILTER` | `$queue/NAME` |
-//! | `$share/NAME/FILTER`, if a queue has this name and filter | the same; `$queue/NAME/share` before behaviour 5 |
+//! | `$share/NAME/FILTER`, if a queue has this name and filter | the same; `$queue/NAME/share` before cluster version 5 |
 //!
 //! No client can publish to these, so only their collectors find them.
 
@@ -16,16 +16,16 @@ use quartet_packet::{QoS, ReasonCode, TopicFilter};
 use super::history::request::{STREAM_PREFIX, Start, StreamRequest};
 use super::work_queue::{QUEUE_PREFIX, worker_filter};
 use crate::cluster::ClusterState;
-use crate::{Broker, COLLECTORS_SINCE, Effects, Reading, Receivers, SessionSlot, Subscription};
+use crate::{Broker, Capability, Effects, Reading, Receivers, SessionSlot, Subscription, mutant};
 
 /// The answer for a stream or a queue that does not exist, a position beyond the end, and a worker at QoS 0.
 const NOT_THERE: ReasonCode = ReasonCode::ImplementationSpecificError;
 
 /// A subscription to a collector.
 pub(crate) struct Collecting {
-    /// Its filter in the session.
+    /// The subscription's filter in the session.
     pub(crate) filter: TopicFilter,
-    /// The topics that the access list is asked for.
+    /// The topics that the ACL is asked for.
     pub(crate) topics: TopicFilter,
     reading: Option<Box<Reading>>,
 }
@@ -38,7 +38,7 @@ impl Receivers {
         filter: &TopicFilter,
         qos: QoS,
     ) -> Option<Result<Collecting, ReasonCode>> {
-        if cluster.behaviour < COLLECTORS_SINCE || !filter.as_str().starts_with('$') {
+        if !cluster.has(Capability::Collectors) || !filter.as_str().starts_with('$') {
             return None;
         }
         if let Some((name, pattern)) = filter.share() {
@@ -85,7 +85,7 @@ impl Receivers {
         slot: SessionSlot,
         text: &str,
     ) -> Vec<TopicFilter> {
-        let Some(session) = self.sessions.get(slot).filter(|_| cluster.behaviour >= COLLECTORS_SINCE) else {
+        let Some(session) = self.sessions.get(slot).filter(|_| cluster.has(Capability::Collectors)) else {
             return Vec::new();
         };
         let name = |prefix| text.strip_prefix(prefix).and_then(|rest: &str| rest.split('/').next());
@@ -131,9 +131,7 @@ impl Broker {
         let Collecting { filter, reading, .. } = collecting;
         let is_new =
             self.receivers.sessions.get(slot).is_some_and(|session| !session.filters.contains(&filter));
-        if let Some(reading) =
-            reading.filter(|_| is_new || self.cluster.weaknesses.has(crate::Weakness::ReadingRestarted))
-        {
+        if let Some(reading) = reading.filter(|_| is_new || mutant!(self.cluster.mutants, ReadingRestarted)) {
             self.receivers.sessions.change(slot, |session| session.outbound.read(filter.clone(), reading));
         }
         let stream = StreamRequest::parse(filter.as_str())

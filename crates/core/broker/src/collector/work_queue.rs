@@ -1,19 +1,19 @@
 //! [`WorkQueue`]: hands each message to one worker, in order for each key.
 //!
 //! ```text
-//!   the link's queue ─► the line of its key ─► Ready ─► Open at a worker ─► done
+//!   the link's queue ─► the key queue of its key ─► Ready ─► Open at a worker ─► done
 //!                                                ▲        │ refused, unanswered, its worker lost
 //!                                                └ Paused ◄┴─► Dead: the last attempt ─► a dead letter, or kept as failed
 //! ```
-//! Only the first job of a line is worked on. A long line continues in a backlog of its own, so a slow key holds up no other. A key
-//! without jobs has no line, and costs nothing.
+//! Only the first job of a key queue is worked on. A long key queue continues in a backlog of its own, so a slow key holds up no other.
+//! A key without jobs has no key queue, and costs nothing.
 
 pub(crate) mod answers;
 pub(crate) mod dispatch;
 mod expiry;
 mod failed;
 mod indexes;
-pub(crate) mod line;
+pub(crate) mod key_queue;
 pub(crate) mod operator;
 mod outward;
 pub(crate) mod rules;
@@ -34,47 +34,47 @@ use crate::backlog::summary::Amount;
 use crate::collector::work_queue::indexes::Indexes;
 use crate::session::slab::indexes::replace;
 use crate::stored::digest::{DigestHasher, length};
-use crate::{Backlog, Delivery, Line, OpenJob, SessionSlot, Stage, Timestamp, WorkRules};
+use crate::{Backlog, Delivery, KeyQueue, OpenJob, SessionSlot, Stage, Timestamp, WorkRules};
 
 /// The beginning of the filters of workers.
 pub const QUEUE_PREFIX: &str = "$queue/";
 
-/// Most jobs that the lines of one queue keep in memory, and most lines. Each checkpoint writes all of them.
+/// Most jobs that the key queues of one queue keep in memory, and most key queues. Each checkpoint writes all of them.
 pub(crate) const IN_MEMORY: u64 = 32_768;
 
-/// The bounds of what one line keeps in memory.
-const SHORTEST_LINE: u64 = 2;
-const LONGEST_LINE: u64 = 256;
+/// The bounds of what one key queue keeps in memory.
+const SHORTEST_KEY_QUEUE: u64 = 2;
+const LONGEST_KEY_QUEUE: u64 = 256;
 
 const ALL_IDS: RangeInclusive<PacketId> = PacketId::MIN..=PacketId::MAX;
 
-/// A line: the slot of its queue, and its key.
-type LineName = (SessionSlot, u64);
+/// A key queue: the slot of its queue, and its key.
+type KeyQueueName = (SessionSlot, u64);
 
 /// A work queue.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WorkQueue {
-    /// Its name.
+    /// The work queue's name.
     pub name: Box<str>,
-    /// Its rules.
+    /// The work queue's rules.
     pub rules: WorkRules,
-    /// What it has done.
+    /// The work queue's progress so far.
     pub progress: WorkProgress,
     /// The jobs that have failed for good, and whose dead letter nobody took. It stays when it is empty, so no place is used twice.
     pub failed: Option<Box<Backlog>>,
-    /// The filters that it had before, the oldest first. Workers with `$share` may still name them.
+    /// The filters that the work queue had before, the oldest first. Workers with `$share` may still name them.
     pub former_filters: Vec<TopicFilter>,
     /// The attempts that have timed out and still take a place in the window of their worker, which bounds them. Each has its job, if that
     /// is among the failed ones.
     pub unanswered: BTreeMap<(SessionSlot, PacketId), Option<FailedJob>>,
-    lines: BTreeMap<u64, Line>,
+    key_queues: BTreeMap<u64, KeyQueue>,
     indexes: Indexes,
 }
 
 /// A job in [`WorkQueue::failed`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FailedJob {
-    /// Its place there.
+    /// The job's place among the failed jobs.
     pub place: u64,
     /// Topic, properties and payload, in bytes.
     pub size: u32,
@@ -91,7 +91,7 @@ pub struct WorkProgress {
     pub is_behind: bool,
     /// The worker that got the last job. Among equals the next one is chosen.
     pub last_worker: u32,
-    /// The entry in which it last handed out a job; 0 before behaviour 5. Queues that share workers take turns by it.
+    /// The entry in which the work queue last handed out a job; 0 before cluster version 5. Queues that share workers take turns by it.
     pub served_at: u64,
     /// The number of the last [`LinkChange::Jobs`](crate::LinkChange::Jobs); 0 if there was none.
     pub last_request: u64,
@@ -103,12 +103,12 @@ pub(crate) fn worker_filter(name: &str, is_shared: bool) -> Option<TopicFilter> 
 }
 
 impl WorkQueue {
-    /// A queue with these lines, by the hashes of their keys.
+    /// A queue with these key queues, by the hashes of their keys.
     pub fn restored(
         name: Box<str>,
         rules: WorkRules,
         progress: WorkProgress,
-        lines: impl IntoIterator<Item = (u64, Line)>,
+        key_queues: impl IntoIterator<Item = (u64, KeyQueue)>,
     ) -> Self {
         let mut queue = Self {
             name,
@@ -117,28 +117,28 @@ impl WorkQueue {
             failed: None,
             former_filters: Vec::new(),
             unanswered: BTreeMap::new(),
-            lines: BTreeMap::new(),
+            key_queues: BTreeMap::new(),
             indexes: Indexes::default(),
         };
-        for (key, line) in lines {
-            let bytes = line.jobs.iter().map(|job| u64::from(job.size)).sum();
-            queue.change(key, |empty| *empty = Line { bytes, ..line });
+        for (key, key_queue) in key_queues {
+            let bytes = key_queue.jobs.iter().map(|job| u64::from(job.size)).sum();
+            queue.change(key, |empty| *empty = KeyQueue { bytes, ..key_queue });
         }
         queue
     }
 
-    /// Its lines.
-    pub fn lines(&self) -> impl ExactSizeIterator<Item = (u64, &Line)> {
-        self.lines.iter().map(|(key, line)| (*key, line))
+    /// The work queue's key queues.
+    pub fn key_queues(&self) -> impl ExactSizeIterator<Item = (u64, &KeyQueue)> {
+        self.key_queues.iter().map(|(key, key_queue)| (*key, key_queue))
     }
 
-    /// The jobs in its lines.
+    /// The jobs in its key queues.
     #[must_use]
     pub fn jobs(&self) -> u64 {
         self.indexes.in_memory.messages + self.indexes.on_disk.messages
     }
 
-    /// Those that are at a worker.
+    /// The number of jobs that are at a worker.
     #[must_use]
     pub fn open(&self) -> u64 {
         length(self.indexes.open.len())
@@ -148,40 +148,40 @@ impl WorkQueue {
         self.indexes.on_disk.plus(self.failed.as_deref().map(Backlog::size).unwrap_or_default())
     }
 
-    /// The number of failed jobs that it keeps.
+    /// The number of failed jobs that the work queue keeps.
     #[must_use]
     pub fn kept(&self) -> u64 {
         self.failed.as_deref().map_or(0, Backlog::messages)
     }
 
-    /// The number of failed jobs that it has ever kept.
+    /// The number of failed jobs that the work queue has ever kept.
     #[must_use]
     pub fn ever_kept(&self) -> u64 {
         self.failed.as_ref().map_or(0, |failed| failed.end - 1)
     }
 
-    /// Whether another job can go into a line.
+    /// Whether another job can go into a key queue.
     fn has_room(&self) -> bool {
-        self.indexes.in_memory.messages.max(length(self.lines.len())) < IN_MEMORY
+        self.indexes.in_memory.messages.max(length(self.key_queues.len())) < IN_MEMORY
     }
 
     pub(crate) fn in_memory(&self) -> Amount {
         self.indexes.in_memory
     }
 
-    /// What it owns beside the queue of its link.
+    /// What the work queue owns beside the queue of its link.
     pub(crate) fn size(&self) -> Amount {
         self.in_memory().plus(self.on_disk())
     }
 
-    /// The key of about the longest line, if that has jobs behind its first.
-    pub(crate) fn longest_line(&self) -> Option<u64> {
+    /// The key of about the longest key queue, if that has jobs behind its first.
+    pub(crate) fn longest_key_queue(&self) -> Option<u64> {
         self.indexes.by_size.last().map(|(_, key)| *key)
     }
 
-    /// Drops jobs of that line. Returns the one that was in memory, or what was on disk.
+    /// Drops jobs of that key queue. Returns the one that was in memory, or what was on disk.
     pub(crate) fn shed(&mut self, is_oldest: bool, wanted: Amount) -> Option<(Option<Delivery>, Amount)> {
-        Some(self.change(self.longest_line()?, |line| line.shed(is_oldest, wanted)))
+        Some(self.change(self.longest_key_queue()?, |key_queue| key_queue.shed(is_oldest, wanted)))
     }
 
     pub(crate) fn has_jobs_at(&self, worker: SessionSlot) -> bool {
@@ -208,25 +208,25 @@ impl WorkQueue {
     ) -> impl Iterator<Item = (u64, OpenJob)> {
         let keys = self.indexes.open.range((worker, *ids.start())..=(worker, *ids.end()));
         keys.filter_map(|(_, key)| {
-            if let Stage::Open(open) = self.lines.get(key)?.stage { Some((*key, open)) } else { None }
+            if let Stage::Open(open) = self.key_queues.get(key)?.stage { Some((*key, open)) } else { None }
         })
     }
 
-    /// The jobs that one line keeps in memory: the more lines, the fewer.
-    fn line_length(&self) -> u64 {
-        (IN_MEMORY / 4 / length(self.lines.len()).max(1)).clamp(SHORTEST_LINE, LONGEST_LINE)
+    /// The jobs that one key queue keeps in memory: the more key queues, the fewer.
+    fn key_queue_length(&self) -> u64 {
+        (IN_MEMORY / 4 / length(self.key_queues.len()).max(1)).clamp(SHORTEST_KEY_QUEUE, LONGEST_KEY_QUEUE)
     }
 
-    /// Changes a line, and what follows from it. It begins empty, and ends when it is empty.
-    fn change<R>(&mut self, key: u64, change: impl FnOnce(&mut Line) -> R) -> R {
-        let line = self.lines.entry(key).or_default();
-        self.indexes.follow(key, line, false);
-        let before = line.size_class();
-        let result = change(line);
-        replace(&mut self.indexes.by_size, [before, line.size_class()].map(|class| Some((class?, key))));
-        self.indexes.follow(key, line, true);
-        if line.jobs.is_empty() && line.backlog.is_none() {
-            self.lines.remove(&key);
+    /// Changes a key queue, and what follows from it. It begins empty, and ends when it is empty.
+    fn change<R>(&mut self, key: u64, change: impl FnOnce(&mut KeyQueue) -> R) -> R {
+        let key_queue = self.key_queues.entry(key).or_default();
+        self.indexes.follow(key, key_queue, false);
+        let before = key_queue.size_class();
+        let result = change(key_queue);
+        replace(&mut self.indexes.by_size, [before, key_queue.size_class()].map(|class| Some((class?, key))));
+        self.indexes.follow(key, key_queue, true);
+        if key_queue.jobs.is_empty() && key_queue.backlog.is_none() {
+            self.key_queues.remove(&key);
         }
         result
     }
@@ -247,6 +247,6 @@ impl WorkQueue {
         let mixer = self.unanswered.iter().fold(mixer, |mixer, ((worker, id), job)| {
             mixer.word(worker.0.into()).word(id.get().into()).optional(job.map(|job| job.place))
         });
-        self.lines().fold(mixer, |mixer, (key, line)| line.mix(mixer.word(key)))
+        self.key_queues().fold(mixer, |mixer, (key, key_queue)| key_queue.mix(mixer.word(key)))
     }
 }

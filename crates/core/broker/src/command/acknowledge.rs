@@ -8,10 +8,9 @@ use crate::effect::send;
 use crate::session::Session;
 use crate::session::outbound::{AckOutcome, Released};
 use crate::session::queue::Delivery;
-use crate::shared::passing_on::PASSING_ON_SINCE;
 use crate::{
-    Broker, CloseReason, ConnectionId, Effects, GroupId, MessageHandle, QueueName, ServerPacket, SessionSlot,
-    Undelivered, Weaknesses,
+    Broker, Capability, CloseReason, ConnectionId, Effects, GroupId, MessageHandle, Mutants, QueueName,
+    ServerPacket, SessionSlot, Timestamp, Undelivered,
 };
 
 /// The kind of an acknowledgement.
@@ -23,12 +22,12 @@ pub enum AckKind {
     PubRec,
     /// The client releases its own QoS 2 message.
     PubRel,
-    /// The client has released ours.
+    /// The client completes the handshake of a QoS 2 message that the broker sent.
     PubComp,
     /// The front end ends a handshake of any QoS, which frees its place in the window. If it could not deliver the message, the reason is
     /// the [code](Undelivered::code) of why.
     Discard,
-    /// The access list denies the client this message now, and it was not sent. It counts as complete too; one from a shared subscription
+    /// The ACL denies the client this message now, and it was not sent. It counts as complete too; one from a shared subscription
     /// goes back to the other consumers.
     Withheld,
     /// Takes the place of the last two, with the reasons of Discard, for a QoS 2 message that may have been sent before. The client may
@@ -41,7 +40,7 @@ pub enum AckKind {
 /// One acknowledgement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Ack {
-    /// Its kind.
+    /// The acknowledgement's kind.
     pub kind: AckKind,
     /// The packet identifier: the client's for PubRel, else ours.
     pub packet_id: PacketId,
@@ -54,7 +53,7 @@ pub struct Ack {
 pub struct Acknowledge {
     /// The client's connection.
     pub connection: ConnectionId,
-    /// Its session, from CONNACK.
+    /// The client's session, from CONNACK.
     pub session: SessionSlot,
     /// The acknowledgements.
     pub acks: Vec<Ack>,
@@ -65,9 +64,8 @@ impl Acknowledge {
         if !broker.admits(self.connection, self.session) {
             return;
         }
-        let to = self.connection;
-        let (weaknesses, passes_on) =
-            (broker.cluster.weaknesses, broker.cluster.behaviour >= PASSING_ON_SINCE);
+        let (to, now) = (self.connection, broker.cluster.time);
+        let (mutants, passes_on) = (broker.cluster.mutants, broker.cluster.has(Capability::PassingOn));
         let worker = broker.receivers.sessions.get(self.session).filter(|_| {
             broker.receivers.collectors.queues().any(|(_, queue)| queue.has_jobs_at(self.session))
         });
@@ -78,7 +76,7 @@ impl Acknowledge {
             let mut freed = false;
             for ack in &self.acks {
                 let counts = !session.outbound.has_job(ack.packet_id);
-                match ack.step(session, weaknesses, passes_on) {
+                match ack.step(session, mutants, passes_on, now) {
                     Step::Answer(packet) => effects.push(send(to, packet)),
                     Step::Received(packet, handle) => {
                         // A link's window counts bytes too.
@@ -168,7 +166,7 @@ enum Step {
 }
 
 impl Ack {
-    /// Why the message that it ends has not arrived, if so.
+    /// Why the message that this acknowledgement completes was not delivered, if it was not.
     #[must_use]
     pub fn undelivered(self) -> Option<Undelivered> {
         match self.kind {
@@ -180,15 +178,20 @@ impl Ack {
         }
     }
 
-    fn step(self, session: &mut Session, weaknesses: Weaknesses, passes_on: bool) -> Step {
+    fn step(self, session: &mut Session, mutants: Mutants, passes_on: bool, now: Timestamp) -> Step {
         let outbound = &mut session.outbound;
         let acked = match self.kind {
             AckKind::PubRel => {
                 let (connected, faults) = (session.last_connect, &mut outbound.faults);
-                let held = session.inbound.release(self.packet_id, connected, weaknesses, faults);
+                let held = session.inbound.release(self.packet_id, connected, mutants, faults);
                 let reason = if held { ReasonCode::Success } else { ReasonCode::PacketIdentifierNotFound };
                 return Step::Answer(ServerPacket::PubComp(self.packet_id, reason));
             }
+            AckKind::PubComp if outbound.is_freeing(self.packet_id) => {
+                return outbound.freed(self.packet_id, now).map_or(Step::Nothing, Step::Answer);
+            }
+            // The acknowledgement answers a message of the lost cluster.
+            AckKind::PubAck | AckKind::PubRec if outbound.is_freeing(self.packet_id) => return Step::Nothing,
             AckKind::PubAck => outbound.puback(self.packet_id),
             AckKind::PubRec => outbound.pubrec(self.packet_id, self.reason),
             AckKind::PubComp => outbound.pubcomp(self.packet_id),

@@ -4,7 +4,7 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use quartet_access::AccessList;
+use quartet_acl::AccessList;
 use quartet_packet::{Topic, Utf8String};
 
 use crate::cluster::stream::NodeUpOutcome;
@@ -12,9 +12,7 @@ use crate::inspect::events::SessionEnd;
 use crate::inspect::system::{NodeCounts, NodeGauges};
 use crate::routing::access::text_digest;
 use crate::{
-    ACCOUNTS_SINCE, BUDGET_BASIS_SINCE, Boot, Broker, CloseReason, Effect, Effects, LogIndex,
-    NUMBERED_SETTINGS_SINCE, NodeId, Origin, POLICIES_SINCE, REGISTRY_SINCE, REMOVALS_SINCE, RouteChange,
-    Settings,
+    Boot, Broker, Capability, CloseReason, Effect, Effects, LogIndex, NodeId, Origin, RouteChange, Settings,
 };
 
 /// Longest name and version of a node, in bytes: both are in the state and in topics.
@@ -30,7 +28,7 @@ pub struct NodeUp {
 
 impl NodeUp {
     pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
-        match broker.cluster.streams.begin(self.origin, broker.cluster.weaknesses) {
+        match broker.cluster.proposal_cursors.begin(self.origin, broker.cluster.mutants) {
             NodeUpOutcome::Stale | NodeUpOutcome::Alive { ended: None } => {}
             NodeUpOutcome::Alive { ended: Some(ended) } => broker.end_boot(ended, effects),
         }
@@ -47,7 +45,7 @@ pub struct NodeDown {
 
 impl NodeDown {
     pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
-        if broker.cluster.streams.end(self.origin, broker.cluster.weaknesses) {
+        if broker.cluster.proposal_cursors.end(self.origin, broker.cluster.mutants) {
             broker.end_boot(self.origin, effects);
         }
     }
@@ -65,10 +63,13 @@ pub struct Configure {
 }
 
 impl Configure {
-    /// The command for a cluster in which `behaviour` is in force. Settings that it does not have get their old values.
+    /// The command for a cluster in which `cluster_version` is in force. Settings that it does not have get their old values.
     #[must_use]
-    pub fn new(settings: Settings, behaviour: u16) -> Self {
-        Self { settings: settings.known_to(behaviour), numbered: behaviour >= NUMBERED_SETTINGS_SINCE }
+    pub fn new(settings: Settings, cluster_version: u16) -> Self {
+        Self {
+            settings: settings.known_to(cluster_version),
+            numbered: Capability::NumberedSettings.is_in(cluster_version),
+        }
     }
 
     /// The new settings.
@@ -77,7 +78,7 @@ impl Configure {
         &self.settings
     }
 
-    /// Whether it is written as numbers and values, which releases before 0.4.0 cannot read.
+    /// Whether the command is written as numbers and values, which releases before 0.4.0 cannot read.
     #[must_use]
     pub fn is_numbered(&self) -> bool {
         self.numbered
@@ -85,8 +86,9 @@ impl Configure {
 
     /// Lower limits apply to new content only; nothing existing is removed.
     pub(crate) fn apply(mut self, broker: &mut Broker, effects: &mut Effects) {
-        // The stored state has no place for a setting before its behaviour. But 0.3.0 takes policies at any time.
-        self.settings = self.settings.known_to(broker.cluster.behaviour.max(POLICIES_SINCE));
+        // The stored state has no place for a setting before the cluster version that adds it. But 0.3.0 takes policies at any time.
+        self.settings =
+            self.settings.known_to(broker.cluster.cluster_version.max(Capability::Policies.since()));
         let queues = self.settings.queue_qos0_messages;
         if queues != broker.cluster.settings.queue_qos0_messages {
             effects.push(Effect::Route(RouteChange::QueuesQos0(queues)));
@@ -99,6 +101,9 @@ impl Configure {
         if characters != broker.cluster.settings.control_characters_in_properties {
             effects.push(Effect::Route(RouteChange::ControlCharactersInProperties(characters)));
         }
+        if self.settings.sparkplug_aware != broker.cluster.settings.sparkplug_aware {
+            effects.push(Effect::Route(RouteChange::SparkplugAware(self.settings.sparkplug_aware)));
+        }
         broker.cluster.settings = self.settings;
         if !broker.cluster.awaits_full_queues() {
             broker.receivers.full_queues.clear();
@@ -106,22 +111,23 @@ impl Configure {
     }
 }
 
-/// Raises the behaviour version. A lower or equal one changes nothing.
+/// Raises the cluster version. A lower or equal one changes nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Upgrade {
     /// The new version.
-    pub behaviour: u16,
+    pub cluster_version: u16,
 }
 
 impl Upgrade {
     pub(crate) fn apply(self, broker: &mut Broker) {
-        if broker.cluster.behaviour < ACCOUNTS_SINCE && self.behaviour >= ACCOUNTS_SINCE {
+        if !broker.cluster.has(Capability::Accounts) && Capability::Accounts.is_in(self.cluster_version) {
             broker.queues().open_accounts();
         }
-        if broker.cluster.behaviour < BUDGET_BASIS_SINCE && self.behaviour >= BUDGET_BASIS_SINCE {
+        if !broker.cluster.has(Capability::BudgetBasis) && Capability::BudgetBasis.is_in(self.cluster_version)
+        {
             broker.store.room.keep_basis();
         }
-        broker.cluster.behaviour = broker.cluster.behaviour.max(self.behaviour);
+        broker.cluster.cluster_version = broker.cluster.cluster_version.max(self.cluster_version);
         broker.reread_access();
     }
 }
@@ -131,7 +137,7 @@ impl Upgrade {
 pub struct VoteDigest {
     /// The node.
     pub node: NodeId,
-    /// The index after which it was computed.
+    /// The index after which the digest was computed.
     pub index: LogIndex,
     /// The digest.
     pub digest: u64,
@@ -148,25 +154,28 @@ impl VoteDigest {
 /// Counters are sums since the node's process began. So the next report makes up for a lost one, and a repeated one counts once.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ReportNode {
-    /// Its live boot.
+    /// The node's live boot.
     pub origin: Origin,
-    /// The first boot of its process, from which it counts. Not above the current one.
+    /// The first boot of the node's process, from which it counts. Not above the current one.
     pub since: Boot,
     /// The report's number within that process; the first is 1.
     pub number: u64,
     /// The node's name: one topic level of at most 64 bytes.
     pub name: Utf8String,
-    /// The version of its software, at most 64 bytes.
+    /// The version of the node's software, at most 64 bytes.
     pub version: Utf8String,
     /// Sums since `since`.
     pub counts: NodeCounts,
-    /// Its current values.
+    /// The node's current values.
     pub gauges: NodeGauges,
 }
 
 impl ReportNode {
     pub(crate) fn apply(self, broker: &mut Broker) {
-        if broker.cluster.streams.alive(self.origin) && self.since <= self.origin.boot && self.is_sound() {
+        if broker.cluster.proposal_cursors.alive(self.origin)
+            && self.since <= self.origin.boot
+            && self.is_sound()
+        {
             let new = broker.system.take(self);
             if new {
                 broker.refresh_system();
@@ -196,24 +205,24 @@ impl ReportNode {
 /// The report counts only while its boot is alive, so a node that is gone does not hold up the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct ReportDisk {
-    /// Its live boot.
+    /// The node's live boot.
     pub origin: Origin,
-    /// Whether it has less free space than its reserve.
+    /// Whether the node has less free space than its reserve.
     pub short: bool,
 }
 
 impl ReportDisk {
     pub(crate) fn apply(self, broker: &mut Broker) {
-        broker.cluster.streams.report_disk(self.origin, self.short);
+        broker.cluster.proposal_cursors.report_disk(self.origin, self.short);
     }
 }
 
 /// Updates `$SYS`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct PublishSystem {
-    /// The leader that proposes it.
+    /// The leader that proposes the command.
     pub leader: NodeId,
-    /// Its Raft term: commands of an earlier leader are ignored.
+    /// The leader's Raft term: commands of an earlier leader are ignored.
     pub term: u64,
     /// Milliseconds until the leader's next update; 0: the tree is deleted.
     pub interval: u32,
@@ -234,7 +243,7 @@ impl PublishSystem {
     }
 }
 
-/// Replaces the access list.
+/// Replaces the ACL.
 ///
 /// It names the list that it replaces, so a late or repeated command changes nothing. Of two operators who change the same list at the same
 /// time, the second one's change is refused.
@@ -244,7 +253,7 @@ pub struct LoadAccess {
     pub text: Arc<str>,
     /// The entry that loaded the list which it replaces ([`AccessState::loaded_at`](crate::AccessState::loaded_at)).
     pub replaces: LogIndex,
-    /// Whether it comes from a file that a node watches.
+    /// Whether the ACL comes from a file that a node watches.
     pub from_file: bool,
 }
 
@@ -255,7 +264,7 @@ impl LoadAccess {
         }
         // Releases before 0.4.0 refuse a group without a line of its own.
         let is_known = |list: &AccessList| {
-            broker.cluster.behaviour >= REGISTRY_SINCE || list.undeclared_groups().is_empty()
+            broker.cluster.has(Capability::Registry) || list.undeclared_groups().is_empty()
         };
         let Some(list) = AccessList::restore(&self.text).ok().filter(is_known) else {
             broker.counts.counters.refused += 1;
@@ -274,7 +283,7 @@ impl LoadAccess {
 pub struct EndSession {
     /// The session's client.
     pub client_id: Utf8String,
-    /// The entry that applied its last CONNECT ([`SessionView::last_connect`](crate::SessionView::last_connect)).
+    /// The entry that applied the session's last CONNECT ([`SessionView::last_connect`](crate::SessionView::last_connect)).
     pub last_connect: LogIndex,
 }
 
@@ -286,7 +295,7 @@ impl EndSession {
             broker.receivers.sessions.get(slot).is_some_and(|session| {
                 session.last_connect == last_connect && session.kind().is_of_clients()
             });
-        if !seen || broker.cluster.behaviour < REMOVALS_SINCE {
+        if !seen || !broker.cluster.has(Capability::Removals) {
             return;
         }
         broker.take_from_owner(slot, CloseReason::AdministrativeAction, effects);
@@ -309,7 +318,7 @@ pub struct RemoveRetained {
 
 impl RemoveRetained {
     pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
-        if broker.cluster.behaviour < REMOVALS_SINCE {
+        if !broker.cluster.has(Capability::Removals) {
             return;
         }
         for (topic, number) in self.messages {

@@ -13,11 +13,10 @@ use crate::inspect::events::{NODE_LOST, SessionEnd};
 use crate::routing::access::ClientIdentity;
 use crate::session::Session;
 use crate::session::users::{ANONYMOUS, user};
-use crate::shared::passing_on::PASSING_ON_SINCE;
 use crate::stored::digest::length;
 use crate::{
-    Broker, CloseReason, ConnectionId, Effect, Effects, Limit, LogIndex, Login, Message, REGISTRY_SINCE,
-    ReceiverKind, RouteChange, ServerPacket, SessionSlot, UndeliveredCounts, Weakness, WhenWillDenied,
+    Broker, Capability, CloseReason, ConnectionId, Effect, Effects, Limit, LogIndex, Login, Message,
+    ReceiverKind, RouteChange, ServerPacket, SessionSlot, UndeliveredCounts, WhenWillDenied, mutant,
 };
 
 /// The client's identity, as the front end found it; empty for anonymous. A session belongs to its principal.
@@ -29,13 +28,13 @@ pub struct Principal(pub Utf8String);
 pub struct Connect {
     /// The new connection.
     pub connection: ConnectionId,
-    /// The last index that its node had applied when it read the packet.
+    /// The last log index that the client's node had applied when it read the packet.
     pub read_at: LogIndex,
     /// The client's id, or the one that the node assigned.
     pub client_id: Utf8String,
-    /// Its identity.
+    /// The client's identity.
     pub principal: Principal,
-    /// The protocol version it speaks.
+    /// The protocol version the client speaks.
     pub version: Version,
     /// Clean Start (5.0) or Clean Session (3.x).
     pub clean_start: bool,
@@ -44,13 +43,13 @@ pub struct Connect {
     pub session_expiry: u32,
     /// Most unacknowledged QoS 1 and 2 messages that the client accepts; 65,535 if it did not say.
     pub receive_maximum: u16,
-    /// Its will, which replaces the session's previous one.
+    /// The client's will, which replaces the session's previous one.
     pub will: Option<Will>,
-    /// Its network address, while events are published. Boxed, since this is the largest command.
+    /// The client's network address, while events are published. Boxed, since this is the largest command.
     pub address: Option<Box<Utf8String>>,
-    /// The largest packet that the client accepts, if it says so. The log has it from behaviour 4 on.
+    /// The largest packet that the client accepts, if it says so. The log has it from cluster version 4 on.
     pub maximum_packet_size: Option<u32>,
-    /// How the client has come in. The log has it from behaviour 4 on.
+    /// How the client logged in. The log has this from cluster version 4 on.
     pub login: Login,
 }
 
@@ -65,8 +64,8 @@ pub struct Will {
 
 impl Connect {
     pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
-        if !broker.cluster.streams.alive(self.connection.origin())
-            && !broker.cluster.weaknesses.has(Weakness::NoFencing)
+        if !broker.cluster.proposal_cursors.alive(self.connection.origin())
+            && !mutant!(broker.cluster.mutants, NoFencing)
         {
             broker.counts.counters.fenced += 1;
             return;
@@ -103,7 +102,10 @@ impl Connect {
         let lasts = broker.receivers.sessions.get(slot).is_some_and(|session| session.session_expiry > 0);
         // The old connection is closed before the new one gets the session ([MQTT-3.1.4-3]).
         broker.take_from_owner(slot, CloseReason::SessionTakenOver, effects);
-        if lasts && !self.clean_start {
+        if lasts
+            && !self.clean_start
+            && broker.receivers.sessions.get(slot).is_some_and(|session| session.admits(&self.principal))
+        {
             broker.publish_due_will(slot, effects);
             return self.attach(broker, slot, true, effects);
         }
@@ -119,7 +121,7 @@ impl Connect {
         self.begin(broker, undelivered, effects);
     }
 
-    /// The session of this client id. One that has ended already, but waits for left-over work, is ended first.
+    /// The live session of this client id. A session that is over, but still waits for clean-up, is deleted first.
     fn living_session(&self, broker: &mut Broker, effects: &mut Effects) -> Option<SessionSlot> {
         let slot = broker.receivers.sessions.find(self.client_id.as_bytes())?;
         let owner = broker.receivers.sessions.get(slot)?.connection;
@@ -145,21 +147,21 @@ impl Connect {
             Some(session) => session.last_connect > self.read_at,
             None => broker.receivers.ends.supersedes(self.client_id.as_bytes(), self.read_at),
         };
-        if superseded && !broker.cluster.weaknesses.has(Weakness::NoReadAt) {
+        if superseded && !mutant!(broker.cluster.mutants, NoReadAt) {
             return Some(CloseReason::Superseded);
         }
-        // Its node has judged it by a registry that may have changed since.
+        // The client's node checked the login against a registry that may have changed since.
         let withdrawal = broker.registry.refusal(
             self.client_id.as_str(),
             self.principal.0.as_str(),
             self.login,
             broker.cluster.date(),
         );
-        if let Some(why) = withdrawal.filter(|_| !broker.cluster.weaknesses.has(Weakness::ConnectNotJudged)) {
+        if let Some(why) = withdrawal.filter(|_| !mutant!(broker.cluster.mutants, ConnectNotJudged)) {
             return Some(CloseReason::Withdrawn(why));
         }
         let own = session.filter(|session| session.admits(&self.principal));
-        let replaces = self.clean_start && broker.cluster.settings.clean_start_across_users;
+        let replaces = session.is_some_and(|session| own.is_none() && self.replaces_foreign(broker, session));
         if own.is_none() && session.is_some_and(|session| !replaces || session.link.is_some()) {
             return Some(CloseReason::NotAuthorized);
         }
@@ -180,10 +182,23 @@ impl Connect {
         if full || length(broker.receivers.sessions.indexes().ending()) > most {
             return Some(CloseReason::QuotaExceeded(Limit::Sessions));
         }
-        if session.is_none() && broker.cluster.streams.short_of_disk() {
+        if session.is_none() && broker.cluster.proposal_cursors.short_of_disk() {
             return Some(CloseReason::QuotaExceeded(Limit::DiskReserve));
         }
         self.user_limit(broker, own).map(CloseReason::QuotaExceeded)
+    }
+
+    /// Whether the client may replace the session of another user. It may if an operator has assigned the client id to its user, and either
+    /// it asks for a Clean Start or no message waits.
+    fn replaces_foreign(&self, broker: &Broker, session: &Session) -> bool {
+        let is_assigned = broker.cluster.has(Capability::Scopes)
+            && broker
+                .registry
+                .users
+                .owner_of(self.client_id.as_str())
+                .is_some_and(|owner| *owner.name == *self.principal.0.as_str());
+        self.clean_start && broker.cluster.settings.clean_start_across_users
+            || is_assigned && (self.clean_start || session.waiting() == 0)
     }
 
     /// The user's limit that this CONNECT would exceed. A session of its own counts already, and so does its connection.
@@ -225,11 +240,12 @@ impl Connect {
             (broker.cluster.time, broker.cluster.index, broker.store.retained.next_number());
         let (seed, keeps_qos0) = (broker.cluster.seed, broker.cluster.settings.queue_qos0_messages);
         let maximum_packet_size =
-            self.maximum_packet_size.filter(|_| broker.cluster.behaviour >= PASSING_ON_SINCE);
-        let login = if broker.cluster.behaviour >= REGISTRY_SINCE { self.login } else { Login::default() };
-        let resends = !broker.cluster.weaknesses.has(Weakness::InflightNotResent);
+            self.maximum_packet_size.filter(|_| broker.cluster.has(Capability::PassingOn));
+        let login = if broker.cluster.has(Capability::Registry) { self.login } else { Login::default() };
+        let resends = !mutant!(broker.cluster.mutants, InflightNotResent);
         let skips_silent = broker.cluster.settings.recognise_repetitions_without_dup;
         broker.replace_will(slot, self.will, effects);
+        broker.catch_up(slot, effects);
         let holds_qos0 =
             broker.receivers.sessions.get(slot).is_some_and(|session| session.outbound.holds_qos0());
         effects.push(Effect::Route(RouteChange::Attached {
@@ -249,8 +265,8 @@ impl Connect {
             session.login = login;
             session.session_expiry = session_expiry;
             session.expires_at = None;
-            if let Some(doubts) = session.inbound.doubts_mut() {
-                doubts.connect(skips_silent);
+            if let Some(deduplication) = session.inbound.deduplication_mut() {
+                deduplication.connect(skips_silent);
             }
             let unreleased = session.inbound.iter().collect();
             let releases = session.outbound.releases();

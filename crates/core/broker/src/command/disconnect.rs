@@ -2,14 +2,14 @@
 
 use quartet_packet::Utf8String;
 
-use crate::{Broker, ConnectionId, Doubts, Effects, SessionSlot, Weakness};
+use crate::{Broker, ConnectionId, Deduplication, Effects, SessionSlot, mutant};
 
 /// A connection has ended.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Disconnect {
     /// The connection.
     pub connection: ConnectionId,
-    /// Its session, from CONNACK.
+    /// The client's session, from CONNACK.
     pub session: SessionSlot,
     /// The Session Expiry Interval of a 5.0 DISCONNECT in seconds, if it has one.
     pub session_expiry: Option<u32>,
@@ -17,7 +17,7 @@ pub struct Disconnect {
     pub will_due: bool,
     /// The reason, while events are published.
     pub reason: Option<Utf8String>,
-    /// Whether the client has sent DISCONNECT. The log has it from behaviour 4 on.
+    /// Whether the client has sent DISCONNECT. The log has it from cluster version 4 on.
     pub by_client: bool,
 }
 
@@ -41,7 +41,7 @@ impl Disconnect {
                 }
             });
         }
-        if !self.will_due && !broker.cluster.weaknesses.has(Weakness::WillKeptAfterDisconnect) {
+        if !self.will_due && !mutant!(broker.cluster.mutants, WillKeptAfterDisconnect) {
             broker.drop_will(self.session, effects);
         }
         if self.by_client
@@ -49,12 +49,11 @@ impl Disconnect {
                 .receivers
                 .sessions
                 .get(self.session)
-                .is_some_and(|session| session.inbound.doubts().is_some())
+                .is_some_and(|session| session.inbound.deduplication().is_some())
         {
-            broker
-                .receivers
-                .sessions
-                .change_inbound(self.session, |inbound| inbound.doubts_mut().map(Doubts::disconnect));
+            broker.receivers.sessions.change_inbound(self.session, |inbound| {
+                inbound.deduplication_mut().map(Deduplication::disconnect)
+            });
         }
         let unknown = if self.will_due { "connection-lost" } else { "normal" };
         broker.detach(

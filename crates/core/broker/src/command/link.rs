@@ -11,10 +11,10 @@ use crate::inspect::events::SessionEnd;
 use crate::session::link::link_client_id;
 use crate::session::{NEVER, Session};
 use crate::{
-    Broker, COLLECTORS_SINCE, CloseReason, CollectorRules, ConnectionId, Effect, Effects, JobChange,
-    LINKS_SINCE, Link, LogIndex, MAXIMUM_COLLECTORS, MAXIMUM_LINKS, Principal, QueueRule, RECEIVERS_SINCE,
+    ADDED_NOTE, Broker, Capability, CloseReason, CollectorRules, ConnectionId, DEFINED_NOTE, Effect, Effects,
+    JobChange, Link, LinkNote, LogIndex, MAXIMUM_COLLECTORS, MAXIMUM_LINKS, Principal, QueueRule,
     RouteChange, RuleHolder, ServerPacket, SessionSlot, StreamRequest, Subscription, collector,
-    refused_queue_name,
+    dead_letter_queue_name,
 };
 
 /// An operator adds, changes or removes a link.
@@ -35,27 +35,30 @@ pub enum LinkChange {
     Define {
         /// See [`Link::definition`].
         definition: Arc<str>,
-        /// Its filters; shared ones are left out. The proposer keeps the list short.
+        /// The link's filters; shared ones are left out. The proposer keeps the list short.
         filters: Vec<TopicFilter>,
         /// The options of all of them.
         options: SubscriptionOptions,
     },
-    /// Lets its messages wait.
+    /// Lets the link's messages wait.
     Pause,
     /// Lets a node run it again.
     Resume,
-    /// Ends its session, and drops the messages that it has set aside.
+    /// Deletes the link's session and its dead letters.
     Remove,
-    /// Lets the next runner set aside the messages up to this position that its target does not have.
+    /// Lets the next runner dead-letter the messages up to this position that its target does not have.
     Skip(u64),
-    /// Adds the link of a stream or a work queue, or replaces its rules. It must have the name that [`link`](crate::CollectorKind::link) gives.
+    /// Adds the link of a stream or a work queue, or replaces its rules. It must have the name that [`link`](crate::CollectorKind::link)
+    /// gives.
     Collect(CollectorRules),
-    /// Repeats or removes jobs of a work queue, from behaviour 5 on. The number tells its proposer that it was applied.
+    /// Repeats or removes jobs of a work queue, from cluster version 5 on. The number tells its proposer that it was applied.
     Jobs(u64, JobChange),
+    /// Leaves a note for its next runner, from cluster version 5 on.
+    Note(LinkNote),
 }
 
 impl LinkChange {
-    /// Its kind in one word.
+    /// The change's kind in one word.
     #[must_use]
     pub fn name(&self) -> &'static str {
         match self {
@@ -65,6 +68,7 @@ impl LinkChange {
             Self::Remove => "remove",
             Self::Skip(_) => "skip",
             Self::Jobs(..) => "jobs",
+            Self::Note(_) => "note",
         }
     }
 }
@@ -86,11 +90,12 @@ impl ChangeLink {
                 LinkChange::Pause => link.paused = true,
                 LinkChange::Resume => link.paused = false,
                 LinkChange::Skip(until) => Arc::make_mut(&mut link.marks).skipped = *until,
-                LinkChange::Remove | LinkChange::Collect(_) | LinkChange::Jobs(..) => {}
+                LinkChange::Remove | LinkChange::Collect(_) | LinkChange::Jobs(..) | LinkChange::Note(_) => {}
             }
         });
         match self.change {
             LinkChange::Define { filters, options, .. } => {
+                broker.note_date(slot, DEFINED_NOTE);
                 set_filters(broker, slot, &filters, options, effects)
             }
             LinkChange::Collect(rules) => {
@@ -102,7 +107,7 @@ impl ChangeLink {
                 set_filters(broker, slot, rules.filters(), collector::OPTIONS, effects);
                 broker.define_collector(slot, receiver.name.as_str(), rules, effects);
             }
-            LinkChange::Jobs(request, change) if broker.cluster.behaviour >= RECEIVERS_SINCE => {
+            LinkChange::Jobs(request, change) if broker.cluster.has(Capability::CommonGates) => {
                 broker
                     .receivers
                     .collectors
@@ -111,10 +116,11 @@ impl ChangeLink {
                     .for_each(|queue| queue.progress.last_request = request);
                 change.apply(slot, &mut broker.work_queues(), effects)
             }
+            LinkChange::Note(note) => broker.receivers.notes.set(slot, note),
             LinkChange::Pause | LinkChange::Resume | LinkChange::Skip(_) | LinkChange::Jobs(..) => {}
             LinkChange::Remove => {
                 broker.remove_link(self.name.as_str(), effects);
-                broker.remove_link(&refused_queue_name(self.name.as_str()), effects);
+                broker.remove_link(&dead_letter_queue_name(self.name.as_str()), effects);
             }
         }
     }
@@ -127,24 +133,25 @@ impl ChangeLink {
             }
             LinkChange::Collect(_) => (
                 "{}".into(),
-                broker.cluster.behaviour >= COLLECTORS_SINCE
+                broker.cluster.has(Capability::Collectors)
                     && broker.receivers.collectors.len() < MAXIMUM_COLLECTORS,
             ),
             LinkChange::Pause
             | LinkChange::Resume
             | LinkChange::Remove
             | LinkChange::Skip(_)
+            | LinkChange::Note(_)
             | LinkChange::Jobs(..) => return None,
         };
         let client_id = link_client_id(self.name.as_str())?;
-        if broker.cluster.behaviour < LINKS_SINCE
+        if !broker.cluster.has(Capability::Links)
             || !has_room
             || broker.receivers.sessions.find(client_id.as_bytes()).is_some()
             || broker.receivers.ends.supersedes(client_id.as_bytes(), self.read_at)
         {
             return None;
         }
-        broker.add_link(&self.name, definition, effects)
+        broker.add_link(&self.name, definition, effects).inspect(|slot| broker.note_date(*slot, ADDED_NOTE))
     }
 }
 
@@ -175,6 +182,12 @@ impl Broker {
         Some(slot)
     }
 
+    fn note_date(&mut self, link: SessionSlot, key: &str) {
+        if self.cluster.has(Capability::LinkNotes) {
+            self.receivers.notes.set_date(link, key, self.cluster.date());
+        }
+    }
+
     fn remove_link(&mut self, name: &str, effects: &mut Effects) {
         let (Some(slot), index) = (self.receivers.links.remove(name.as_bytes()), self.cluster.index) else {
             return;
@@ -187,14 +200,15 @@ impl Broker {
             self.receivers.set_queue_rule(&self.cluster, holder, QueueRule::default());
         }
         self.remove_collector(slot, effects);
+        self.receivers.notes.remove_link(slot);
         effects.push(Effect::Route(RouteChange::Link { session: slot, exists: false }));
         self.end_session(slot, SessionEnd::Operator, effects);
         self.queues().release_session(slot, effects);
     }
 
-    /// The session that keeps what a link has set aside. It is created for the first message.
-    pub(crate) fn refused_queue(&mut self, link: &str, effects: &mut Effects) -> Option<SessionSlot> {
-        let name = Utf8String::try_from(refused_queue_name(link)).ok()?;
+    /// The session that keeps a link's dead letters. It is created for the first one.
+    pub(crate) fn dead_letter_queue(&mut self, link: &str, effects: &mut Effects) -> Option<SessionSlot> {
+        let name = Utf8String::try_from(dead_letter_queue_name(link)).ok()?;
         if let Some(slot) = self.receivers.links.get(&name) {
             return Some(*slot);
         }
@@ -218,7 +232,7 @@ fn set_filters(
     // A stream that is gone gives nothing, but the link keeps its filter.
     let of_stream = |filter: &TopicFilter| {
         StreamRequest::parse(filter.as_str())
-            .filter(|_| broker.cluster.behaviour >= COLLECTORS_SINCE)?
+            .filter(|_| broker.cluster.has(Capability::Collectors))?
             .in_session()
     };
     let wanted =
@@ -255,7 +269,7 @@ impl TakeLink {
     pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
         let Self { name, runner: connection, read_at, window } = self;
         if broker.receivers.sessions.indexes().owned_by(connection).is_some()
-            || !broker.cluster.streams.alive(connection.origin())
+            || !broker.cluster.proposal_cursors.alive(connection.origin())
         {
             return;
         }
@@ -279,8 +293,8 @@ impl TakeLink {
             session.left_at = None;
             session.last_connect = index;
             // A runner asks for a window once for each connection to the other broker.
-            if let Some(doubts) = session.inbound.doubts_mut().filter(|_| window > 0) {
-                doubts.connect(skips_silent);
+            if let Some(deduplication) = session.inbound.deduplication_mut().filter(|_| window > 0) {
+                deduplication.connect(skips_silent);
             }
             let packet = ServerPacket::ConnAck {
                 session: slot,

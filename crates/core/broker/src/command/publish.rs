@@ -1,31 +1,33 @@
 //! PUBLISH: hold the identifier, match, queue in every session and retain, all in one entry.
 //!
 //! A QoS 2 message is routed here, once, and its identifier is held until PUBREL [MQTT-4.3.3-10]. So its payload goes through the log once,
-//! and subscribers get it one commit earlier than with routing at PUBREL. A publisher that gives up before PUBREL has published. `session/inbound.rs`
-//! tells a new message from a known one.
+//! and subscribers get it one commit earlier than with routing at PUBREL. A publisher that gives up before PUBREL has published.
+//! `session/inbound.rs` tells a new message from a known one.
 //!
 //! A QoS 0 message comes here if it is retained, if a receiver queues it, or if an earlier one of its connection is still on this way, so
 //! that it does not overtake that one.
+
+mod compat;
 
 use alloc::boxed::Box;
 use core::num::NonZeroU64;
 
 use quartet_packet::{PacketId, QoS, ReasonCode};
 
+use crate::compat::repetitions::Content;
 use crate::effect::send;
 use crate::gate::inbound::{self as gate, Publisher, Refusal};
 use crate::routing::fan_out::FanOut;
-use crate::session::inbound::{self, Arriving, Inbound, Recognised};
-use crate::session::repetitions::{self, Content};
+use crate::session::inbound::{self, Arriving, Recognised};
 use crate::{
-    Broker, ConnectionId, DOUBTS_SINCE, Effects, KnownMessage, Limit, Message, POLICIES_SINCE, ServerPacket,
-    SessionSlot, Weakness, WhenPublishDenied,
+    Broker, Capability, ConnectionId, Effects, KnownMessage, Limit, Message, ServerPacket, SessionSlot,
+    WhenPublishDenied, mutant,
 };
 
-/// The verdict of the front end's rules (a token's claims, quotas) on a PUBLISH. The access list is checked here.
+/// The verdict of the front end's rules (a token's claims, quotas) on a PUBLISH. The ACL is checked here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum PublishVerdict {
-    /// Route it.
+    /// Route the message.
     Admit,
     /// Answer with this code, unless the identifier is already held: a refusal must not break a handshake.
     Refuse(ReasonCode),
@@ -36,7 +38,7 @@ pub enum PublishVerdict {
 pub struct Publish {
     /// The publisher's connection.
     pub connection: ConnectionId,
-    /// Its session, from CONNACK.
+    /// The publisher's session, from CONNACK.
     pub session: SessionSlot,
     /// The publisher's packet identifier; `None` at QoS 0.
     pub packet_id: Option<PacketId>,
@@ -44,7 +46,7 @@ pub struct Publish {
     pub message: Message,
     /// The front end's verdict.
     pub verdict: PublishVerdict,
-    /// The DUP flag. The log has it from behaviour 4 on.
+    /// The DUP flag. The log has it from cluster version 4 on.
     pub dup: bool,
 }
 
@@ -66,18 +68,12 @@ impl Publish {
             });
         }
         let memory = match self.arrive(broker) {
-            Arrival::Known if broker.cluster.weaknesses.has(Weakness::HeldIdentifierRouted) => {
-                Memory::Nothing
-            }
-            Arrival::Known
-                if broker.cluster.weaknesses.has(Weakness::RefusalBreaksHandshake)
-                    && self.refusal(broker).is_some() =>
-            {
-                Memory::Nothing
-            }
-            // The same answer as before, whatever the verdict is now.
-            Arrival::Known => return effects.push(send(to, answer.with(ReasonCode::Success))),
             Arrival::New(memory) => memory,
+            // A known message gets the same answer as before, whatever the verdict is now.
+            Arrival::Known if !self.is_routed_by_mutant(broker) => {
+                return effects.push(send(to, answer.with(ReasonCode::Success)));
+            }
+            Arrival::Known => Memory::Nothing,
         };
         let is_v5 = |broker: &Broker| {
             broker.receivers.sessions.get(self.session).is_some_and(|session| session.version.is_v5())
@@ -119,20 +115,21 @@ impl Publish {
         effects.push(answer);
     }
 
-    /// Whether it has to wait for a queue that keeps, or for room among the delayed messages. Before 5.0 a client cannot be refused, so it gets no answer, and its connection
-    /// proposes the message again. Until that succeeds all later ones are deferred too, so that they keep their order.
+    /// Whether the message has to wait for a full queue that drops nothing, or for room among the delayed messages. Before 5.0 a client
+    /// cannot be refused, so it gets no answer, and its connection proposes the message again. Until that succeeds all later ones are
+    /// deferred too, so that they keep their order.
     fn is_deferred(&self, broker: &mut Broker, effects: &mut Effects) -> bool {
         let session = broker.receivers.sessions.get(self.session).filter(|session| !session.version.is_v5());
         let Some((session, packet_id)) = session.zip(self.packet_id) else { return false };
         let (first, is_held) = (session.deferred, session.inbound.holds(packet_id));
         if first.is_some_and(|first| first != packet_id)
-            && !broker.cluster.weaknesses.has(Weakness::DeferredOvertaken)
+            && !mutant!(broker.cluster.mutants, DeferredOvertaken)
         {
             return true;
         }
         let is_new = |broker: &Broker| !is_held && self.refusal(broker).is_none();
         let limit = if let Some(delay) = broker.cluster.delay_of(&self.message.topic) {
-            // Its own messages may be what fills the budget, and it could not acknowledge them meanwhile.
+            // The client's own messages may be what fills the budget, and it could not acknowledge them meanwhile.
             let may_wait = (!broker.store.delayed.is_empty()
                 || broker.receivers.waiting() > session.waiting())
                 && is_new(broker);
@@ -161,16 +158,16 @@ impl Publish {
         limit.is_some()
     }
 
-    /// Whether its message is known already.
+    /// Decides whether the message is new or already known.
     fn arrive(&self, broker: &mut Broker) -> Arrival {
         match self.packet_id {
             Some(packet_id) if self.message.qos != QoS::ExactlyOnce => {
                 broker.receivers.pass_identifier(self.session, packet_id, self.dup)
             }
-            Some(packet_id) if broker.cluster.behaviour >= DOUBTS_SINCE => {
+            Some(packet_id) if broker.cluster.has(Capability::Deduplication) => {
                 return self.recognise(packet_id, broker);
             }
-            Some(packet_id) => return self.recognise_before_doubts(packet_id, broker),
+            Some(packet_id) => return self.recognise_by_old_rules(packet_id, broker),
             None => {}
         }
         Arrival::New(Memory::Nothing)
@@ -180,13 +177,15 @@ impl Publish {
         let Some(session) = broker.receivers.sessions.get(self.session) else {
             return Arrival::New(Memory::Nothing);
         };
-        let (settings, weaknesses) = (&broker.cluster.settings, broker.cluster.weaknesses);
+        let (settings, mutants) = (&broker.cluster.settings, broker.cluster.mutants);
         let arriving = Arriving {
             packet_id,
-            content: match weaknesses.has(Weakness::AlikeContents) {
-                true => NonZeroU64::MIN,
-                false => inbound::content(broker.cluster.seed, &self.message),
-            },
+            content: mutant!(
+                mutants,
+                AlikeContents,
+                right = inbound::content(broker.cluster.seed, &self.message),
+                wrong = NonZeroU64::MIN
+            ),
             dup: self.dup,
             may_repeat: settings.recognise_repetitions
                 && (self.dup || settings.recognise_repetitions_without_dup),
@@ -195,7 +194,7 @@ impl Publish {
         match broker
             .receivers
             .sessions
-            .change_inbound(self.session, |inbound| inbound.recognise(arriving, weaknesses))
+            .change_inbound(self.session, |inbound| inbound.recognise(arriving, mutants))
         {
             None | Some(Recognised::Open) => Arrival::Known,
             Some(Recognised::Repeated) => {
@@ -210,36 +209,7 @@ impl Publish {
         }
     }
 
-    fn recognise_before_doubts(&self, packet_id: PacketId, broker: &mut Broker) -> Arrival {
-        let Some(session) = broker.receivers.sessions.get(self.session) else {
-            return Arrival::New(Memory::Nothing);
-        };
-        let (connected, inbound) = (session.last_connect, &session.inbound);
-        let remembers = inbound.repetitions().is_some();
-        if inbound.holds(packet_id) {
-            if remembers {
-                let again = |inbound: &mut Inbound| inbound.answer_again(packet_id, connected);
-                broker.receivers.sessions.change_inbound(self.session, again);
-            }
-            return Arrival::Known;
-        }
-        // The runner of a link decides that by itself.
-        let recognises = session.kind().is_of_clients()
-            && broker.cluster.behaviour >= POLICIES_SINCE
-            && broker.cluster.settings.recognise_repetitions;
-        if !recognises && !remembers {
-            return Arrival::New(Memory::Nothing);
-        }
-        let content = recognises.then(|| repetitions::content(broker.cluster.seed, &self.message));
-        let repeats = |inbound: &mut Inbound| inbound.take_back(packet_id, content, connected);
-        if broker.receivers.sessions.change_inbound(self.session, repeats) == Some(true) {
-            broker.counts.counters.newer.repetitions += 1;
-            return Arrival::Known;
-        }
-        Arrival::New(content.map_or(Memory::Nothing, Memory::BeforeDoubts))
-    }
-
-    /// Why the publisher may not publish it, if so.
+    /// The reason code, if the publisher may not publish this message.
     fn refusal(&self, broker: &Broker) -> Option<ReasonCode> {
         match self.verdict {
             PublishVerdict::Refuse(reason) => Some(reason),
@@ -250,6 +220,12 @@ impl Publish {
             }
             PublishVerdict::Admit => None,
         }
+    }
+
+    fn is_routed_by_mutant(&self, broker: &Broker) -> bool {
+        let mutants = broker.cluster.mutants;
+        mutant!(mutants, HeldIdentifierRouted)
+            || mutant!(mutants, RefusalBreaksHandshake) && self.refusal(broker).is_some()
     }
 }
 
@@ -269,9 +245,9 @@ fn reason_code(refusal: Refusal, is_v5: bool, broker: &mut Broker) -> ReasonCode
 
 /// Whether the message of a PUBLISH is known.
 enum Arrival {
-    /// It belongs to an open handshake, or repeats one that its client has released.
+    /// The PUBLISH belongs to an open handshake, or repeats one that its client has released.
     Known,
-    /// Its message is new.
+    /// The message is new.
     New(Memory),
 }
 
@@ -279,7 +255,7 @@ enum Arrival {
 #[derive(Clone, Copy)]
 enum Memory {
     Nothing,
-    BeforeDoubts(Content),
+    OfOldRules(Content),
     Message(KnownMessage),
 }
 
@@ -303,7 +279,7 @@ impl Answer {
         if let (QoS::ExactlyOnce, Some(packet_id)) = (self.qos, self.packet_id) {
             broker.receivers.sessions.change_inbound(session, |inbound| match memory {
                 Memory::Nothing => inbound.take(packet_id, None),
-                Memory::BeforeDoubts(content) => inbound.take(packet_id, Some(content)),
+                Memory::OfOldRules(content) => inbound.take(packet_id, Some(content)),
                 Memory::Message(message) => {
                     inbound.hold(packet_id, message);
                 }

@@ -3,8 +3,7 @@
 
 use alloc::vec::Vec;
 
-use crate::cluster::behaviour::TURNS_SINCE;
-use crate::{Broker, DiskReads, Effects, Message, MessageHandle, SessionSlot};
+use crate::{Broker, Capability, DiskReads, Effects, Message, MessageHandle, SessionSlot};
 
 /// One command ends after so many receivers (invariant 12). The leader proposes its other messages again.
 const RECEIVERS: u64 = 16_384;
@@ -12,13 +11,13 @@ const RECEIVERS: u64 = 16_384;
 /// Why a message is due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Due {
-    /// Its delay is over.
+    /// The message's delay is over.
     Delayed,
-    /// It is the first job of a line, and has failed for good.
+    /// The message is the first job of a key queue, and has failed for good.
     DeadLetter {
-        /// The link of its work queue.
+        /// The link of the job's work queue.
         queue: SessionSlot,
-        /// The key of its line.
+        /// The key of the job's key queue.
         key: u64,
     },
 }
@@ -45,7 +44,7 @@ impl PublishDue {
     pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
         let before = broker.counts.counters.accounts.matched;
         for (due, handle, message) in self.messages {
-            if broker.cluster.behaviour >= TURNS_SINCE
+            if broker.cluster.has(Capability::Turns)
                 && broker.counts.counters.accounts.matched - before >= RECEIVERS
             {
                 return;

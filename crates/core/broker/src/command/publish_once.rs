@@ -1,15 +1,20 @@
 //! A message of a program that has no session. Its idempotency key does the work of a packet identifier.
 
+use alloc::boxed::Box;
+use core::num::NonZeroU64;
+
 use crate::effect::send;
-use crate::gate::inbound::{Content, Publisher, Refusal};
+use crate::gate::inbound::{Content, Publisher};
+use crate::session::users::user;
 use crate::{
-    Broker, ConnectionId, Effects, LINKS_SINCE, Limit, Message, PublishKey, ServerPacket, Timestamp, UsedKey,
+    Broker, Capability, ConnectionId, Effects, Limit, Login, Message, PublishKey, ServerPacket, Timestamp,
+    UsedKey,
 };
 
 /// Publishes a message, unless its key was used before.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct PublishOnce {
-    /// It gets the [`PublishOutcome`].
+    /// This connection gets the [`PublishOutcome`].
     pub requester: ConnectionId,
     /// The idempotency key.
     pub key: PublishKey,
@@ -19,6 +24,8 @@ pub struct PublishOnce {
     pub valid_until: Timestamp,
     /// The message.
     pub message: Message,
+    /// How the user of [`Message::published_by`] has come in; `None` for an operator.
+    pub login: Option<Box<Login>>,
 }
 
 /// The result of a [`PublishOnce`].
@@ -26,17 +33,21 @@ pub struct PublishOnce {
 pub enum PublishOutcome {
     /// The message is published.
     Published,
-    /// It was published before with this key.
+    /// The message was published before with this key.
     Repeated,
     /// Another message was published with this key.
     KeyInUse,
-    /// A limit refuses it. The key stays unused.
+    /// A limit refuses the message. The key stays unused.
     Refused(Limit),
+    /// The ACL, a ban or the state of its user forbids it.
+    Denied,
+    /// The message's user has too many recent keys.
+    TooManyKeys,
 }
 
 impl PublishOnce {
     pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
-        if broker.cluster.behaviour < LINKS_SINCE || self.valid_until < broker.cluster.time {
+        if !broker.cluster.has(Capability::Links) || self.valid_until < broker.cluster.time {
             return;
         }
         let requester = self.requester;
@@ -49,14 +60,19 @@ impl PublishOnce {
     }
 
     fn publish(self, broker: &mut Broker, effects: &mut Effects) -> PublishOutcome {
-        let refusal = broker.publish(Publisher::Http, Content::New(self.message), effects).err();
-        if let Some(limit) = refusal.and_then(Refusal::limit) {
-            return PublishOutcome::Refused(limit);
+        let by = self.message.published_by.as_ref().filter(|_| self.login.is_some());
+        let user = by.and_then(|by| NonZeroU64::new(user(broker.cluster.seed, by.user.as_bytes())));
+        if user.is_some_and(|user| !broker.store.publish_keys.make_room(user, broker.cluster.time)) {
+            return PublishOutcome::TooManyKeys;
+        }
+        let publisher = self.login.map_or(Publisher::Http, |login| Publisher::HttpUser(*login));
+        if let Err(refusal) = broker.publish(publisher, Content::New(self.message), effects) {
+            return refusal.limit().map_or(PublishOutcome::Denied, PublishOutcome::Refused);
         }
         broker
             .store
             .publish_keys
-            .insert(self.key, UsedKey { content: self.content, at: broker.cluster.time });
+            .insert(self.key, UsedKey { content: self.content, at: broker.cluster.time, user });
         PublishOutcome::Published
     }
 }

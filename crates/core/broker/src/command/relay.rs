@@ -3,8 +3,8 @@
 //!
 //! | task | source | sink |
 //! | --- | --- | --- |
-//! | set a message aside, before the target's position passes it | its position | the refused messages |
-//! | retry it | the refused message | the link |
+//! | dead-letter a message, before the target's position passes it | its position | the dead letters |
+//! | retry it | the dead letter | the link |
 //! | republish | the message | subscribers |
 //! | read Kafka | the offset | subscribers |
 
@@ -18,16 +18,13 @@ use crate::effect::send;
 use crate::gate::inbound::{Publisher, Refusal};
 
 use crate::{
-    Ack, AckKind, Acknowledge, Broker, ConnectionId, Effects, Limit, LinkMarks, MAXIMUM_PARTITIONS, Message,
-    Partition, QueueName, ReceiverKind, ServerPacket, SessionSlot, Timestamp, Undelivered, Weakness,
-    link_name,
+    Ack, AckKind, Acknowledge, Broker, Capability, ConnectionId, Effects, Limit, LinkMarks, LinkNote,
+    MAXIMUM_PARTITIONS, Message, Partition, QueueName, ReceiverKind, ServerPacket, SessionSlot, Timestamp,
+    Undelivered, link_name, mutant,
 };
 
-/// The first behaviour with [`Relay`], [`LinkMarks`] and [`PublishedBy`](crate::PublishedBy).
-pub const RELAY_SINCE: u16 = 4;
-
-/// The refused messages of a link may have this part of the budget, even if that is used up.
-const REFUSED_PART: u64 = 16;
+/// A link's dead letters may use the budget divided by this number, even if the budget is used up.
+const DEAD_LETTER_PART: u64 = 16;
 
 /// Steps that are taken in order, until a limit refuses one. The proposer keeps them few.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -40,12 +37,12 @@ pub struct Relay {
     pub steps: Vec<RelayStep>,
 }
 
-/// All of its messages are taken, or none.
+/// One step of a relay. All of its messages are taken, or none.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct RelayStep {
-    /// What they were made from.
+    /// What the messages were made from.
     pub source: RelaySource,
-    /// Who gets them.
+    /// Who gets the messages.
     pub sink: RelaySink,
     /// The messages.
     pub messages: Vec<Message>,
@@ -56,48 +53,66 @@ pub struct RelayStep {
 pub enum RelaySource {
     /// A message in flight. It is acknowledged.
     Message(PacketId),
-    /// A message in flight at this position. It is marked as set aside, and stays until the runner acknowledges it.
+    /// A message in flight at this position. It is marked as a dead letter, and stays until the runner acknowledges it.
     Position(u64),
     /// The records of a partition before this offset.
     Offset(Partition, u64),
     /// Nothing. The link gets the retained messages of its filters again.
     Retained,
+    /// Nothing. The link keeps this note.
+    Note(LinkNote),
 }
 
 /// Who gets the messages of a step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum RelaySink {
-    /// They are published.
+    /// The messages are published.
     Subscribers,
-    /// The link's refused messages.
-    Refused,
-    /// The link whose refused messages these are. They keep this time of publishing.
+    /// The link's dead letters.
+    DeadLetters,
+    /// The link that these dead letters belong to. They keep this time of publishing.
     Link(Timestamp),
 }
 
 /// The answer to a [`Relay`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Relayed {
-    /// So many of the first steps were taken.
+    /// The number of steps that were taken, counted from the first.
     pub steps: u32,
     /// The limit that has refused the next one.
     pub limit: Option<Limit>,
 }
 
+impl RelayStep {
+    /// The bytes of its messages or its note.
+    #[must_use]
+    pub fn size(&self) -> usize {
+        let note = if let RelaySource::Note(note) = &self.source { note.value.len() } else { 0 };
+        note + self.messages.iter().map(|message| usize::try_from(message.size()).unwrap_or(0)).sum::<usize>()
+    }
+}
+
+impl From<RelaySource> for RelayStep {
+    /// A step without messages. No limit refuses it.
+    fn from(source: RelaySource) -> Self {
+        Self { source, sink: RelaySink::Subscribers, messages: Vec::new() }
+    }
+}
+
 impl Relay {
     pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
         let Self { connection, session: slot, steps } = self;
-        if broker.cluster.behaviour < RELAY_SINCE || !broker.admits(connection, slot) {
+        if !broker.cluster.has(Capability::Relay) || !broker.admits(connection, slot) {
             return;
         }
         let Some(session) = broker.receivers.sessions.get(slot) else { return };
         let Some(mut marks) = session.link.as_ref().map(|link| LinkMarks::clone(&link.marks)) else { return };
         let client_id = session.client_id.clone();
         let name = link_name(client_id.as_str()).unwrap_or_default();
-        if !marks.set_aside.is_empty() {
+        if !marks.dead_letters.is_empty() {
             let open: BTreeSet<_> =
                 session.outbound.inflight().values().map(|message| message.sequence + 1).collect();
-            marks.set_aside.retain(|position| open.contains(position));
+            marks.dead_letters.retain(|position| open.contains(position));
         }
         let (mut acks, mut answer) = (Vec::new(), Relayed { steps: 0, limit: None });
         for RelayStep { source, sink, messages } in steps {
@@ -129,8 +144,8 @@ impl RelaySource {
                 .sessions
                 .get(slot)
                 .is_some_and(|session| session.outbound.inflight().contains_key(id)),
-            Self::Position(position) => !marks.set_aside.contains(position),
-            Self::Offset(..) | Self::Retained => true,
+            Self::Position(position) => !marks.dead_letters.contains(position),
+            Self::Offset(..) | Self::Retained | Self::Note(_) => true,
         }
     }
 
@@ -143,15 +158,15 @@ impl RelaySource {
     ) -> Option<Ack> {
         match self {
             Self::Message(packet_id) => {
-                let reason = if sink == RelaySink::Refused {
+                let reason = if sink == RelaySink::DeadLetters {
                     Undelivered::Refused.code()
                 } else {
                     ReasonCode::Success
                 };
                 return Some(Ack { kind: AckKind::Discard, packet_id, reason });
             }
-            Self::Position(_) if broker.cluster.weaknesses.has(Weakness::SetAsideUnmarked) => {}
-            Self::Position(position) => marks.set_aside.extend([position]),
+            Self::Position(_) if mutant!(broker.cluster.mutants, DeadLetterUnmarked) => {}
+            Self::Position(position) => marks.dead_letters.extend([position]),
             Self::Offset(partition, next) if let Some(offset) = marks.offsets.get_mut(&partition) => {
                 *offset = next
             }
@@ -160,6 +175,7 @@ impl RelaySource {
             Self::Offset(Partition { topic, number }, next) => {
                 marks.offsets.extend([(Partition { topic: topic.detach(), number }, next)])
             }
+            Self::Note(note) => broker.receivers.notes.set(slot, note),
             Self::Retained if broker.store.retained.len() == 0 => {}
             Self::Retained => {
                 let below = broker.store.retained.next_number();
@@ -174,12 +190,12 @@ impl RelaySource {
 }
 
 impl RelaySink {
-    /// A link whose queue fills the budget must be able to set its first message aside, or it would never free any. A retry only moves
+    /// A link whose queue fills the budget must be able to dead-letter its first message, or it would never free any. A retry only moves
     /// messages.
     fn passes_budget(self, queue: SessionSlot, broker: &Broker) -> bool {
         let weight =
             broker.receivers.queue(QueueName::Session(queue)).map_or(0, |queue| queue.size().weight());
-        self != Self::Refused || weight <= broker.ledger().usage().budget.unwrap_or(0) / REFUSED_PART
+        self != Self::DeadLetters || weight <= broker.ledger().usage().budget.unwrap_or(0) / DEAD_LETTER_PART
     }
 
     /// Queues all messages, or returns the limit that refuses one.
@@ -192,7 +208,9 @@ impl RelaySink {
     ) -> Result<(), Limit> {
         let only = match self {
             Self::Subscribers => None,
-            Self::Refused => broker.refused_queue(name, effects).map(|queue| (queue, broker.cluster.time)),
+            Self::DeadLetters => {
+                broker.dead_letter_queue(name, effects).map(|queue| (queue, broker.cluster.time))
+            }
             Self::Link(time) => broker
                 .receivers
                 .sessions

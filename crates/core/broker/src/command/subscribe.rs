@@ -14,8 +14,8 @@ use crate::session::Session;
 use crate::session::filters::cost;
 use crate::stored::digest::length;
 use crate::{
-    Broker, COLLECTORS_SINCE, ConnectionId, Effect, Effects, Limit, RouteChange, ServerPacket, SessionSlot,
-    Subscription, Weakness,
+    Broker, Capability, ConnectionId, Effect, Effects, Limit, Mutant, RouteChange, ServerPacket, SessionSlot,
+    Subscription,
 };
 
 /// One filter of a SUBSCRIBE.
@@ -32,7 +32,7 @@ pub enum FilterRequest {
 pub struct Subscribe {
     /// The client's connection.
     pub connection: ConnectionId,
-    /// Its session, from CONNACK.
+    /// The client's session, from CONNACK.
     pub session: SessionSlot,
     /// The client's packet identifier, for the SUBACK.
     pub packet_id: PacketId,
@@ -91,10 +91,10 @@ fn limit(broker: &Broker, session: &Session, filter: &TopicFilter) -> Option<Lim
     if filter.is_shared() && filters.shared_len() >= settings.maximum_shared_subscriptions {
         return Some(Limit::SharedSubscriptions);
     }
-    broker.cluster.streams.short_of_disk().then_some(Limit::DiskReserve)
+    broker.cluster.proposal_cursors.short_of_disk().then_some(Limit::DiskReserve)
 }
 
-/// Adds one filter, if the access list and the limits allow it.
+/// Adds one filter, if the ACL and the limits allow it.
 fn subscribe(
     broker: &mut Broker,
     slot: SessionSlot,
@@ -112,7 +112,7 @@ fn subscribe(
         return refusal;
     }
     let older_form =
-        collecting.take_if(|_| filter.is_shared() && broker.cluster.mends(Weakness::ShareBesideQueue));
+        collecting.take_if(|_| filter.is_shared() && broker.cluster.has_fix_for(Mutant::ShareBesideQueue));
     let (asked, filter) =
         (filter, collecting.as_ref().map_or_else(|| filter.detach(), |collecting| collecting.filter.clone()));
     let session = broker.receivers.sessions.get(slot);
@@ -156,7 +156,7 @@ impl Broker {
             RetainHandling::DoNotSend => false,
         };
         let has_retained =
-            !(filter.is_shared() || self.cluster.behaviour >= COLLECTORS_SINCE && is_collecting(&filter));
+            !(filter.is_shared() || self.cluster.has(Capability::Collectors) && is_collecting(&filter));
         if replays && has_retained && self.store.retained.len() > 0 {
             let below = self.store.retained.next_number();
             self.receivers.sessions.change(slot, |session| session.outbound.replay(filter.clone(), below));

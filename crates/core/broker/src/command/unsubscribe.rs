@@ -6,12 +6,9 @@ use quartet_packet::{PacketId, ReasonCode, TopicFilter, Utf8String};
 
 use crate::effect::send;
 use crate::faults::FaultKind;
-use crate::{Broker, ConnectionId, Effect, Effects, RouteChange, ServerPacket, SessionSlot};
+use crate::{Broker, Capability, ConnectionId, Effect, Effects, RouteChange, ServerPacket, SessionSlot};
 
-/// The first behaviour that answers an invalid filter with 0x8F; before it, the answer is that of a missing subscription.
-const INVALID_FILTERS_SINCE: u16 = 3;
-
-/// Whether it is a valid filter.
+/// Whether the text is a valid filter.
 fn is_filter(text: &Utf8String) -> bool {
     text.disallowed().is_none() && TopicFilter::from_bytes(text.bytes().clone()).is_ok()
 }
@@ -21,7 +18,7 @@ fn is_filter(text: &Utf8String) -> bool {
 pub struct Unsubscribe {
     /// The client's connection.
     pub connection: ConnectionId,
-    /// Its session, from CONNACK.
+    /// The client's session, from CONNACK.
     pub session: SessionSlot,
     /// The client's packet identifier, for the UNSUBACK.
     pub packet_id: PacketId,
@@ -52,7 +49,8 @@ impl Unsubscribe {
                         .reduce(|one, other| one | other)
                 });
             let Some(had_replay) = had_replay else {
-                let is_invalid = broker.behaviour() >= INVALID_FILTERS_SINCE && !is_filter(filter);
+                let is_invalid =
+                    Capability::InvalidFilterCode.is_in(broker.cluster_version()) && !is_filter(filter);
                 codes.push(match is_invalid {
                     true => ReasonCode::TopicFilterInvalid,
                     false => ReasonCode::NoSubscriptionExisted,

@@ -14,24 +14,24 @@ use crate::{Calendar, MessageHandle, Timestamp};
 /// One delayed message.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct DelayedMessage {
-    /// Its number in the store of backlogs.
+    /// The message's number in the store of backlogs.
     pub number: u64,
-    /// When it is published.
+    /// When the message is published.
     pub due: Timestamp,
     /// Whether that is a date, and no replicated time.
     pub is_date: bool,
     /// Topic, properties and payload, in bytes.
     pub size: u32,
-    /// The hash of its key and its topic.
+    /// The hash of the message's key and its topic.
     pub key: Option<[u64; 2]>,
-    /// Its publisher; `None` before behaviour 5.
+    /// The message's publisher; `None` before cluster version 5.
     pub by: Option<Arc<DelayedBy>>,
 }
 
 /// Who has handed over a delayed message.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct DelayedBy {
-    /// Its user, who owns the message. It is empty for all publishers without one.
+    /// The publisher's user, who owns the message. It is empty for all publishers without one.
     pub user: Arc<str>,
     /// [`User::added`](crate::User::added), if the cluster had this user. That tells it from a later one of the same name.
     pub added: Option<u32>,
@@ -43,7 +43,7 @@ pub struct DelayedBy {
 #[derive(Clone, Debug, Default)]
 pub struct DelayedMessages {
     by_number: BTreeMap<u64, DelayedMessage>,
-    /// Those with a replicated time, and those with a date.
+    /// Two indexes: messages that are due at a replicated time, and messages that are due at a date.
     by_time: [BTreeSet<(Timestamp, u64)>; 2],
     by_key: BTreeMap<[u64; 2], u64>,
     /// The sum of each user, and its last publisher. The next message of that publisher shares this copy.
@@ -61,13 +61,13 @@ pub struct DelayedMessages {
 pub(crate) type DelayedChanges = BTreeMap<u64, Option<DelayedMessage>>;
 
 impl DelayedMessage {
-    /// Its handle.
+    /// The message's handle.
     #[must_use]
     pub fn handle(&self) -> MessageHandle {
         MessageHandle(self.number).in_backlog()
     }
 
-    /// The replicated time at which it is due.
+    /// The replicated time at which the message is due.
     #[must_use]
     pub fn due_time(&self, calendar: &Calendar) -> Timestamp {
         if self.is_date { calendar.due_time(self.due) } else { self.due }
@@ -93,7 +93,7 @@ impl DelayedMessage {
 }
 
 impl DelayedMessages {
-    /// Their number.
+    /// The number of delayed messages.
     #[must_use]
     pub fn len(&self) -> usize {
         self.by_number.len()
@@ -105,13 +105,13 @@ impl DelayedMessages {
         self.by_number.is_empty()
     }
 
-    /// The one with this number.
+    /// The message with this number.
     #[must_use]
     pub fn get(&self, number: u64) -> Option<&DelayedMessage> {
         self.by_number.get(&number)
     }
 
-    /// Those behind this [`due_time`](DelayedMessage::due_time) and number, in the order in which they are due.
+    /// The messages after this [`due_time`](DelayedMessage::due_time) and number, in the order in which they are due.
     pub fn after<'a>(
         &'a self,
         place: Option<(Timestamp, u64)>,

@@ -18,9 +18,9 @@ const LATEST: u64 = 1 << 32;
 pub struct Delay {
     /// Seconds from now, or a Unix time. `None` cancels the message with this key.
     when: Option<u64>,
-    /// It replaces the waiting message with the same key and topic.
+    /// The message replaces the waiting message with the same key and topic.
     pub key: Option<alloc::boxed::Box<str>>,
-    /// The topic to which it is published.
+    /// The topic to which the message is published.
     pub topic: Topic,
 }
 
@@ -48,7 +48,7 @@ impl Delay {
         self.when >= Some(UNIX_TIME)
     }
 
-    /// The topic is a part of it, so nobody replaces a message that the access list does not let it publish.
+    /// The topic is a part of it, so nobody replaces a message that the ACL does not let it publish.
     pub(super) fn key_hash(&self, seed: u64) -> Option<[u64; 2]> {
         let key = self.key.as_ref()?;
         let half = |half| {

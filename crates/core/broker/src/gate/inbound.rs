@@ -1,17 +1,17 @@
-//! The gate in: judges the user, bans, the ACL and the limits for every message that passes the log.
+//! The inbound gate: checks the user, bans, the ACL and the limits for every message that goes through the log.
 
 use alloc::vec::Vec;
 use core::net::IpAddr;
 
-use quartet_packet::{QoS, Topic};
+use quartet_packet::{QoS, Topic, sparkplug};
 
 use crate::routing::access::ClientIdentity;
 use crate::routing::fan_out::{FanOut, QueueAdmission};
 use crate::session::Session;
 use crate::session::users::{ANONYMOUS, user};
 use crate::{
-    Broker, Delay, Effects, Limit, Login, Message, Principal, PublishedBy, ReceiverKind, SessionSlot,
-    StoredMessage, Timestamp, Weakness, Withdrawal,
+    Broker, Delay, Effects, Limit, Login, Message, Mutant, Principal, PublishedBy, ReceiverKind, SessionSlot,
+    StoredMessage, Timestamp, Withdrawal,
 };
 
 /// Shows that a message has passed the gate.
@@ -30,36 +30,40 @@ pub(crate) enum Publisher {
     DeadLetter,
     /// This link republishes, or reads Kafka.
     Link(SessionSlot),
-    /// A link sets a message aside or retries it. Only the receiver `to` gets it, as published at `time`.
+    /// A link dead-letters a message or retries it. Only the receiver `to` gets it, as published at `time`.
     Moved { to: SessionSlot, time: Timestamp },
     /// A request over HTTP. Its operator was checked by the node.
     Http,
+    /// A user's request over HTTP. The message names the user.
+    HttpUser(Login),
     /// A message of `$events`.
     Event,
     /// A value of `$SYS`.
     System,
     /// A message of this session that another broker has acknowledged.
     Imported(SessionSlot),
+    /// The copy of a birth of Sparkplug that this user has published.
+    Certificate { user: u64 },
 }
 
 /// A message at the gate.
 pub(crate) enum Content {
-    /// It comes with its command.
+    /// The message comes with its command.
     New(Message),
-    /// It is stored already. Its reference passes to [`Accepted`].
+    /// The message is stored already. Its reference passes to [`Accepted`].
     Stored(StoredMessage),
 }
 
 /// Why a message does not come in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Refusal {
-    /// The ACL, a ban or the state of its user forbids it.
+    /// The ACL, a ban or the state of the publisher's user forbids the message.
     Denied,
     /// A node is short of disk, or the message cannot be retained.
     Limit(Limit),
     /// A receiver that keeps its messages is full.
     QueueFull(Limit),
-    /// There is no room to keep it until it is due.
+    /// There is no room to keep a delayed message until it is due.
     CannotWait(Limit),
 }
 
@@ -68,11 +72,11 @@ pub(crate) enum Refusal {
 pub(crate) struct Accepted {
     /// `None` for a message that now waits until it is due.
     fan_out: Option<FanOut>,
-    /// A full queue takes it into its reserve, and its publisher has to slow down.
+    /// A full queue takes the message into its reserve, and the publisher has to slow down.
     pub(crate) is_throttled: bool,
 }
 
-/// What a full queue that keeps does with the message of a publisher.
+/// What happens to a publisher's message at a full queue that keeps its messages.
 enum AtFullQueue {
     Refuse,
     Exceed,
@@ -89,7 +93,7 @@ impl Refusal {
 }
 
 impl Accepted {
-    /// Whether it has a receiver, or may have one when it is due.
+    /// Whether the message has a receiver, or may have one when it is due.
     pub(crate) fn is_wanted(&self) -> bool {
         self.fan_out.as_ref().is_none_or(FanOut::is_wanted)
     }
@@ -99,14 +103,14 @@ impl Accepted {
         self.fan_out.as_ref().map_or(0, FanOut::width)
     }
 
-    /// Gives it to its receivers. Returns whether one of them keeps it, or has to acknowledge it.
+    /// Gives the message to its receivers. Returns whether one of them keeps it, or has to acknowledge it.
     pub(crate) fn publish(self, broker: &mut Broker, effects: &mut Effects) -> bool {
         self.fan_out.is_none_or(|fan_out| fan_out.run(Permit(()), broker, effects))
     }
 }
 
 impl Publisher {
-    /// Its session, for No Local and for the keys of jobs.
+    /// The publisher's session, for No Local and for the keys of jobs.
     fn session(self) -> Option<SessionSlot> {
         match self {
             Self::Client(slot) | Self::Will(slot) | Self::Link(slot) | Self::Imported(slot) => Some(slot),
@@ -114,19 +118,25 @@ impl Publisher {
             | Self::DeadLetter
             | Self::Moved { .. }
             | Self::Http
+            | Self::HttpUser(_)
             | Self::Event
+            | Self::Certificate { .. }
             | Self::System => None,
         }
     }
 
     fn at_full_queue(self, keeps_failed_jobs: bool) -> AtFullQueue {
         match self {
-            Self::Client(_) | Self::Link(_) | Self::Moved { .. } | Self::Http => AtFullQueue::Refuse,
+            Self::Client(_) | Self::Link(_) | Self::Moved { .. } | Self::Http | Self::HttpUser(_) => {
+                AtFullQueue::Refuse
+            }
             Self::DeadLetter if keeps_failed_jobs => AtFullQueue::Refuse,
-            // It was acknowledged, and has had its room.
+            // The message was already acknowledged, and already took up room.
             Self::Delayed { .. } | Self::DeadLetter => AtFullQueue::Exceed,
             // Nobody could be told of a refusal.
-            Self::Will(_) | Self::Event | Self::System | Self::Imported(_) => AtFullQueue::UseReserve,
+            Self::Will(_) | Self::Event | Self::System | Self::Certificate { .. } | Self::Imported(_) => {
+                AtFullQueue::UseReserve
+            }
         }
     }
 }
@@ -149,13 +159,13 @@ impl Broker {
                 if self.may_publish(publisher, &message.topic, message.published_by.as_deref()) =>
             {
                 if let Some(limit) = self
-                    .limited_user(publisher, message.qos)
+                    .limited_user(publisher, &message)
                     .and_then(|user| self.message_limit(&message, user, effects))
                 {
                     self.counts.counters.reached.count(limit);
                     return Err(Refusal::Limit(limit));
                 }
-                if matches!(publisher, Publisher::Client(_) | Publisher::Http)
+                if matches!(publisher, Publisher::Client(_) | Publisher::Http | Publisher::HttpUser(_))
                     && let Some(delay) = self.cluster.delay_of(&message.topic)
                 {
                     return self.let_wait(publisher, &delay, message, effects);
@@ -165,7 +175,7 @@ impl Broker {
             Content::Stored(_) | Content::New(_) => return Err(Refusal::Denied),
         };
         let mut is_throttled = false;
-        match publisher.at_full_queue(self.cluster.mends(Weakness::FailedJobDropped)) {
+        match publisher.at_full_queue(self.cluster.has_fix_for(Mutant::FailedJobDropped)) {
             AtFullQueue::Refuse => match fan_out.queue_admission(
                 publisher.session().filter(|slot| publisher == Publisher::Client(*slot)),
                 self,
@@ -214,7 +224,7 @@ impl Broker {
         Ok(())
     }
 
-    /// Whether users, bans and the ACL allow it.
+    /// Whether users, bans and the ACL allow the message.
     #[inline]
     pub(crate) fn may_publish(&self, publisher: Publisher, topic: &Topic, by: Option<&PublishedBy>) -> bool {
         let by_acl = |slot| {
@@ -224,14 +234,31 @@ impl Broker {
                 .is_some_and(|session| self.rights().publishes(session.client(), topic))
         };
         match publisher {
+            Publisher::Client(_)
+            | Publisher::Will(_)
+            | Publisher::HttpUser(_)
+            | Publisher::Delayed { .. }
+                if self.cluster.settings.sparkplug_aware && sparkplug::is_of_broker(topic) =>
+            {
+                false
+            }
             // A withdrawn client is closed before its command gets here (invariant 23).
             Publisher::Client(slot) => by_acl(slot),
             // After a change of its secret a device is still a user, and others want to know that it is gone.
             Publisher::Will(slot) => {
                 self.withdrawal(slot).is_none_or(|why| why == Withdrawal::SecretEnded) && by_acl(slot)
             }
+            Publisher::HttpUser(login) => by.is_some_and(|PublishedBy { client_id, user, .. }| {
+                let client = ClientIdentity {
+                    principal: &Principal(user.clone()),
+                    client_id,
+                    kind: ReceiverKind::Client,
+                };
+                self.registry.refusal(client_id.as_str(), user.as_str(), login, self.cluster.date()).is_none()
+                    && self.rights().publishes(client, topic)
+            }),
             Publisher::Delayed { added, address } => {
-                self.delaying_client(by).is_none_or(|by| self.may_still_publish(by, added, address, topic))
+                self.named_client(by).is_none_or(|by| self.may_still_publish(by, added, address, topic))
             }
             Publisher::DeadLetter
             | Publisher::Link(_)
@@ -239,13 +266,19 @@ impl Broker {
             | Publisher::Http
             | Publisher::Event
             | Publisher::System
+            | Publisher::Certificate { .. }
             | Publisher::Imported(_) => true,
         }
     }
 
-    /// The client that has handed over a delayed message. A request over HTTP has none.
-    fn delaying_client<'a>(&self, by: Option<&'a PublishedBy>) -> Option<&'a PublishedBy> {
-        by.filter(|by| !by.client_id.is_empty() && self.cluster.mends(Weakness::DelayedUnjudged))
+    /// The client of a message that comes without a session. An operator's request has none.
+    fn named_client<'a>(&self, by: Option<&'a PublishedBy>) -> Option<&'a PublishedBy> {
+        by.filter(|by| !by.client_id.is_empty() && self.cluster.has_fix_for(Mutant::DelayedUnjudged))
+    }
+
+    fn named_user(&self, message: &Message) -> u64 {
+        self.named_client(message.published_by.as_deref())
+            .map_or(ANONYMOUS, |by| user(self.cluster.seed, by.user.as_bytes()))
     }
 
     fn may_still_publish(
@@ -275,19 +308,25 @@ impl Broker {
     }
 
     /// The user for [`message_limit`](Self::message_limit), if these limits refuse this publisher.
-    fn limited_user(&self, publisher: Publisher, qos: QoS) -> Option<u64> {
+    fn limited_user(&self, publisher: Publisher, message: &Message) -> Option<u64> {
         match publisher {
-            // Before 5.0 the only refusal is to close the connection. Such a client is not read meanwhile, and what was on its way is accepted.
+            // Before 5.0 the only refusal is to close the connection. Such a client is not read meanwhile, and what was on its way is
+            // accepted.
             Publisher::Client(slot) => self
                 .receivers
                 .sessions
                 .get(slot)
-                .filter(|session| qos > QoS::AtMostOnce && session.version.is_v5())
+                .filter(|session| message.qos > QoS::AtMostOnce && session.version.is_v5())
                 .map(|session| session.user),
             Publisher::Link(_) | Publisher::Http => Some(ANONYMOUS),
+            Publisher::HttpUser(_) => Some(self.named_user(message)),
             // These free as much disk as they take.
             Publisher::Moved { .. } | Publisher::Delayed { .. } | Publisher::DeadLetter => None,
-            Publisher::Will(_) | Publisher::Event | Publisher::System | Publisher::Imported(_) => None,
+            Publisher::Will(_)
+            | Publisher::Event
+            | Publisher::System
+            | Publisher::Certificate { .. }
+            | Publisher::Imported(_) => None,
         }
     }
 
@@ -296,7 +335,7 @@ impl Broker {
         if message.retain && message.payload.is_empty() {
             return None;
         }
-        if self.cluster.streams.short_of_disk() {
+        if self.cluster.proposal_cursors.short_of_disk() {
             return Some(Limit::DiskReserve);
         }
         message
@@ -315,7 +354,12 @@ impl Broker {
     ) -> Result<Accepted, Refusal> {
         let session = publisher.session().and_then(|slot| self.receivers.sessions.get(slot));
         message.published_by = session.map(Session::as_publisher).or(message.published_by);
-        self.delay(delay, message, session.and_then(|session| session.login.address), effects)
+        let login = if let Publisher::HttpUser(login) = publisher {
+            Some(login)
+        } else {
+            session.map(|session| session.login)
+        };
+        self.delay(delay, message, login.and_then(|login| login.address), effects)
             .inspect_err(|limit| self.queues().count_refused(*limit))
             .map_err(Refusal::CannotWait)?;
         Ok(Accepted { fan_out: None, is_throttled: false })
@@ -327,9 +371,9 @@ impl Broker {
         match publisher {
             Publisher::Moved { to, time } => FanOut::for_link(self, message, to, time),
             Publisher::System => FanOut::of_system(self, message),
-            Publisher::Delayed { .. } => {
-                let by = self.delaying_client(message.published_by.as_deref());
-                let user = by.map_or(ANONYMOUS, |by| user(self.cluster.seed, by.user.as_bytes()));
+            Publisher::Certificate { user } => FanOut::of_message(self, message, None).retained_for(user),
+            Publisher::Delayed { .. } | Publisher::HttpUser(_) => {
+                let user = self.named_user(&message);
                 FanOut::of_message(self, message, None).retained_for(user)
             }
             Publisher::Client(_)

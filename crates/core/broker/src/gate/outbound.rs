@@ -2,9 +2,10 @@
 
 use alloc::sync::Arc;
 
-use quartet_access::Subject;
+use quartet_acl::Subject;
 
-use crate::{AccessState, ClientRights, Label, Message, NEWEST_BEHAVIOUR, ServerPacket, is_notice};
+use crate::gate::certificate::Certificate;
+use crate::{AccessState, ClientRights, Label, Message, NEWEST_CLUSTER_VERSION, ServerPacket, is_notice};
 
 /// A message that has passed [`AccessState::let_out`]. A connection sends no other.
 #[derive(Clone, Debug)]
@@ -35,12 +36,21 @@ impl AccessState {
         subject: impl FnOnce() -> Subject<'a>,
     ) -> Option<Cleared> {
         let is_judged = matches!(packet, ServerPacket::Publish { handle, label: Label::None, .. } if !self.needs_check(*handle));
-        let rights = || ClientRights { list: &self.list, subject: subject(), behaviour: NEWEST_BEHAVIOUR };
+        let rights =
+            || ClientRights { list: &self.list, subject: subject(), cluster_version: NEWEST_CLUSTER_VERSION };
         let is_allowed = !self.list.is_loaded()
-            || is_judged
-            || message.is_lost()
-            || is_notice(&message.topic)
-            || rights().receive(&message.topic).allowed;
+            || match Certificate::original(&message) {
+                Some(birth) => {
+                    let rights = rights();
+                    rights.receive(&birth).allowed && rights.receive(&message.topic).allowed
+                }
+                None => {
+                    is_judged
+                        || message.is_lost()
+                        || is_notice(&message.topic)
+                        || rights().receive(&message.topic).allowed
+                }
+            };
         is_allowed.then_some(Cleared(message))
     }
 }

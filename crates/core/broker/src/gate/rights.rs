@@ -5,13 +5,10 @@
 
 use alloc::format;
 
-use quartet_access::{AccessList, Action, Decision, Subject};
+use quartet_acl::{AccessList, Action, Decision, Subject};
 use quartet_packet::{Topic, TopicFilter};
 
-use crate::{
-    COLLECTORS_SINCE, Delay, QUEUE_PREFIX, RECEIVERS_SINCE, SHARED_STREAM_PREFIX, STREAM_PREFIX, Start,
-    StreamRequest,
-};
+use crate::{Capability, Delay, QUEUE_PREFIX, SHARED_STREAM_PREFIX, STREAM_PREFIX, Start, StreamRequest};
 
 /// An ACL and the client that it is asked about.
 #[derive(Clone, Copy, Debug)]
@@ -20,8 +17,8 @@ pub struct ClientRights<'a> {
     pub list: &'a AccessList,
     /// The client, with the groups of its user.
     pub subject: Subject<'a>,
-    /// The behaviour in force.
-    pub behaviour: u16,
+    /// The cluster version in force.
+    pub cluster_version: u16,
 }
 
 /// The name of the work queue that a filter asks for, if a queue has that name.
@@ -38,7 +35,7 @@ impl ClientRights<'_> {
     #[must_use]
     pub fn publish(self, topic: &Topic) -> Decision {
         let decide = |topic| self.list.decide(self.subject, Action::Publish, topic);
-        match &Delay::of(topic).filter(|_| self.behaviour >= COLLECTORS_SINCE) {
+        match &Delay::of(topic).filter(|_| Capability::Collectors.is_in(self.cluster_version)) {
             Some(delay) => self.denying_rule(Action::Publish, topic).unwrap_or_else(|| decide(&delay.topic)),
             None => decide(topic),
         }
@@ -57,7 +54,7 @@ impl ClientRights<'_> {
         self.subscribe_within(filter, jobs, &mut steps)
     }
 
-    /// The same within a budget of steps, as [`AccessList::decide_filter_within`].
+    /// Decides whether the client may subscribe, within a budget of steps, like [`AccessList::decide_filter_within`].
     pub(crate) fn subscribe_within(
         self,
         filter: &TopicFilter,
@@ -71,11 +68,11 @@ impl ClientRights<'_> {
         let respelt = filter
             .as_str()
             .strip_prefix(SHARED_STREAM_PREFIX)
-            .filter(|_| self.behaviour >= RECEIVERS_SINCE)
+            .filter(|_| Capability::CommonGates.is_in(self.cluster_version))
             .map(|rest| format!("{STREAM_PREFIX}{rest}"));
         let stream =
             StreamRequest::parse_with(respelt.as_deref().unwrap_or(filter.as_str()), |_| Some(Start::Latest))
-                .filter(|_| self.behaviour >= COLLECTORS_SINCE);
+                .filter(|_| Capability::Collectors.is_in(self.cluster_version));
         let topics = stream.as_ref().and_then(|stream| TopicFilter::try_from(stream.filter).ok());
         let denial = stream.and_then(|stream| self.rule_against_stream(stream.name));
         denial.unwrap_or_else(|| {
@@ -104,8 +101,9 @@ impl ClientRights<'_> {
 
     /// The default of a list does not count here. It would close these features to all lists that name only real topics.
     fn denying_rule(self, action: Action, topic: &Topic) -> Option<Decision> {
-        let decision =
-            (self.behaviour >= RECEIVERS_SINCE).then(|| self.list.decide(self.subject, action, topic))?;
+        let decision = Capability::CommonGates
+            .is_in(self.cluster_version)
+            .then(|| self.list.decide(self.subject, action, topic))?;
         (!decision.allowed && decision.rule.is_some()).then_some(decision)
     }
 }

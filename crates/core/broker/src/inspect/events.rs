@@ -27,7 +27,7 @@ pub(crate) const NODE_LOST: &str = "node-lost";
 /// Why a session ends.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum SessionEnd {
-    /// Its expiry interval is 0.
+    /// The session's expiry interval is 0.
     WithConnection,
     Expired,
     CleanStart,
@@ -77,11 +77,11 @@ impl CloseReason {
 pub struct ReportRefusal {
     /// The client's id.
     pub client_id: Utf8String,
-    /// The user name in its CONNECT.
+    /// The user name in the client's CONNECT.
     pub user: Utf8String,
-    /// Its network address.
+    /// The client's network address.
     pub address: Utf8String,
-    /// What it asked for: `connect`, `subscribe` or `publish`.
+    /// What the client asked for: `connect`, `subscribe` or `publish`.
     pub action: Utf8String,
     /// The reason, as in events.
     pub reason: Utf8String,
@@ -103,7 +103,7 @@ impl ReportRefusal {
 impl ClusterState {
     /// Whether events are published now. They make the state grow, so none is while a node is short of disk.
     pub(crate) fn has_events(&self) -> bool {
-        self.settings.events && !self.streams.short_of_disk()
+        self.settings.events && !self.proposal_cursors.short_of_disk()
     }
 }
 

@@ -23,21 +23,21 @@ pub struct SessionSummary {
     pub kind: ReceiverKind,
     /// The client's id.
     pub client_id: Utf8String,
-    /// The user that it belongs to.
+    /// The user that the session belongs to.
     pub principal: Principal,
     /// The protocol version last spoken.
     pub version: Version,
-    /// Its connection, if the boot of its node is alive.
+    /// The session's connection, if the boot of its node is alive.
     pub connection: Option<ConnectionId>,
-    /// When it ends; only without a connection.
+    /// When the session expires; only without a connection.
     pub expires_at: Option<Timestamp>,
     /// Number of subscriptions.
     pub subscriptions: u64,
     /// Messages in the queue.
     pub queued_messages: u64,
-    /// Their bytes.
+    /// The size of the queued messages, in bytes.
     pub queued_bytes: u64,
-    /// Messages that its full queue has dropped.
+    /// Messages that the session's full queue has dropped.
     pub overflowed: u64,
     /// Packet identifiers in use towards the client.
     pub inflight: u64,
@@ -48,15 +48,15 @@ pub struct SessionSummary {
 /// The summary of a retained message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RetainedSummary {
-    /// Its topic.
+    /// The message's topic.
     pub topic: Topic,
-    /// The QoS it was published with.
+    /// The QoS the message was published with.
     pub qos: QoS,
     /// Topic, properties and payload, in bytes.
     pub size: u32,
-    /// When it expires.
+    /// When the message expires.
     pub expires_at: Option<Timestamp>,
-    /// Its number ([`RetainedMessage::number`](crate::RetainedMessage::number)).
+    /// The message's number ([`RetainedMessage::number`](crate::RetainedMessage::number)).
     pub number: u64,
 }
 

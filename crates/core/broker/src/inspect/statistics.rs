@@ -24,7 +24,7 @@ pub struct EventCounters {
     pub sessions_expired: u64,
     /// Wills that were published.
     pub wills_published: u64,
-    /// Wills that were due but dropped, since the access list denies them now.
+    /// Wills that were due but dropped, since the ACL denies them now.
     pub wills_denied: u64,
     /// Messages that waited in a shared subscription when its last consumer left.
     pub abandoned: u64,
@@ -34,20 +34,20 @@ pub struct EventCounters {
     pub retained_expired: u64,
     /// How often each limit was reached.
     pub reached: LimitCounts,
-    /// Events that are counted since behaviour 3.
+    /// Events that are counted since cluster version 3.
     pub newer: NewerCounters,
-    /// New QoS 2 messages under an identifier that was held for an earlier one. Since behaviour 4.
+    /// New QoS 2 messages under an identifier that was held for an earlier one. Since cluster version 4.
     pub held_identifiers_reused: u64,
-    /// What has become of messages. Since behaviour 4.
+    /// What has become of messages. Since cluster version 4.
     pub accounts: Accounts,
 }
 
-/// Events counted since behaviour 3; all 0 before.
+/// Events counted since cluster version 3; all 0 before.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct NewerCounters {
     /// QoS 2 PUBLISHes that clients repeated after PUBREL, recognised and not published again.
     pub repetitions: u64,
-    /// Messages of clients before 5.0 that were acknowledged and dropped, since the access list denies them.
+    /// Messages of clients before 5.0 that were acknowledged and dropped, since the ACL denies them.
     pub publishes_denied: u64,
     /// Messages refused because a session's queue was full.
     pub refused_for_full_queue: u64,
@@ -64,7 +64,7 @@ pub struct Statistics {
     pub ending: u64,
     /// Messages in the queues of all sessions and groups.
     pub queued_messages: u64,
-    /// Bytes of their topics, properties and payloads, counted once for each queue.
+    /// Bytes of the queued messages' topics, properties and payloads, counted once for each queue.
     pub queued_bytes: u64,
     /// Copies that are queued, or sent and not confirmed: what is open in the [`Accounts`].
     pub waiting: u64,
@@ -82,11 +82,11 @@ pub struct Statistics {
     pub groups: u64,
     /// Messages that wait in groups.
     pub group_messages: u64,
-    /// Bytes of their topics, properties and payloads.
+    /// Bytes of the messages' topics, properties and payloads.
     pub group_bytes: u64,
     /// Retained messages, without `$SYS`.
     pub retained_messages: u64,
-    /// Bytes of their topics, properties and payloads.
+    /// Bytes of the retained messages' topics, properties and payloads.
     pub retained_bytes: u64,
     /// Replays of retained messages in progress.
     pub replays: u64,
@@ -99,7 +99,7 @@ pub struct Statistics {
 }
 
 impl EventCounters {
-    /// Their hash in the digest.
+    /// The hash of the counters in the digest.
     pub(crate) fn element(&self) -> u64 {
         let mixer = DigestHasher::new(DigestKind::Header)
             .word(self.overflowed)

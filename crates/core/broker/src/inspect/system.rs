@@ -125,32 +125,32 @@ impl NodeCounts {
 /// Current values of a node at the time of its report.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct NodeGauges {
-    /// Seconds since its process began.
+    /// Seconds since the node's process began.
     pub uptime: u64,
-    /// Clients connected to it.
+    /// Clients connected to the node.
     pub clients: u64,
-    /// Memory that it holds, in bytes.
+    /// Memory that the node holds, in bytes.
     pub heap: u64,
-    /// The most memory that it ever held.
+    /// The most memory that the node ever held, in bytes.
     pub heap_maximum: u64,
 }
 
 /// The newest report of a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeReport {
-    /// The boot that sent it.
+    /// The boot that sent the report.
     pub boot: Boot,
-    /// The first boot of its process.
+    /// The first boot of the node's process.
     pub since: Boot,
     /// The report's number within that process.
     pub number: u64,
     /// The node's name.
     pub name: Utf8String,
-    /// The version of its software.
+    /// The version of the node's software.
     pub version: Utf8String,
     /// Sums since `since`.
     pub counts: NodeCounts,
-    /// Its values at that time.
+    /// The node's gauges at the time of the report.
     pub gauges: NodeGauges,
 }
 
@@ -159,9 +159,9 @@ pub struct NodeReport {
 pub struct SysState {
     /// The highest term in which a leader has updated the tree.
     pub term: u64,
-    /// That leader.
+    /// The leader of `term`.
     pub leader: NodeId,
-    /// Milliseconds until it does so again; 0: the tree is turned off.
+    /// Milliseconds until the leader updates the tree again; 0: the tree is turned off.
     pub interval: u32,
     /// Since when the cluster has been up.
     pub online_since: Timestamp,
@@ -295,6 +295,13 @@ impl Broker {
             .at
             .filter(|at| self.cluster.time.0.saturating_sub(at.0) <= 15 * 60_000)
             .map(|_| [received, sent])
+    }
+
+    /// When the load averages were last updated, and the messages that had been received and sent by then.
+    #[must_use]
+    pub fn message_totals(&self) -> Option<(Timestamp, [u64; 2])> {
+        let [_, _, _, received, sent, ..] = self.system.loads.counts;
+        Some((self.system.loads.at?, [received, sent]))
     }
 }
 

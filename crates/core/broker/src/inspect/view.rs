@@ -14,23 +14,23 @@ use crate::{
 pub struct SessionView {
     /// The kind of receiver.
     pub kind: ReceiverKind,
-    /// Its slot in the slab.
+    /// The session's slot in the slab.
     pub slot: SessionSlot,
     /// The client's id.
     pub client_id: Utf8String,
-    /// The user that it belongs to.
+    /// The user that the session belongs to.
     pub principal: Principal,
     /// The protocol version of the last connection.
     pub version: Version,
-    /// Its owner, if the owner's boot is alive.
+    /// The session's owner, if the owner's boot is alive.
     pub connection: Option<ConnectionId>,
     /// The entry that applied the last CONNECT of this client id.
     pub last_connect: LogIndex,
     /// Session Expiry Interval in force, in seconds; `u32::MAX`: never.
     pub session_expiry: u32,
-    /// When it expires; only without a connection.
+    /// When the session expires; only without a connection.
     pub expires_at: Option<Timestamp>,
-    /// Most unacknowledged messages towards its connection.
+    /// Most unacknowledged messages towards the session's connection.
     pub window: u16,
     /// QoS 2 identifiers of received messages that the client has not released.
     pub unreleased: Vec<PacketId>,
@@ -38,7 +38,7 @@ pub struct SessionView {
     pub inflight: Vec<(PacketId, InflightMessage)>,
     /// Messages in the queue.
     pub queued_messages: u64,
-    /// Bytes of their topics, properties and payloads.
+    /// Bytes of the messages' topics, properties and payloads.
     pub queued_bytes: u64,
     /// Filters whose retained messages are still being sent, in order.
     pub replays: Vec<TopicFilter>,
@@ -46,13 +46,13 @@ pub struct SessionView {
     pub readings: Vec<(TopicFilter, u64)>,
     /// Messages that were not queued because of its limits.
     pub overflowed: u64,
-    /// Messages that it will never get.
+    /// Messages that the session will never get.
     pub undelivered: UndeliveredCounts,
-    /// Its subscriptions, ordered by the bytes of their filters.
+    /// The session's subscriptions, ordered by the bytes of their filters.
     pub subscriptions: Vec<(TopicFilter, Subscription)>,
-    /// Its will, if it has one.
+    /// The session's will, if it has one.
     pub will: Option<SessionWill>,
-    /// Its shared subscriptions, in the same order.
+    /// The session's shared subscriptions, in the same order.
     pub groups: Vec<GroupView>,
 }
 
@@ -61,15 +61,15 @@ pub struct SessionView {
 pub struct GroupView {
     /// `$share/{name}/{filter}`.
     pub filter: TopicFilter,
-    /// The number of its consumers.
+    /// The number of the group's consumers.
     pub consumers: u64,
     /// Messages that wait for a free consumer.
     pub waiting_messages: u64,
-    /// Bytes of their topics, properties and payloads.
+    /// Bytes of the messages' topics, properties and payloads.
     pub waiting_bytes: u64,
     /// Messages that were not queued because of its limits.
     pub overflowed: u64,
-    /// Messages that it will never get.
+    /// Messages that the group will never get.
     pub undelivered: UndeliveredCounts,
 }
 

@@ -13,14 +13,14 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         .receivers
         .sessions
         .iter()
-        .map(|(slot, session)| (QueueName::Session(slot), session.is_hungry(), session.ending));
+        .map(|(slot, session)| (QueueName::Session(slot), session.needs_refill(), session.ending));
     let groups = broker
         .receivers
         .groups
         .iter()
-        .map(|(id, group)| (QueueName::Group(id), group.is_hungry(), group.abandoned));
+        .map(|(id, group)| (QueueName::Group(id), group.needs_refill(), group.abandoned));
     let mut ids = BTreeSet::new();
-    for (name, is_hungry, has_ended) in sessions.chain(groups) {
+    for (name, needs_refill, has_ended) in sessions.chain(groups) {
         let Some((queue, backlog)) =
             broker.receivers.queue(name).and_then(|queue| Some((queue, queue.backlog()?)))
         else {
@@ -32,7 +32,7 @@ fn check(broker: &Broker) -> Result<(), Violation> {
             .iter()
             .all(|run| run.count > 0 && core::mem::replace(&mut end, run.places().end) <= run.first);
         let is_named = ids.insert(backlog.id) && backlog.id.0 <= broker.store.room.backlogs;
-        let is_indexed = is_hungry
+        let is_indexed = needs_refill
             == broker
                 .disk_reads()
                 .refill_requests(None)

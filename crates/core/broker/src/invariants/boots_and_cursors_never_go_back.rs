@@ -6,7 +6,7 @@ use alloc::format;
 use super::{Violation, require};
 use crate::Broker;
 
-/// Its name in reports.
+/// The invariant's name in reports.
 pub const ID: &str = "boots-and-cursors-never-go-back";
 
 /// Checks the step from `before` to `after`.
@@ -14,8 +14,8 @@ pub const ID: &str = "boots-and-cursors-never-go-back";
 /// # Errors
 /// The first node for which it does not hold.
 pub fn check(before: &Broker, after: &Broker) -> Result<(), Violation> {
-    for (node, earlier) in before.cluster.streams.iter() {
-        let later = after.cluster.streams.get(node);
+    for (node, earlier) in before.cluster.proposal_cursors.iter() {
+        let later = after.cluster.proposal_cursors.get(node);
         let holds = later.is_some_and(|later| {
             let revived = later.alive && !earlier.alive;
             later.boot > earlier.boot

@@ -20,9 +20,10 @@ fn check(broker: &Broker) -> Result<(), Violation> {
                 .sessions
                 .iter()
                 .any(|(_, session)| session.unpumped && session.filters.get(&group.filter).is_some());
-            // This consumer may be allowed to take it only since the access list changed.
+            // This consumer may be allowed to take it only since the ACL changed.
             let is_looked_at = broker.acl.recheck_from.is_some_and(|from| from <= id);
-            let is_refilled = group.front().is_none() && broker.receivers.groups.hungry().contains(&id);
+            let is_refilled =
+                group.front().is_none() && broker.receivers.groups.needing_refill().contains(&id);
             require(group.unpumped || is_refilled || goes_on || is_looked_at, INVARIANT.id, || {
                 format!("{:?} wait in {}, and {slot:?} has a place", group.waiting(), group.filter)
             })?;

@@ -1,4 +1,4 @@
-//! An open job is in the window of its worker, the indexes of a work queue follow from its lines, and each collector has its link.
+//! An open job is in the window of its worker, the indexes of a work queue follow from its key queues, and each collector has its link.
 
 use alloc::format;
 
@@ -14,8 +14,9 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         })?;
     }
     for (_, queue) in broker.receivers.collectors.queues() {
-        let lines = queue.lines().map(|(key, line)| (key, line.clone()));
-        let mut fresh = WorkQueue::restored(queue.name.clone(), queue.rules.clone(), queue.progress, lines);
+        let key_queues = queue.key_queues().map(|(key, key_queue)| (key, key_queue.clone()));
+        let mut fresh =
+            WorkQueue::restored(queue.name.clone(), queue.rules.clone(), queue.progress, key_queues);
         fresh.failed.clone_from(&queue.failed);
         fresh.unanswered.clone_from(&queue.unanswered);
         fresh.former_filters.clone_from(&queue.former_filters);
@@ -25,18 +26,18 @@ fn check(broker: &Broker) -> Result<(), Violation> {
                 broker.receivers.sessions.get(*worker).is_some_and(|session| session.outbound.has_job(*id));
             require(is_there, INVARIANT.id, || format!("{worker:?} lacks the unanswered job {id:?}"))?;
         }
-        for (_, line) in queue.lines() {
-            for (worker, packet_id) in &line.handling.late {
+        for (_, key_queue) in queue.key_queues() {
+            for (worker, packet_id) in &key_queue.handling.late {
                 let sent = broker
                     .receivers
                     .sessions
                     .get(*worker)
                     .and_then(|session| session.outbound.inflight().get(packet_id)?.step.handle());
-                require(sent == line.jobs.front().map(|job| job.handle), INVARIANT.id, || {
-                    format!("{line:?} awaits a late answer to {sent:?}")
+                require(sent == key_queue.jobs.front().map(|job| job.handle), INVARIANT.id, || {
+                    format!("{key_queue:?} awaits a late answer to {sent:?}")
                 })?;
             }
-            let Stage::Open(open) = line.stage else { continue };
+            let Stage::Open(open) = key_queue.stage else { continue };
             let sent = broker
                 .receivers
                 .sessions
@@ -44,9 +45,9 @@ fn check(broker: &Broker) -> Result<(), Violation> {
                 .filter(|session| !session.ending)
                 .and_then(|session| session.outbound.inflight().get(&open.packet_id));
             let is_there = sent
-                .zip(line.jobs.front())
+                .zip(key_queue.jobs.front())
                 .is_some_and(|(sent, job)| sent.step.handle().is_none_or(|handle| handle == job.handle));
-            require(is_there, INVARIANT.id, || format!("{line:?} is {sent:?} at its worker"))?;
+            require(is_there, INVARIANT.id, || format!("{key_queue:?} is {sent:?} at its worker"))?;
         }
     }
     Ok(())

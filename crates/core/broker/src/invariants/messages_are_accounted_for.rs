@@ -3,13 +3,13 @@
 use alloc::format;
 
 use super::{Invariant, Violation, require};
-use crate::{ACCOUNTS_SINCE, Accounts, Broker, UndeliveredCounts};
+use crate::{Accounts, Broker, Capability, UndeliveredCounts};
 
 pub(super) const INVARIANT: Invariant = Invariant { id: "messages-are-accounted-for", check };
 
 fn check(broker: &Broker) -> Result<(), Violation> {
     let (accounts, waiting) = (broker.counts.counters.accounts, broker.receivers.waiting());
-    let is_right = match broker.cluster.behaviour >= ACCOUNTS_SINCE {
+    let is_right = match broker.cluster.has(Capability::Accounts) {
         true => accounts.balance() == Some(waiting),
         false => accounts == Accounts::default(),
     };

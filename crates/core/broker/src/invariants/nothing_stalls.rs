@@ -19,8 +19,8 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         let once = once && !outbound.replay_is_due();
         let place = once || (unfinished < usize::from(outbound.window()) && !outbound.is_full_of_bytes());
         let is_refilled = outbound.queue().front().is_none()
-            && broker.receivers.sessions.indexes().hungry().contains(&slot);
-        let is_read = session.hungry_reading().is_some_and(|(_, reading)| reading.ahead.is_empty());
+            && broker.receivers.sessions.indexes().needing_refill().contains(&slot);
+        let is_read = session.reading_to_refill().is_some_and(|(_, reading)| reading.ahead.is_empty());
         let going_on = session.unpumped || outbound.awaits_writing() || is_refilled || is_read;
         let stalls = broker.cluster.live(session).is_some() && place && waits && !going_on;
         require(!stalls, INVARIANT.id, || {

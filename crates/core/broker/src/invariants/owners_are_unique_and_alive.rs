@@ -18,7 +18,7 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         require(other.is_none(), INVARIANT.id, || format!("{owner:?} owns {slot:?} and {other:?}"))?;
         let origin = owner.origin();
         require(
-            broker.cluster.streams.alive(origin) != broker.cluster.ended_boots.contains_key(&origin),
+            broker.cluster.proposal_cursors.alive(origin) != broker.cluster.ended_boots.contains_key(&origin),
             INVARIANT.id,
             || format!("{slot:?} is owned by {owner:?}, whose boot is neither alive nor ending"),
         )?;

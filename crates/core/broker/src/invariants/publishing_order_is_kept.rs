@@ -14,7 +14,7 @@ use crate::{Broker, Delivery, MessageHandle};
 /// The property's name.
 pub const ID: &str = "publishing-order-is-kept";
 
-/// Checks it; `kept` are the messages that were stored before they were published.
+/// Checks the invariant; `kept` are the messages that were stored before they were published.
 ///
 /// # Errors
 /// The first session that does not keep the order.

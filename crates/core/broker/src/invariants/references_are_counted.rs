@@ -30,8 +30,8 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         .receivers
         .collectors
         .queues()
-        .flat_map(|(_, queue)| queue.lines())
-        .flat_map(|(_, line)| &line.jobs)
+        .flat_map(|(_, queue)| queue.key_queues())
+        .flat_map(|(_, key_queue)| &key_queue.jobs)
     {
         *references.entry(job.handle).or_insert(0_u32) += 1;
     }

@@ -1,5 +1,5 @@
-//! A group's message either waits in the group or is in flight to one consumer. So at every step of a client's handshake no other client gets
-//! that message ([MQTT-4.8.2-5]).
+//! A group's message either waits in the group or is in flight to one consumer. So at every step of a client's handshake no other client
+//! gets that message ([MQTT-4.8.2-5]).
 
 use alloc::collections::BTreeMap;
 use alloc::format;

@@ -2,7 +2,7 @@
 
 use super::Ledger;
 use crate::session::queue::Queue;
-use crate::{Limit, QueueName, ReceiverKind, Weakness, WhenQueueFull, WorkQueue};
+use crate::{Limit, Mutant, QueueName, ReceiverKind, WhenQueueFull, WorkQueue};
 
 /// Most of the longest queues that are asked to give way for one message. Only those that keep say no, and links are fewer.
 pub(super) const ASKED: usize = 256;
@@ -62,7 +62,8 @@ impl Ledger<'_> {
             .take(ASKED)
             .take_while(|name| weight(name) > least)
             .find(|name| self.may_lose(*name));
-        let others = self.beyond_queues(1).filter(|_| self.cluster.mends(Weakness::SmallerStreamGivesWay));
+        let others =
+            self.beyond_queues(1).filter(|_| self.cluster.has_fix_for(Mutant::SmallerStreamGivesWay));
         others.filter(|name| weight(name) > least && self.may_lose(*name)).chain(queue).max_by_key(weight)
     }
 
@@ -77,7 +78,7 @@ impl Ledger<'_> {
         let has_any = match (self.kind(name), name) {
             (ReceiverKind::WorkQueue, QueueName::Session(slot)) => {
                 !self.receivers.queue(name).is_none_or(Queue::is_empty)
-                    || self.receivers.collectors.queue(slot).and_then(WorkQueue::longest_line).is_some()
+                    || self.receivers.collectors.queue(slot).and_then(WorkQueue::longest_key_queue).is_some()
             }
             (
                 ReceiverKind::Client

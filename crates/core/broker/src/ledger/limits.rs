@@ -10,8 +10,8 @@ use crate::session::queue::room::{Excess, QueueLoad};
 use crate::session::users::ANONYMOUS;
 use crate::stored::digest::length;
 use crate::{
-    BACKLOG_SINCE, Limit, MAXIMUM_DELAYED, QueueLimits, QueueName, RECEIVERS_SINCE, ReceiverKind, RuleHolder,
-    WhenLinkQueueFull, WhenQueueFull,
+    Capability, Limit, MAXIMUM_DELAYED, QueueLimits, QueueName, ReceiverKind, RuleHolder, WhenLinkQueueFull,
+    WhenQueueFull,
 };
 
 /// An owner may grow while the budget has this part (an eighth) of the owner's size left. So no owner takes the room of the others.
@@ -39,7 +39,7 @@ impl Ledger<'_> {
             ReceiverKind::Link | ReceiverKind::DeadLetters => of_links,
             // A cluster from before 0.4.0 has `Same` without anybody's choice, and only an operator may have jobs dropped.
             ReceiverKind::WorkQueue => {
-                of_links.or((self.cluster.behaviour >= RECEIVERS_SINCE).then_some(WhenQueueFull::Keep))
+                of_links.or(self.cluster.has(Capability::CommonGates).then_some(WhenQueueFull::Keep))
             }
             ReceiverKind::Stream => {
                 let (bytes, age) = self
@@ -107,7 +107,7 @@ impl Ledger<'_> {
                     let usage = (session.user != ANONYMOUS)
                         .then(|| self.receivers.sessions.indexes().users().of(session.user))?;
                     // Sessions that were left behind do not fill the quota of one that is in use.
-                    let is_in_use = session.connection.is_some() && self.cluster.behaviour >= BACKLOG_SINCE;
+                    let is_in_use = session.connection.is_some() && self.cluster.has(Capability::Backlogs);
                     let waiting = if is_in_use { usage.queued_connected } else { usage.queued };
                     QueueLoad { count: load.count + others, ..load }.over(
                         Limit::UserQueue,

@@ -14,9 +14,9 @@ use crate::{Collector, LEFT_FOR_OTHERS, QueueLimits, QueueName, Receiver, WhenQu
 /// Whom stored bytes belong to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Owner {
-    /// They wait for this receiver.
+    /// The bytes wait for this receiver.
     Receiver(Receiver),
-    /// They are the delayed messages of this user. The name is empty for all publishers without one.
+    /// The bytes are the delayed messages of this user. The name is empty for all publishers without one.
     Delayed(Arc<str>),
 }
 
@@ -25,18 +25,18 @@ pub enum Owner {
 pub struct Holding {
     /// The owner.
     pub owner: Owner,
-    /// The number of its messages.
+    /// The number of the owner's messages.
     pub messages: u64,
     /// The bytes of their topics, properties and payloads.
     pub bytes: u64,
-    /// The number of its messages that are not in memory.
+    /// The number of the owner's messages that are not in memory.
     pub on_disk: u64,
-    /// Its limits.
+    /// The owner's limits.
     pub limits: QueueLimits,
 }
 
 impl Holding {
-    /// Its bytes as the budget counts them.
+    /// The owner's bytes as the budget counts them.
     #[must_use]
     pub fn weight(&self) -> u64 {
         weight(self.messages, self.bytes)

@@ -11,19 +11,16 @@ use alloc::boxed::Box;
 
 use crate::stored::digest::DigestHasher;
 use crate::views::Queues;
-use crate::{Effect, Effects, QueueName, Receivers, Undelivered, UndeliveredCounts};
-
-/// The first behaviour that keeps accounts. They begin with the messages that wait then.
-pub const ACCOUNTS_SINCE: u16 = 4;
+use crate::{Capability, Effect, Effects, QueueName, Receivers, Undelivered, UndeliveredCounts};
 
 /// The accounts of the cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Accounts {
     /// Copies for sessions, links and shared subscriptions.
     pub matched: u64,
-    /// Those that arrived.
+    /// The number of copies that were delivered.
     pub delivered: u64,
-    /// Those that never will.
+    /// The numbers of copies that will never be delivered.
     pub undelivered: UndeliveredCounts,
 }
 
@@ -34,7 +31,7 @@ impl Accounts {
         self.matched.checked_sub(self.delivered + self.undelivered.total())
     }
 
-    /// Adds nothing while they are empty, so that older releases get the same digest.
+    /// Adds nothing while the accounts are empty, so that older releases get the same digest.
     pub(crate) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
         match self.matched {
             0 => mixer,
@@ -63,7 +60,7 @@ impl Queues<'_> {
     }
 
     fn accounts(&mut self) -> Option<&mut Accounts> {
-        (self.cluster.behaviour >= ACCOUNTS_SINCE).then_some(&mut self.counts.counters.accounts)
+        self.cluster.has(Capability::Accounts).then_some(&mut self.counts.counters.accounts)
     }
 
     pub(crate) fn count_matched(&mut self, count: u64) {
@@ -114,7 +111,7 @@ impl Queues<'_> {
         }
     }
 
-    /// So many copies have expired before they were sent.
+    /// Records that `count` copies have expired before they were sent.
     pub(crate) fn count_expired(&mut self, receiver: QueueName, count: u64, effects: &mut Effects) {
         self.counts.counters.expired += count;
         // The queue of a session that has ended was counted then.

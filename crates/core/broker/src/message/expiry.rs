@@ -13,19 +13,16 @@ use crate::cluster::ClusterState;
 use crate::session::queue::ExpiryChange;
 use crate::views::Queues;
 use crate::{
-    Backlog, Effect, Effects, GroupId, Limit, MessageHandle, QueueName, Receivers, RouteChange, SessionSlot,
-    Timestamp,
+    Backlog, Capability, Effect, Effects, GroupId, Limit, MessageHandle, QueueName, Receivers, RouteChange,
+    SessionSlot, Timestamp,
 };
 
-/// The first behaviour that does so. Before it an expired message was dropped when its turn came.
-const EARLY_EXPIRY_SINCE: u16 = 3;
-
 impl Receivers {
-    /// When the next queued message expires, if the behaviour in force removes it.
+    /// When the next queued message expires, if the cluster version in force removes it.
     pub(crate) fn next_expiry(&self, cluster: &ClusterState) -> Option<Timestamp> {
         let first = self.sessions.first_expiry().map(|(at, _)| at);
         let first = first.into_iter().chain(self.groups.first_expiry().map(|(at, _)| at)).min();
-        first.filter(|_| cluster.behaviour >= EARLY_EXPIRY_SINCE)
+        first.filter(|_| cluster.has(Capability::EarlyExpiry))
     }
 }
 
@@ -53,7 +50,7 @@ impl Queues<'_> {
 
     /// Removes the message of a session's queue that expired first; false if none has expired.
     pub(crate) fn expire_of_session(&mut self, slot: SessionSlot, effects: &mut Effects) -> bool {
-        if self.cluster.behaviour < EARLY_EXPIRY_SINCE {
+        if !self.cluster.has(Capability::EarlyExpiry) {
             return false;
         }
         if self.receivers.sessions.backlog_has_expired(slot, self.cluster.time) {
@@ -73,7 +70,7 @@ impl Queues<'_> {
 
     /// Removes the message of a group that expired first; false if none has expired.
     pub(crate) fn expire_of_group(&mut self, id: GroupId, effects: &mut Effects) -> bool {
-        if self.cluster.behaviour < EARLY_EXPIRY_SINCE {
+        if !self.cluster.has(Capability::EarlyExpiry) {
             return false;
         }
         if self.receivers.groups.backlog_has_expired(id, self.cluster.time) {
@@ -92,7 +89,7 @@ impl Queues<'_> {
         effects: &mut Effects,
     ) -> Option<Limit> {
         let limit = self.store.retained.limit(topic, size, user, &self.cluster.settings)?;
-        if self.cluster.behaviour < EARLY_EXPIRY_SINCE {
+        if !self.cluster.has(Capability::EarlyExpiry) {
             return Some(limit);
         }
         // One expired message makes room for one of its size. A larger one may use this entry's spare work to remove more.
@@ -125,7 +122,7 @@ impl Queues<'_> {
 impl ClusterState {
     /// Whether a message that has to wait has expired already.
     pub(crate) fn expires_at_once(&self, expires_at: Option<Timestamp>) -> bool {
-        self.behaviour >= EARLY_EXPIRY_SINCE && expires_at.is_some_and(|at| at <= self.time)
+        Capability::EarlyExpiry.is_in(self.cluster_version) && expires_at.is_some_and(|at| at <= self.time)
     }
 }
 

@@ -2,14 +2,21 @@
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::mem;
+use core::num::NonZeroU64;
 
 use crate::Timestamp;
 use crate::stored::digest::{DigestHasher, DigestKind};
 
 /// Seconds that a key is remembered: programs repeat a request within minutes, job queues within hours.
 const REMEMBERED: u32 = 24 * 60 * 60;
-/// Most keys. Each costs about a hundred bytes of memory on every node. Beyond it the oldest is forgotten.
+/// Most keys of operators, and most keys of users. Each costs about a hundred bytes of memory on every node.
 const MAXIMUM_KEYS: usize = 1_000_000;
+
+/// Seconds before which no key of a user is forgotten. A new key is refused instead.
+const PROMISED: u32 = 10 * 60;
+
+const OF_OPERATORS: usize = 0;
+const OF_USERS: usize = 1;
 
 /// The hash of an idempotency key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -18,17 +25,21 @@ pub struct PublishKey(pub [u8; 16]);
 /// What is remembered of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct UsedKey {
-    /// The hash of its message.
+    /// The hash of the key's message.
     pub content: u64,
     /// When the message was published.
     pub at: Timestamp,
+    /// The hash of the key's user; `None` for an operator.
+    pub user: Option<NonZeroU64>,
 }
 
 /// The remembered keys.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PublishKeys {
     by_key: BTreeMap<PublishKey, UsedKey>,
-    by_age: BTreeSet<(Timestamp, PublishKey)>,
+    /// Two indexes by age: the keys of operators, and the keys of users.
+    by_age: [BTreeSet<(Timestamp, PublishKey)>; 2],
+    count_by_user: BTreeMap<NonZeroU64, usize>,
     digest: u64,
     /// Changes since the last checkpoint.
     changed: BTreeMap<PublishKey, Option<UsedKey>>,
@@ -39,10 +50,16 @@ impl PublishKeys {
         self.by_key.get(&key).copied()
     }
 
+    /// Makes room for a key of this user; false if there is none. A user may have as many keys as are still free, so none takes all.
+    pub(crate) fn make_room(&mut self, user: NonZeroU64, now: Timestamp) -> bool {
+        self.count_by_user.get(&user).unwrap_or(&0) + self.by_age[OF_USERS].len() < MAXIMUM_KEYS
+            || self.forget_older(OF_USERS, PROMISED, now)
+    }
+
     /// Remembers a new key.
     pub(crate) fn insert(&mut self, key: PublishKey, used: UsedKey) {
-        if self.by_key.len() >= MAXIMUM_KEYS {
-            self.forget_oldest();
+        if used.user.is_none() && self.by_age[OF_OPERATORS].len() >= MAXIMUM_KEYS {
+            self.forget_older(OF_OPERATORS, 0, used.at);
         }
         self.restore(key, used);
         self.changed.insert(key, Some(used));
@@ -52,22 +69,36 @@ impl PublishKeys {
     pub(crate) fn restore(&mut self, key: PublishKey, used: UsedKey) {
         self.digest ^= element((key, used));
         self.by_key.insert(key, used);
-        self.by_age.insert((used.at, key));
+        self.by_age[used.user.map_or(OF_OPERATORS, |_| OF_USERS)].insert((used.at, key));
+        if let Some(user) = used.user {
+            *self.count_by_user.entry(user).or_default() += 1;
+        }
     }
 
     /// Forgets keys that are too old, one unit of the budget each.
     pub(crate) fn expire(&mut self, now: Timestamp, budget: &mut u32) {
-        while *budget > 0 && self.by_age.first().is_some_and(|(at, _)| at.plus_seconds(REMEMBERED) <= now) {
+        while *budget > 0
+            && [OF_OPERATORS, OF_USERS].into_iter().any(|whose| self.forget_older(whose, REMEMBERED, now))
+        {
             *budget -= 1;
-            self.forget_oldest();
         }
     }
 
-    fn forget_oldest(&mut self) {
-        if let Some(entry) = self.by_age.pop_first().and_then(|(_, key)| self.by_key.remove_entry(&key)) {
-            self.digest ^= element(entry);
-            self.changed.insert(entry.0, None);
+    /// Forgets the oldest key, if it is so many seconds old.
+    fn forget_older(&mut self, whose: usize, seconds: u32, now: Timestamp) -> bool {
+        let oldest = self.by_age[whose].first().filter(|(at, _)| at.plus_seconds(seconds) <= now);
+        let Some((key, used)) = oldest.and_then(|(_, key)| self.by_key.remove_entry(key)) else {
+            return false;
+        };
+        self.by_age[whose].pop_first();
+        self.digest ^= element((key, used));
+        self.changed.insert(key, None);
+        if let Some(user) = used.user
+            && let Some(count @ 2..) = self.count_by_user.remove(&user)
+        {
+            self.count_by_user.insert(user, count - 1);
         }
+        true
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (PublishKey, UsedKey)> {
@@ -95,5 +126,30 @@ impl PublishKeys {
 }
 
 fn element((key, used): (PublishKey, UsedKey)) -> u64 {
-    DigestHasher::new(DigestKind::PublishKey).bytes(&key.0).word(used.content).word(used.at.0).finish()
+    let mixer = DigestHasher::new(DigestKind::PublishKey).bytes(&key.0).word(used.content).word(used.at.0);
+    used.user.map_or(mixer, |user| mixer.word(user.get())).finish()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_user_at_its_bound_is_refused_and_others_are_not() {
+        let (mut keys, busy, start) = (PublishKeys::default(), NonZeroU64::MIN, Timestamp(0));
+        let mut count = 0_u128;
+        while keys.make_room(busy, start.plus_seconds(PROMISED - 1)) {
+            keys.restore(
+                PublishKey(count.to_be_bytes()),
+                UsedKey { content: 0, at: start, user: Some(busy) },
+            );
+            count += 1;
+        }
+        assert_eq!(count, 500_000);
+        assert!(keys.make_room(NonZeroU64::MAX, start) && keys.get(PublishKey([0; 16])).is_some());
+        assert!(
+            keys.make_room(busy, start.plus_seconds(PROMISED)) && keys.get(PublishKey([0; 16])).is_none()
+        );
+        assert_eq!(keys.count_by_user[&busy], 499_999);
+    }
 }

@@ -50,11 +50,11 @@ pub struct RetainedMessage {
     pub handle: MessageHandle,
     /// The QoS as published.
     pub qos: QoS,
-    /// When its Message Expiry Interval ends and it is removed ([MQTT-3.3.2-5]).
+    /// When the message's Message Expiry Interval ends and it is removed ([MQTT-3.3.2-5]).
     pub expires_at: Option<Timestamp>,
     /// Topic, properties and payload, in bytes.
     pub size: u32,
-    /// Its number, counted over all retained messages of the cluster.
+    /// The message's number, counted over all retained messages of the cluster.
     pub number: u64,
     /// Hash of the publisher's client id under the state's seed, for No Local ([MQTT-3.8.3-3]).
     pub publisher: u64,
@@ -63,7 +63,7 @@ pub struct RetainedMessage {
 }
 
 impl RetainedMessage {
-    /// Whether it has expired, though it may not be removed yet.
+    /// Whether the message has expired, though it may not be removed yet.
     pub(crate) fn expired(&self, now: Timestamp) -> bool {
         self.expires_at.is_some_and(|at| at <= now)
     }
@@ -81,7 +81,7 @@ impl RetainedMessage {
             .finish()
     }
 
-    /// What it counts towards its user's limits.
+    /// What the message counts towards its user's limits.
     fn usage(&self) -> UserUsage {
         UserUsage { retained: 1, retained_bytes: u64::from(self.size), ..UserUsage::default() }
     }
@@ -215,7 +215,7 @@ impl RetainedMessages {
         self.remove_key(&key(topic))
     }
 
-    /// The same if the message still has this number. Messages of `$SYS` stay.
+    /// Removes and returns a topic's message if it still has this number. Messages of `$SYS` stay.
     pub(crate) fn remove_numbered(&mut self, topic: &Topic, number: u64) -> Option<MessageHandle> {
         let same = self.get(topic).is_some_and(|retained| retained.number == number);
         (same && !is_system(topic.as_bytes(), b'/')).then(|| self.remove(topic)).flatten()

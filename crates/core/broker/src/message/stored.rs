@@ -10,17 +10,17 @@ use crate::{Message, MessageHandle};
 pub struct StoredMessage {
     /// The message in the store.
     pub handle: MessageHandle,
-    /// Its topic.
+    /// The message's topic.
     pub topic: Topic,
-    /// Its QoS.
+    /// The message's QoS.
     pub qos: QoS,
-    /// Its RETAIN flag.
+    /// The message's RETAIN flag.
     pub retain: bool,
     /// Message Expiry Interval in seconds, counted from when it is published.
     pub message_expiry: Option<u32>,
     /// Topic, properties and payload, in bytes.
     pub size: u32,
-    /// Whether it has a payload. With RETAIN, one without a payload deletes the retained message ([MQTT-3.3.1-6]).
+    /// Whether the message has a payload. With RETAIN, one without a payload deletes the retained message ([MQTT-3.3.1-6]).
     pub has_payload: bool,
 }
 

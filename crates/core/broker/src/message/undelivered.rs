@@ -15,7 +15,7 @@ macro_rules! reasons {
             /// All reasons.
             pub const ALL: [Self; [$($name),*].len()] = [$(Self::$reason),*];
 
-            /// Its name in metrics, logs and the API.
+            /// The reason's name in metrics, logs and the API.
             #[must_use]
             pub fn name(self) -> &'static str {
                 match self { $(Self::$reason => $name,)* }
@@ -49,8 +49,8 @@ reasons! {
     AwayAtQos0 "away_at_qos_0", "they were for QoS 0, and the receiver was away", "publish and subscribe at QoS 1 or 2, or set queue_qos0_messages";
     NoMember "no_member", "the last member left the shared subscription while they waited", "keep one member with a session that lasts";
     Refused "refused_by_receiver", "the client or the target of the link refused them", "see the log of the receiver, or quartet link show";
-    ReceiverDenied "receiver_denied", "the receiver was not allowed to read their topic", "allow the topic in the access list";
-    PublisherDenied "publisher_denied", "the publisher was not allowed to publish, which MQTT 3.1.1 cannot say, or no longer when a delayed message was due", "allow the topic in the access list";
+    ReceiverDenied "receiver_denied", "the receiver was not allowed to read their topic", "allow the topic in the ACL";
+    PublisherDenied "publisher_denied", "the publisher was not allowed to publish, which MQTT 3.1.1 cannot say, or no longer when a delayed message was due", "allow the topic in the ACL";
     Characters "control_characters", "their topic or properties had characters at which clients close the connection", "let the publisher leave them out";
     ShortOfDisk "short_of_disk", "they were QoS 0 messages for a link, and a node was short of disk", "free disk space on that node";
     Deleted "deleted_from_stream", "a stream deleted these positions before its reader got there; not all of them need have matched",
@@ -72,14 +72,14 @@ impl Undelivered {
     /// The code for a QoS 2 message that is too large now, and may have been sent before. No other member gets it [MQTT-4.8.2-5].
     pub const TOO_LARGE_AFTER_A_SEND: ReasonCode = ReasonCode::QuotaExceeded;
 
-    /// Its number in stored counts.
+    /// The reason's number in stored counts.
     #[must_use]
     #[expect(clippy::as_conversions, reason = "the place in the list")]
     pub fn number(self) -> u8 {
         self as u8
     }
 
-    /// Its code in a [`Discard`](crate::AckKind::Discard).
+    /// The reason's code in a [`Discard`](crate::AckKind::Discard).
     #[must_use]
     pub fn code(self) -> ReasonCode {
         CODES
@@ -140,7 +140,7 @@ mod tests {
             let row =
                 alloc::format!("| `{}` | {} | {} | {level} |", reason.name(), reason.why(), reason.remedy());
             assert!(
-                include_str!("../../../../docs/undelivered.md").contains(&row),
+                include_str!("../../../../../docs/undelivered.md").contains(&row),
                 "docs/undelivered.md lacks {row}"
             );
         }

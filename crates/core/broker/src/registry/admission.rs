@@ -9,7 +9,7 @@ use crate::{SecretId, Timestamp};
 /// How a client has come in.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Login {
-    /// Its address. Connections from before behaviour 4 have none.
+    /// The client's address. Connections from before cluster version 4 have none.
     pub address: Option<IpAddr>,
     /// The secret of the cluster's user that its node has checked. `None` if something else has proved its name.
     pub secret: Option<SecretId>,
@@ -18,17 +18,17 @@ pub struct Login {
 /// Why the registry refuses a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Withdrawal {
-    /// Its client id, its user or its address is banned.
+    /// The client id, the user or the address is banned.
     Banned,
-    /// Its user is disabled.
+    /// The client's user is disabled.
     Disabled,
-    /// The end date of its user has come.
+    /// The client's user has expired.
     Ended,
-    /// Its user is removed.
+    /// The client's user is removed.
     Removed,
-    /// The secret that it has used counts no more.
+    /// The secret that the client has used is no longer valid.
     SecretEnded,
-    /// Its client id is another user's, or not one of its own.
+    /// The client's client id is another user's, or not one of its own.
     ClientId,
 }
 
@@ -55,7 +55,7 @@ impl Registry {
 }
 
 impl Login {
-    /// Adds nothing if it is empty, so that older releases get the same digest.
+    /// Adds nothing if the login is empty, so that older releases get the same digest.
     pub(crate) fn mix(self, mixer: DigestHasher) -> DigestHasher {
         let mixer = self.address.into_iter().fold(mixer, DigestHasher::address);
         self.secret.iter().fold(mixer, |mixer, secret| mixer.word(secret.0))

@@ -26,7 +26,7 @@ pub struct Deed {
     pub node: Box<str>,
     /// The kind of change, such as `user disable`.
     pub action: Box<str>,
-    /// What it changes. It has no secret.
+    /// What is changed. This text contains no secret.
     pub subject: Box<str>,
 }
 
@@ -35,11 +35,11 @@ pub struct Deed {
 pub struct AuditRecord {
     /// Counts from 1, without gaps.
     pub number: u64,
-    /// When it was asked for, by the clock of that node.
+    /// When the change was requested, by the clock of the node that took the request.
     pub time: Timestamp,
     /// The change.
     pub deed: Deed,
-    /// It was recorded before it was tried, and then it failed.
+    /// The change was recorded before it was tried, and then it failed.
     pub has_failed: bool,
 }
 
@@ -61,7 +61,7 @@ impl AuditTrail {
 }
 
 impl Deed {
-    /// Its fields, in their order on disk, with their names in events.
+    /// The fields, in their order on disk, with their names in events.
     #[must_use]
     pub fn fields(&self) -> [(&'static str, &str); 6] {
         let Self { who, proof, from, node, action, subject } = self;
@@ -85,7 +85,7 @@ impl AuditRecord {
 
 impl Broker {
     /// Adds a record, and returns its number.
-    pub(super) fn record(&mut self, deed: Deed, time: Timestamp, effects: &mut Effects) -> u64 {
+    pub(crate) fn record(&mut self, deed: Deed, time: Timestamp, effects: &mut Effects) -> u64 {
         let trail = &self.registry.audit;
         let number = trail.newest() + 1;
         if let Some((oldest, _)) = trail.0.first_key_value().filter(|_| trail.0.len() >= AUDIT_RECORDS) {

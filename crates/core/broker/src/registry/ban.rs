@@ -26,15 +26,15 @@ pub enum BanTarget {
 /// One ban.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Ban {
-    /// Whom it refuses.
+    /// Whom the ban refuses.
     pub target: BanTarget,
     /// Why, for other operators.
     pub reason: Box<str>,
-    /// The operator who made it.
+    /// The operator who made the ban.
     pub by: Box<str>,
-    /// When it was made.
+    /// When the ban was made.
     pub since: Timestamp,
-    /// When it ends.
+    /// When the ban expires.
     pub until: Option<Timestamp>,
 }
 
@@ -48,7 +48,7 @@ pub struct Bans {
 }
 
 impl BanTarget {
-    /// Its kind and its value, as operators write them.
+    /// The target's kind and its value, as operators write them.
     #[must_use]
     pub fn parts(&self) -> (&'static str, String) {
         match self {

@@ -8,12 +8,12 @@ use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use super::RegistryHead;
 use super::rows::{RegistryKey, RegistryRow};
-use super::{REGISTRY_SINCE, RegistryHead};
 use crate::stored::digest::{DigestHasher, length};
 use crate::{
-    ApiToken, Ban, BanTarget, Broker, CookieId, Deed, Effects, Expects, LogIndex, MAXIMUM_BANS,
-    MAXIMUM_SIGN_OUTS, MAXIMUM_TOKENS, Timestamp, User, UserEdit, Weakness, Withdrawal,
+    ApiToken, Ban, BanTarget, Broker, Capability, CookieId, Deed, Effects, Expects, LogIndex, MAXIMUM_BANS,
+    MAXIMUM_SIGN_OUTS, MAXIMUM_TOKENS, Timestamp, User, UserEdit, Withdrawal, mutant,
 };
 
 /// Most users in one change: some milliseconds of `apply`.
@@ -37,7 +37,7 @@ pub struct ChangeRegistry {
 /// A change of the registry. It is made whole or not at all.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum RegistryChange {
-    /// Adds or changes users: at most [`MAXIMUM_EDITS`], each once.
+    /// Adds or changes users: at most [`MAXIMUM_EDITS`], in order. A new user comes once.
     EditUsers(Vec<UserEdit>),
     /// Removes a user. Its sessions stay.
     RemoveUser(Box<str>),
@@ -60,16 +60,16 @@ pub enum RegistryChange {
 /// The answer to a [`ChangeRegistry`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Answer {
-    /// The entry that applied it.
+    /// The entry that applied the change.
     pub index: LogIndex,
-    /// What became of it.
+    /// What became of the change.
     pub outcome: Result<Changed, Unchanged>,
 }
 
 /// A change that was made.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Changed {
-    /// Its number in the audit trail; 0 if it has none.
+    /// The change's number in the audit trail; 0 if it has none.
     pub record: u64,
     /// How many users or bans are new.
     pub added: u32,
@@ -100,7 +100,7 @@ pub enum Obstacle {
 }
 
 impl Obstacle {
-    /// All of them, in the order of their numbers on disk.
+    /// All obstacles, in the order of their numbers on disk.
     pub const ALL: [Self; 5] =
         [Self::Exists, Self::Missing, Self::ClientIdTaken, Self::Full, Self::ShortOfDisk];
 
@@ -125,8 +125,8 @@ impl ChangeRegistry {
     pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
         let is_over =
             self.valid_until < broker.cluster.time || broker.registry.answer(self.request).is_some();
-        if broker.cluster.behaviour < REGISTRY_SINCE
-            || is_over && !broker.cluster.weaknesses.has(Weakness::ChangeRepeated)
+        if !broker.cluster.has(Capability::Registry)
+            || is_over && !mutant!(broker.cluster.mutants, ChangeRepeated)
         {
             return;
         }
@@ -219,7 +219,7 @@ impl Broker {
                 (Expects::Absent, false) => Obstacle::Exists,
                 (Expects::Present, true) => Obstacle::Missing,
                 (_, true) if edit.name.is_empty() => Obstacle::Missing,
-                (_, true) if self.cluster.streams.short_of_disk() => Obstacle::ShortOfDisk,
+                (_, true) if self.cluster.proposal_cursors.short_of_disk() => Obstacle::ShortOfDisk,
                 (_, true)
                     if length(users.len()) + u64::from(added)
                         > self.cluster.settings.maximum_users.into() =>

@@ -22,7 +22,7 @@ impl Network {
         first(address, prefix).map(|first| Self { first, prefix })
     }
 
-    /// Its first address, and the bits of its prefix.
+    /// The network's first address, and the bits of its prefix.
     #[must_use]
     pub fn parts(self) -> (IpAddr, u8) {
         (self.first, self.prefix)

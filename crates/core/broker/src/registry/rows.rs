@@ -69,7 +69,7 @@ pub(super) struct Expiring<K, V> {
 }
 
 impl RegistryRow {
-    /// Its key.
+    /// The row's key.
     #[must_use]
     pub fn key(&self) -> RegistryKey {
         match self {

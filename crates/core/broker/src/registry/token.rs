@@ -1,6 +1,7 @@
 //! Tokens of the API and the console.
 
 use alloc::boxed::Box;
+use alloc::vec::Vec;
 use core::fmt;
 
 use crate::Timestamp;
@@ -26,18 +27,20 @@ pub enum TokenRole {
 /// A token, without its secret.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ApiToken {
-    /// The name of its operator.
+    /// The name of the token's operator.
     pub name: Box<str>,
-    /// What it may do.
+    /// What the token may do.
     pub role: TokenRole,
     /// Checks the secret.
     pub digest: TokenDigest,
     /// Checks the part of a cookie that only the secret gives, so that the state is not enough to make a cookie.
     pub cookie_digest: TokenDigest,
-    /// When it was made.
+    /// When the token was made.
     pub since: Timestamp,
-    /// When it ends.
+    /// When the token expires.
     pub until: Option<Timestamp>,
+    /// With the role `users`: it manages only users that have no other groups. Empty: all users.
+    pub groups: Vec<Box<str>>,
 }
 
 /// A SHA-256 that is never shown.
@@ -52,7 +55,7 @@ impl TokenRole {
     /// All roles, in the order of their numbers on disk.
     pub const ALL: [Self; 3] = [Self::Read, Self::Write, Self::Users];
 
-    /// Its name for operators.
+    /// The role's name for operators.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -67,6 +70,7 @@ impl ApiToken {
     pub(super) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
         let mixer = mixer.bytes(self.name.as_bytes()).bytes(self.role.name().as_bytes());
         let mixer = mixer.bytes(&self.digest.0).bytes(&self.cookie_digest.0);
+        let mixer = self.groups.iter().fold(mixer, |mixer, group| mixer.bytes(group.as_bytes()));
         mixer.word(self.since.0).optional(self.until.map(|at| at.0))
     }
 }

@@ -12,19 +12,19 @@ use crate::{Timestamp, Withdrawal};
 /// A user. A fleet has a million, so what few users have is apart.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct User {
-    /// Its name: the user name in CONNECT, or the name in a certificate or a JWT.
+    /// The user's name: the user name in CONNECT, or the name in a certificate or a JWT.
     pub name: Box<str>,
-    /// Without one it needs a certificate or another source to connect.
+    /// Without a secret the user needs a certificate or another source to connect.
     pub secret: Option<SecretHash>,
-    /// Its groups in the access list.
+    /// The user's groups in the ACL.
     pub groups: UserGroups,
     /// A disabled user is refused, whatever proves its name.
     pub is_disabled: bool,
-    /// Its name is its one own client id, as in most fleets. It then needs no details for that.
+    /// The user's only own client id is its name, as in most fleets. That case needs no `UserDetails`.
     pub owns_its_name: bool,
-    /// Whether it may use no client ids but its own.
+    /// Whether the user may use no client ids but its own.
     pub only_own_client_ids: bool,
-    /// When it was added, in seconds since the Unix epoch.
+    /// When the user was added, in seconds since the Unix epoch.
     pub added: u32,
     /// `None` if all of them are empty.
     pub details: Option<Box<UserDetails>>,
@@ -35,7 +35,7 @@ pub struct User {
 pub struct UserDetails {
     /// From this time on it is refused.
     pub until: Option<Timestamp>,
-    /// That time has come, and its connections are closed.
+    /// The user has expired, and its connections are closed.
     pub has_ended: bool,
     /// The secret before the present one, while it still counts, and its end.
     pub old_secret: Option<Box<(SecretHash, Option<Timestamp>)>>,
@@ -63,13 +63,13 @@ pub struct SecretId(pub u64);
 pub struct UserGroups(Option<Arc<Vec<Box<str>>>>);
 
 impl User {
-    /// When it ends.
+    /// When the user expires.
     #[must_use]
     pub fn until(&self) -> Option<Timestamp> {
         self.details.as_ref()?.until
     }
 
-    /// The client ids that only it may use.
+    /// The client ids that only the user may use.
     #[must_use]
     pub fn client_ids(&self) -> &[Box<str>] {
         if self.owns_its_name {
@@ -96,7 +96,7 @@ impl User {
         self.secret.iter().chain(old.map(|(secret, _)| secret))
     }
 
-    /// Why it is refused at this time, whatever its client is.
+    /// Why the user is refused at this time, whatever its client is.
     #[must_use]
     pub fn withdrawal(&self, now: Timestamp) -> Option<Withdrawal> {
         let has_ended = self.until().is_some_and(|until| until <= now);
@@ -113,14 +113,14 @@ impl User {
         !self.only_own_client_ids || self.client_ids().iter().any(|own| **own == *client_id)
     }
 
-    /// When it or its old secret ends next.
+    /// When the user or its old secret expires next.
     pub(super) fn deadline(&self) -> Option<Timestamp> {
         let own =
             self.details.as_ref().filter(|details| !details.has_ended).and_then(|details| details.until);
         own.into_iter().chain(self.old_secret().and_then(|(_, until)| *until)).min()
     }
 
-    /// The same user without the deadlines that have come.
+    /// Returns the user without the deadlines that have passed.
     pub(crate) fn at(mut self, now: Timestamp) -> Self {
         if let Some(details) = &mut self.details {
             details.has_ended = details.until.is_some_and(|until| until <= now);
@@ -151,7 +151,7 @@ impl User {
 }
 
 impl SecretHash {
-    /// Its name in a [`Login`](crate::Login).
+    /// The secret's name in a [`Login`](crate::Login).
     #[must_use]
     pub fn id(&self) -> SecretId {
         let bytes = match self {

@@ -13,50 +13,56 @@ pub struct UserEdit {
     pub name: Box<str>,
     /// What has to be true before.
     pub expects: Expects,
-    /// What happens to its secrets.
+    /// What happens to the user's secrets.
     pub secret: Option<SecretEdit>,
-    /// All its groups.
+    /// All the user's groups.
     pub groups: Option<UserGroups>,
-    /// Whether it is disabled.
+    /// Whether the user is disabled.
     pub is_disabled: Option<bool>,
-    /// Its end, or none.
+    /// When the user expires; `Some(None)` means never.
     pub until: Option<Option<Timestamp>>,
-    /// All client ids that only it may use.
+    /// All client ids that only the user may use.
     pub client_ids: Option<Vec<Box<str>>>,
-    /// Whether it may use no others.
+    /// Whether the user may use only its own client ids.
     pub only_own_client_ids: Option<bool>,
-    /// Its note.
+    /// The user's note.
     pub note: Option<Box<str>>,
 }
 
 /// Whether the user has to exist.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Expects {
-    /// It is added or changed.
+    /// The user is added or changed.
     #[default]
     Either,
-    /// It is added.
+    /// The user is added.
     Absent,
-    /// It is changed.
+    /// The user is changed.
     Present,
 }
 
 /// A change of a user's secrets.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum SecretEdit {
-    /// This is the only one from now on.
+    /// This secret replaces all others.
     Replace(SecretHash),
-    /// This is the new one. The present one still counts, until this time if there is one. An older one ends.
+    /// Sets a new secret. The current one stays valid, until the given time if there is one. An older one is revoked.
     Rotate(SecretHash, Option<Timestamp>),
-    /// This one, unless it has one.
+    /// Sets this secret, unless the user has one.
     IfNone(SecretHash),
-    /// The old secret ends.
+    /// Revokes the old secret.
     EndOld,
-    /// All of them end.
+    /// Revokes all of the user's secrets.
     EndAll,
 }
 
 impl UserEdit {
+    /// Whether the edit makes a difference to this user at this date.
+    #[must_use]
+    pub fn changes(&self, user: &User, now: Timestamp) -> bool {
+        self.clone().applied_to(Some(user), now).at(now) != *user
+    }
+
     /// The user after the change. A new one counts as added at the time `now`.
     pub(crate) fn applied_to(self, user: Option<&User>, now: Timestamp) -> User {
         let added = u32::try_from(now.0 / 1000).unwrap_or(u32::MAX);

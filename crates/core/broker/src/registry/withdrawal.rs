@@ -4,6 +4,8 @@
 //! over all connections in bounded steps (invariant 12). Meanwhile each command is judged before it is applied. So nothing of such a
 //! connection counts after the entry, however many there are.
 
+use alloc::collections::BTreeSet;
+use alloc::string::String;
 use alloc::sync::Arc;
 
 use super::RegistryHead;
@@ -11,8 +13,8 @@ use super::rows::RegistryRow;
 use crate::session::users::user;
 use crate::stored::digest::DigestHasher;
 use crate::{
-    Boot, Broker, CloseReason, ConnectionId, Effects, Inspector, LogIndex, NodeId, SessionSlot, User,
-    Weakness, Withdrawal,
+    Boot, Broker, Capability, CloseReason, ConnectionId, Effects, Inspector, LogIndex, Login, NodeId,
+    SessionSlot, User, Withdrawal, mutant,
 };
 
 /// Connections that are judged for one unit of work. Closing one costs a whole unit.
@@ -25,7 +27,7 @@ const FIRST: ConnectionId = ConnectionId { node: NodeId(0), boot: Boot(0), seria
 pub struct Sweep {
     /// The first connection that is not judged yet.
     pub next: ConnectionId,
-    /// The first entry that it is for.
+    /// The first entry that the sweep is for.
     pub since: LogIndex,
     /// The first entry that came during the pass, and needs another.
     pub again: Option<LogIndex>,
@@ -61,7 +63,7 @@ impl Broker {
     pub(crate) fn judge_sender(&mut self, connection: ConnectionId, effects: &mut Effects) {
         let is_due = self.registry.users.first_deadline().is_some_and(|(at, _)| at <= self.cluster.date());
         if (is_due || self.registry.head.sweep.is_some())
-            && !self.cluster.weaknesses.has(Weakness::SweepAwaited)
+            && !mutant!(self.cluster.mutants, SweepAwaited)
             && let Some(slot) = self.receivers.sessions.indexes().owned_by(connection)
         {
             self.judge(slot, effects);
@@ -158,9 +160,18 @@ impl Broker {
             .get(slot)
             .filter(|session| session.kind().is_of_clients())
             .and_then(|session| self.cluster.live(session));
-        let keeps = self.cluster.weaknesses.has(Weakness::WithdrawnConnectionKept);
+        let keeps = mutant!(self.cluster.mutants, WithdrawnConnectionKept);
         match connection.zip(why).filter(|_| !keeps) {
-            Some((connection, why)) => 1 + self.close(connection, CloseReason::Withdrawn(why), effects),
+            Some((connection, why)) => {
+                // The gate could not tell: a client with a JWT or a certificate needs no user.
+                if why == Withdrawal::Removed
+                    && self.cluster.has(Capability::Scopes)
+                    && self.withdrawal(slot).is_none()
+                {
+                    self.drop_will(slot, effects);
+                }
+                1 + self.close(connection, CloseReason::Withdrawn(why), effects)
+            }
             None => 0,
         }
     }
@@ -172,5 +183,32 @@ impl Inspector<'_> {
     pub fn sessions_of(self, name: &str) -> (u64, u64) {
         let usage = self.receivers.sessions.indexes().users().of(user(self.cluster.seed, name.as_bytes()));
         (usage.sessions, usage.connections)
+    }
+}
+
+/// A session of a user.
+#[derive(Clone, Copy, Debug)]
+pub struct UserClient<'a> {
+    /// The user.
+    pub user: &'a str,
+    /// The client id.
+    pub client_id: &'a str,
+    /// How the client last logged in.
+    pub login: Login,
+}
+
+impl<'a> Inspector<'a> {
+    /// The sessions of these users. If they have any, this passes all sessions once: there is no index of them by user.
+    pub fn clients_of(self, names: &[String]) -> impl Iterator<Item = UserClient<'a>> {
+        let with_sessions = names.iter().filter(|name| self.sessions_of(name).0 > 0);
+        let users = BTreeSet::from_iter(with_sessions.map(|name| user(self.cluster.seed, name.as_bytes())));
+        let all = self.receivers.sessions.iter().take(if users.is_empty() { 0 } else { usize::MAX });
+        all.filter(move |(_, session)| users.contains(&session.user) && !session.ending).map(
+            |(_, session)| UserClient {
+                user: session.principal.0.as_str(),
+                client_id: session.client_id.as_str(),
+                login: session.login,
+            },
+        )
     }
 }

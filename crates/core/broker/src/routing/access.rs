@@ -1,4 +1,4 @@
-//! The access list in force, and every question that commands ask it.
+//! The ACL in force, and every question that commands ask it.
 //!
 //! The cluster has one list. It is part of the replicated state and changed only by [`LoadAccess`](crate::LoadAccess), so it holds
 //! for every later command of the log, on all nodes:
@@ -23,55 +23,55 @@
 //!
 //! Without a list everything is allowed.
 
-use quartet_access::{AccessList, Subject, Substitution};
+use quartet_acl::{AccessList, Subject, Substitution};
 use quartet_packet::{ReasonCode, Topic, TopicFilter, Utf8String};
 
 use crate::cluster::ClusterState;
+use crate::routing::access_history::{AccessHistory, EarlierAccess};
 use crate::stored::digest::{DigestHasher, DigestKind};
 use crate::{
-    Broker, ClientRights, GroupId, LogIndex, MessageHandle, Principal, ReceiverKind, Registry, SessionSlot,
-    UserTable, Weakness, WhenSubscriptionDenied, WorkQueue,
+    Broker, Capability, ClientRights, GroupId, LogIndex, MessageHandle, Mutant, Principal, ReceiverKind,
+    Registry, SessionSlot, UserTable, WhenSubscriptionDenied, WorkQueue,
 };
 
 /// Steps that the filters of one entry may cost together, about ten milliseconds. Further filters are granted unchecked, since each
 /// delivery is checked anyway.
 pub(crate) const FILTER_STEPS: usize = 100_000;
 
-/// The first behaviour in which names stand anywhere in a pattern of Mosquitto.
-const NAMES_AS_TEXT_SINCE: u16 = 4;
-
-/// The first behaviour in which `apply` asks whether a worker may receive all topics of its queue. Before, one topic is enough there, and
-/// only the worker's node asks for all.
-pub const WORKER_RIGHTS_SINCE: u16 = 5;
-
-/// What `%u` and `%c` stand for while this behaviour is in force.
+/// What `%u` and `%c` stand for while this cluster version is in force.
 #[must_use]
-pub fn substitution_in(behaviour: u16) -> Substitution {
-    if behaviour >= NAMES_AS_TEXT_SINCE { Substitution::Text } else { Substitution::WholeLevels }
+pub fn substitution_in(cluster_version: u16) -> Substitution {
+    if Capability::NamesAsText.is_in(cluster_version) {
+        Substitution::Text
+    } else {
+        Substitution::WholeLevels
+    }
 }
 
-/// The access list in force, and since when.
+/// The ACL in force, and since when.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AccessState {
     /// The list. If empty, everything is allowed.
     pub list: AccessList,
-    /// The entry that loaded it; 0 if none was ever loaded.
+    /// The entry that loaded the ACL; 0 if none was ever loaded.
     pub loaded_at: LogIndex,
     /// Messages from here on were matched under this list. Earlier ones are checked before they are sent.
     pub checked_from: MessageHandle,
     /// [Digest](text_digest) of the last list that came from a node's file: a file counts only when it has changed.
     pub file: Option<u64>,
+    /// The earlier ACLs.
+    pub history: AccessHistory,
 }
 
 /// The ACL as a part of the state.
 #[derive(Clone, Debug)]
 pub(crate) struct Acl {
     pub(crate) access: AccessState,
-    /// Hash of the access list's text.
+    /// Hash of the ACL's text.
     pub(crate) access_text: u64,
-    /// Whether the access list still has to be written to its row.
+    /// Whether the ACL still has to be written to its row.
     pub(crate) access_changed: bool,
-    /// The first group that has not been checked since the access list changed.
+    /// The first group that has not been checked since the ACL changed.
     pub(crate) recheck_from: Option<GroupId>,
 }
 
@@ -82,9 +82,10 @@ pub fn text_digest(text: &str) -> u64 {
 }
 
 impl AccessState {
-    /// Its hash in the digest of the state; `text` is the hash of the list's text.
+    /// The ACL's hash in the digest of the state; `text` is the hash of the list's text.
     pub(crate) fn element(&self, text: u64) -> u64 {
-        DigestHasher::new(DigestKind::Access)
+        self.history
+            .mix(DigestHasher::new(DigestKind::Access))
             .word(text)
             .word(self.loaded_at.0)
             .word(self.checked_from.0)
@@ -99,12 +100,12 @@ impl AccessState {
     }
 }
 
-/// The access list with the groups of the users.
+/// The ACL with the groups of the users.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Rights<'a> {
     pub(crate) list: &'a AccessList,
     pub(crate) users: &'a UserTable,
-    pub(crate) behaviour: u16,
+    pub(crate) cluster_version: u16,
     /// A hash that changes with the list and with the users.
     pub(crate) version: u64,
 }
@@ -128,7 +129,7 @@ impl<'a> Rights<'a> {
         self.of(client).is_none_or(|rights| rights.share(filter).allowed)
     }
 
-    /// Whether a client may take the jobs of a work queue. Before behaviour 5 it did not need all of its topics.
+    /// Whether a client may take the jobs of a work queue. Before cluster version 5 it did not need all of its topics.
     pub(crate) fn works(self, client: ClientIdentity<'a>, queue: &WorkQueue, needs_all: bool) -> bool {
         self.of(client).is_none_or(|rights| match needs_all {
             true => rights.work(&queue.name, &queue.rules.filter).allowed,
@@ -141,7 +142,7 @@ impl<'a> Rights<'a> {
         (self.list.is_loaded() && client.kind.is_of_clients()).then(|| ClientRights {
             list: self.list,
             subject: self.subject(client),
-            behaviour: self.behaviour,
+            cluster_version: self.cluster_version,
         })
     }
 
@@ -164,14 +165,14 @@ impl Acl {
         Rights {
             list: &self.access.list,
             users: &registry.users,
-            behaviour: cluster.behaviour,
+            cluster_version: cluster.cluster_version,
             version: self.access_text ^ registry.digest(),
         }
     }
 }
 
 impl Broker {
-    /// The access list in force.
+    /// The ACL in force.
     #[must_use]
     pub fn access(&self) -> &AccessState {
         &self.acl.access
@@ -181,9 +182,9 @@ impl Broker {
         self.acl.rights(&self.registry, &self.cluster)
     }
 
-    /// Takes a list as it was stored or proposed. It decides as the behaviour in force says.
+    /// Takes a list as it was stored or proposed. It decides as the cluster version in force says.
     pub(crate) fn set_access(&mut self, mut access: AccessState) {
-        if let Some(list) = access.list.with(substitution_in(self.cluster.behaviour)) {
+        if let Some(list) = access.list.with(substitution_in(self.cluster.cluster_version)) {
             access.list = list;
         }
         self.acl.access_text = text_digest(access.list.text());
@@ -192,8 +193,13 @@ impl Broker {
 
     /// Puts a list in force from this entry on.
     pub(crate) fn replace_access(&mut self, list: AccessList, file: Option<u64>) {
+        let AccessState { list: old, loaded_at, mut history, .. } = core::mem::take(&mut self.acl.access);
+        if self.cluster.has(Capability::AccessHistory) && old.is_loaded() && old.text() != list.text() {
+            history.add(EarlierAccess::new(old.text().into(), loaded_at, self.cluster.date()));
+        }
         self.set_access(AccessState {
             list,
+            history,
             loaded_at: self.cluster.index,
             checked_from: self.store.messages.next(),
             file,
@@ -210,7 +216,7 @@ impl Broker {
 
     /// After an upgrade, a list that now decides otherwise counts as a new one: nodes take it anew, and waiting messages are checked.
     pub(crate) fn reread_access(&mut self) {
-        if let Some(list) = self.acl.access.list.with(substitution_in(self.cluster.behaviour)) {
+        if let Some(list) = self.acl.access.list.with(substitution_in(self.cluster.cluster_version)) {
             self.replace_access(list, self.acl.access.file);
         }
     }
@@ -221,7 +227,7 @@ impl Broker {
             && self.acl.access.list.is_loaded()
     }
 
-    /// The reason code, if the access list denies a session this filter.
+    /// The reason code, if the ACL denies a session this filter.
     pub(crate) fn refuses_filter(&mut self, slot: SessionSlot, filter: &TopicFilter) -> Option<ReasonCode> {
         let session = self
             .receivers
@@ -231,7 +237,7 @@ impl Broker {
         let rights = self.acl.rights(&self.registry, &self.cluster);
         let jobs = self.job_topics(filter);
         let (filter, jobs) = match &jobs {
-            Some(jobs) if !self.cluster.mends(Weakness::WorkerRightsPartial) => (jobs, None),
+            Some(jobs) if !self.cluster.has_fix_for(Mutant::WorkerRightsPartial) => (jobs, None),
             jobs => (filter, jobs.as_ref()),
         };
         let decision =
@@ -239,7 +245,7 @@ impl Broker {
         (!decision.allowed).then_some(ReasonCode::NotAuthorized)
     }
 
-    /// Continues to check the groups that existed when the access list changed, one unit of the budget each: a consumer may now be
+    /// Continues to check the groups that existed when the ACL changed, one unit of the budget each: a consumer may now be
     /// allowed to take waiting messages.
     pub(crate) fn recheck_groups(&mut self, budget: &mut u32) {
         while let Some(from) = self.acl.recheck_from {

@@ -3,11 +3,12 @@
 //! Each node keeps one beside its [`Broker`](crate::Broker) and updates it with the [`RouteChange`] effects, in order. It knows which
 //! connection owns which session, but no queues or handshakes.
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::num::NonZeroU32;
 
-use quartet_packet::{QoS, Topic};
+use quartet_packet::{QoS, Topic, sparkplug};
 
 use crate::routing::subscriptions::{Subscription, Subscriptions};
 use crate::shared::passing_on::large_enough;
@@ -21,11 +22,11 @@ pub(crate) const MAXIMUM_COPIES: usize = 64;
 /// One copy of a message for one session: for all its matching subscriptions, or for those with one identifier.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct MessageCopy {
-    /// The highest granted QoS among them ([MQTT-3.3.4-2]).
+    /// The highest granted QoS among the matching subscriptions ([MQTT-3.3.4-2]).
     pub qos: QoS,
-    /// Whether any of them has Retain As Published.
+    /// Whether any of the matching subscriptions has Retain As Published.
     pub retain_as_published: bool,
-    /// Their identifiers, ascending, each once ([MQTT-3.3.4-3], [MQTT-3.3.4-4]).
+    /// The identifiers of the matching subscriptions, ascending, each once ([MQTT-3.3.4-3], [MQTT-3.3.4-4]).
     pub subscription_identifiers: Vec<u32>,
 }
 
@@ -33,8 +34,8 @@ pub struct MessageCopy {
 #[derive(Clone, Debug)]
 pub struct Routes {
     subscriptions: Subscriptions,
-    /// The owners by slot.
-    owners: Vec<SlotOwner>,
+    /// The owners by slot. They are boxed, so that an absent session costs one word.
+    owners: Vec<Option<Box<SlotOwner>>>,
     /// Number of owned sessions with QoS 0 messages in their queue.
     holding: usize,
     /// The sessions of links.
@@ -45,42 +46,33 @@ pub struct Routes {
     copies: bool,
     /// Whether messages may have control characters in their properties.
     control_characters: bool,
+    sparkplug_aware: bool,
 }
 
-/// The owner of a session.
+/// The connection that owns a session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum SlotOwner {
-    /// The session has no connection, or does not exist.
-    Nobody,
-    /// The session is connected.
-    Connection {
-        id: ConnectionId,
-        /// Whether QoS 0 messages wait in the session's queue.
-        holds_qos0: bool,
-        maximum_packet_size: Option<u32>,
-    },
-}
-
-impl SlotOwner {
-    fn holds_qos0(self) -> bool {
-        matches!(self, Self::Connection { holds_qos0: true, .. })
-    }
+pub(crate) struct SlotOwner {
+    pub(crate) id: ConnectionId,
+    /// Whether QoS 0 messages wait in the session's queue.
+    pub(crate) holds_qos0: bool,
+    pub(crate) maximum_packet_size: Option<u32>,
 }
 
 impl Routes {
     pub(crate) fn new(
         subscriptions: Subscriptions,
-        owners: Vec<SlotOwner>,
+        owners: Vec<Option<Box<SlotOwner>>>,
         links: BTreeSet<SessionSlot>,
         settings: &Settings,
     ) -> Self {
-        let holding = owners.iter().filter(|owner| owner.holds_qos0()).count();
+        let holding = owners.iter().flatten().filter(|owner| owner.holds_qos0).count();
         Self {
             subscriptions,
             owners,
             holding,
             links,
             queues_qos0: settings.queue_qos0_messages,
+            sparkplug_aware: settings.sparkplug_aware,
             copies: settings.copy_for_each_identifier,
             control_characters: settings.control_characters_in_properties,
         }
@@ -96,24 +88,21 @@ impl Routes {
                 self.subscriptions.remove(filter, *session);
             }
             &RouteChange::Attached { session, connection: id, holds_qos0, maximum_packet_size } => {
-                self.set_owner(session, SlotOwner::Connection { id, holds_qos0, maximum_packet_size });
+                self.set_owner(session, Some(SlotOwner { id, holds_qos0, maximum_packet_size }));
             }
-            RouteChange::Detached { session } => self.set_owner(*session, SlotOwner::Nobody),
+            RouteChange::Detached { session } => self.set_owner(*session, None),
             RouteChange::Drained { session } => {
-                if let Some(&SlotOwner::Connection { id, maximum_packet_size, .. }) =
-                    self.owners.get(session.index())
-                {
-                    self.set_owner(
-                        *session,
-                        SlotOwner::Connection { id, holds_qos0: false, maximum_packet_size },
-                    );
-                }
+                self.set_owner(
+                    *session,
+                    self.slot_owner(*session).map(|owner| SlotOwner { holds_qos0: false, ..*owner }),
+                );
             }
             RouteChange::Link { session, exists: true } => self.links.extend([*session]),
             RouteChange::Link { session, exists: false } => {
                 self.links.remove(session);
             }
             RouteChange::QueuesQos0(queues) => self.queues_qos0 = *queues,
+            RouteChange::SparkplugAware(is_aware) => self.sparkplug_aware = *is_aware,
             RouteChange::CopyForEachIdentifier(copies) => self.copies = *copies,
             RouteChange::ControlCharactersInProperties(may) => self.control_characters = *may,
         }
@@ -125,20 +114,27 @@ impl Routes {
         self.control_characters
     }
 
-    fn set_owner(&mut self, session: SessionSlot, owner: SlotOwner) {
+    fn set_owner(&mut self, session: SessionSlot, owner: Option<SlotOwner>) {
         let place = session.index();
         if self.owners.len() <= place {
-            self.owners.resize(place + 1, SlotOwner::Nobody);
+            self.owners.resize(place + 1, None);
         }
-        let before = core::mem::replace(&mut self.owners[place], owner);
-        self.holding -= usize::from(before.holds_qos0());
-        self.holding += usize::from(owner.holds_qos0());
+        let before = core::mem::replace(&mut self.owners[place], owner.map(Box::new));
+        self.holding -= usize::from(before.is_some_and(|before| before.holds_qos0));
+        self.holding += usize::from(owner.is_some_and(|owner| owner.holds_qos0));
+    }
+
+    fn slot_owner(&self, session: SessionSlot) -> Option<&SlotOwner> {
+        self.owners.get(session.index())?.as_deref()
     }
 
     /// Whether a QoS 0 message must go through the log: because a matching session is away and queues such messages, or already has some in
-    /// its queue, or is a link.
+    /// its queue, or is a link. So must one that the gate of a Sparkplug Aware cluster has to copy or refuse.
     #[must_use]
     pub fn takes_log(&self, topic: &Topic, publisher: Option<SessionSlot>) -> bool {
+        if self.sparkplug_aware && (sparkplug::is_birth(topic) || sparkplug::is_of_broker(topic)) {
+            return true;
+        }
         if !self.queues_qos0 && self.holding == 0 && self.links.is_empty() {
             return false;
         }
@@ -146,11 +142,7 @@ impl Routes {
         let visit = |session: SessionSlot, subscription: &Subscription| {
             let own = subscription.options.no_local && Some(session) == publisher;
             takes |= self.links.contains(&session);
-            takes |= !own
-                && match self.owners.get(session.index()) {
-                    Some(SlotOwner::Connection { holds_qos0, .. }) => *holds_qos0,
-                    Some(SlotOwner::Nobody) | None => self.queues_qos0,
-                };
+            takes |= !own && self.slot_owner(session).map_or(self.queues_qos0, |owner| owner.holds_qos0);
         };
         self.subscriptions.matching(topic, visit, |_, _| {});
         takes
@@ -162,7 +154,10 @@ impl Routes {
         let (all, levels) = (&self.subscriptions, || topic.as_bytes().split(|byte| *byte == b'/'));
         let readers =
             all.read_streams().map(|name| all.count([b"$stream", name].into_iter().chain(levels())));
-        length(all.count(levels()) + readers.sum::<usize>())
+        let certificate = || sparkplug::CERTIFICATES.split_terminator('/').map(str::as_bytes).chain(levels());
+        let of_certificate =
+            if self.sparkplug_aware && sparkplug::is_birth(topic) { all.count(certificate()) } else { 0 };
+        length(all.count(levels()) + of_certificate + readers.sum::<usize>())
     }
 
     /// Passes each copy of a message on `topic` to `visit`, with the session and connection that get it, in ascending slots. Shared
@@ -188,8 +183,8 @@ impl Routes {
         });
     }
 
-    /// Chooses one attached consumer of each matching shared subscription, in turn, and passes on its connection and subscription identifier.
-    /// The publisher's node chooses for the whole cluster; if every node chose, each would choose a consumer of its own.
+    /// Chooses one attached consumer of each matching shared subscription, in turn, and passes on its connection and subscription
+    /// identifier. The publisher's node chooses for the whole cluster; if every node chose, each would choose a consumer of its own.
     pub fn share(&self, message: &Message, mut visit: impl FnMut(ConnectionId, Option<NonZeroU32>)) {
         if self.subscriptions.shares() == 0 {
             return;
@@ -215,14 +210,10 @@ impl Routes {
         self.owner_above(session, 0)
     }
 
-    /// The same, if it takes packets above this size.
+    /// The connection that owns the session, if it accepts packets larger than `size` bytes.
     fn owner_above(&self, session: SessionSlot, size: u32) -> Option<ConnectionId> {
-        match *self.owners.get(session.index())? {
-            SlotOwner::Connection { id, maximum_packet_size, .. } => {
-                maximum_packet_size.is_none_or(|most| most > size).then_some(id)
-            }
-            SlotOwner::Nobody => None,
-        }
+        let owner = self.slot_owner(session)?;
+        owner.maximum_packet_size.is_none_or(|most| most > size).then_some(owner.id)
     }
 
     /// The number of subscriptions.

@@ -11,7 +11,7 @@
 //! 3. else a connected consumer that was granted QoS 0 gets the message once, in turn;
 //! 4. else the message waits if a consumer granted QoS 1 or 2 is away, and is dropped if there is none.
 //!
-//! A consumer is treated as away while the access list denies it a topic of the filter.
+//! A consumer is treated as away while the ACL denies it a topic of the filter.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -24,24 +24,24 @@ use crate::{Origin, SessionSlot, Subscription};
 /// The state of a consumer, as far as its groups need it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ConsumerState {
-    /// The boot of its owner.
+    /// The boot of the consumer's owner.
     pub(crate) boot: Option<Origin>,
-    /// Its messages in flight, if another one may be begun at once.
+    /// The consumer's messages in flight, if another one may be begun at once.
     pub(crate) load: Option<u64>,
-    /// Its user, on whom its rights depend.
+    /// The consumer's user, on whom its rights depend.
     pub(crate) user: u64,
 }
 
 /// The consumer that gets a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ConsumerChoice {
-    /// Begin it with this consumer, which has a free place.
+    /// Send the message to this consumer, which has a free place.
     Begin(SessionSlot),
-    /// It waits in the group.
+    /// The message waits in the group.
     Wait,
-    /// Send it once to this connected consumer.
+    /// Send the message once to this connected consumer.
     Once(SessionSlot),
-    /// No consumer will ever take it.
+    /// No consumer will ever take the message.
     Nobody,
 }
 
@@ -52,7 +52,7 @@ struct Attached {
     keeping: BTreeSet<SessionSlot>,
     /// Granted QoS 0.
     once: BTreeSet<SessionSlot>,
-    /// Those of `keeping` that have a free place, by number of messages in flight.
+    /// The consumers in `keeping` that have a free place, by number of messages in flight.
     ready: BTreeSet<(u64, SessionSlot)>,
 }
 
@@ -68,7 +68,7 @@ pub(crate) struct GroupConsumers {
     consumers: u64,
     keeping: u64,
     boots: BTreeMap<Origin, Attached>,
-    /// Those without an owner that were granted QoS 1 or 2.
+    /// Disconnected consumers that were granted QoS 1 or 2.
     away: BTreeSet<SessionSlot>,
     undenied: Undenied,
 }
@@ -109,7 +109,7 @@ impl GroupConsumers {
         self.boots.values().flat_map(|attached| &attached.keeping).copied()
     }
 
-    /// The consumer that gets a message at QoS 1 or 2, after `last` was chosen. `may` says whether the access list allows a consumer to take
+    /// The consumer that gets a message at QoS 1 or 2, after `last` was chosen. `may` says whether the ACL allows a consumer to take
     /// it, and is asked until one may.
     pub(crate) fn choose(
         &self,

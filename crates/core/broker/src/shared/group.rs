@@ -9,12 +9,12 @@
 //!       └──────── before everything else, in the old order ◄──────────────┘ QoS 1, and that session ended
 //! ```
 //!
-//! Consumers pull: only messages in flight belong to a consumer. So when a consumer vanishes, the messages that it had not begun are still in
-//! the group, and a slow consumer gets less because it pulls less. `passing_on.rs` takes messages in flight from a consumer that stays
+//! Consumers pull: only messages in flight belong to a consumer. So when a consumer vanishes, the messages that it had not begun are still
+//! in the group, and a slow consumer gets less because it pulls less. `passing_on.rs` takes messages in flight from a consumer that stays
 //! away, or cannot take them.
 //!
-//! The consumers are derived from the sessions' filters ([`Consumers`](crate::shared::consumers::Consumers)). A group whose last consumer has left is
-//! *abandoned*: it cannot be found any more, and its messages are dropped in bounded steps.
+//! The consumers are derived from the sessions' filters ([`Consumers`](crate::shared::consumers::Consumers)). A group whose last consumer
+//! has left is *abandoned*: it cannot be found any more, and its messages are dropped in bounded steps.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -47,7 +47,7 @@ pub struct GroupSource {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Group {
     pub(crate) filter: TopicFilter,
-    /// Its last consumer has left.
+    /// The group's last consumer has left.
     pub(crate) abandoned: bool,
     /// A message waits and a consumer may be free: left-over work.
     pub(crate) unpumped: bool,
@@ -107,8 +107,8 @@ impl Group {
         Receiver { kind: ReceiverKind::SharedGroup, name: self.filter.as_utf8().clone() }
     }
 
-    /// Whether its consumers will soon need items from disk.
-    pub(crate) fn is_hungry(&self) -> bool {
+    /// Whether the group's consumers will soon need items from disk.
+    pub(crate) fn needs_refill(&self) -> bool {
         !self.abandoned && self.queue.is_pulled_dry()
     }
 
@@ -260,7 +260,7 @@ impl Delivery {
         }
     }
 
-    /// The same message as it waits in its group.
+    /// Returns the message as it waits in its group.
     pub(crate) fn for_group(self, from: GroupSource) -> Self {
         let (qos, retain) = (from.qos, from.retain);
         Self { qos, retain, subscription_identifiers: Vec::new(), ..self }

@@ -13,15 +13,13 @@ use crate::session::queue::Delivery;
 use crate::session::queue::room::QueueLoad;
 use crate::shared::consumers::ConsumerChoice;
 use crate::views::SharedGroups;
-use crate::{Effects, GroupId, QueueName, Receivers, SessionSlot, Timestamp, Undelivered};
-
-/// The first behaviour that does so.
-pub(crate) const PASSING_ON_SINCE: u16 = 4;
+use crate::{Capability, Effects, GroupId, QueueName, Receivers, SessionSlot, Timestamp, Undelivered};
 
 /// The most that a PUBLISH has beside topic, properties and payload: header, lengths, identifiers, expiry and topic alias.
 const PACKET_OVERHEAD: u32 = 32;
 
-/// Asks `above` for a consumer that takes packets above a size: first for one that surely takes a message of this size, then for one that may.
+/// Asks `above` for a consumer that takes packets above a size: first for one that surely takes a message of this size, then for one that
+/// may.
 pub(crate) fn large_enough<T>(size: u32, above: impl FnMut(u32) -> Option<T>) -> Option<T> {
     [size.saturating_add(PACKET_OVERHEAD), size].into_iter().find_map(above)
 }
@@ -31,7 +29,7 @@ impl Receivers {
     pub(crate) fn next_return(&self, cluster: &ClusterState) -> Option<(Timestamp, SessionSlot)> {
         let (left_at, slot) = self.sessions.indexes().first_consumer_away()?;
         let seconds = cluster.settings.return_shared_messages_after;
-        (seconds != NEVER && cluster.behaviour >= PASSING_ON_SINCE)
+        (seconds != NEVER && cluster.has(Capability::PassingOn))
             .then(|| (left_at.plus_seconds(seconds), slot))
     }
 }
@@ -80,7 +78,7 @@ impl SharedGroups<'_> {
     fn consumer_above(&self, id: GroupId, size: u32) -> Option<(SessionSlot, bool)> {
         let group = self.receivers.groups.get(id).filter(|group| !group.abandoned)?;
         let consumers = self.receivers.sessions.consumers().of(&group.filter)?;
-        let alive = |origin| self.cluster.streams.alive(origin);
+        let alive = |origin| self.cluster.proposal_cursors.alive(origin);
         let may = |slot| self.takes_share(slot, &group.filter, size);
         match consumers.choose(group.cursor, alive, may) {
             ConsumerChoice::Begin(slot) => Some((slot, true)),
@@ -112,7 +110,7 @@ impl SharedGroups<'_> {
             if may(chosen) {
                 return Some(chosen);
             }
-            match consumers.choose_once(chosen, |origin| self.cluster.streams.alive(origin), may) {
+            match consumers.choose_once(chosen, |origin| self.cluster.proposal_cursors.alive(origin), may) {
                 ConsumerChoice::Once(other) => Some(other),
                 ConsumerChoice::Begin(_) | ConsumerChoice::Wait | ConsumerChoice::Nobody => None,
             }

@@ -29,7 +29,7 @@ struct IndexedGroup {
     /// The group's current hash in the digest.
     element: u64,
     rows: QueueRows,
-    /// When its messages expire.
+    /// When the group's messages expire.
     expiries: BTreeSet<(Timestamp, GroupPosition)>,
 }
 
@@ -37,7 +37,7 @@ struct IndexedGroup {
 #[derive(Clone, Debug)]
 pub(crate) struct GroupChange {
     pub(crate) id: GroupId,
-    /// `None` if it was removed.
+    /// `None` if the group was removed.
     pub(crate) group: Option<Arc<Group>>,
     pub(crate) queue: QueueChange,
 }
@@ -47,9 +47,9 @@ pub(crate) struct GroupChange {
 struct Facets {
     abandoned: bool,
     unpumped: bool,
-    is_hungry: bool,
+    needs_refill: bool,
     size_class: u32,
-    /// Its weight, if consumers have returned messages to it.
+    /// The group's weight, if consumers have returned messages to it.
     with_returned: Option<u64>,
     waiting: (u64, u64),
     on_disk: Amount,
@@ -60,7 +60,7 @@ impl Facets {
         Self {
             abandoned: group.abandoned,
             unpumped: group.unpumped,
-            is_hungry: group.is_hungry(),
+            needs_refill: group.needs_refill(),
             size_class: if group.abandoned { 0 } else { size_class(group.queue(), true) },
             with_returned: group
                 .returned()
@@ -82,7 +82,7 @@ pub(crate) struct Groups {
     by_filter: BTreeMap<TopicFilter, GroupId>,
     abandoned: BTreeSet<GroupId>,
     unpumped: BTreeSet<GroupId>,
-    hungry: BTreeSet<GroupId>,
+    needing_refill: BTreeSet<GroupId>,
     by_size: BTreeSet<(u32, GroupId)>,
     /// The groups with returned messages, by their weight. `by_size` knows only their queues.
     with_returned: BTreeSet<(u64, GroupId)>,
@@ -110,7 +110,7 @@ impl Groups {
             abandoned: BTreeSet::new(),
             unpumped: BTreeSet::new(),
             expiries: BTreeSet::new(),
-            hungry: BTreeSet::new(),
+            needing_refill: BTreeSet::new(),
             by_size: BTreeSet::new(),
             with_returned: BTreeSet::new(),
             abandoned_bytes: 0,
@@ -249,8 +249,8 @@ impl Groups {
     }
 
     /// The groups whose consumers need items from disk.
-    pub(crate) fn hungry(&self) -> &BTreeSet<GroupId> {
-        &self.hungry
+    pub(crate) fn needing_refill(&self) -> &BTreeSet<GroupId> {
+        &self.needing_refill
     }
 
     /// The groups by the size class of their queues.
@@ -419,7 +419,7 @@ impl Groups {
     fn follow(&mut self, id: GroupId, before: Facets, after: Facets) {
         mark(&mut self.abandoned, id, after.abandoned);
         mark(&mut self.unpumped, id, after.unpumped);
-        mark(&mut self.hungry, id, after.is_hungry);
+        mark(&mut self.needing_refill, id, after.needs_refill);
         replace(
             &mut self.by_size,
             [before, after].map(|facets| (facets.size_class > 0).then_some((facets.size_class, id))),

@@ -161,7 +161,7 @@ impl Receivers {
     ) -> Option<(ConsumerChoice, Vec<SessionSlot>)> {
         let group = self.groups.get(id)?;
         let consumers = self.sessions.consumers().of(&group.filter)?.candidates(rights.version);
-        let (alive, denied) = (|origin| cluster.streams.alive(origin), RefCell::new(Vec::new()));
+        let (alive, denied) = (|origin| cluster.proposal_cursors.alive(origin), RefCell::new(Vec::new()));
         let may = |slot| {
             let may =
                 self.sessions.get(slot).is_some_and(|session| rights.shares(session.client(), &group.filter));
@@ -178,6 +178,7 @@ impl Receivers {
     /// Whether a consumer of the group is connected.
     pub(crate) fn has_attached_consumer(&self, cluster: &ClusterState, id: GroupId) -> bool {
         let consumers = self.groups.get(id).and_then(|group| self.sessions.consumers().of(&group.filter));
-        consumers.is_some_and(|consumers| consumers.are_attached(|origin| cluster.streams.alive(origin)))
+        consumers
+            .is_some_and(|consumers| consumers.are_attached(|origin| cluster.proposal_cursors.alive(origin)))
     }
 }

@@ -10,7 +10,6 @@ use crate::message::references::Messages;
 use crate::message::retained::RetainedMessages;
 use crate::session::Session;
 use crate::session::ended::EndedSessions;
-use crate::session::inbound::Inbound;
 use crate::session::outbound::Outbound;
 use crate::session::queue::Queue;
 use crate::session::queue::full::FullQueues;
@@ -27,7 +26,7 @@ use crate::{AccessState, Broker, Error, GroupId, LogIndex, QueueItem, SessionSlo
 pub struct BrokerBuilder {
     broker: Broker,
     expected: u64,
-    /// Not in the state yet, since their queues are still read.
+    /// These sessions are not in the state yet, since their queues are still being read.
     sessions: BTreeMap<SessionSlot, Arc<Session>>,
     groups: BTreeMap<GroupId, Group>,
 }
@@ -47,7 +46,7 @@ impl BrokerBuilder {
     pub fn new(header: StateHeader) -> Result<Self, Error> {
         let expected = header.digest;
         let mut broker = Broker::new(header.seed, header.settings);
-        broker.cluster.behaviour = header.behaviour;
+        broker.cluster.cluster_version = header.cluster_version;
         broker.cluster.index = header.index;
         broker.cluster.time = header.time;
         broker.cluster.calendar = header.calendar;
@@ -59,10 +58,11 @@ impl BrokerBuilder {
         broker.acl.recheck_from = header.recheck_from;
         broker.receivers.full_queues = FullQueues::restored(header.full_queues);
         broker.store.room = header.room;
+        broker.receivers.broadcasts = header.broadcasts;
         broker.cluster.ended_boots = header.ended_boots.into_iter().collect();
         for (node, stream) in header.streams {
             let boot = stream.boot;
-            if !broker.cluster.streams.restore(node, stream) {
+            if !broker.cluster.proposal_cursors.restore(node, stream) {
                 return Err(Error::NodeTwice { node, boot });
             }
         }
@@ -106,6 +106,10 @@ impl BrokerBuilder {
                 self.broker.receivers.collectors.restore(slot, collector);
                 Ok(())
             }
+            Row::LinkNote(link, note) => {
+                self.broker.receivers.notes.restore(link, note);
+                Ok(())
+            }
             Row::Delayed(message) => {
                 self.broker.store.delayed.restore(message);
                 Ok(())
@@ -117,7 +121,7 @@ impl BrokerBuilder {
         }
     }
 
-    /// Adds the access list.
+    /// Adds the ACL.
     pub fn access(&mut self, access: AccessState) {
         self.broker.set_access(access);
     }
@@ -213,11 +217,11 @@ impl BrokerBuilder {
         session.maximum_packet_size = part.maximum_packet_size;
         session.login = part.login;
         session.deferred = part.deferred;
-        session.inbound = Inbound::default();
+
         for (packet_id, message) in part.unreleased {
             session.inbound.hold(packet_id, message);
         }
-        session.inbound.restore(part.repetitions, part.doubts);
+        session.inbound.restore(part.repetitions, part.deduplication);
         if let Some(will) = part.will {
             self.broker.store.messages.refer(will.message.handle, will.message.size, 1);
             session.will = Some(Box::new(will));
@@ -238,7 +242,8 @@ impl BrokerBuilder {
             Replays::restored(part.replays, part.replay_writing),
             part.inflight,
         );
-        session.outbound.cursors.0 = part.cursors;
+        session.outbound.cursors.0 = part.cursors.into();
+        session.outbound.set_unfreed_ids(part.unfreed_ids);
         if let Some(link) = part.link {
             let name = link_name(session.client_id.as_str()).and_then(|name| Utf8String::try_from(name).ok());
             self.broker.receivers.links.extend(name.filter(|_| !session.ending).map(|name| (name, slot)));
@@ -248,6 +253,7 @@ impl BrokerBuilder {
             self.broker.receivers.subscriptions.insert(&filter, slot, subscription);
             session.filters.insert(filter, subscription);
         }
+        session.shrink();
         match self.sessions.insert(slot, Arc::new(session)) {
             None => Ok(()),
             Some(_) => Err(Error::SessionTwice { slot }),

@@ -22,13 +22,14 @@ use crate::collector::CollectorChanges;
 use crate::delayed::table::DelayedChanges;
 use crate::message::retained::ChangedTopics;
 use crate::registry::rows::RegistryChanges;
+use crate::session::link_notes::NoteTable;
 use crate::session::slab::marks::{FreedSlots, SessionChange};
 use crate::shared::table::GroupChange;
 use crate::stored::frozen::{group_part, part};
 use crate::stored::parts::{RetainedPart, StateHeader};
 use crate::stored::queue_rows::QueueChange;
 use crate::stored::rows::{Row, RowChange, RowKey, Rows};
-use crate::{AccessState, Broker, LogIndex, PublishKey, QueueRules, UsedKey, Weakness};
+use crate::{AccessState, Broker, LinkNote, LogIndex, PublishKey, QueueRules, UsedKey, mutant};
 
 /// Changes that were collected and not drained yet.
 #[derive(Clone, Debug)]
@@ -45,6 +46,7 @@ pub struct Changes {
     registry: RegistryChanges,
     collectors: CollectorChanges,
     delayed: DelayedChanges,
+    notes: NoteTable,
 }
 
 impl Broker {
@@ -62,6 +64,7 @@ impl Broker {
             + self.registry.changed()
             + self.receivers.collectors.changed()
             + self.store.delayed.changed()
+            + self.receivers.notes.changed()
     }
 
     /// Begins to collect the changes since the last time. Call [`more_changes`](Self::more_changes) until it returns false before you
@@ -74,7 +77,7 @@ impl Broker {
                 .then(|| self.receivers.queue_rules.clone()),
             groups: self.receivers.groups.take_changed(),
             freed: Some(self.receivers.sessions.begin_rows())
-                .filter(|_| !self.cluster.weaknesses.has(Weakness::EndedSessionsStayStored))
+                .filter(|_| !mutant!(self.cluster.mutants, EndedSessionsStayStored))
                 .unwrap_or_default(),
             sessions: Vec::new(),
             ended: self.receivers.ends.take_changed(),
@@ -83,6 +86,7 @@ impl Broker {
             registry: self.registry.take_changed(),
             collectors: self.receivers.collectors.take_changed(),
             delayed: self.store.delayed.take_changed(),
+            notes: self.receivers.notes.take_changed(),
         }
     }
 
@@ -113,6 +117,7 @@ impl Broker {
             retained: self.store.retained.all(),
             publish_keys: self.store.publish_keys.iter().map(|(key, used)| (key, Some(used))).collect(),
             registry: self.registry.rows().map(Ok).collect(),
+            notes: self.receivers.notes.all().clone(),
             collectors: self
                 .receivers
                 .collectors
@@ -204,6 +209,12 @@ impl Changes {
             each(message.map_or(RowChange::Delete(RowKey::Delayed(number)), |message| {
                 RowChange::Put(Row::Delayed(message))
             }));
+        }
+        for ((link, key), value) in mem::take(&mut self.notes) {
+            each(match value.is_empty() {
+                true => RowChange::Delete(RowKey::LinkNote(link, key)),
+                false => RowChange::Put(Row::LinkNote(link, LinkNote { key, value })),
+            });
         }
     }
 

@@ -38,13 +38,14 @@ pub(crate) enum DigestKind {
     FullQueue,
     Link,
     PublishKey,
-    Doubts,
+    Deduplication,
     Backlog,
     Room,
     QueueRules,
     Registry,
     Collector,
     Delayed,
+    LinkNote,
 }
 
 impl DigestKind {
@@ -73,13 +74,14 @@ impl DigestKind {
             Self::FullQueue => 21,
             Self::Link => 22,
             Self::PublishKey => 23,
-            Self::Doubts => 24,
+            Self::Deduplication => 24,
             Self::Backlog => 25,
             Self::Room => 26,
             Self::QueueRules => 27,
             Self::Registry => 28,
             Self::Collector => 29,
             Self::Delayed => 30,
+            Self::LinkNote => 31,
         }
     }
 }

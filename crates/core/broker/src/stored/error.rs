@@ -83,9 +83,9 @@ pub enum Error {
     Digest {
         /// The state's index.
         index: LogIndex,
-        /// The digest that was written with it.
+        /// The digest that was written with the state.
         expected: u64,
-        /// The digest computed from it.
+        /// The digest computed from the state.
         found: u64,
     },
 }

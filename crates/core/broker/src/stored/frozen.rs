@@ -14,8 +14,8 @@ use crate::session::queue::Queue;
 use crate::shared::group::Group;
 use crate::stored::parts::{BrokerParts, GroupPart, RetainedPart, SessionPart, StateHeader};
 use crate::{
-    AccessState, Broker, GroupId, LogIndex, PublishKey, QueueItem, QueueRules, RegistryRow, RetainedMessage,
-    Row, SessionSlot, UsedKey,
+    AccessState, Broker, GroupId, LinkNote, LogIndex, PublishKey, QueueItem, QueueRules, RegistryRow,
+    RetainedMessage, Row, SessionSlot, UsedKey,
 };
 
 /// A copy of the state, which may be sent to another thread.
@@ -39,6 +39,13 @@ impl Broker {
     #[must_use]
     pub fn freeze(&self) -> FrozenBroker {
         let ends = self.receivers.ends.iter();
+        let notes = self
+            .receivers
+            .notes
+            .all()
+            .clone()
+            .into_iter()
+            .map(|((link, key), value)| Row::LinkNote(link, LinkNote { key, value }));
         let collectors = self
             .receivers
             .collectors
@@ -54,7 +61,10 @@ impl Broker {
             ends: ends.map(|(client, at)| (client.clone(), at)).collect(),
             publish_keys: self.store.publish_keys.iter().collect(),
             registry: self.registry.rows().collect(),
-            others: collectors.chain(self.store.delayed.iter().cloned().map(Row::Delayed)).collect(),
+            others: collectors
+                .chain(self.store.delayed.iter().cloned().map(Row::Delayed))
+                .chain(notes)
+                .collect(),
         }
     }
 
@@ -62,7 +72,7 @@ impl Broker {
     pub(crate) fn header(&self) -> StateHeader {
         StateHeader {
             seed: self.cluster.seed,
-            behaviour: self.cluster.behaviour,
+            cluster_version: self.cluster.cluster_version,
             settings: self.cluster.settings.clone(),
             index: self.cluster.index,
             time: self.cluster.time,
@@ -71,7 +81,7 @@ impl Broker {
             next_retained: self.store.retained.next_number(),
             horizon: self.receivers.ends.horizon(),
             counters: self.counts.counters,
-            streams: self.cluster.streams.iter().collect(),
+            streams: self.cluster.proposal_cursors.iter().collect(),
             ended_boots: self.cluster.ended_boots.iter().map(|(k, v)| (*k, *v)).collect(),
             votes: self.cluster.votes.iter().collect(),
             system: Box::new(self.system.clone()),
@@ -79,6 +89,7 @@ impl Broker {
             full_queues: self.receivers.full_queues.iter().collect(),
             room: self.store.room.clone(),
             calendar: self.cluster.calendar.clone(),
+            broadcasts: self.receivers.broadcasts.clone(),
             digest: self.digest(),
         }
     }
@@ -192,13 +203,14 @@ pub(crate) fn part(slot: SessionSlot, session: &Session) -> SessionPart {
         backlog: outbound.queue().backlog().cloned().map(Box::new),
         login: session.login,
         deferred: session.deferred,
-        cursors: outbound.cursors.0.clone(),
+        unfreed_ids: outbound.unfreed_ids(),
+        cursors: outbound.cursors.0.to_vec(),
         replays: outbound.replays().iter().map(|(f, replay)| (f.clone(), replay.clone())).collect(),
         replay_writing: outbound.replays().is_writing(),
         subscriptions: subscriptions.map(|(f, s)| (f.clone(), *s)).collect(),
         will: session.will.as_deref().cloned(),
         repetitions: session.inbound.repetitions().cloned().map(Into::into),
-        doubts: session.inbound.doubts().cloned(),
+        deduplication: session.inbound.deduplication().cloned(),
         left_at: session.left_at,
         link: session.link.clone(),
     }

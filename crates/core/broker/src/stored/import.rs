@@ -12,13 +12,13 @@ use crate::cluster::ClusterState;
 use crate::gate::inbound::{Content, Publisher};
 use crate::message::retained;
 use crate::message::store::Store;
-use crate::session::doubts::KnownMessage;
+use crate::session::deduplication::KnownMessage;
 use crate::session::inbound::content;
 use crate::session::users::ANONYMOUS;
 use crate::session::{NEVER, Session, UNCLAIMED};
 use crate::{
     Broker, ChangeLink, ClusterCommand, Delivery, Effect, Effects, FaultKind, Inflight, LinkChange, LogIndex,
-    Message, MessageHandle, NEWEST_BEHAVIOUR, Principal, Receivers, RegistryHead, RegistryRow,
+    Message, MessageHandle, NEWEST_CLUSTER_VERSION, Principal, Receivers, RegistryHead, RegistryRow,
     RetainedMessage, SessionSlot, Settings, Subscription, Timestamp, UserEdit,
 };
 
@@ -27,7 +27,7 @@ use crate::{
 pub struct ImportedState {
     /// All messages, oldest first, with the expiry that is left.
     pub messages: Vec<Message>,
-    /// The retained ones. None has a reserved topic.
+    /// The retained messages. None has a reserved topic.
     pub retained: Vec<usize>,
     /// The sessions, each with another client id.
     pub sessions: Vec<ImportedSession>,
@@ -42,13 +42,13 @@ pub struct ImportedState {
 pub struct ImportedSession {
     /// The client's id.
     pub client_id: Utf8String,
-    /// Its user. Without one, the session belongs to the first client that connects with its id.
+    /// The session's user. Without one, the session belongs to the first client that connects with its id.
     pub user: Option<Utf8String>,
     /// Session Expiry Interval in seconds; not 0.
     pub session_expiry: u32,
-    /// Its subscriptions.
+    /// The session's subscriptions.
     pub subscriptions: Vec<(TopicFilter, Subscription)>,
-    /// Its queue and handshakes.
+    /// The session's queue and handshakes.
     pub traffic: ImportedTraffic,
 }
 
@@ -57,7 +57,7 @@ pub struct ImportedSession {
 pub struct ImportedLink {
     /// The link's name.
     pub name: Utf8String,
-    /// Its definition.
+    /// The link's definition.
     pub define: LinkChange,
     /// The bridge's queue and handshakes. Without them the link begins with the retained messages.
     pub traffic: Option<ImportedTraffic>,
@@ -81,7 +81,7 @@ pub struct ImportedTraffic {
 pub struct ImportedDelivery {
     /// The message.
     pub message: usize,
-    /// The identifier, if it may have been sent.
+    /// The identifier, if the message may have been sent.
     pub packet_id: Option<PacketId>,
     /// The QoS towards this client.
     pub qos: QoS,
@@ -110,7 +110,7 @@ impl ImportedState {
         now: Timestamp,
     ) -> (Broker, BTreeMap<MessageHandle, Message>) {
         let mut broker = Broker::new(seed, settings);
-        broker.cluster.behaviour = NEWEST_BEHAVIOUR;
+        broker.cluster.cluster_version = NEWEST_CLUSTER_VERSION;
         broker.begin_entry(LogIndex(1), now);
         for user in self.users {
             broker.registry.put(RegistryRow::User(Arc::new(user.applied_to(None, now).at(now))));

@@ -1,7 +1,7 @@
 //! The state as plain values, to be written and read.
 //!
-//! Everything derived is left out and built again: the trie and the routes, the consumers of groups, reference counts, indexes, deadlines and
-//! totals. The digest is included, to find a damaged copy.
+//! Everything derived is left out and built again: the trie and the routes, the consumers of groups, reference counts, indexes, deadlines
+//! and totals. The digest is included, to find a damaged copy.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -9,10 +9,10 @@ use alloc::vec::Vec;
 use quartet_packet::{PacketId, Topic, TopicFilter, Utf8String, Version};
 
 use crate::{
-    AccessState, Backlog, Calendar, CommandStream, ConnectionId, Cursor, Delivery, Doubts, EventCounters,
-    FullQueue, GroupId, InflightMessage, KnownMessage, Link, LogIndex, Login, MessageHandle, NodeId, Origin,
-    Principal, PublishKey, QueueItem, QueueName, QueueRules, RegistryRow, Repetitions, Replay,
-    RetainedMessage, Room, SessionSlot, SessionWill, Settings, Subscription, SysState, Timestamp,
+    AccessState, Backlog, Broadcasts, Calendar, CommandStream, ConnectionId, Cursor, Deduplication, Delivery,
+    EventCounters, FullQueue, GroupId, InflightMessage, KnownMessage, Link, LogIndex, Login, MessageHandle,
+    NodeId, Origin, Principal, PublishKey, QueueItem, QueueName, QueueRules, RegistryRow, Repetitions,
+    Replay, RetainedMessage, Room, SessionSlot, SessionWill, Settings, Subscription, SysState, Timestamp,
     UndeliveredCounts, UsedKey,
 };
 
@@ -21,7 +21,7 @@ use crate::{
 pub struct BrokerParts {
     /// All that is small.
     pub header: StateHeader,
-    /// The access list.
+    /// The ACL.
     pub access: AccessState,
     /// The limits that operators have set for single queues.
     pub queue_rules: QueueRules,
@@ -55,8 +55,8 @@ pub struct RetainedPart {
 pub struct StateHeader {
     /// Key of the hashed look-ups.
     pub seed: u64,
-    /// Behaviour version in force.
-    pub behaviour: u16,
+    /// The cluster version in force.
+    pub cluster_version: u16,
     /// Settings in force.
     pub settings: Settings,
     /// The last entry that is part of this state.
@@ -81,7 +81,7 @@ pub struct StateHeader {
     pub votes: Vec<(LogIndex, NodeId, u64)>,
     /// The source of `$SYS`.
     pub system: Box<SysState>,
-    /// The first group that has not been checked since the access list changed.
+    /// The first group that has not been checked since the ACL changed.
     pub recheck_from: Option<GroupId>,
     /// Full queues for which publishers are refused, ascending.
     pub full_queues: Vec<(QueueName, FullQueue)>,
@@ -89,6 +89,8 @@ pub struct StateHeader {
     pub room: Room,
     /// The corrections of the date.
     pub calendar: Calendar,
+    /// What absent clients still have to get.
+    pub broadcasts: Broadcasts,
     /// The digest of the whole state, including retained messages and sessions.
     pub digest: u64,
 }
@@ -96,11 +98,11 @@ pub struct StateHeader {
 /// One shared subscription. Its consumers are derived from the sessions' subscriptions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupPart {
-    /// Its id.
+    /// The group's id.
     pub id: GroupId,
     /// `$share/{name}/{filter}`.
     pub filter: TopicFilter,
-    /// It has no consumers any more, and its messages are being dropped.
+    /// The group has no consumers any more, and its messages are being dropped.
     pub abandoned: bool,
     /// A message waits and a consumer may be free.
     pub unpumped: bool,
@@ -123,33 +125,33 @@ pub struct GroupPart {
 /// One session.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SessionPart {
-    /// Its slot in the slab.
+    /// The session's slot in the slab.
     pub slot: SessionSlot,
     /// The client's id.
     pub client_id: Utf8String,
-    /// The user that it belongs to.
+    /// The user that the session belongs to.
     pub principal: Principal,
     /// The protocol version of the last connection.
     pub version: Version,
-    /// Its owner. The boot may have ended already (see [`StateHeader::ended_boots`]).
+    /// The session's owner. The boot may have ended already (see [`StateHeader::ended_boots`]).
     pub connection: Option<ConnectionId>,
     /// The entry that applied the last CONNECT of this client id.
     pub last_connect: LogIndex,
     /// Session Expiry Interval in force, in seconds; `u32::MAX`: never.
     pub session_expiry: u32,
-    /// When it expires; `None` while attached, or if it never expires.
+    /// When the session expires; `None` while attached, or if it never expires.
     pub expires_at: Option<Timestamp>,
-    /// It has ended, and its content is being released.
+    /// The session is deleted, and its content is being released.
     pub ending: bool,
     /// The work budget of an entry ran out before its window was filled.
     pub unpumped: bool,
     /// Messages that were not queued because of its limits.
     pub overflowed: u64,
-    /// Messages that it will never get.
+    /// Messages that the session will never get.
     pub undelivered: Option<Box<UndeliveredCounts>>,
-    /// Its last connection takes no packet above this size.
+    /// The session's last connection takes no packet above this size in bytes.
     pub maximum_packet_size: Option<u32>,
-    /// How its last connection came in.
+    /// How the session's last connection logged in.
     pub login: Login,
     /// QoS 2 identifiers that the client has not released, ascending.
     pub unreleased: Vec<(PacketId, KnownMessage)>,
@@ -167,24 +169,26 @@ pub struct SessionPart {
     pub queue: Vec<(u64, QueueItem)>,
     /// The part of the queue that is on disk.
     pub backlog: Option<Box<Backlog>>,
-    /// The first PUBLISH of its connection that waits for room in a queue.
+    /// The first PUBLISH of the session's connection that waits for room in a queue.
     pub deferred: Option<PacketId>,
-    /// Its places among the live messages of streams.
+    /// The session's places among the live messages of streams.
     pub cursors: Vec<Cursor>,
-    /// Its replays, in order.
+    /// The identifiers that its client may hold from before a fork.
+    pub unfreed_ids: crate::UnfreedIds,
+    /// The session's replays, in order.
     pub replays: Vec<(TopicFilter, Replay)>,
-    /// Its connection has not confirmed yet that it has written the last batch at QoS 0.
+    /// The session's connection has not confirmed yet that it has written the last batch at QoS 0.
     pub replay_writing: bool,
-    /// Its subscriptions, ordered by the bytes of their filters.
+    /// The session's subscriptions, ordered by the bytes of their filters.
     pub subscriptions: Vec<(TopicFilter, Subscription)>,
-    /// Its will, if it has one.
+    /// The session's will, if it has one.
     pub will: Option<SessionWill>,
-    /// What behaviour 3 remembers of its client's QoS 2 messages.
+    /// What cluster version 3 remembers of the session's client's QoS 2 messages.
     pub repetitions: Option<Box<Repetitions>>,
-    /// What later behaviours remember of them.
-    pub doubts: Option<Doubts>,
-    /// When its client left, if publishers wait for full queues, or it has messages to give back to a group.
+    /// What later cluster versions remember of the client's QoS 2 messages.
+    pub deduplication: Option<Deduplication>,
+    /// When the session's client left, if publishers wait for full queues, or it has messages to give back to a group.
     pub left_at: Option<Timestamp>,
-    /// Present if it is the session of a link.
+    /// Present if this is the session of a link.
     pub link: Option<Box<Link>>,
 }

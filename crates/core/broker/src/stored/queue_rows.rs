@@ -4,6 +4,7 @@ use alloc::vec::Vec;
 use core::mem;
 use core::ops::Range;
 
+use crate::lazy_box::{Empty, LazyBox};
 use crate::session::queue::Queue;
 
 /// The rows of one queue.
@@ -11,10 +12,19 @@ use crate::session::queue::Queue;
 pub(crate) struct QueueRows {
     /// All rows are at these places; `None` if the session or group has no row itself.
     places: Option<Range<u64>>,
+    expired: LazyBox<ExpiredRows>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+struct ExpiredRows {
     /// Places of items that expired among others that stay.
-    expired: Vec<u64>,
+    places: Vec<u64>,
     /// From this place on, rows are outdated: the last items expired, and new ones may have taken their places.
     anew: Option<u64>,
+}
+
+impl Empty for ExpiredRows {
+    const EMPTY: &'static Self = &Self { places: Vec::new(), anew: None };
 }
 
 /// The changes to the rows of a queue.
@@ -39,12 +49,12 @@ impl QueueRows {
         let Some(rows) = &self.places else { return };
         // Places before the first item are deleted as a range.
         if rows.contains(&place) && queue.passed() <= place {
-            self.expired.push(place);
+            self.expired.places.push(place);
         }
         // An item without a row counts too: the queue may now end before the places of rows that expired earlier.
         let end = queue.places().end;
         if end <= place {
-            self.anew = Some(self.anew.map_or(end, |anew| anew.min(end)));
+            self.expired.anew = Some(self.expired.anew.map_or(end, |anew| anew.min(end)));
         }
     }
 
@@ -52,10 +62,11 @@ impl QueueRows {
     pub(crate) fn fetch(&mut self, queue: &Queue) -> QueueChange {
         let places = queue.places();
         let rows = self.places.replace(places.clone()).unwrap_or(places.start..places.start);
-        let anew = self.anew.take().unwrap_or(rows.end);
+        let expired = self.expired.take();
+        let anew = expired.anew.unwrap_or(rows.end);
         QueueChange {
             passed: rows.start..rows.end.min(places.start),
-            expired: mem::take(&mut self.expired),
+            expired: expired.places,
             from: rows.end.min(anew).max(places.start),
         }
     }

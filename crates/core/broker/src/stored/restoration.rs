@@ -8,7 +8,7 @@
 use alloc::vec::Vec;
 
 use crate::session::NEVER;
-use crate::{Broker, Effects, NodeId, SessionSlot, Timestamp, Weakness};
+use crate::{Broker, Capability, Deed, Effects, NodeId, SessionSlot, Timestamp};
 
 impl Broker {
     /// Pauses all links of a state that begins a new cluster: it may be a copy, which must not write to the targets of its original.
@@ -23,22 +23,21 @@ impl Broker {
 
     /// Continues at the date `now`, or at the state's own date if that is later, and removes all of `nodes`.
     pub fn restore(&mut self, now: Timestamp, nodes: impl IntoIterator<Item = NodeId>) {
+        self.leave_gaps(self.cluster.calendar.due_time(now).0.saturating_sub(self.cluster.time.0));
+        self.extend_sessions(now);
+        self.pause_links();
+        nodes.into_iter().for_each(|node| self.remove_node(node, &mut Effects::all()));
+    }
+
+    /// Moves on to the date `now`. The time since the state's last entry ends no session, since its clients could not connect.
+    pub fn extend_sessions(&mut self, now: Timestamp) {
         let now = self.cluster.calendar.due_time(now);
         let away = self.receivers.sessions.iter().filter(|(_, session)| {
             // Sessions that had expired before the backup stay expired.
             session.connection.is_none() && !session.ending && !session.expired(self.cluster.time)
         });
         let away: Vec<SessionSlot> = away.map(|(slot, _)| slot).collect();
-        // A reader may have saved a position that the backup does not have. It would skip new messages up to that one.
-        let streams =
-            self.receivers.collectors.streams().filter(|_| self.cluster.mends(Weakness::PositionsReused));
-        for slot in Vec::from_iter(streams.map(|(slot, _)| slot)) {
-            self.receivers
-                .collectors
-                .stream_mut(slot)
-                .into_iter()
-                .for_each(|stream| stream.leave_gap(now.0.saturating_sub(self.cluster.time.0)));
-        }
+
         self.begin_entry(self.cluster.index, now);
         let now = self.cluster.time;
         for ended in self.cluster.ended_boots.values_mut() {
@@ -55,10 +54,26 @@ impl Broker {
                 }
             });
         }
-        self.pause_links();
-        let mut effects = Effects::all();
-        for node in nodes {
-            self.remove_node(node, &mut effects);
+    }
+}
+
+impl Broker {
+    /// Notes a restore or a promotion in the audit trail: it has undone all changes after this state.
+    pub fn record_restore(&mut self, action: &str, node: &str, now: Timestamp) {
+        if self.cluster.has(Capability::Registry) {
+            let subject = alloc::format!("the state after entry {}", self.cluster.index.0).into();
+            let deed = Deed {
+                who: "a command".into(),
+                proof: "none".into(),
+                from: "its machine".into(),
+                node: node.into(),
+                action: action.into(),
+                subject,
+            };
+            // Without its event, since nothing would store that message here.
+            let events = core::mem::take(&mut self.cluster.settings.events);
+            self.record(deed, now, &mut Effects::of(None));
+            self.cluster.settings.events = events;
         }
     }
 }

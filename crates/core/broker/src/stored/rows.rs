@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   header                   settings, cursors, counters, …: small, written each time
-//!   access                   the access list, once there was one
+//!   access                   the ACL, once there was one
 //!   rules                    limits for single queues, once there were any
 //!   group    id              a shared subscription without its queue
 //!   waiting  id, place       one item of a group's queue
@@ -14,6 +14,7 @@
 //!   registry …               users, bans, tokens and the audit trail (`registry/rows.rs`)
 //!   collector slot           a stream or a work queue
 //!   delayed  number          a delayed message without its payload
+//!   note     slot, key       a note of a link
 //! ```
 //!
 //! [`Broker::begin_changes`](crate::Broker::begin_changes) returns the changes since the last checkpoint; [`BrokerBuilder`] builds the
@@ -24,6 +25,7 @@
 //! [`Changes`](crate::Changes), its reading to `BrokerBuilder`, and its bytes to `codec/rows` of the replica.
 
 use alloc::collections::BTreeMap;
+use alloc::string::String;
 use alloc::sync::Arc;
 use core::ops::Range;
 
@@ -31,8 +33,8 @@ use quartet_packet::{Topic, Utf8String};
 
 use crate::stored::parts::{GroupPart, RetainedPart, SessionPart, StateHeader};
 use crate::{
-    AccessState, BrokerBuilder, Collector, DelayedMessage, Error, GroupId, LogIndex, PublishKey, QueueItem,
-    QueueRules, RegistryKey, RegistryRow, SessionSlot, UsedKey,
+    AccessState, BrokerBuilder, Collector, DelayedMessage, Error, GroupId, LinkNote, LogIndex, PublishKey,
+    QueueItem, QueueRules, RegistryKey, RegistryRow, SessionSlot, UsedKey,
 };
 
 /// The key of a row. Rows are read in this order.
@@ -40,7 +42,7 @@ use crate::{
 pub enum RowKey {
     /// The one header.
     Header,
-    /// The access list.
+    /// The ACL.
     Access,
     /// The limits for single queues.
     QueueRules,
@@ -64,6 +66,8 @@ pub enum RowKey {
     Collector(SessionSlot),
     /// A delayed message, by its number.
     Delayed(u64),
+    /// A note of a link, by its key.
+    LinkNote(SessionSlot, String),
 }
 
 /// A row with its key.
@@ -71,7 +75,7 @@ pub enum RowKey {
 pub enum Row {
     /// The one header.
     Header(StateHeader),
-    /// The access list.
+    /// The ACL.
     Access(AccessState),
     /// The limits for single queues.
     QueueRules(QueueRules),
@@ -81,7 +85,7 @@ pub enum Row {
     Waiting {
         /// The group.
         group: GroupId,
-        /// Its place among all items that the queue ever had.
+        /// The item's place among all items that the queue ever had.
         place: u64,
         /// The item.
         item: QueueItem,
@@ -92,7 +96,7 @@ pub enum Row {
     Queued {
         /// The session.
         session: SessionSlot,
-        /// Its place among all items that the queue ever had.
+        /// The item's place among all items that the queue ever had.
         place: u64,
         /// The item.
         item: QueueItem,
@@ -101,7 +105,7 @@ pub enum Row {
     Ended {
         /// The client's id.
         client_id: Utf8String,
-        /// The entry that applied its last CONNECT.
+        /// The entry that applied the session's last CONNECT.
         last_connect: LogIndex,
     },
     /// A topic's retained message.
@@ -114,10 +118,12 @@ pub enum Row {
     Collector(SessionSlot, Arc<Collector>),
     /// A delayed message without its payload.
     Delayed(DelayedMessage),
+    /// A note of a link.
+    LinkNote(SessionSlot, LinkNote),
 }
 
 impl Row {
-    /// Its key.
+    /// The row's key.
     #[must_use]
     pub fn key(&self) -> RowKey {
         match self {
@@ -134,6 +140,7 @@ impl Row {
             Self::Registry(row) => RowKey::Registry(row.key()),
             Self::Collector(slot, _) => RowKey::Collector(*slot),
             Self::Delayed(message) => RowKey::Delayed(message.number),
+            Self::LinkNote(link, note) => RowKey::LinkNote(*link, note.key.clone()),
         }
     }
 }

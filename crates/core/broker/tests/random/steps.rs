@@ -102,7 +102,7 @@ pub(crate) enum Step {
         term: u64,
         interval: u32,
     },
-    /// A new access list; with `late` it replaces an outdated one.
+    /// A new ACL; with `late` it replaces an outdated one.
     Load {
         list: usize,
         late: bool,

@@ -4,15 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use proptest::prelude::*;
-use quartet_access::{Action, Subject};
+use quartet_acl::{Action, Subject};
 use quartet_broker::{
     Ack, AckKind, Acknowledge, AdvanceTime, BacklogId, Boot, Broker, ChangeRegistry, Changes, ClusterCommand,
     Command, Configure, Connect, ConnectionCommand, ConnectionId, Delivery, Disconnect, Effect, Effects,
-    EndSession, FilterRequest, LoadAccess, LogIndex, Message, MessageCopy, MessageHandle, NEWEST_BEHAVIOUR,
-    NodeCounts, NodeDown, NodeGauges, NodeId, NodeUp, Origin, Principal, Publish, PublishSystem,
-    PublishVerdict, Refill, RefillPart, RefillRequest, RemoveRetained, ReportDisk, ReportNode, Routes, Rows,
-    ServerPacket, SessionSlot, Settings, Subscribe, Timestamp, Unsubscribe, Upgrade, VoteDigest,
-    WhenQueueFull, Will, invariants,
+    EndSession, FilterRequest, LoadAccess, LogIndex, Message, MessageCopy, MessageHandle,
+    NEWEST_CLUSTER_VERSION, NodeCounts, NodeDown, NodeGauges, NodeId, NodeUp, Origin, Principal, Publish,
+    PublishSystem, PublishVerdict, Refill, RefillPart, RefillRequest, RemoveRetained, ReportDisk, ReportNode,
+    Routes, Rows, ServerPacket, SessionSlot, Settings, Subscribe, Timestamp, Unsubscribe, Upgrade,
+    VoteDigest, WhenQueueFull, Will, invariants,
 };
 use quartet_packet::{
     PacketId, PublishProperties, QoS, ReasonCode, RetainHandling, SubscriptionOptions, Topic, TopicFilter,
@@ -100,7 +100,7 @@ impl World {
             ..Settings::of_new_clusters()
         };
         let mut one = Broker::new(42, settings);
-        let newest = Upgrade { behaviour: NEWEST_BEHAVIOUR };
+        let newest = Upgrade { cluster_version: NEWEST_CLUSTER_VERSION };
         one.apply(ClusterCommand::Upgrade(newest), &mut Effects::all());
         let mut world = Self {
             other: one.clone(),
@@ -409,7 +409,7 @@ impl World {
                         maximum_queued_age: if in_memory % 4 == 0 { 1 } else { u32::MAX },
                         ..self.one.settings().clone()
                     },
-                    NEWEST_BEHAVIOUR,
+                    NEWEST_CLUSTER_VERSION,
                 ))
                 .into()
             }

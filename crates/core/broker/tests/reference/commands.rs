@@ -80,13 +80,21 @@ pub(crate) fn relay((connection, session): Peer, note: Note) -> Command {
     .into()
 }
 
-pub(crate) fn request(requester: ConnectionId, note: Note) -> Command {
+pub(crate) fn login(client: usize) -> Login {
+    Login { address: Some(address(client)), secret: Some(SECRET.id()) }
+}
+
+pub(crate) fn request(requester: ConnectionId, note: Note, user: Option<usize>) -> Command {
+    let by = |user| {
+        PublishedBy { client_id: text(name(user)), user: text(name(user)), is_republished: false }.into()
+    };
     ClusterCommand::PublishOnce(PublishOnce {
+        login: user.map(|user| login(user).into()),
         requester,
         key: PublishKey((note.number as u128).to_be_bytes()),
         content: 0,
         valid_until: Timestamp(u64::MAX),
-        message: message(note, ""),
+        message: Message { published_by: user.map(by), ..message(note, "") },
     })
     .into()
 }

@@ -32,9 +32,9 @@ pub(crate) struct History {
 }
 
 impl History {
-    pub(crate) fn play(seed: u64, weaknesses: Weaknesses, is_traced: bool) -> Result<Model, Finding> {
+    pub(crate) fn play(seed: u64, mutants: Mutants, is_traced: bool) -> Result<Model, Finding> {
         let mut broker = Broker::new(seed, Settings::default());
-        broker.weaken(weaknesses);
+        broker.set_mutants(mutants);
         let origin @ Origin { node, boot } = Origin { node: NodeId(1), boot: Boot(1) };
         let (model, has_token, withheld, backup, notes) = Default::default();
         let (subject, peers) =
@@ -91,8 +91,8 @@ impl History {
             ..Settings::default()
         };
         self.run(ClusterCommand::NodeUp(NodeUp { origin: self.origin }))?;
-        self.run(ClusterCommand::Upgrade(Upgrade { behaviour: NEWEST_BEHAVIOUR }))?;
-        self.run(ClusterCommand::Configure(Configure::new(settings, NEWEST_BEHAVIOUR)))?;
+        self.run(ClusterCommand::Upgrade(Upgrade { cluster_version: NEWEST_CLUSTER_VERSION }))?;
+        self.run(ClusterCommand::Configure(Configure::new(settings, NEWEST_CLUSTER_VERSION)))?;
         self.run(ClusterCommand::RaiseBudget(RaiseBudget(BudgetBasis {
             disk: self.model.budget as u64,
             node: self.origin.node,
@@ -127,7 +127,10 @@ impl History {
             }
             10..=13 => {
                 let note = self.note();
-                self.offer(commands::request(self.connection(client), note), note, None, Feature::Http)
+                let user = Some(client).filter(|_| is_client && note.number.is_multiple_of(2));
+                self.ask(commands::request(self.connection(client), note, user), |history, is_accepted| {
+                    history.model.offer(note, user, Feature::Http, is_accepted)
+                })
             }
             14 => self.change_acl(1),
             15 => self.change_acl(0),
@@ -360,7 +363,7 @@ impl History {
             will: will.map(|will| Will { message: commands::message(will, ""), delay_interval: 0 }),
             address: None,
             maximum_packet_size: None,
-            login: Login { address: Some(commands::address(client)), secret: Some(commands::SECRET.id()) },
+            login: commands::login(client),
         }))
     }
 

@@ -19,7 +19,7 @@ mod subject;
 
 use features::Pairs;
 use history::History;
-use quartet_broker::Weaknesses;
+use quartet_broker::Mutants;
 
 /// They take a few seconds.
 const USUAL_HISTORIES: u64 = 1000;
@@ -34,14 +34,14 @@ fn number(name: &str) -> Option<u64> {
 #[test]
 fn the_broker_does_what_the_manual_says() {
     if let Some(seed) = number("QUARTET_HISTORY") {
-        History::play(seed, Weaknesses::default(), true).expect("no finding");
+        History::play(seed, Mutants::default(), true).expect("no finding");
         return;
     }
     let mut pairs = Pairs::default();
     let first = number("QUARTET_FIRST_HISTORY").unwrap_or(0);
     for seed in RARE.into_iter().chain(first..first + number("QUARTET_HISTORIES").unwrap_or(USUAL_HISTORIES))
     {
-        match History::play(seed, Weaknesses::default(), false) {
+        match History::play(seed, Mutants::default(), false) {
             Ok(model) => model.met.values().for_each(|met| pairs.count(*met)),
             Err(finding) => panic!("{finding}\nQUARTET_HISTORY={seed} cargo test --test reference"),
         }
@@ -50,15 +50,15 @@ fn the_broker_does_what_the_manual_says() {
     assert_eq!(pairs.missing(), [], "no message has met both of these features");
 }
 
-#[cfg(feature = "weakened")]
+#[cfg(feature = "mutants")]
 #[test]
 fn each_planted_fault_is_found() {
-    use quartet_broker::Weakness;
+    use quartet_broker::Mutant;
 
     for (fault, ..) in
-        Weakness::ALL.iter().filter(|(.., invariant)| Weakness::OF_REFERENCE_MODEL.contains(invariant))
+        Mutant::ALL.iter().filter(|(.., invariant)| Mutant::OF_REFERENCE_MODEL.contains(invariant))
     {
-        let play = |seed| Some((seed, History::play(seed, Weaknesses::default().with(*fault), false).err()?));
+        let play = |seed| Some((seed, History::play(seed, Mutants::default().with(*fault), false).err()?));
         let (seed, finding) = RARE
             .into_iter()
             .chain(0..10 * USUAL_HISTORIES)

@@ -246,11 +246,18 @@ impl Model {
         by: Feature,
         is_accepted: bool,
     ) -> Outcome {
-        let old = user.filter(|user| self.sessions[*user].is_old);
+        if by == Feature::Http && user.is_some_and(|user| self.withdrawn.contains(&user)) {
+            return require(!is_accepted, "a withdrawn user is refused over HTTP", note);
+        }
+        let old = user.filter(|user| self.sessions[*user].is_old && by != Feature::Http);
         if user.is_some_and(|user| !self.allows(user, note.topic)) {
             return require(is_accepted == old.is_some(), "the ACL refuses, or drops before MQTT 5.0", note);
         }
-        if old.is_none() && by == Feature::Publish && note.retain && !self.may_retain(note, user) {
+        if old.is_none()
+            && (by == Feature::Publish || by == Feature::Http && user.is_some())
+            && note.retain
+            && !self.may_retain(note, user)
+        {
             return require(!is_accepted, "the limit of retained messages refuses", note);
         }
         let timer = user

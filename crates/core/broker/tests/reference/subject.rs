@@ -131,7 +131,7 @@ impl Subject {
                 str::from_utf8(&message.payload).ok()?.rsplit([':', '}']).nth(1)?.parse().ok()?,
             ));
         }
-        let subject = || quartet_access::Subject::new(name(client), name(client));
+        let subject = || quartet_acl::Subject::new(name(client), name(client));
         Some(Seen::Message(
             sent,
             client != RUNNER && self.broker.access().let_out(packet, Arc::clone(message), subject).is_none(),
@@ -209,7 +209,7 @@ impl Subject {
         invariants::check_all(&self.broker).map_err(|violation| violation.to_string())?;
         self.broker.changes().apply_to(&mut self.rows);
         let mut read = self.rows.thaw().map_err(|error| error.to_string())?;
-        read.weaken(self.broker.weaknesses());
+        read.set_mutants(self.broker.mutants());
         require(read == self.broker, "a checkpoint has the whole state", ())?;
         self.broker = read;
         Ok(())

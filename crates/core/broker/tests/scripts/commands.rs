@@ -4,11 +4,12 @@ use bytes::Bytes;
 use quartet_broker::{
     Ack, AckKind, Acknowledge, AdvanceTime, BacklogMeasure, Boot, BudgetBasis, ChangeLink, ClusterCommand,
     Command, Configure, Connect, ConnectionCommand, ConnectionId, Disconnect, EndSession, FilterRequest,
-    LinkChange, LoadAccess, LogIndex, Message, NEWEST_BEHAVIOUR, NodeCounts, NodeDown, NodeGauges, NodeId,
-    NodeUp, Origin, Partition, Principal, Publish, PublishKey, PublishOnce, PublishSystem, PublishVerdict,
-    QueueRule, RaiseBudget, Refill, RefillPart, RefillRequest, Relay, RelaySink, RelaySource, RelayStep,
-    RemoveRetained, ReportDisk, ReportNode, ReportRoom, RuleHolder, SETTINGS, SessionSlot, SetQueueRule,
-    SettingKind, Subscribe, TakeLink, Timestamp, Unsubscribe, Upgrade, VoteDigest, WhenQueueFull, Will,
+    LinkChange, LoadAccess, LogIndex, Message, NEWEST_CLUSTER_VERSION, NodeCounts, NodeDown, NodeGauges,
+    NodeId, NodeUp, Origin, Partition, Principal, Publish, PublishKey, PublishOnce, PublishSystem,
+    PublishVerdict, QueueRule, RaiseBudget, Refill, RefillPart, RefillRequest, Relay, RelaySink, RelaySource,
+    RelayStep, RemoveRetained, ReportDisk, ReportNode, ReportRoom, RuleHolder, SETTINGS, SessionSlot,
+    SetQueueRule, SettingKind, Subscribe, TakeLink, Timestamp, Unsubscribe, Upgrade, VoteDigest,
+    WhenQueueFull, Will,
 };
 use quartet_packet::{
     PacketId, PublishProperties, QoS, ReasonCode, RetainHandling, SubscriptionOptions, Topic, TopicFilter,
@@ -24,7 +25,9 @@ impl Stage {
             "NODEUP" => Ok(ClusterCommand::NodeUp(NodeUp { origin: boot(line)? }).into()),
             "NODEDOWN" => Ok(ClusterCommand::NodeDown(NodeDown { origin: boot(line)? }).into()),
             "wait" => Ok(ClusterCommand::AdvanceTime(AdvanceTime).into()),
-            "upgrade" => Ok(ClusterCommand::Upgrade(Upgrade { behaviour: small(line.number(1)?)? }).into()),
+            "upgrade" => {
+                Ok(ClusterCommand::Upgrade(Upgrade { cluster_version: small(line.number(1)?)? }).into())
+            }
             "vote" => Ok(ClusterCommand::VoteDigest(VoteDigest {
                 node: node(line.word(1)?)?,
                 index: LogIndex(line.number(2)?),
@@ -76,7 +79,7 @@ impl Stage {
             let number = named.map_or_else(|| number(value), |(_, number)| Ok(*number))?;
             (setting.set)(&mut settings, number).ok_or(format!("{key} cannot be {value}"))?;
         }
-        Ok(ClusterCommand::Configure(Configure::new(settings, NEWEST_BEHAVIOUR)).into())
+        Ok(ClusterCommand::Configure(Configure::new(settings, NEWEST_CLUSTER_VERSION)).into())
     }
 
     fn refill(&mut self, line: &Line) -> Command {
@@ -119,7 +122,7 @@ impl Stage {
     fn load_access(&self, line: &Line) -> Outcome<Command> {
         let text = line.words[1..].join(" ").replace("; ", "\n");
         let text = if text == "none" { String::new() } else { text };
-        quartet_access::AccessList::restore(&text).map_err(|problems| problems[0].to_string())?;
+        quartet_acl::AccessList::restore(&text).map_err(|problems| problems[0].to_string())?;
         let replaces = line.option("replaces")?.map_or(self.broker.access().loaded_at, LogIndex);
         Ok(ClusterCommand::LoadAccess(LoadAccess {
             text: text.into(),
@@ -280,6 +283,7 @@ impl Stage {
 
     fn publish_once(&mut self, name: &str, line: &Line) -> Outcome<Command> {
         Ok(ClusterCommand::PublishOnce(PublishOnce {
+            login: None,
             requester: self.new_connection(name, line)?,
             key: PublishKey([small(line.option("key")?.ok_or("key= is missing")?)?; 16]),
             content: line.option("content")?.unwrap_or(0),
@@ -348,7 +352,7 @@ fn relay_step(line: &Line) -> Outcome<RelayStep> {
         _ => RelaySource::Retained,
     };
     let sink = match line.text("to") {
-        Some("refused") => RelaySink::Refused,
+        Some("refused") => RelaySink::DeadLetters,
         Some("link") => RelaySink::Link(Timestamp(line.option("time")?.unwrap_or(1))),
         _ => RelaySink::Subscribers,
     };

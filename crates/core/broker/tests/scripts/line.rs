@@ -12,7 +12,7 @@
 //! NODEUP A 2      NODEDOWN A 2                 wait 5
 //! settings maximum_inflight=2 …                upgrade 2       vote A 7 digest=1      poison alice
 //! report A number=1 [since=1] [packets_received=5 …] [uptime=9] [name=node-a]   node A's counters, for $SYS
-//! acl allow everyone all a/#; deny client bob receive a/b   a new access list; `acl none`; replaces=3: made from that of entry 3
+//! acl allow everyone all a/#; deny client bob receive a/b   a new ACL; `acl none`; replaces=3: made from that of entry 3
 //! end alice        an operator ends her session; last_connect=3: the session whose last CONNECT was in entry 3
 //! remove a a/b     an operator removes retained messages; number=0: the first that was ever retained
 //! link db define a/# b [qos=1] [read_at=3]     an operator adds or replaces a link; also pause, resume, remove

@@ -46,6 +46,7 @@ pub(crate) fn effect(
             }
             RouteChange::Link { session, exists } => format!("session {} is a link: {exists}", session.0),
             RouteChange::Drained { session } => format!("session {} takes QoS 0 at once", session.0),
+            RouteChange::SparkplugAware(is_aware) => format!("Sparkplug Aware: {is_aware}"),
             RouteChange::QueuesQos0(queues) => format!("QoS 0 is queued: {queues}"),
             RouteChange::CopyForEachIdentifier(copies) => format!("a copy for each identifier: {copies}"),
             RouteChange::ControlCharactersInProperties(may) => {
@@ -134,6 +135,7 @@ fn outgoing(packet: &ServerPacket, store: &BTreeMap<MessageHandle, Message>) -> 
         ServerPacket::Published(outcome) => format!("({outcome:?})"),
         ServerPacket::Routed => "(routed)".into(),
         ServerPacket::Deferred { publish, .. } => format!("(deferred {:?})", text(&publish.message.payload)),
+        ServerPacket::FreeId(id) => format!("PUBREL {id} (frees it)"),
         ServerPacket::Replaying => "(replaying)".into(),
     }
 }

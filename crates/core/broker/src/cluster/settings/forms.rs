@@ -1,30 +1,24 @@
 //! Settings as numbers: for the log, the stored state and the digest.
 //!
-//! | behaviour | form |
+//! | cluster version | form |
 //! | --- | --- |
 //! | 1, 2 | twenty values in a row |
 //! | 3 | the same, and five words for six policies, unless all have their old values |
 //! | 4 and later | number and value of each setting that does not have its old value |
 
 use super::{SETTINGS, Setting, Settings, WhenQueueFull};
-use crate::BACKLOG_SINCE;
-use crate::cluster::behaviour::FIRST_BEHAVIOUR;
+use crate::Capability;
+use crate::cluster::cluster_version::FIRST_CLUSTER_VERSION;
 use crate::stored::digest::{DigestHasher, DigestKind};
 
-/// The behaviour that brought the six policies.
-pub const POLICIES_SINCE: u16 = 3;
-
-/// The first behaviour that stores settings as number and value.
-pub const NUMBERED_SETTINGS_SINCE: u16 = 4;
-
-fn brought_by(behaviour: u16) -> impl Iterator<Item = &'static Setting> {
-    SETTINGS.iter().filter(move |setting| setting.since == behaviour)
+fn brought_by(cluster_version: u16) -> impl Iterator<Item = &'static Setting> {
+    SETTINGS.iter().filter(move |setting| setting.since == cluster_version)
 }
 
 impl Setting {
-    /// The twenty settings that behaviours 1 to 3 store in a row.
+    /// The twenty settings that cluster versions 1 to 3 store in a row.
     pub fn in_a_row() -> impl Iterator<Item = &'static Self> {
-        brought_by(FIRST_BEHAVIOUR)
+        brought_by(FIRST_CLUSTER_VERSION)
     }
 }
 
@@ -36,14 +30,14 @@ impl Settings {
         values.filter(move |(setting, value)| *value != (setting.get)(&old))
     }
 
-    /// These settings, with the old value for each that a cluster of this behaviour does not have.
+    /// Returns the settings, with the old value for each that a cluster of this cluster version does not have.
     #[must_use]
-    pub fn known_to(mut self, behaviour: u16) -> Self {
+    pub fn known_to(mut self, cluster_version: u16) -> Self {
         let old = Self::default();
-        for setting in SETTINGS.iter().filter(|setting| setting.since > behaviour) {
+        for setting in SETTINGS.iter().filter(|setting| setting.since > cluster_version) {
             (setting.set)(&mut self, (setting.get)(&old));
         }
-        if behaviour < BACKLOG_SINCE {
+        if !Capability::Backlogs.is_in(cluster_version) {
             self.when_queue_full = match self.when_queue_full {
                 WhenQueueFull::Drop | WhenQueueFull::DropOldest => WhenQueueFull::Drop,
                 WhenQueueFull::Refuse | WhenQueueFull::Keep => WhenQueueFull::Refuse,
@@ -52,26 +46,30 @@ impl Settings {
         self
     }
 
-    /// These settings for a cluster that is formed at this behaviour. Before backlogs, limits that are lifted get their old values.
+    /// Returns the settings for a cluster that is formed at this cluster version. Before backlogs, limits that are lifted get their old
+    /// values.
     #[must_use]
-    pub fn to_form(mut self, behaviour: u16) -> Self {
+    pub fn to_form(mut self, cluster_version: u16) -> Self {
         let old = Self::default();
         let is_lifted = |key: &str| key.contains("_queued_") || key == "maximum_user_connections";
-        for limit in SETTINGS.iter().filter(|limit| behaviour < BACKLOG_SINCE && is_lifted(limit.key)) {
+        for limit in SETTINGS
+            .iter()
+            .filter(|limit| !Capability::Backlogs.is_in(cluster_version) && is_lifted(limit.key))
+        {
             if (limit.get)(&self) == limit.most {
                 (limit.set)(&mut self, (limit.get)(&old));
             }
         }
-        self.known_to(behaviour)
+        self.known_to(cluster_version)
     }
 
-    /// Whether all policies have their old values. Behaviour 3 leaves them out then, since older releases cannot read them.
+    /// Whether all policies have their old values. Cluster version 3 leaves them out then, since older releases cannot read them.
     #[must_use]
     pub fn has_old_policies(&self) -> bool {
         self.packed_policies() == Self::default().packed_policies()
     }
 
-    /// The policies as behaviour 3 stores them.
+    /// The policies as cluster version 3 stores them.
     #[must_use]
     pub fn packed_policies(&self) -> [u64; 5] {
         [
@@ -86,14 +84,18 @@ impl Settings {
     /// The inverse of [`packed_policies`](Self::packed_policies); `None` if a word has no meaning.
     pub fn unpack_policies(&mut self, [first, second, third, fourth, flags]: [u64; 5]) -> Option<()> {
         let values = [first, second, third, fourth, flags & 1, flags >> 1];
-        brought_by(POLICIES_SINCE).zip(values).try_for_each(|(setting, value)| (setting.set)(self, value))
+        brought_by(Capability::Policies.since())
+            .zip(values)
+            .try_for_each(|(setting, value)| (setting.set)(self, value))
     }
 
-    /// Their hash in the digest: the form of behaviour 3, then number and value of later settings. So older releases get the same.
+    /// The hash of the settings in the digest: the form of cluster version 3, then number and value of later settings. So older releases
+    /// get the same hash.
     pub(crate) fn element(&self) -> u64 {
         let row = Setting::in_a_row().map(|setting| (setting.get)(self));
         let policies = (!self.has_old_policies()).then(|| self.packed_policies());
-        let later = self.changed().filter(|(setting, _)| setting.since >= NUMBERED_SETTINGS_SINCE);
+        let later =
+            self.changed().filter(|(setting, _)| setting.since >= Capability::NumberedSettings.since());
         let later = later.flat_map(|(setting, value)| [setting.number.into(), value]);
         let words = row.chain(policies.into_iter().flatten()).chain(later);
         words.fold(DigestHasher::new(DigestKind::Settings), DigestHasher::word).finish()
@@ -108,13 +110,13 @@ mod tests {
     #[test]
     fn hashes_are_those_of_0_3_0() {
         assert_eq!(Settings::default().element(), 0x6b54_0efc_0ba7_2c97);
-        let formed = Settings::of_new_clusters().to_form(POLICIES_SINCE);
+        let formed = Settings::of_new_clusters().to_form(Capability::Policies.since());
         assert_eq!(formed.element(), 0x91f4_51ba_69e3_443a);
         assert_eq!(Settings { events: true, ..Settings::default() }.element(), 0x05e4_112b_d01c_ec3f);
     }
 
     #[test]
-    fn each_setting_is_in_the_digest_and_waits_for_its_behaviour() {
+    fn each_setting_is_in_the_digest_and_waits_for_its_cluster_version() {
         let old = Settings::default();
         for setting in SETTINGS {
             let (mut one, value) = (old.clone(), u64::from((setting.get)(&old) == 0));

@@ -5,21 +5,21 @@ use super::Settings;
 /// One entry of [`SETTINGS`](crate::SETTINGS).
 #[derive(Debug)]
 pub struct Setting {
-    /// Its number in the log and on disk.
+    /// The setting's number in the log and on disk.
     pub number: u16,
-    /// Its field, and its key in the configuration.
+    /// The setting's field, and its key in the configuration.
     pub key: &'static str,
-    /// What it is for.
+    /// What the setting is for.
     pub text: &'static str,
     /// What users may write.
     pub kind: SettingKind,
-    /// The highest number that its field holds.
+    /// The highest number that the setting's field holds.
     pub most: u64,
-    /// The first behaviour that has it.
+    /// The first cluster version that has the setting.
     pub since: u16,
-    /// Its value as a number.
+    /// The setting's value as a number.
     pub get: fn(&Settings) -> u64,
-    /// Changes it; `None` if no value has this number.
+    /// Changes the setting; `None` if no value has this number.
     pub set: fn(&mut Settings, u64) -> Option<()>,
 }
 
@@ -30,11 +30,11 @@ pub enum SettingKind {
     Flag,
     /// A whole number.
     Count,
-    /// The same, at least 1.
+    /// A whole number, at least 1.
     CountAboveZero,
     /// A size, as `u64`.
     Bytes,
-    /// The same, at least 1.
+    /// A size in bytes, at least 1.
     BytesAboveZero,
     /// Seconds as `u32`, at least 1; `u32::MAX`: never.
     Expiry,
@@ -146,14 +146,14 @@ pub(super) use {choice, settings};
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{NEWEST_BEHAVIOUR, SETTINGS};
+    use crate::{NEWEST_CLUSTER_VERSION, SETTINGS};
 
     /// Keys are fields, so the compiler refuses one that is there twice.
     #[test]
-    fn numbers_are_unique_and_follow_the_behaviours() {
+    fn numbers_are_unique_and_follow_the_cluster_versions() {
         for [one, next] in SETTINGS.array_windows() {
             assert!(one.number < next.number && one.since <= next.since, "{} before {}", one.key, next.key);
-            assert!(next.since <= NEWEST_BEHAVIOUR, "no release can set {}", next.key);
+            assert!(next.since <= NEWEST_CLUSTER_VERSION, "no release can set {}", next.key);
         }
     }
 

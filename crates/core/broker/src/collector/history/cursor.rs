@@ -16,6 +16,7 @@ use alloc::vec::Vec;
 use quartet_packet::TopicFilter;
 
 use crate::collector::Collectors;
+use crate::lazy_box::LazyBox;
 use crate::session::Session;
 use crate::stored::digest::DigestHasher;
 use crate::{BacklogId, Delivery, Mark, Reading, STREAM_PREFIX, Timestamp};
@@ -38,15 +39,15 @@ pub struct Cursor {
 /// Which messages a reader's queue lacks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Loss {
-    /// Those behind the ones that it has.
+    /// The queue lacks messages that are newer than those it holds.
     Newest,
-    /// Those before them. The ones that it has would come out of order, and are read from the stream too.
+    /// The queue lacks older messages. Those that it holds would arrive out of order, so they are read from the stream too.
     Oldest,
 }
 
 /// The cursors of one session: one for each stream at most.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Cursors(pub(crate) Vec<Cursor>);
+pub(crate) struct Cursors(pub(crate) LazyBox<Vec<Cursor>>);
 
 impl Cursor {
     /// A stream in the 32 bits that a mark has left.
@@ -67,6 +68,10 @@ impl Cursor {
 }
 
 impl Cursors {
+    fn iter_mut(&mut self) -> impl Iterator<Item = &mut Cursor> {
+        self.0.if_used().into_iter().flatten()
+    }
+
     /// Whether the reader will get this stream's new messages from a reading.
     pub(crate) fn is_behind(&self, stream: BacklogId) -> bool {
         self.0.iter().any(|cursor| cursor.stream == stream && cursor.loss.is_some())
@@ -83,7 +88,7 @@ impl Cursors {
 
     /// The queue drops messages, which may be those of any stream.
     pub(crate) fn lose(&mut self, loss: Loss) {
-        self.0.iter_mut().for_each(|cursor| cursor.loss = cursor.loss.max(Some(loss)));
+        self.iter_mut().for_each(|cursor| cursor.loss = cursor.loss.max(Some(loss)));
     }
 
     /// Whether a queued message must not be sent, since earlier ones are lost.
@@ -95,19 +100,19 @@ impl Cursors {
 
     /// A message has had its turn in the queue.
     pub(crate) fn pass(&mut self, delivery: &Delivery) {
-        for cursor in &mut self.0 {
+        for cursor in self.iter_mut() {
             cursor.next = cursor.position_of(delivery).map_or(cursor.next, |position| position + 1);
         }
     }
 
     pub(crate) fn join(&mut self, stream: BacklogId, filter: &TopicFilter, position: u64) {
-        if let Some(cursor) = self.0.iter_mut().find(|cursor| cursor.stream == stream) {
+        if let Some(cursor) = self.iter_mut().find(|cursor| cursor.stream == stream) {
             cursor.joined.push((filter.clone(), position));
         }
     }
 
     pub(crate) fn leave(&mut self, filter: &TopicFilter) {
-        self.0.iter_mut().for_each(|cursor| cursor.joined.retain(|(other, _)| other != filter));
+        self.iter_mut().for_each(|cursor| cursor.joined.retain(|(other, _)| other != filter));
     }
 
     /// Adds nothing without a cursor, so that older releases get the same digest.
@@ -131,7 +136,7 @@ impl Session {
         if self.outbound.cursors.0.is_empty() {
             return;
         }
-        let mut cursors = core::mem::take(&mut self.outbound.cursors.0);
+        let mut cursors = self.outbound.cursors.0.take();
         let outbound = &self.outbound;
         // A filter has one reading at a time.
         let still_reads = |stream| {
@@ -144,7 +149,7 @@ impl Session {
             outbound.reached() >= cursor.queue_end && !(cursor.loss.is_some() && still_reads(cursor.stream))
         };
         let behind = Vec::from_iter(cursors.extract_if(.., is_passed).filter(|cursor| cursor.loss.is_some()));
-        self.outbound.cursors.0 = cursors;
+        self.outbound.cursors.0 = cursors.into();
         for cursor in behind {
             let Some(stream) = collectors.stream_with(cursor.stream) else {
                 continue;

@@ -15,7 +15,7 @@ use crate::inspect::events::JsonObject;
 use crate::stored::digest::{DigestHasher, length};
 use crate::{
     BacklogId, Broker, Delivery, DiskReads, Effects, Mark, Message, MessageStream, QueueName, SessionSlot,
-    SignatureFilter, Timestamp, Undelivered, Weakness,
+    SignatureFilter, Timestamp, Undelivered, mutant,
 };
 
 /// A reader gets this many of the widest windows at once: its own says nothing at QoS 0.
@@ -36,11 +36,11 @@ pub struct Reading {
     pub unread: Range<u64>,
     /// Earlier messages are left out.
     pub since: Timestamp,
-    /// It wants only the last so many of each topic; 0: all.
+    /// The reader wants only this many of each topic's newest messages; 0: all.
     pub last: u32,
-    /// It has asked for whatever is kept, so it cannot have missed anything yet.
+    /// The reader has asked for whatever is kept, so it cannot have missed anything yet.
     pub takes_oldest: bool,
-    /// It gets [`Past::CaughtUp`] in the end.
+    /// The reader gets [`Past::CaughtUp`] in the end.
     pub notifies: bool,
     /// What was found and is not sent yet. Nothing counts these references.
     pub ahead: VecDeque<Past>,
@@ -62,7 +62,7 @@ pub enum Past {
 pub struct HistoryRequest {
     /// The reader.
     pub session: SessionSlot,
-    /// The rest is as in its [`Reading`].
+    /// The stream's backlog. This field and the following ones are as in the reader's [`Reading`].
     pub backlog: BacklogId,
     /// The positions that the stream still has.
     pub unread: Range<u64>,
@@ -70,7 +70,7 @@ pub struct HistoryRequest {
     pub since: Timestamp,
     /// See [`Reading::last`].
     pub last: u32,
-    /// The topics that it wants.
+    /// The topics that the reader wants.
     pub filter: TopicFilter,
     /// Most messages.
     pub count: u64,
@@ -150,7 +150,7 @@ impl Reading {
     }
 
     /// Whether a reader with this window will soon need more.
-    pub(crate) fn is_hungry(&self, window: u16) -> bool {
+    pub(crate) fn needs_refill(&self, window: u16) -> bool {
         window > 0
             && !self.unread.is_empty()
             && length(self.ahead.len()) < (2 * u64::from(window)).clamp(FEWEST, MOST)
@@ -205,7 +205,7 @@ pub fn is_notice(topic: &Topic) -> bool {
 }
 
 impl HistoryRequest {
-    /// Whether it asks for the same as an earlier one, from the same position or a later one.
+    /// Whether this request asks for the same as an earlier one, from the same position or a later one.
     #[must_use]
     pub fn continues(&self, earlier: &Self) -> bool {
         let wish = |request: &Self| (request.backlog, request.since, request.last, request.unread.end);
@@ -225,8 +225,7 @@ impl History {
             return;
         };
         // The first ones may have been deleted or taken since they were read.
-        let first =
-            if broker.cluster.weaknesses.has(Weakness::HistoryRepeated) { 0 } else { wanted.unread.start };
+        let first = mutant!(broker.cluster.mutants, HistoryRepeated, right = wanted.unread.start, wrong = 0);
         let is_new = |item: &Delivery| {
             item.handle.is_in_backlog() && matches!(item.mark, Mark::Position(position) if position >= first)
         };
@@ -244,7 +243,7 @@ impl History {
                 effects,
             );
         }
-        let is_told = !broker.cluster.weaknesses.has(Weakness::MissedUntold);
+        let is_told = !mutant!(broker.cluster.mutants, MissedUntold);
         let stream = broker.receivers.collectors.stream_with(found.backlog);
         let count = |positions: Range<u64>| {
             stream.map_or(positions.end - positions.start, |stream| stream.count(positions))
@@ -301,7 +300,7 @@ impl<'a> DiskReads<'a> {
     #[must_use]
     pub fn history_request(self, slot: SessionSlot) -> Option<HistoryRequest> {
         let session = self.receivers.sessions.get(slot)?;
-        let (filter, reading) = session.hungry_reading()?;
+        let (filter, reading) = session.reading_to_refill()?;
         let stream = self.receivers.collectors.stream_with(reading.backlog);
         let Range { start, end } = reading.unread;
         Some(HistoryRequest {

@@ -35,7 +35,7 @@ pub enum Start {
     Position(u64),
     /// At this time.
     Time(Timestamp),
-    /// So many seconds ago.
+    /// The reader starts this many seconds in the past.
     Ago(u64),
     /// With the last so many of each topic.
     Last(u32),
@@ -48,9 +48,9 @@ pub struct StreamRequest<'a> {
     pub name: &'a str,
     /// `None` if the filter names no start.
     pub start: Option<Start>,
-    /// Whether it wants a message when it has caught up.
+    /// Whether the reader wants a message when it has caught up.
     pub notifies: bool,
-    /// The topics that it wants.
+    /// The topics that the reader wants.
     pub filter: &'a str,
 }
 
@@ -109,7 +109,7 @@ impl<'a> StreamRequest<'a> {
         })
     }
 
-    /// The same with [`Start::parse`].
+    /// Parses a request, and reads its start with [`Start::parse`].
     #[must_use]
     pub fn parse(text: &'a str) -> Option<Self> {
         Self::parse_with(text, Start::parse)

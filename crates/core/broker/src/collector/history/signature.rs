@@ -33,7 +33,7 @@ impl TopicSignature {
         Self { levels: [low(levels >> 32), low(levels)], whole }
     }
 
-    /// That of a topic. `seed` is the state's.
+    /// Computes the signature of a topic. `seed` is the state's hash seed.
     #[must_use]
     pub fn of(seed: u64, topic: &Topic) -> Self {
         let levels = || (0..LEVELS).zip(topic.as_bytes().split(|byte| *byte == b'/'));

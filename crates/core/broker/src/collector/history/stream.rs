@@ -12,7 +12,7 @@ use crate::session::NEVER;
 use crate::session::queue::room::Excess;
 use crate::stored::digest::DigestHasher;
 use crate::views::Queues;
-use crate::{Backlog, BacklogId, Delivery, Effect, Effects, Limit, SessionSlot, Timestamp, Weakness};
+use crate::{Backlog, BacklogId, Delivery, Effect, Effects, Limit, Mutant, SessionSlot, Timestamp};
 
 /// Old messages go by runs. A run spans at most this part of the time for which they are kept.
 const PARTS: u64 = 64;
@@ -38,7 +38,7 @@ const LAST_GAP_END: u64 = 1 << 52;
 /// What an operator says about a stream.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct StreamRules {
-    /// It takes the messages that match one of these.
+    /// The stream takes the messages that match one of these filters.
     pub filters: Vec<TopicFilter>,
     /// Seconds for which a message is kept at least; `u32::MAX`: for ever.
     pub keep: u32,
@@ -49,13 +49,13 @@ pub struct StreamRules {
 /// A stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MessageStream {
-    /// Its name.
+    /// The stream's name.
     pub name: Box<str>,
-    /// Its rules.
+    /// The stream's rules.
     pub rules: StreamRules,
-    /// Its items. A place is a position, from 1. Unlike that of a queue, this backlog stays when it is empty.
+    /// The stream's items. A place is a position, from 1. Unlike that of a queue, this backlog stays when it is empty.
     pub items: Backlog,
-    /// When its newest message came.
+    /// When the stream's newest message came.
     pub last_time: Timestamp,
     /// Messages that went before their time, because the budget was used up.
     pub given_way: u64,
@@ -75,13 +75,13 @@ impl MessageStream {
         }
     }
 
-    /// The positions that it has.
+    /// The positions that the stream has.
     #[must_use]
     pub fn positions(&self) -> Range<u64> {
         self.items.first()..self.items.end
     }
 
-    /// The number of messages that it ever had at these positions.
+    /// The number of messages that the stream ever had at these positions.
     #[must_use]
     pub fn count(&self, positions: Range<u64>) -> u64 {
         let left_out = self
@@ -102,13 +102,13 @@ impl MessageStream {
         self.gaps.push(start..self.items.end);
     }
 
-    /// Bytes as its maximum and the budget count them.
+    /// Bytes as the stream's maximum and the budget count them.
     #[must_use]
     pub fn bytes(&self) -> u64 {
         self.size().weight()
     }
 
-    /// When its oldest message came, or a little earlier.
+    /// When the stream's oldest message came, or a little earlier.
     #[must_use]
     pub fn first_time(&self) -> Option<Timestamp> {
         self.items.runs().first().map(|run| run.since)
@@ -130,7 +130,7 @@ impl MessageStream {
         self.items.size()
     }
 
-    /// When its first run goes. That is at once if it is too large.
+    /// When the stream's first run is deleted. That is at once if the stream is too large.
     pub(crate) fn next_deadline(&self) -> Option<Timestamp> {
         if self.bytes() > self.rules.maximum {
             return Some(Timestamp(0));
@@ -188,7 +188,7 @@ impl Queues<'_> {
         let (backlog, place) = (stream.items.id, stream.push(&item, self.cluster.time));
         self.store.room.add(ITEM_BYTES);
         effects.push(Effect::Spill { backlog, place, delivery: item });
-        if self.cluster.mends(Weakness::SmallerStreamGivesWay) {
+        if self.cluster.has_fix_for(Mutant::SmallerStreamGivesWay) {
             self.let_larger_give_way(slot, effects);
         } else {
             self.make_room(0);
@@ -209,7 +209,7 @@ impl Queues<'_> {
         }
     }
 
-    /// Before behaviour 5: lets streams give way until the budget has room for so many bytes. Returns whether it has.
+    /// Before cluster version 5: lets streams give way until the budget has room for so many bytes. Returns whether it has.
     pub(crate) fn make_room(&mut self, bytes: u64) -> bool {
         let missing = |queues: &Self| {
             let all = queues.ledger().usage();

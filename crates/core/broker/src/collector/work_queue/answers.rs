@@ -14,9 +14,11 @@ use core::ops::RangeInclusive;
 
 use quartet_packet::{PacketId, QoS};
 
-use super::{ALL_IDS, LineName};
+use super::{ALL_IDS, KeyQueueName};
 use crate::views::WorkQueues;
-use crate::{Ack, AckKind, Effects, JobFailure, Line, OpenJob, SessionSlot, Stage, Undelivered, Weakness};
+use crate::{
+    Ack, AckKind, Effects, JobFailure, KeyQueue, Mutant, OpenJob, SessionSlot, Stage, Undelivered, mutant,
+};
 
 /// Seconds after which the workers that may not get a job are asked again. Their rights may have changed.
 const ASK_AGAIN: u32 = 30;
@@ -71,7 +73,9 @@ impl WorkQueues<'_> {
                 {
                     self.fail(name, JobFailure::NotSent, Retry::Never, effects)
                 }
-                (_, Some(Undelivered::ReceiverDenied)) if self.cluster.mends(Weakness::DeniedJobFails) => {
+                (_, Some(Undelivered::ReceiverDenied))
+                    if self.cluster.has_fix_for(Mutant::DeniedJobFails) =>
+                {
                     self.withhold(name, worker, effects)
                 }
                 (AckKind::Discard | AckKind::Withheld, _) => {
@@ -80,7 +84,7 @@ impl WorkQueues<'_> {
                 _ => {}
             }
         }
-        if let Some(earliest) = earliest.filter(|_| self.cluster.mends(Weakness::TimeoutWhileAnswering)) {
+        if let Some(earliest) = earliest.filter(|_| self.cluster.has_fix_for(Mutant::TimeoutWhileAnswering)) {
             self.restart_next_clock(worker, earliest);
         }
     }
@@ -100,15 +104,16 @@ impl WorkQueues<'_> {
             let Some(queue) = self.receivers.collectors.queue_mut(slot) else { continue };
             let (failed, key) =
                 (queue.unanswered.remove(&attempt).flatten(), queue.indexes.late.get(&attempt).copied());
-            if let Some(job) = failed.filter(|_| is_done && self.cluster.mends(Weakness::DoneJobStaysFailed))
+            if let Some(job) =
+                failed.filter(|_| is_done && self.cluster.has_fix_for(Mutant::DoneJobStaysFailed))
             {
                 self.finish_failed(slot, job);
             }
             let Some(name) = key.map(|key| (slot, key)) else { continue };
-            let stage = self.change_line(name, |line| {
-                line.handling.late.retain(|other| *other != attempt);
-                line.handling.is_done |= is_done;
-                line.stage
+            let stage = self.change_key_queue(name, |key_queue| {
+                key_queue.handling.late.retain(|other| *other != attempt);
+                key_queue.handling.is_done |= is_done;
+                key_queue.stage
             });
             if is_done && !matches!(stage, Some(Stage::Open(_))) {
                 self.finish_job(name, effects);
@@ -117,32 +122,33 @@ impl WorkQueues<'_> {
     }
 
     /// The gate out has kept a job from its worker. That costs no attempt.
-    fn withhold(&mut self, name: LineName, worker: SessionSlot, effects: &mut Effects) {
-        let mut denied =
-            self.change_line(name, |line| core::mem::take(&mut line.handling.denied)).unwrap_or_default();
+    fn withhold(&mut self, name: KeyQueueName, worker: SessionSlot, effects: &mut Effects) {
+        let mut denied = self
+            .change_key_queue(name, |key_queue| core::mem::take(&mut key_queue.handling.denied))
+            .unwrap_or_default();
         denied.retain(|connection| self.receivers.sessions.indexes().owned_by(*connection).is_some());
         denied.extend(self.receivers.sessions.get(worker).and_then(|session| session.connection));
         denied.sort_unstable();
         denied.dedup();
-        self.change_line(name, |line| line.handling.denied = denied);
+        self.change_key_queue(name, |key_queue| key_queue.handling.denied = denied);
         self.end_attempt(name, Stage::Withheld(self.cluster.time.plus_seconds(ASK_AGAIN)), effects);
     }
 
     /// An open job goes on to this stage, unless an earlier attempt has done it.
-    pub(super) fn end_attempt(&mut self, name: LineName, stage: Stage, effects: &mut Effects) {
-        let is_done = self.change_line(name, |line| {
-            line.stage = stage;
-            line.handling.is_done
+    pub(super) fn end_attempt(&mut self, name: KeyQueueName, stage: Stage, effects: &mut Effects) {
+        let is_done = self.change_key_queue(name, |key_queue| {
+            key_queue.stage = stage;
+            key_queue.handling.is_done
         });
         if is_done == Some(true) {
             self.finish_job(name, effects);
         }
     }
 
-    pub(super) fn change_line<R>(
+    pub(super) fn change_key_queue<R>(
         &mut self,
-        (slot, key): LineName,
-        change: impl FnOnce(&mut Line) -> R,
+        (slot, key): KeyQueueName,
+        change: impl FnOnce(&mut KeyQueue) -> R,
     ) -> Option<R> {
         Some(self.receivers.collectors.queue_mut(slot)?.change(key, change))
     }
@@ -151,7 +157,7 @@ impl WorkQueues<'_> {
     pub(crate) fn worker_lost(&mut self, worker: SessionSlot, for_good: bool, effects: &mut Effects) -> u32 {
         let has_jobs =
             self.receivers.sessions.get(worker).is_some_and(|session| session.outbound.held().jobs > 0);
-        let moves_all = for_good || self.cluster.weaknesses.has(Weakness::OpenJobMoved);
+        let moves_all = for_good || mutant!(self.cluster.mutants, OpenJobMoved);
         let mut lost = Vec::from_iter(
             self.open_jobs(worker, ALL_IDS).filter(|(_, open)| moves_all || open.qos == QoS::AtLeastOnce),
         );
@@ -173,7 +179,7 @@ impl WorkQueues<'_> {
             }
         }
         self.end_late_attempts(worker, ALL_IDS, false, effects);
-        if has_jobs && !self.cluster.weaknesses.has(Weakness::LostJobSentAgain) {
+        if has_jobs && !mutant!(self.cluster.mutants, LostJobSentAgain) {
             let dropped =
                 self.receivers.sessions.change(worker, |session| session.outbound.drop_jobs_at_qos1());
             dropped.into_iter().flatten().for_each(|handle| self.store.messages.release(handle, effects));
@@ -186,17 +192,17 @@ impl WorkQueues<'_> {
         &self,
         worker: SessionSlot,
         ids: RangeInclusive<PacketId>,
-    ) -> impl Iterator<Item = (LineName, OpenJob)> {
+    ) -> impl Iterator<Item = (KeyQueueName, OpenJob)> {
         self.receivers.collectors.queues().flat_map(move |(slot, queue)| {
             queue.open_at(worker, ids.clone()).map(move |(key, open)| ((slot, key), open))
         })
     }
 
-    fn finish_job(&mut self, (slot, key): LineName, effects: &mut Effects) {
+    fn finish_job(&mut self, (slot, key): KeyQueueName, effects: &mut Effects) {
         let Some(queue) = self.receivers.collectors.queue_mut(slot) else { return };
         queue.progress.done += 1;
         queue
-            .change(key, Line::finish)
+            .change(key, KeyQueue::finish)
             .into_iter()
             .for_each(|job| self.store.messages.release(job.handle, effects));
         self.queues().count_delivered(1);
@@ -204,7 +210,7 @@ impl WorkQueues<'_> {
 
     pub(super) fn fail(
         &mut self,
-        (slot, key): LineName,
+        (slot, key): KeyQueueName,
         failure: JobFailure,
         retry: Retry,
         effects: &mut Effects,
@@ -212,8 +218,12 @@ impl WorkQueues<'_> {
         let (now, Some(queue)) = (self.cluster.time, self.receivers.collectors.queue_mut(slot)) else {
             return;
         };
-        let attempts =
-            queue.lines.get(&key).map_or(0, |line| line.attempts).saturating_add(1).min(u32::MAX - 1);
+        let attempts = queue
+            .key_queues
+            .get(&key)
+            .map_or(0, |key_queue| key_queue.attempts)
+            .saturating_add(1)
+            .min(u32::MAX - 1);
         let stage = match retry {
             _ if attempts >= queue.rules.attempts => Stage::Dead(failure),
             Retry::Never => Stage::Dead(failure),
@@ -221,7 +231,7 @@ impl WorkQueues<'_> {
             Retry::AfterPause => Stage::Paused(queue.rules.next_attempt(attempts, now)),
         };
         queue.progress.failed += 1;
-        queue.change(key, |line| line.attempts = attempts);
+        queue.change(key, |key_queue| key_queue.attempts = attempts);
         self.end_attempt((slot, key), stage, effects);
     }
 }

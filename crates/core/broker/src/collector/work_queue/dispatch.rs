@@ -1,4 +1,4 @@
-//! Moves jobs from the link's queue into their lines, and from there to workers. That happens at the end of each entry.
+//! Moves jobs from the link's queue into their key queues, and from there to workers. That happens at the end of each entry.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -11,11 +11,12 @@ use crate::backlog::summary::Amount;
 use crate::stored::digest::length;
 use crate::views::{Queues, WorkQueues};
 use crate::{
-    Backlog, BacklogId, ConnectionId, Delivery, DiskReads, Effect, Effects, JobKey, Mark, MessageHandle,
-    OpenJob, QueueItem, QueueName, RECEIVERS_SINCE, RefillRequest, SessionSlot, Stage, Weakness, WorkQueue,
+    Backlog, BacklogId, Capability, ConnectionId, Delivery, DiskReads, Effect, Effects, JobKey, Mark,
+    MessageHandle, Mutant, OpenJob, QueueItem, QueueName, RefillRequest, SessionSlot, Stage, WorkQueue,
+    mutant,
 };
 
-/// A run of a line's backlog is not closed below this.
+/// A run of a key queue's backlog is not closed below this.
 pub(super) const SHORTEST_RUN: Amount = Amount { messages: 256, bytes: 64 << 10 };
 
 /// Most sets of denied workers whose jobs one entry offers to the others. Further jobs wait until all workers are asked again.
@@ -54,7 +55,7 @@ impl WorkQueues<'_> {
                     .and_then(|queue| queue.indexes.ready.first().copied())
                 {
                     Some((_, key)) => break self.hand_out((slot, key), worker, effects),
-                    None if self.line_up(slot, effects) && *steps > 0 => {}
+                    None if self.fill_key_queues(slot, effects) && *steps > 0 => {}
                     None => return None,
                 }
             }
@@ -86,17 +87,19 @@ impl WorkQueues<'_> {
         }
     }
 
-    /// Sends the first job of a line to a worker.
+    /// Sends the first job of a key queue to a worker.
     fn hand_out(&mut self, (slot, key): (SessionSlot, u64), worker: Worker, effects: &mut Effects) {
         let served_at =
-            if self.cluster.mends(Weakness::SecondQueueStarves) { self.cluster.index.0 } else { 0 };
-        let retries_expire = self.cluster.mends(Weakness::JobExpiryUnseen);
-        let since = (self.cluster.behaviour >= RECEIVERS_SINCE).then_some(self.cluster.time);
+            if self.cluster.has_fix_for(Mutant::SecondQueueStarves) { self.cluster.index.0 } else { 0 };
+        let retries_expire = self.cluster.has_fix_for(Mutant::JobExpiryUnseen);
+        let since = self.cluster.has(Capability::CommonGates).then_some(self.cluster.time);
         let (now, Some(queue)) = (self.cluster.time, self.receivers.collectors.queue_mut(slot)) else {
             return;
         };
-        let Some((job, attempts)) =
-            queue.lines.get(&key).and_then(|line| Some((line.jobs.front()?.clone(), line.attempts)))
+        let Some((job, attempts)) = queue
+            .key_queues
+            .get(&key)
+            .and_then(|key_queue| Some((key_queue.jobs.front()?.clone(), key_queue.attempts)))
         else {
             return;
         };
@@ -120,15 +123,16 @@ impl WorkQueues<'_> {
         if let Some(packet_id) = begun {
             queue.progress.last_worker = worker.slot.0;
             queue.progress.served_at = served_at;
-            queue.change(key, |line| {
-                line.handling.since = line.handling.since.or(since);
-                line.stage = Stage::Open(OpenJob { worker: worker.slot, packet_id, qos, is_shared, deadline })
+            queue.change(key, |key_queue| {
+                key_queue.handling.since = key_queue.handling.since.or(since);
+                key_queue.stage =
+                    Stage::Open(OpenJob { worker: worker.slot, packet_id, qos, is_shared, deadline })
             });
         }
     }
 
-    /// Moves the next job of the link's queue to the end of its line. False if there is none in memory, or no room.
-    pub(super) fn line_up(&mut self, slot: SessionSlot, effects: &mut Effects) -> bool {
+    /// Moves the next job of the link's queue to the end of its key queue. False if there is none in memory, or no room.
+    pub(super) fn fill_key_queues(&mut self, slot: SessionSlot, effects: &mut Effects) -> bool {
         let is_there = self.receivers.queue(QueueName::Session(slot)).is_some_and(|queue| {
             queue.front().is_some() || queue.backlog().is_some_and(|backlog| !backlog.is_pulled)
         });
@@ -140,59 +144,63 @@ impl WorkQueues<'_> {
             queue.pop()
         });
         let Some(Some(QueueItem::Message(job))) = popped else { return false };
-        self.put_in_line(slot, job.show_expiry(), effects);
+        self.put_in_key_queue(slot, job.show_expiry(), effects);
         true
     }
 
-    pub(super) fn put_in_line(&mut self, slot: SessionSlot, job: Delivery, effects: &mut Effects) {
+    pub(super) fn put_in_key_queue(&mut self, slot: SessionSlot, job: Delivery, effects: &mut Effects) {
         let Some(queue) = self.receivers.collectors.queue_mut(slot) else { return };
         let key = if let Mark::Key(key) = job.mark
-            && !self.cluster.weaknesses.has(Weakness::KeyIgnored)
+            && !mutant!(self.cluster.mutants, KeyIgnored)
         {
             key
-        } else if queue.rules.key == JobKey::All && self.cluster.behaviour >= RECEIVERS_SINCE {
+        } else if queue.rules.key == JobKey::All && self.cluster.has(Capability::CommonGates) {
             JobKey::hash(self.cluster.seed, &[])
         } else {
             JobKey::own(job.handle)
         };
-        let most = queue.line_length().min(u64::from(self.cluster.settings.queued_in_memory).max(1));
-        if queue.lines.get(&key).is_some_and(|line| line.backlog.is_some() || length(line.jobs.len()) >= most)
+        let most = queue.key_queue_length().min(u64::from(self.cluster.settings.queued_in_memory).max(1));
+        if queue
+            .key_queues
+            .get(&key)
+            .is_some_and(|key_queue| key_queue.backlog.is_some() || length(key_queue.jobs.len()) >= most)
         {
             self.spill_job((slot, key), job, effects);
         } else {
-            queue.change(key, |line| line.push(job));
+            queue.change(key, |key_queue| key_queue.push(job));
         }
     }
 
-    /// Adds a job to the backlog of its line, and gives up its reference.
+    /// Adds a job to the backlog of its key queue, and gives up its reference.
     fn spill_job(&mut self, (slot, key): (SessionSlot, u64), job: Delivery, effects: &mut Effects) {
         let (delivery, now, room) =
             (self.queues().move_to_disk(job, effects), self.cluster.time, &mut self.store.room);
         let Some(queue) = self.receivers.collectors.queue_mut(slot) else { return };
-        let (backlog, place) = queue.change(key, |line| {
-            let backlog = line.backlog.get_or_insert_with(|| Box::new(Backlog::new(room.name_backlog(), 0)));
+        let (backlog, place) = queue.change(key, |key_queue| {
+            let backlog =
+                key_queue.backlog.get_or_insert_with(|| Box::new(Backlog::new(room.name_backlog(), 0)));
             (backlog.id, backlog.push(&delivery, now, SHORTEST_RUN))
         });
         room.add(ITEM_BYTES);
         effects.push(Effect::Spill { backlog, place, delivery });
     }
 
-    /// Moves the first items of a line's backlog into memory.
-    pub(crate) fn refill_line(&mut self, slot: SessionSlot, id: BacklogId, items: Vec<Delivery>) {
+    /// Moves the first items of a key queue's backlog into memory.
+    pub(crate) fn refill_key_queue(&mut self, slot: SessionSlot, id: BacklogId, items: Vec<Delivery>) {
         let Some(queue) = self.receivers.collectors.queue_mut(slot) else { return };
-        let Some(key) = queue.indexes.hungry.get(&id).copied() else { return };
-        queue.change(key, |line| {
+        let Some(key) = queue.indexes.needing_refill.get(&id).copied() else { return };
+        queue.change(key, |key_queue| {
             for item in items {
-                line.backlog.iter_mut().for_each(|backlog| backlog.take_first(&item));
-                line.push(item);
+                key_queue.backlog.iter_mut().for_each(|backlog| backlog.take_first(&item));
+                key_queue.push(item);
             }
-            line.backlog.take_if(|backlog| backlog.messages() == 0);
+            key_queue.backlog.take_if(|backlog| backlog.messages() == 0);
         });
     }
 }
 
 impl Queues<'_> {
-    /// The same job for a backlog. It gives up its reference.
+    /// Returns the job in the form for a backlog, and gives up its reference to the message.
     pub(super) fn move_to_disk(&mut self, job: Delivery, effects: &mut Effects) -> Delivery {
         let handle = if job.handle.is_in_backlog() {
             job.handle
@@ -205,18 +213,22 @@ impl Queues<'_> {
 }
 
 impl DiskReads<'_> {
-    /// The lines of a queue that need items from disk.
-    pub(crate) fn line_refills(self, slot: SessionSlot) -> impl Iterator<Item = RefillRequest> {
-        let hungry =
-            self.receivers.collectors.queue(slot).into_iter().flat_map(|queue| queue.indexes.hungry.keys());
-        hungry.filter_map(move |backlog| self.line_refill(slot, *backlog))
+    /// The key queues of a queue that need items from disk.
+    pub(crate) fn key_queue_refills(self, slot: SessionSlot) -> impl Iterator<Item = RefillRequest> {
+        let needing_refill = self
+            .receivers
+            .collectors
+            .queue(slot)
+            .into_iter()
+            .flat_map(|queue| queue.indexes.needing_refill.keys());
+        needing_refill.filter_map(move |backlog| self.key_queue_refill(slot, *backlog))
     }
 
-    /// What the line with this backlog needs, if anything.
-    pub(crate) fn line_refill(self, slot: SessionSlot, id: BacklogId) -> Option<RefillRequest> {
+    /// What the key queue with this backlog needs, if anything.
+    pub(crate) fn key_queue_refill(self, slot: SessionSlot, id: BacklogId) -> Option<RefillRequest> {
         let queue = self.receivers.collectors.queue(slot)?;
-        let backlog = queue.lines.get(queue.indexes.hungry.get(&id)?)?.backlog.as_ref()?;
-        let count = backlog.consecutive(queue.line_length());
+        let backlog = queue.key_queues.get(queue.indexes.needing_refill.get(&id)?)?.backlog.as_ref()?;
+        let count = backlog.consecutive(queue.key_queue_length());
         Some(RefillRequest { queue: QueueName::Session(slot), backlog: id, from: backlog.first(), count })
     }
 }

@@ -1,16 +1,16 @@
-//! A job expires while no worker has it. In a queue with dead letters that happens when it is the first of its line, since the leader has
-//! to read its message.
+//! A job expires while no worker has it. In a queue with dead letters that happens when it is the first of its key queue, since the leader
+//! has to read its message.
 
-use super::LineName;
+use super::KeyQueueName;
 use crate::cluster::ClusterState;
 use crate::views::WorkQueues;
 use crate::{
-    Delivery, Effects, JobFailure, JobKey, Line, Mark, QueueName, Receivers, SessionSlot, Stage, Timestamp,
-    Weakness,
+    Delivery, Effects, JobFailure, JobKey, KeyQueue, Mark, Mutant, QueueName, Receivers, SessionSlot, Stage,
+    Timestamp,
 };
 
 impl Delivery {
-    /// The same job with its expiry in its mark, where the queue of the link does not see it.
+    /// Returns the job with its expiry in its mark, where the queue of the link does not see it.
     fn hide_expiry(self) -> Self {
         let Some(at) = self.expires_at else { return self };
         let key = if let Mark::Key(key) = self.mark { key } else { JobKey::own(self.handle) };
@@ -44,7 +44,7 @@ impl Receivers {
 
     fn buries_expired(&self, cluster: &ClusterState, slot: SessionSlot) -> bool {
         self.collectors.queue(slot).is_some_and(|queue| queue.rules.dead_letters.is_some())
-            && cluster.mends(Weakness::JobExpiryUnseen)
+            && cluster.has_fix_for(Mutant::JobExpiryUnseen)
     }
 
     /// When `expire_jobs` has work next.
@@ -56,9 +56,9 @@ impl Receivers {
             .min()
     }
 
-    /// The time, with the key of a line. Without a key it is the first job that is in no line yet.
+    /// The time, with the key of a key queue. Without a key it is the first job that is in no key queue yet.
     fn first_to_expire(&self, cluster: &ClusterState, slot: SessionSlot) -> Option<(Timestamp, Option<u64>)> {
-        let queue = self.collectors.queue(slot).filter(|_| cluster.mends(Weakness::JobExpiryUnseen))?;
+        let queue = self.collectors.queue(slot).filter(|_| cluster.has_fix_for(Mutant::JobExpiryUnseen))?;
         let front = self.queue(QueueName::Session(slot))?.front().filter(|_| queue.has_room());
         let front = front.and_then(|item| Some((item.delivery()?.hidden_expiry()?, None)));
         queue.indexes.expiries.first().map(|(at, key)| (*at, Some(*key))).into_iter().chain(front).min()
@@ -74,21 +74,21 @@ impl WorkQueues<'_> {
             *steps -= 1;
             match key {
                 Some(key) => self.expire_job((slot, key), effects),
-                None => _ = self.line_up(slot, effects),
+                None => _ = self.fill_key_queues(slot, effects),
             }
         }
         // With no job in memory this only asks for a refill, so that the next expiry is known without a worker.
         if self.receivers.buries_expired(self.cluster, slot)
             && self.receivers.queue(QueueName::Session(slot)).is_some_and(|queue| queue.front().is_none())
         {
-            self.line_up(slot, effects);
+            self.fill_key_queues(slot, effects);
         }
     }
 
-    pub(super) fn expire_job(&mut self, name @ (slot, _): LineName, effects: &mut Effects) {
+    pub(super) fn expire_job(&mut self, name @ (slot, _): KeyQueueName, effects: &mut Effects) {
         if self.receivers.buries_expired(self.cluster, slot) {
-            self.change_line(name, |line| line.stage = Stage::Dead(JobFailure::Expired));
-        } else if let Some(job) = self.change_line(name, Line::finish).flatten() {
+            self.change_key_queue(name, |key_queue| key_queue.stage = Stage::Dead(JobFailure::Expired));
+        } else if let Some(job) = self.change_key_queue(name, KeyQueue::finish).flatten() {
             self.store.messages.release(job.handle, effects);
             self.queues().count_expired(QueueName::Session(slot), 1, effects);
         }

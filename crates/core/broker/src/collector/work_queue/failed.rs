@@ -20,7 +20,7 @@ impl DiskReads<'_> {
                 .indexes
                 .dead
                 .iter()
-                .filter_map(|(_, key)| Some((*key, queue.lines.get(key)?.jobs.front()?)));
+                .filter_map(|(_, key)| Some((*key, queue.key_queues.get(key)?.jobs.front()?)));
             dead.map(move |(key, job)| DueMessage {
                 due: Due::DeadLetter { queue: slot, key },
                 handle: job.handle,
@@ -65,8 +65,8 @@ impl WorkQueues<'_> {
     /// Drops the jobs of a queue that is removed.
     pub(crate) fn drop_jobs(&mut self, slot: SessionSlot, queue: &WorkQueue, effects: &mut Effects) {
         queue
-            .lines()
-            .flat_map(|(_, line)| &line.jobs)
+            .key_queues()
+            .flat_map(|(_, key_queue)| &key_queue.jobs)
             .for_each(|job| self.store.messages.release(job.handle, effects));
         self.store.room.free(queue.on_disk());
         self.queues().count_undelivered(

@@ -1,14 +1,14 @@
-//! The indexes and sums of a work queue. All of them follow from its lines, and name a line by its key.
+//! The indexes and sums of a work queue. All of them follow from its key queues, and name a key queue by its key.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use quartet_packet::{PacketId, QoS};
 
-use super::SHORTEST_LINE;
+use super::SHORTEST_KEY_QUEUE;
 use crate::backlog::summary::Amount;
 use crate::stored::digest::length;
-use crate::{BacklogId, ConnectionId, Line, MessageHandle, SessionSlot, Stage, Timestamp};
+use crate::{BacklogId, ConnectionId, KeyQueue, MessageHandle, SessionSlot, Stage, Timestamp};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Indexes {
@@ -25,9 +25,9 @@ pub(super) struct Indexes {
     /// First jobs that can expire, and that no worker has.
     pub(super) expiries: BTreeSet<(Timestamp, u64)>,
     pub(super) dead: BTreeSet<(MessageHandle, u64)>,
-    /// Lines that need items from their backlogs.
-    pub(super) hungry: BTreeMap<BacklogId, u64>,
-    /// Lines by their [`Line::size_class`].
+    /// Key queues that need items from their backlogs.
+    pub(super) needing_refill: BTreeMap<BacklogId, u64>,
+    /// Key queues by their [`KeyQueue::size_class`].
     pub(super) by_size: BTreeSet<(u32, u64)>,
     pub(super) in_memory: Amount,
     pub(super) on_disk: Amount,
@@ -39,10 +39,10 @@ impl Indexes {
         [QoS::AtLeastOnce, QoS::ExactlyOnce].map(|qos| self.counts.get(&(worker, qos)).copied().unwrap_or(0))
     }
 
-    /// Adds a line, or takes it out.
-    pub(super) fn follow(&mut self, key: u64, line: &Line, is_there: bool) {
-        let (first, value) = (line.jobs.front().map(|job| (job.handle, key)), is_there.then_some(key));
-        match line.stage {
+    /// Adds a key queue, or takes it out.
+    pub(super) fn follow(&mut self, key: u64, key_queue: &KeyQueue, is_there: bool) {
+        let (first, value) = (key_queue.jobs.front().map(|job| (job.handle, key)), is_there.then_some(key));
+        match key_queue.stage {
             Stage::Ready => set(&mut self.ready, first, is_there),
             Stage::Dead(_) => set(&mut self.dead, first, is_there),
             Stage::Paused(until) => set(&mut self.deadlines, Some((until, key)), is_there),
@@ -50,7 +50,7 @@ impl Indexes {
                 set(&mut self.deadlines, Some((until, key)), is_there);
                 set(
                     &mut self.withheld,
-                    first.map(|(handle, _)| (line.handling.denied.clone(), handle, key)),
+                    first.map(|(handle, _)| (key_queue.handling.denied.clone(), handle, key)),
                     is_there,
                 );
             }
@@ -64,12 +64,16 @@ impl Indexes {
                 }
             }
         }
-        let waiting = line.jobs.front().filter(|_| !matches!(line.stage, Stage::Open(_) | Stage::Dead(_)));
+        let waiting =
+            key_queue.jobs.front().filter(|_| !matches!(key_queue.stage, Stage::Open(_) | Stage::Dead(_)));
         set(&mut self.expiries, waiting.and_then(|job| Some((job.expires_at?, key))), is_there);
-        map(&mut self.late, line.handling.late.iter().copied(), value);
-        let hungry = line.backlog.as_ref().filter(|_| length(line.jobs.len()) <= SHORTEST_LINE);
-        map(&mut self.hungry, hungry.map(|backlog| backlog.id), value);
-        for (sum, part) in [(&mut self.in_memory, line.in_memory()), (&mut self.on_disk, line.on_disk())] {
+        map(&mut self.late, key_queue.handling.late.iter().copied(), value);
+        let needing_refill =
+            key_queue.backlog.as_ref().filter(|_| length(key_queue.jobs.len()) <= SHORTEST_KEY_QUEUE);
+        map(&mut self.needing_refill, needing_refill.map(|backlog| backlog.id), value);
+        for (sum, part) in
+            [(&mut self.in_memory, key_queue.in_memory()), (&mut self.on_disk, key_queue.on_disk())]
+        {
             if is_there { sum.follow(Amount::default(), part) } else { sum.follow(part, Amount::default()) }
         }
     }

@@ -1,4 +1,4 @@
-//! [`Line`]: the jobs of one key.
+//! [`KeyQueue`]: the jobs of one key.
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -12,10 +12,10 @@ use crate::{Backlog, ConnectionId, Delivery, SessionSlot, Timestamp};
 
 /// The jobs of one key, in order. It holds a reference to each that is in memory, also while a worker has it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Line {
-    /// The first ones.
+pub struct KeyQueue {
+    /// The first jobs, which are in memory.
     pub jobs: VecDeque<Delivery>,
-    /// The others.
+    /// The later jobs, which are on disk.
     pub backlog: Option<Box<Backlog>>,
     /// Where the first one is.
     pub stage: Stage,
@@ -27,21 +27,22 @@ pub struct Line {
     pub handling: Handling,
 }
 
-/// What workers have done with a job. It is empty before behaviour 5.
+/// What workers have done with a job. It is empty before cluster version 5.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Handling {
-    /// Since when it has been a worker's turn to do it.
+    /// When the job's turn at a worker began.
     pub since: Option<Timestamp>,
     /// The attempts that have timed out, and that their workers may still acknowledge. The workers' windows bound them.
     pub late: Vec<(SessionSlot, PacketId)>,
-    /// One of those was acknowledged while a newer attempt was open. The job ends with that attempt, so that its key has one at a time.
+    /// A late attempt was acknowledged while a newer one was open. The job completes with the newer attempt, so that its key has only one
+    /// job open at a time.
     pub is_done: bool,
-    /// The connected workers that may not get it, ascending.
+    /// The connected workers that may not get the job, ascending.
     pub denied: Vec<ConnectionId>,
 }
 
 impl Handling {
-    /// Adds nothing while it is empty, so that older releases get the same digest.
+    /// Adds nothing to the digest while all fields are empty, so that older releases get the same digest.
     fn mix(&self, mixer: DigestHasher) -> DigestHasher {
         if *self == Self::default() {
             return mixer;
@@ -56,16 +57,16 @@ impl Handling {
 /// Where a job is.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Stage {
-    /// It waits for a worker.
+    /// The job waits for a worker.
     #[default]
     Ready,
-    /// A worker has it.
+    /// A worker has the job.
     Open(OpenJob),
-    /// It has failed, and waits until this time.
+    /// The job has failed, and waits until this time.
     Paused(Timestamp),
-    /// It waits for a worker that may get it. At this time all workers are asked again.
+    /// The job waits for a worker that may get it. At this time all workers are asked again.
     Withheld(Timestamp),
-    /// It has failed for good. The leader reads its message, for the dead letter.
+    /// The job has failed for good. The leader reads its message, for the dead letter.
     Dead(JobFailure),
 }
 
@@ -74,13 +75,13 @@ pub enum Stage {
 pub struct OpenJob {
     /// The worker's session.
     pub worker: SessionSlot,
-    /// Its identifier there.
+    /// The job's packet identifier in the worker's session.
     pub packet_id: PacketId,
     /// 1 or 2.
     pub qos: QoS,
     /// Whether the worker has subscribed with `$share`.
     pub is_shared: bool,
-    /// When it counts as unanswered.
+    /// When the job counts as unanswered.
     pub deadline: Option<Timestamp>,
 }
 
@@ -89,18 +90,18 @@ pub struct OpenJob {
 pub enum JobFailure {
     /// The worker has answered with an error.
     Refused,
-    /// It has not answered in time.
+    /// The worker has not answered in time.
     Timeout,
-    /// Its connection has ended, or at QoS 2 its session.
+    /// The worker has disconnected or, at QoS 2, has lost its session.
     WorkerLost,
-    /// The job could not be sent to it: it is too large, or has characters that clients reject.
+    /// The job could not be sent to the worker: it is too large, or has characters that clients reject.
     NotSent,
-    /// It has expired before a worker has done it.
+    /// The job has expired before a worker has done it.
     Expired,
 }
 
 impl JobFailure {
-    /// All of them, in the order of their numbers on disk.
+    /// All kinds of failure, in the order of their numbers on disk.
     pub const ALL: [Self; 5] = [Self::Refused, Self::Timeout, Self::WorkerLost, Self::NotSent, Self::Expired];
 
     /// The reason in a dead letter.
@@ -116,7 +117,7 @@ impl JobFailure {
     }
 }
 
-impl Line {
+impl KeyQueue {
     /// Ends the first job.
     pub(super) fn finish(&mut self) -> Option<Delivery> {
         (self.stage, self.attempts, self.handling) = Default::default();
@@ -146,7 +147,7 @@ impl Line {
             .then(|| self.in_memory().plus(self.on_disk()).weight().max(1).ilog2())
     }
 
-    /// Drops one job in memory, or some on disk. The line must have a [`size_class`](Self::size_class).
+    /// Drops one job in memory, or some on disk. The key queue must have a [`size_class`](Self::size_class).
     pub(super) fn shed(&mut self, is_oldest: bool, wanted: Amount) -> (Option<Delivery>, Amount) {
         let in_memory = self.jobs.len();
         let dropped = match (&mut self.backlog, is_oldest) {

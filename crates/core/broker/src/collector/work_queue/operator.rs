@@ -5,20 +5,20 @@ use alloc::vec::Vec;
 
 use quartet_packet::ReasonCode;
 
-use super::LineName;
+use super::KeyQueueName;
 use crate::backlog::summary::Amount;
 use crate::session::outbound::AckOutcome;
 use crate::session::queue::Queue;
 use crate::stored::digest::length;
 use crate::views::WorkQueues;
-use crate::{Delivery, Effects, Line, Mark, QueueName, SessionSlot, Stage, Undelivered};
+use crate::{Delivery, Effects, KeyQueue, Mark, QueueName, SessionSlot, Stage, Undelivered};
 
 /// What an operator does with jobs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum JobAction {
     /// A failed job goes to the end of the queue, with all its attempts. A current one is handed out at once.
     Retry,
-    /// They are deleted.
+    /// The jobs are deleted.
     Purge,
 }
 
@@ -27,7 +27,7 @@ pub enum JobAction {
 pub enum JobChange {
     /// Failed jobs at their places, as the proposer has read them from disk.
     Failed(JobAction, Vec<(u64, Delivery)>),
-    /// The first jobs of lines, by the numbers of their messages.
+    /// The first jobs of key queues, by the numbers of their messages.
     Current(JobAction, Vec<u64>),
     /// Deletes all failed jobs.
     PurgeFailed,
@@ -46,8 +46,8 @@ impl JobChange {
             ),
             Self::Current(action, numbers) => {
                 let numbers = BTreeSet::from_iter(numbers);
-                let named = queue.lines().filter(|(_, line)| {
-                    line.jobs.front().is_some_and(|job| numbers.contains(&job.handle.number()))
+                let named = queue.key_queues().filter(|(_, key_queue)| {
+                    key_queue.jobs.front().is_some_and(|job| numbers.contains(&job.handle.number()))
                 });
                 let keys = Vec::from_iter(named.map(|(key, _)| key));
                 length(
@@ -58,9 +58,10 @@ impl JobChange {
             }
             Self::PurgeFailed => purge_failed(work, slot),
             Self::PurgeAll => {
-                let keys = Vec::from_iter(queue.lines.keys().copied());
-                let in_lines: u64 = keys.into_iter().map(|key| purge_line(work, (slot, key), effects)).sum();
-                in_lines + purge_new(work, slot, effects) + purge_failed(work, slot)
+                let keys = Vec::from_iter(queue.key_queues.keys().copied());
+                let in_key_queues: u64 =
+                    keys.into_iter().map(|key| purge_key_queue(work, (slot, key), effects)).sum();
+                in_key_queues + purge_new(work, slot, effects) + purge_failed(work, slot)
             }
         };
         work.queues().count_undelivered(QueueName::Session(slot), Undelivered::Removed, purged, effects);
@@ -87,14 +88,14 @@ fn change_failed(
     None
 }
 
-/// Returns the first job of the line if it has deleted it.
+/// Returns the first job of the key queue if it has deleted it.
 fn change_current(
     work: &mut WorkQueues<'_>,
-    name: LineName,
+    name: KeyQueueName,
     action: JobAction,
     effects: &mut Effects,
 ) -> Option<Delivery> {
-    if let Stage::Open(open) = work.change_line(name, |line| line.stage)? {
+    if let Stage::Open(open) = work.change_key_queue(name, |key_queue| key_queue.stage)? {
         work.receivers.sessions.get(open.worker).filter(|session| work.cluster.live(session).is_none())?;
         // If the worker returns, it gets PUBREL in place of the job, which frees the identifier on both sides.
         let outcome = work
@@ -107,22 +108,22 @@ fn change_current(
     }
     if action == JobAction::Purge {
         return work
-            .change_line(name, Line::finish)?
+            .change_key_queue(name, KeyQueue::finish)?
             .inspect(|job| work.store.messages.release(job.handle, effects));
     }
-    work.change_line(name, |line| line.handling.since = None);
+    work.change_key_queue(name, |key_queue| key_queue.handling.since = None);
     work.end_attempt(name, Stage::Ready, effects);
     None
 }
 
-fn purge_line(work: &mut WorkQueues<'_>, name: LineName, effects: &mut Effects) -> u64 {
-    let behind = |line: &mut Line| {
+fn purge_key_queue(work: &mut WorkQueues<'_>, name: KeyQueueName, effects: &mut Effects) -> u64 {
+    let behind = |key_queue: &mut KeyQueue| {
         (
-            Vec::from_iter(core::iter::from_fn(|| line.remove(1))),
-            line.backlog.take().map(|backlog| backlog.size()).unwrap_or_default(),
+            Vec::from_iter(core::iter::from_fn(|| key_queue.remove(1))),
+            key_queue.backlog.take().map(|backlog| backlog.size()).unwrap_or_default(),
         )
     };
-    let (jobs, on_disk) = work.change_line(name, behind).unwrap_or_default();
+    let (jobs, on_disk) = work.change_key_queue(name, behind).unwrap_or_default();
     jobs.iter().for_each(|job| work.store.messages.release(job.handle, effects));
     work.store.room.free(on_disk);
     length(jobs.len())
@@ -130,7 +131,7 @@ fn purge_line(work: &mut WorkQueues<'_>, name: LineName, effects: &mut Effects) 
         + u64::from(change_current(work, name, JobAction::Purge, effects).is_some())
 }
 
-/// Deletes the jobs that are in no line yet.
+/// Deletes the jobs that are in no key queue yet.
 fn purge_new(work: &mut WorkQueues<'_>, slot: SessionSlot, effects: &mut Effects) -> u64 {
     let name = QueueName::Session(slot);
     let jobs = work

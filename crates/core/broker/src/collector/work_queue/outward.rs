@@ -6,11 +6,11 @@ use alloc::vec::Vec;
 
 use quartet_packet::{PublishProperties, PublishProperty, QoS, Utf8String};
 
-use super::{LineName, worker_filter};
+use super::{KeyQueueName, worker_filter};
 use crate::gate::inbound::{Content, Publisher};
 use crate::{
-    Broker, CloseReason, Delivery, Effects, JobFailure, Line, Mark, Message, MessageHandle, QueueName, Stage,
-    Subscription, Undelivered, Weakness, WorkQueue,
+    Broker, CloseReason, Delivery, Effects, JobFailure, KeyQueue, Mark, Message, MessageHandle, Mutant,
+    QueueName, Stage, Subscription, Undelivered, WorkQueue,
 };
 
 /// Jobs that are moved for one unit of an entry's work. Each costs about as much as a PUBLISH, of which an entry has thousands.
@@ -51,25 +51,32 @@ impl Broker {
     /// Ends a dead job and publishes its dead letter, unless that has happened.
     pub(crate) fn bury(
         &mut self,
-        (slot, key): LineName,
+        (slot, key): KeyQueueName,
         handle: MessageHandle,
         message: Message,
         effects: &mut Effects,
     ) {
-        let Some((queue, line)) =
-            self.receivers.collectors.queue(slot).and_then(|queue| Some((queue, queue.lines.get(&key)?)))
+        let Some((queue, key_queue)) = self
+            .receivers
+            .collectors
+            .queue(slot)
+            .and_then(|queue| Some((queue, queue.key_queues.get(&key)?)))
         else {
             return;
         };
         let Some(Stage::Dead(failure)) =
-            line.jobs.front().filter(|job| job.handle == handle).map(|_| line.stage)
+            key_queue.jobs.front().filter(|job| job.handle == handle).map(|_| key_queue.stage)
         else {
             return;
         };
-        let (letter, mark) =
-            (dead_letter(queue, message, failure, line.attempts), Mark::Failed(key, line.attempts, failure));
-        let late = line.handling.late.clone();
-        let Some(job) = self.work_queues().change_line((slot, key), Line::finish).flatten() else { return };
+        let (letter, mark) = (
+            dead_letter(queue, message, failure, key_queue.attempts),
+            Mark::Failed(key, key_queue.attempts, failure),
+        );
+        let late = key_queue.handling.late.clone();
+        let Some(job) = self.work_queues().change_key_queue((slot, key), KeyQueue::finish).flatten() else {
+            return;
+        };
         let publish = |broker: &mut Self, effects: &mut Effects| {
             let accepted = letter
                 .and_then(|letter| broker.let_in(Publisher::DeadLetter, Content::New(letter), effects).ok());
@@ -87,7 +94,7 @@ impl Broker {
                 ),
             }
         };
-        if failure == JobFailure::Expired || !self.cluster.mends(Weakness::FailedJobDropped) {
+        if failure == JobFailure::Expired || !self.cluster.has_fix_for(Mutant::FailedJobDropped) {
             end(self, effects);
             publish(self, effects);
         } else if publish(self, effects) {
@@ -102,7 +109,7 @@ impl Broker {
         }
     }
 
-    /// Before behaviour 5 a member's filter was replaced by `$queue/NAME/share`. It gets its own back when the queue is removed.
+    /// Before cluster version 5 a member's filter was replaced by `$queue/NAME/share`. It gets its own back when the queue is removed.
     pub(crate) fn restore_members(&mut self, queue: &WorkQueue, effects: &mut Effects) {
         let Some((old, share)) = worker_filter(&queue.name, true).zip(queue.shares().next()) else { return };
         let mut members = Vec::new();

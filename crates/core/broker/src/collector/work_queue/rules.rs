@@ -14,13 +14,13 @@ const DOUBLINGS: u32 = 6;
 /// The rules of a work queue.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct WorkRules {
-    /// It takes the messages that match this.
+    /// The work queue takes the messages that match this filter.
     pub filter: TopicFilter,
     /// Which jobs keep their order.
     pub key: JobKey,
     /// A worker with so many jobs gets no further one. Before 5.0 a client cannot say that itself.
     pub window: u16,
-    /// A worker whose session ends with its connection has one QoS 2 job at a time, since its end leaves all of them in doubt.
+    /// Limits a worker without a persistent session to one QoS 2 job at a time. If it disconnects, the outcome of its open jobs is unknown.
     pub one_in_doubt: bool,
     /// After so many attempts a job is dead; `u32::MAX`: never.
     pub attempts: u32,
@@ -35,7 +35,7 @@ pub struct WorkRules {
 /// Jobs with the same key are worked on in order, one at a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum JobKey {
-    /// Each job has its own.
+    /// Each job has its own key.
     None,
     /// All have the same. The worker that has been connected longest gets them.
     All,
@@ -87,7 +87,7 @@ impl JobKey {
         handle.number()
     }
 
-    /// Its number in stored forms.
+    /// The key's number in stored forms.
     #[must_use]
     pub fn number(self) -> u16 {
         match self {

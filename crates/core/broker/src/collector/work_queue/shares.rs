@@ -11,7 +11,7 @@ use quartet_packet::{Topic, TopicFilter, matches};
 use crate::cluster::ClusterState;
 use crate::stored::digest::length;
 use crate::views::WorkQueues;
-use crate::{Delivery, Effects, QueueItem, QueueName, Receivers, SessionSlot, Weakness, WorkQueue};
+use crate::{Delivery, Effects, Mutant, QueueItem, QueueName, Receivers, SessionSlot, WorkQueue};
 
 /// Most former filters of a queue. Each entry looks for the members of all of them.
 const FORMER_FILTERS: usize = 8;
@@ -24,7 +24,7 @@ impl WorkQueue {
         })
     }
 
-    /// These shared subscriptions, that of its present filter first.
+    /// The shared subscriptions that the work queue stands in for. The one with its current filter comes first.
     pub(super) fn shares(&self) -> impl Iterator<Item = TopicFilter> {
         self.filters()
             .filter_map(|filter| format!("$share/{}/{}", self.name, filter.as_str()).as_str().try_into().ok())
@@ -34,7 +34,7 @@ impl WorkQueue {
         core::iter::once(&self.rules.filter).chain(&self.former_filters)
     }
 
-    /// Notes its present filter, before it gets this one.
+    /// Remembers the current filter before `next` replaces it.
     pub(crate) fn remember_filter(&mut self, next: &TopicFilter) {
         self.former_filters.push(self.rules.filter.clone());
         self.former_filters.retain(|former| former != next);
@@ -50,7 +50,7 @@ impl Receivers {
         share: &TopicFilter,
         topic: &Topic,
     ) -> bool {
-        cluster.mends(Weakness::ShareBesideQueue)
+        cluster.has_fix_for(Mutant::ShareBesideQueue)
             && self
                 .collectors
                 .queues()
@@ -79,7 +79,7 @@ impl WorkQueues<'_> {
         while length(jobs.len()) > places
             && let Some(job) = jobs.next()
         {
-            self.put_in_line(slot, job, effects);
+            self.put_in_key_queue(slot, job, effects);
         }
         let first = places - length(jobs.len());
         self.receivers.change_queue(QueueName::Session(slot), |queue| {

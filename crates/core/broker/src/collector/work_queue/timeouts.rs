@@ -8,11 +8,11 @@ use alloc::vec::Vec;
 use quartet_packet::{PacketId, QoS};
 
 use super::answers::Retry;
-use super::{ALL_IDS, LineName};
+use super::{ALL_IDS, KeyQueueName};
 use crate::views::WorkQueues;
-use crate::{Effects, JobFailure, Line, OpenJob, SessionSlot, Stage, Timestamp, Weakness};
+use crate::{Effects, JobFailure, KeyQueue, Mutant, OpenJob, SessionSlot, Stage, Timestamp};
 
-impl Line {
+impl KeyQueue {
     fn set_deadline(&mut self, at: Option<Timestamp>) {
         if let Stage::Open(open @ OpenJob { deadline: Some(_), .. }) = &mut self.stage {
             open.deadline = at;
@@ -45,10 +45,10 @@ impl WorkQueues<'_> {
         for (slot, key) in Vec::from_iter(next) {
             let Some(queue) = self.receivers.collectors.queue_mut(slot) else { continue };
             let deadline = queue.rules.deadline(now);
-            queue.change(key, |line| {
-                line.set_deadline(deadline);
-                if line.attempts == 0 {
-                    line.handling.since = Some(now);
+            queue.change(key, |key_queue| {
+                key_queue.set_deadline(deadline);
+                if key_queue.attempts == 0 {
+                    key_queue.handling.since = Some(now);
                 }
             });
         }
@@ -62,15 +62,15 @@ impl WorkQueues<'_> {
                 queue.indexes.deadlines.first().copied().filter(|(at, _)| *at <= self.cluster.time)
         {
             *steps -= 1;
-            match queue.lines.get(&key).map(|line| line.stage) {
-                Some(Stage::Open(open)) if self.cluster.mends(Weakness::TimeoutWhileAnswering) => {
+            match queue.key_queues.get(&key).map(|key_queue| key_queue.stage) {
+                Some(Stage::Open(open)) if self.cluster.has_fix_for(Mutant::TimeoutWhileAnswering) => {
                     self.judge_clocks(slot, open.worker, steps, effects)
                 }
                 Some(Stage::Open(open)) => self.time_out((slot, key), open, effects),
                 _ => {
-                    _ = self.change_line((slot, key), |line| {
-                        line.stage = Stage::Ready;
-                        line.handling.denied.clear();
+                    _ = self.change_key_queue((slot, key), |key_queue| {
+                        key_queue.stage = Stage::Ready;
+                        key_queue.handling.denied.clear();
                     })
                 }
             }
@@ -100,19 +100,19 @@ impl WorkQueues<'_> {
             if deadline <= Some(self.cluster.time) {
                 self.time_out((slot, key), open, effects);
             } else if deadline != open.deadline {
-                self.change_line((slot, key), |line| line.set_deadline(deadline));
+                self.change_key_queue((slot, key), |key_queue| key_queue.set_deadline(deadline));
             }
         }
     }
 
     /// The worker keeps such a job in its window, and may still acknowledge it.
-    fn time_out(&mut self, name: LineName, open: OpenJob, effects: &mut Effects) {
-        if self.cluster.mends(Weakness::LateAnswerIgnored)
+    fn time_out(&mut self, name: KeyQueueName, open: OpenJob, effects: &mut Effects) {
+        if self.cluster.has_fix_for(Mutant::LateAnswerIgnored)
             && let Some(queue) = self.receivers.collectors.queue_mut(name.0)
         {
             let attempt = (open.worker, open.packet_id);
             queue.unanswered.insert(attempt, None);
-            queue.change(name.1, |line| line.handling.late.push(attempt));
+            queue.change(name.1, |key_queue| key_queue.handling.late.push(attempt));
         }
         self.fail(name, JobFailure::Timeout, Retry::AfterPause, effects);
     }

@@ -7,7 +7,7 @@ use quartet_packet::{PacketId, TopicFilter, Utf8String};
 
 use crate::stored::digest::length;
 use crate::{
-    CollectorKind, Delivery, Inspector, Line, QueueName, RefillRequest, Stage, Timestamp, Undelivered,
+    CollectorKind, Delivery, Inspector, KeyQueue, QueueName, RefillRequest, Stage, Timestamp, Undelivered,
     WorkProgress, WorkQueue, WorkRules,
 };
 
@@ -17,46 +17,46 @@ const NAMED: usize = 100;
 /// A work queue with its link and its workers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WorkView {
-    /// Its rules.
+    /// The work queue's rules.
     pub rules: WorkRules,
     /// See [`WorkQueue::former_filters`].
     pub former_filters: Vec<TopicFilter>,
-    /// What it has done.
+    /// The work queue's progress so far.
     pub progress: WorkProgress,
     /// Jobs that are not finished, open ones included.
     pub waiting: u64,
-    /// Those at a worker.
+    /// The number of jobs that are at a worker.
     pub open: u64,
-    /// Those that wait for their next attempt.
+    /// The number of jobs that wait for their next attempt.
     pub paused: u64,
     /// When the oldest one came.
     pub oldest: Option<Timestamp>,
     /// Jobs whose last attempt has failed.
     pub dead: u64,
-    /// Those of them that it keeps now.
+    /// The number of failed jobs that the queue still keeps.
     pub kept: u64,
-    /// Jobs that its limits have dropped.
+    /// Jobs that the work queue's limits have dropped.
     pub dropped: u64,
     /// Jobs that expired before a worker did them.
     pub expired: u64,
     /// The number of connected workers.
     pub worker_count: u64,
-    /// The first of them, each with its numbers of open and of timed-out jobs.
+    /// The first connected workers, each with its numbers of open and of timed-out jobs.
     pub workers: Vec<(Utf8String, u64, u64)>,
-    /// Why it makes no progress, if so.
+    /// Why the work queue makes no progress, if so.
     pub stall: Option<Stall>,
 }
 
-/// The first job of a line.
+/// The first job of a key queue.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JobView {
-    /// Its message.
+    /// The job's message.
     pub job: Delivery,
-    /// Where it is.
+    /// Where the job is.
     pub stage: Stage,
-    /// Its attempts that have failed.
+    /// The number of failed attempts.
     pub attempts: u32,
-    /// The worker that has it, or that let it time out last, and whether that one is connected.
+    /// The worker that has the job, or that let it time out last, and whether that one is connected.
     pub holder: Option<(Utf8String, bool)>,
     /// The jobs of its key that are lined up behind it.
     pub behind: u64,
@@ -73,12 +73,12 @@ pub enum Stall {
 }
 
 impl Inspector<'_> {
-    /// The work queue with this name. It looks at each of its lines and workers.
+    /// The work queue with this name. It looks at each of its key queues and workers.
     #[must_use]
     pub fn work_view(self, name: &str) -> Option<WorkView> {
         let (queue, link) = (self.receivers.work_queue(name)?, self.link(&CollectorKind::Queue.link(name))?);
-        let (workers, lines) =
-            (self.receivers.workers(self.cluster, self.rights, queue), || queue.lines.values());
+        let (workers, key_queues) =
+            (self.receivers.workers(self.cluster, self.rights, queue), || queue.key_queues.values());
         let named = workers.iter().take(NAMED).filter_map(|worker| {
             let open = queue.indexes.open.range((worker.slot, PacketId::MIN)..=(worker.slot, PacketId::MAX));
             Some((
@@ -88,8 +88,8 @@ impl Inspector<'_> {
             ))
         });
         let undelivered = self.receivers.sessions.get(link.slot)?.undelivered.as_deref();
-        let oldest = lines()
-            .filter_map(|line| Some(line.jobs.front()?.link_time))
+        let oldest = key_queues()
+            .filter_map(|key_queue| Some(key_queue.jobs.front()?.link_time))
             .chain(self.oldest_of_link(&link))
             .min();
         Some(WorkView {
@@ -98,7 +98,9 @@ impl Inspector<'_> {
             progress: queue.progress,
             waiting: link.queued + queue.jobs(),
             open: queue.open(),
-            paused: length(lines().filter(|line| matches!(line.stage, Stage::Paused(_))).count()),
+            paused: length(
+                key_queues().filter(|key_queue| matches!(key_queue.stage, Stage::Paused(_))).count(),
+            ),
             oldest,
             stall: self
                 .stalled_job(queue)
@@ -119,19 +121,19 @@ impl Inspector<'_> {
     fn stalled_job(self, queue: &WorkQueue) -> Option<Stall> {
         // A worker's later jobs only wait for its first one.
         let (mut stalled, mut firsts) = (Vec::new(), BTreeMap::new());
-        for line in queue.lines.values() {
-            match line.stage {
+        for key_queue in queue.key_queues.values() {
+            match key_queue.stage {
                 Stage::Open(open) => {
                     let session = self.receivers.sessions.get(open.worker)?;
                     let sent = session.outbound.sequence_of(open.packet_id);
                     if self.cluster.live(session).is_none() {
-                        stalled.push(line);
+                        stalled.push(key_queue);
                     } else if firsts.get(&open.worker).is_none_or(|(first, _)| sent < *first) {
-                        firsts.insert(open.worker, (sent, line));
+                        firsts.insert(open.worker, (sent, key_queue));
                     }
                 }
-                Stage::Paused(_) | Stage::Withheld(_) if self.is_overdue(queue, line.handling.since) => {
-                    stalled.push(line)
+                Stage::Paused(_) | Stage::Withheld(_) if self.is_overdue(queue, key_queue.handling.since) => {
+                    stalled.push(key_queue)
                 }
                 Stage::Ready | Stage::Paused(_) | Stage::Withheld(_) | Stage::Dead(_) => {}
             }
@@ -139,36 +141,38 @@ impl Inspector<'_> {
         stalled.extend(
             firsts
                 .into_values()
-                .map(|(_, line)| line)
-                .filter(|line| self.is_overdue(queue, line.handling.since)),
+                .map(|(_, key_queue)| key_queue)
+                .filter(|key_queue| self.is_overdue(queue, key_queue.handling.since)),
         );
-        let oldest = stalled.iter().min_by_key(|line| line.jobs.front().map(|job| job.handle))?;
+        let oldest = stalled.iter().min_by_key(|key_queue| key_queue.jobs.front().map(|job| job.handle))?;
         Some(Stall::Job(self.job_view(oldest)?, length(stalled.len())))
     }
 
-    fn job_view(self, line: &Line) -> Option<JobView> {
-        let holder = if let Stage::Open(open) = line.stage {
+    fn job_view(self, key_queue: &KeyQueue) -> Option<JobView> {
+        let holder = if let Stage::Open(open) = key_queue.stage {
             Some(open.worker)
         } else {
-            line.handling.late.last().map(|(worker, _)| *worker)
+            key_queue.handling.late.last().map(|(worker, _)| *worker)
         };
         let holder = holder.and_then(|slot| self.receivers.sessions.get(slot));
         Some(JobView {
-            job: line.jobs.front()?.clone(),
-            stage: line.stage,
-            attempts: line.attempts,
+            job: key_queue.jobs.front()?.clone(),
+            stage: key_queue.stage,
+            attempts: key_queue.attempts,
             holder: holder.map(|session| (session.client_id.clone(), self.cluster.live(session).is_some())),
-            behind: line.in_memory().plus(line.on_disk()).messages - 1,
+            behind: key_queue.in_memory().plus(key_queue.on_disk()).messages - 1,
         })
     }
 
-    /// Up to `most` first jobs of lines whose message numbers are `wanted`, the oldest first.
+    /// Up to `most` first jobs of key queues whose message numbers are `wanted`, the oldest first.
     pub fn current_jobs(self, name: &str, wanted: impl Fn(u64) -> bool, most: usize) -> Vec<JobView> {
-        let lines = self.receivers.work_queue(name).into_iter().flat_map(|queue| queue.lines.values());
-        let numbered = lines.filter_map(|line| Some((line.jobs.front()?.handle.number(), line)));
+        let key_queues =
+            self.receivers.work_queue(name).into_iter().flat_map(|queue| queue.key_queues.values());
+        let numbered =
+            key_queues.filter_map(|key_queue| Some((key_queue.jobs.front()?.handle.number(), key_queue)));
         let mut numbered = Vec::from_iter(numbered.filter(|(number, _)| wanted(*number)));
         numbered.sort_unstable_by_key(|(number, _)| *number);
-        numbered.into_iter().take(most).filter_map(|(_, line)| self.job_view(line)).collect()
+        numbered.into_iter().take(most).filter_map(|(_, key_queue)| self.job_view(key_queue)).collect()
     }
 
     /// Where the next failed jobs are on disk: up to `most`, from a place on.

@@ -10,7 +10,7 @@ use crate::routing::access::Rights;
 use crate::session::Session;
 use crate::session::slab::Sessions;
 use crate::stored::digest::length;
-use crate::{ConnectionId, JobKey, Receivers, SessionSlot, Subscription, Weakness, WorkQueue};
+use crate::{ConnectionId, JobKey, Mutant, Receivers, SessionSlot, Subscription, WorkQueue};
 
 /// A connected session that may take jobs.
 #[derive(Clone, Copy)]
@@ -19,11 +19,11 @@ pub(super) struct Worker {
     pub(super) connection: ConnectionId,
     pub(super) subscription: Subscription,
     pub(super) is_shared: bool,
-    /// Its jobs of other queues. They do not count towards the window of this one.
+    /// The number of jobs that the worker has from other queues. They do not count towards this queue's window.
     elsewhere: u64,
     /// The jobs in its window that have timed out. Only its answer or a new connection frees their places.
     pub(super) timed_out: u64,
-    /// Those of them that are of other queues.
+    /// The number of timed-out jobs that belong to other queues.
     timed_out_elsewhere: u64,
 }
 
@@ -87,7 +87,7 @@ impl Receivers {
             };
             self.subscriptions.matching_levels(filter.as_bytes().split(|byte| *byte == b'/'), add, |_, _| {});
         }
-        if self.groups.len() > 0 && cluster.mends(Weakness::ShareBesideQueue) {
+        if self.groups.len() > 0 && cluster.has_fix_for(Mutant::ShareBesideQueue) {
             for share in queue.shares() {
                 let members =
                     self.sessions.consumers().of(&share).into_iter().flat_map(|members| members.attached());
@@ -114,7 +114,7 @@ impl Receivers {
         let subscription =
             *session.filters.get(filter).filter(|subscription| subscription.options.qos > QoS::AtMostOnce)?;
         let connection = cluster.live(session).filter(|_| {
-            rights.works(session.client(), queue, cluster.mends(Weakness::WorkerRightsPartial))
+            rights.works(session.client(), queue, cluster.has_fix_for(Mutant::WorkerRightsPartial))
         })?;
         let mut worker = Worker {
             slot,
@@ -130,13 +130,13 @@ impl Receivers {
             let counts = self.collectors.queues().map(|(_, queue)| queue.indexes.open_counts(slot));
             let [at_qos1, at_qos2] =
                 counts.fold([0, 0], |sums, counts| [sums[0] + counts[0], sums[1] + counts[1]]);
-            if cluster.mends(Weakness::SecondQueueStarves) {
+            if cluster.has_fix_for(Mutant::SecondQueueStarves) {
                 worker.elsewhere = at_qos1 + at_qos2 - here;
             }
-            if cluster.mends(Weakness::StuckWorkerKept) {
+            if cluster.has_fix_for(Mutant::StuckWorkerKept) {
                 worker.timed_out = session.outbound.held().jobs_at_qos1.saturating_sub(at_qos1);
             }
-            if worker.timed_out > 0 && cluster.mends(Weakness::TimeoutsOfOtherQueues) {
+            if worker.timed_out > 0 && cluster.has_fix_for(Mutant::TimeoutsOfOtherQueues) {
                 let others = self.collectors.queues().filter(|(_, other)| other.name != queue.name);
                 worker.timed_out_elsewhere =
                     length(others.flat_map(|(_, other)| other.unanswered_at(slot, ALL_IDS)).count());

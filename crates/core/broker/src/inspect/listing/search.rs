@@ -18,7 +18,7 @@ const SESSION_BYTES: usize = 64;
 pub enum SessionOrder {
     /// Queued messages.
     Queued,
-    /// Their bytes.
+    /// The size of the queued messages, in bytes.
     Bytes,
     /// Messages that a full queue has dropped.
     Dropped,
@@ -29,9 +29,9 @@ pub enum SessionOrder {
 pub struct SessionQuery {
     /// A part of the client id or of the user's name, in upper or lower case.
     pub text: String,
-    /// Only those with a connection.
+    /// Lists only sessions with a connection.
     pub connected: bool,
-    /// Only those with the largest values, and none with 0. `None`: the first by client id.
+    /// Lists only the sessions with the largest values, and none with 0. `None`: the first by client id.
     pub order: Option<SessionOrder>,
     /// How many.
     pub most: usize,
@@ -43,7 +43,7 @@ pub struct SessionSearch {
     query: SessionQuery,
     /// The last client that was looked at; `None` at the end.
     after: Option<String>,
-    /// With their values in the order; at most twice as many as are wanted.
+    /// The sessions found, each with its sort value; at most twice as many as are wanted.
     found: Vec<(u64, SessionSummary)>,
     /// A session needs a larger value to be among the wanted ones.
     threshold: u64,

@@ -17,15 +17,15 @@ pub struct SubscriptionSummary {
     pub kind: ReceiverKind,
     /// The client that subscribes.
     pub client_id: Utf8String,
-    /// Its user; `None` for a link, to which no access list applies.
+    /// The subscriber's user; `None` for a link, to which no ACL applies.
     pub principal: Option<Principal>,
-    /// Its connection, if the boot of its node is alive.
+    /// The subscriber's connection, if the boot of its node is alive.
     pub connection: Option<ConnectionId>,
     /// The filter.
     pub filter: TopicFilter,
-    /// Its options and identifier.
+    /// The subscription's options and identifier.
     pub subscription: Subscription,
-    /// Its group, if it is shared.
+    /// The subscription's group, if it is shared.
     pub group: Option<GroupView>,
 }
 

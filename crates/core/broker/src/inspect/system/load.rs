@@ -24,7 +24,7 @@ const SHORTEST: u64 = 500;
 /// All load averages.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LoadAverages {
-    /// When they were last updated; `None` if never.
+    /// When the averages were last updated; `None` if never.
     pub at: Option<Timestamp>,
     /// The counters at that time.
     pub counts: [u64; LOADS],

@@ -81,7 +81,9 @@ pub(super) fn tree(broker: &Broker) -> BTreeMap<Topic, Bytes> {
 /// The nodes that are alive and have reported in their current boot.
 fn living(broker: &Broker) -> impl Iterator<Item = (NodeId, &NodeReport)> {
     let nodes = broker.system.nodes.iter().map(|(node, report)| (*node, report));
-    nodes.filter(|(node, report)| broker.cluster.streams.alive(Origin { node: *node, boot: report.boot }))
+    nodes.filter(|(node, report)| {
+        broker.cluster.proposal_cursors.alive(Origin { node: *node, boot: report.boot })
+    })
 }
 
 fn put_cluster(tree: &mut Tree, broker: &Broker) {

@@ -30,7 +30,7 @@ pub(crate) enum LookupStep<'a> {
     Match {
         /// The message.
         retained: &'a RetainedMessage,
-        /// The position after it.
+        /// The position after the match.
         next: Vec<u8>,
     },
     /// No match. The next one is at or after this position.
