@@ -115,13 +115,13 @@ impl PieceWriter {
         self.items.len() - length
     }
 
-    /// The number of its items.
+    /// The number of the piece's items.
     #[must_use]
     pub fn count(&self) -> u32 {
         self.count
     }
 
-    /// The value of its row.
+    /// The value of the piece's row.
     #[must_use]
     pub fn value(&self) -> Bytes {
         let mut value = BytesMut::with_capacity(self.items.len() + 3);

@@ -15,6 +15,7 @@ use quartet_broker::{Boot, ClusterCommand, CommandNumber, ConnectionCommand, Nod
 
 use super::command::{decode_cluster_command, encode_cluster_command, encode_connection_command};
 use super::{Malformed, Reader, Writer};
+use crate::command::is_of_handshake;
 
 /// The format of batches and of all commands in them. An older release stops at a newer one, since it must not skip commands.
 pub const VERSION: u8 = 1;
@@ -25,7 +26,7 @@ const CLUSTER: u8 = 2;
 /// Commands of one boot with consecutive numbers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NumberedCommands {
-    /// The boot that numbered them.
+    /// The boot that numbered the commands.
     pub origin: Origin,
     /// The number of the first command.
     pub first: CommandNumber,
@@ -36,7 +37,7 @@ pub struct NumberedCommands {
 }
 
 impl NumberedCommands {
-    /// Most bytes that it takes in a batch.
+    /// Most bytes that the segment takes in a batch.
     #[must_use]
     pub fn encoded_len(&self) -> usize {
         SEGMENT_HEAD + self.commands.len()
@@ -52,7 +53,7 @@ impl NumberedCommands {
         }
     }
 
-    /// The same without the commands before `number`; empty if none are left, or if it does not decode.
+    /// Returns the segment without the commands before `number`; empty if none are left, or if it does not decode.
     #[must_use]
     pub fn starting_at(&self, number: CommandNumber) -> Self {
         let mut commands = self.iter();
@@ -111,8 +112,11 @@ impl NumberedCommands {
     }
 }
 
+/// Bytes that a command has beside its message, for most commands.
+const USUAL_FIELDS: usize = 24;
+
 /// Longest head of a segment: kind and five integers of ten bytes.
-const SEGMENT_HEAD: usize = 1 + 5 * 10;
+pub const SEGMENT_HEAD: usize = 1 + 5 * 10;
 
 /// Longest head of a batch: version and time.
 pub const BATCH_HEAD: usize = 1 + 10;
@@ -151,17 +155,12 @@ pub enum Segment {
     Cluster(ClusterCommand),
 }
 
-/// Appends one command with its length before it, as in [`NumberedCommands::commands`]; returns the number of bytes. Clears `scratch` first
-/// and reuses its memory.
-pub fn put_numbered_command(
-    command: &ConnectionCommand,
-    scratch: &mut BytesMut,
-    out: &mut BytesMut,
-) -> usize {
-    scratch.clear();
-    encode_connection_command(command, scratch);
+/// Appends one command with its length before it, as in [`NumberedCommands::commands`]; returns the number of bytes.
+pub fn put_numbered_command(command: &ConnectionCommand, out: &mut BytesMut) -> usize {
+    let payload =
+        if let ConnectionCommand::Publish(publish) = command { publish.message.size() as usize } else { 0 };
     let before = out.len();
-    Writer::new(out).bytes(scratch);
+    Writer::new(out).with_length(payload + USUAL_FIELDS, |out| encode_connection_command(command, out));
     out.len() - before
 }
 
@@ -210,13 +209,13 @@ impl BatchWriter {
         out.bytes(command);
     }
 
-    /// The number of commands in it.
+    /// The number of commands in the batch.
     #[must_use]
     pub fn commands(&self) -> u32 {
         self.commands
     }
 
-    /// The bytes.
+    /// Returns the encoded batch.
     #[must_use]
     pub fn finish(self) -> Bytes {
         self.out.freeze()
@@ -258,6 +257,12 @@ impl BatchReader {
             Segment::Cluster(_) => 1,
         };
         self.flatten().map(count).sum()
+    }
+
+    /// Whether each remaining command is a PUBLISH or acknowledgements.
+    #[must_use]
+    pub fn has_only_handshakes(mut self) -> bool {
+        self.all(|segment| matches!(segment, Ok(Segment::Numbered(numbered)) if numbered.iter().flatten().all(|(_, command)| is_of_handshake(&command))))
     }
 
     fn segment(&mut self) -> Result<Segment, Malformed> {

@@ -5,7 +5,7 @@
 //!      │
 //!      ├  1 Connect   2 Disconnect   3 Publish   4 Acknowledge   5 Subscribe   6 Unsubscribe   7 Relay
 //!      │     of a connection: node and boot are those of the segment, so only the serial is written
-//!      └ 16 NodeUp   17 NodeDown   18 AdvanceTime   19 Configure (before behaviour 4)   20 Upgrade   21 VoteDigest
+//!      └ 16 NodeUp   17 NodeDown   18 AdvanceTime   19 Configure (before cluster version 4)   20 Upgrade   21 VoteDigest
 //!        22 ReportNode   23 PublishSystem   24 LoadAccess   25 ReportDisk
 //!        26 EndSession   27 RemoveRetained   28 ChangeLink   29 TakeLink   30 PublishOnce   31 ReportRefusal   32 Configure
 //!        33 Refill   34 ReportRoom   35 SetQueueRule   36 ChangeRegistry   37 History   38 PublishDue   39 CancelDelayed
@@ -16,10 +16,10 @@
 //! `connection` has the commands of connections, `cluster` those of the cluster, `system` those for `$SYS`, `removal` those of operators.
 //! Acknowledgements of consecutive packet identifiers are one run of four bytes, so that most `Acknowledge` commands have a dozen bytes.
 //!
-//! A new kind or field belongs to a new behaviour (`quartet_broker::NEWEST_BEHAVIOUR`) and is written only while
-//! [`Broker::behaviour`](quartet_broker::Broker::behaviour) says that it is in force: until then nodes of the previous release read the
-//! same log. The version of batches ([`super::batch::VERSION`]) stays, since older nodes could not read any batch otherwise. A node would
-//! skip an unknown command of a connection, but stops before that, at the `Upgrade` to a behaviour that it does not know.
+//! A new kind or field belongs to a new cluster version (`quartet_broker::NEWEST_CLUSTER_VERSION`) and is written only while
+//! [`Broker::cluster_version`](quartet_broker::Broker::cluster_version) says that it is in force: until then nodes of the previous release
+//! read the same log. The version of batches ([`super::batch::VERSION`]) stays, since older nodes could not read any batch otherwise. A
+//! node would skip an unknown command of a connection, but stops before that, at the `Upgrade` to a cluster version that it does not know.
 
 mod backlog;
 mod cluster;
@@ -29,7 +29,7 @@ mod connection;
 mod golden;
 mod link;
 mod registry;
-mod relay;
+pub(crate) mod relay;
 mod removal;
 #[cfg(test)]
 pub(crate) mod strategy;
@@ -109,6 +109,11 @@ pub fn is_bulky(command: &[u8]) -> bool {
 #[must_use]
 pub fn is_acknowledge(command: &[u8]) -> bool {
     command.first() == Some(&kind::ACKNOWLEDGE)
+}
+
+/// Whether an encoded command is a PUBLISH or acknowledgements.
+pub(crate) fn is_of_handshake(command: &[u8]) -> bool {
+    matches!(command, [kind::PUBLISH | kind::ACKNOWLEDGE, ..])
 }
 
 /// Appends the command of a connection to `out`. Only the serial of the connection's id is written.

@@ -112,7 +112,7 @@ impl Reader {
         Ok(bytes)
     }
 
-    /// Its start and its end.
+    /// Reads the start and the end of a range.
     pub(crate) fn range(&mut self) -> Result<core::ops::Range<u64>, Malformed> {
         let (start, end) = (self.u64()?, self.u64()?);
         (start <= end).then_some(start..end).ok_or_else(|| self.malformed("a range ends before its start"))

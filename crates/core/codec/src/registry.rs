@@ -24,7 +24,7 @@ pub(crate) fn put_text(out: &mut Writer<'_>, text: &str) {
     out.bytes(text.as_bytes());
 }
 
-/// A copy, since it is kept for long.
+/// Reads a text and copies it, since it is kept for a long time.
 pub(crate) fn text(reader: &mut Reader) -> Result<Box<str>, Malformed> {
     let bytes = reader.bytes()?;
     str::from_utf8(&bytes).map(Box::from).map_err(|_| reader.malformed("a text is not UTF-8"))
@@ -136,7 +136,7 @@ pub(crate) fn ban(reader: &mut Reader) -> Result<Box<Ban>, Malformed> {
 
 pub(crate) fn put_token(
     out: &mut Writer<'_>,
-    ApiToken { name, role, digest, cookie_digest, since, until }: &ApiToken,
+    ApiToken { name, role, digest, cookie_digest, since, until, groups }: &ApiToken,
 ) {
     put_text(out, name);
     put_choice(out, &TokenRole::ALL, role);
@@ -144,6 +144,9 @@ pub(crate) fn put_token(
     out.raw(&cookie_digest.0);
     out.u64(since.0);
     put_end(out, *until);
+    if !groups.is_empty() {
+        put_texts(out, groups);
+    }
 }
 
 pub(crate) fn token(reader: &mut Reader) -> Result<Box<ApiToken>, Malformed> {
@@ -154,6 +157,7 @@ pub(crate) fn token(reader: &mut Reader) -> Result<Box<ApiToken>, Malformed> {
         cookie_digest: TokenDigest(array(reader)?),
         since: Timestamp(reader.u64()?),
         until: end(reader)?,
+        groups: reader.trailing(texts)?.unwrap_or_default(),
     }))
 }
 
@@ -193,6 +197,7 @@ pub(crate) mod samples {
     pub(crate) fn token() -> Box<ApiToken> {
         let (digest, cookie_digest) = (TokenDigest([1; 32]), TokenDigest([2; 32]));
         Box::new(ApiToken {
+            groups: Vec::new(),
             name: "t".into(),
             role: TokenRole::Users,
             digest,

@@ -4,7 +4,7 @@
 //!   key                          value
 //!   0                            version(1) cluster-id(16) last-log-id membership     the cluster, and the last entry in this state
 //!   1                            the header
-//!   2                            the access list, once there was one
+//!   2                            the ACL, once there was one
 //!   3                            limits for single queues, once there were any
 //!   16 group(8)                  a shared subscription without its queue
 //!   17 group(8) place(8)         an item of its queue
@@ -16,6 +16,7 @@
 //!   81 … 87                      users, bans, tokens and the audit trail: see `rows/registry.rs`
 //!   88 slot(4)                   a stream or a work queue
 //!   89 number(8)                 a delayed message without its payload
+//!   90 slot(4) key               a note of a link: key value
 //!   96 backlog(8) place(8)       items on disk, which are no part of the state: see [`backlog`](crate::backlog)
 //!
 //!   handle(8)                    a message, in a family of its own
@@ -43,13 +44,14 @@ use alloc::vec::Vec;
 
 use bytes::{Bytes, BytesMut};
 use quartet_broker::{
-    Accounts, Boot, CALENDAR_SINCE, Calendar, CommandNumber, CommandStream, EventCounters, GroupId,
-    LimitCounts, LogIndex, MessageHandle, NUMBERED_SETTINGS_SINCE, NewerCounters, NodeId, Origin, PublishKey,
-    RetainedPart, Room, Row, RowKey, SessionSlot, StateHeader, Timestamp, UsedKey,
+    Accounts, Boot, Broadcasts, Calendar, Capability, CommandNumber, CommandStream, EventCounters, GroupId,
+    LimitCounts, LogIndex, MessageHandle, NewerCounters, NodeId, Origin, PublishKey, RetainedPart, Room, Row,
+    RowKey, SessionSlot, StateHeader, Timestamp, UsedKey,
 };
 use quartet_packet::{Topic, Utf8String};
 
 use super::{Malformed, Reader, Writer, settings};
+use crate::command::relay::{note, put_note};
 use access::{access, put_access};
 use full_queue::{full_queue, put_full_queue};
 use group::{group, put_group};
@@ -110,6 +112,7 @@ const RETAINED: u8 = 64;
 const USED_KEY: u8 = 80;
 const COLLECTOR: u8 = 88;
 const DELAYED: u8 = 89;
+const LINK_NOTE: u8 = 90;
 
 /// Whether the key belongs to a session.
 #[must_use]
@@ -158,6 +161,11 @@ pub fn put_key(key: &RowKey, out: &mut Vec<u8>) {
             out.push(DELAYED);
             out.extend_from_slice(&number.to_be_bytes());
         }
+        RowKey::LinkNote(link, key) => {
+            out.push(LINK_NOTE);
+            out.extend_from_slice(&link.0.to_be_bytes());
+            out.extend_from_slice(key.as_bytes());
+        }
         RowKey::UsedKey(key) => {
             out.push(USED_KEY);
             out.extend_from_slice(&key.0);
@@ -179,19 +187,21 @@ pub fn put_row(row: &Row, out: &mut BytesMut) {
         Row::Registry(row) => registry::put_row(row, out),
         Row::Collector(_, collector) => collector::put_collector(collector, out),
         Row::Delayed(message) => collector::put_delayed(message, out),
+        Row::LinkNote(_, note) => put_note(&mut Writer::new(out), note),
         Row::UsedKey(_, used) => {
             let out = &mut Writer::new(out);
             out.raw(&used.content.to_be_bytes());
             out.u64(used.at.0);
+            used.user.iter().for_each(|user| out.u64(user.get()));
         }
     }
 }
 
-/// The behaviour of a stored state, if this is the header's row. If it is newer than this release, the other rows may not decode.
+/// The cluster version of a stored state, if this is the header's row. If it is newer than this release, the other rows may not decode.
 ///
 /// # Errors
 /// [`Malformed`].
-pub fn behaviour(key: &[u8], value: &Bytes) -> Result<Option<u16>, Malformed> {
+pub fn cluster_version(key: &[u8], value: &Bytes) -> Result<Option<u16>, Malformed> {
     if key != [HEADER] {
         return Ok(None);
     }
@@ -253,9 +263,19 @@ pub fn decode_row(key: &[u8], value: Bytes) -> Result<Row, Malformed> {
         }
         USED_KEY => {
             let mut reader = Reader::new("row of an idempotency key", value);
-            let used = UsedKey { content: reader.fixed_u64()?, at: Timestamp(reader.u64()?) };
+            let used = UsedKey {
+                content: reader.fixed_u64()?,
+                at: Timestamp(reader.u64()?),
+                user: reader.trailing(Reader::u64)?.and_then(core::num::NonZeroU64::new),
+            };
             reader.end()?;
             Row::UsedKey(PublishKey(rest.try_into().map_err(|_| malformed("it has the wrong length"))?), used)
+        }
+        LINK_NOTE => {
+            let mut reader = Reader::new("row of a link's note", value);
+            let note = note(&mut reader)?;
+            reader.end()?;
+            Row::LinkNote(slot(rest)?, note)
         }
         COLLECTOR => Row::Collector(slot(rest)?, collector::collector(value)?.into()),
         DELAYED => Row::Delayed(collector::delayed(number(rest, 0)?, value)?),
@@ -267,7 +287,7 @@ pub fn decode_row(key: &[u8], value: Bytes) -> Result<Row, Malformed> {
 fn put_header(header: &StateHeader, out: &mut BytesMut) {
     let StateHeader {
         seed,
-        behaviour,
+        cluster_version,
         settings,
         index,
         time,
@@ -284,13 +304,14 @@ fn put_header(header: &StateHeader, out: &mut BytesMut) {
         full_queues,
         room,
         calendar,
+        broadcasts,
         digest,
     } = header;
     let out = &mut Writer::new(out);
     out.raw(&seed.to_be_bytes());
-    // Must stay at this place: see `behaviour`.
-    out.u16(*behaviour);
-    let numbered = *behaviour >= NUMBERED_SETTINGS_SINCE;
+    // Must stay at this place: see `cluster_version`.
+    out.u16(*cluster_version);
+    let numbered = Capability::NumberedSettings.is_in(*cluster_version);
     if numbered {
         settings::put_numbered(out, settings)
     } else {
@@ -348,9 +369,9 @@ fn put_header(header: &StateHeader, out: &mut BytesMut) {
         out.u64(counters.accounts.delivered);
         put_undelivered(out, &counters.accounts.undelivered);
         out.u64(counters.reached.of_budget());
-        backlog::put_room(out, room, *behaviour);
+        backlog::put_room(out, room, *cluster_version);
     }
-    if !calendar.0.is_empty() {
+    if !calendar.0.is_empty() || !broadcasts.0.is_empty() {
         out.length(calendar.0.len());
         calendar
             .0
@@ -358,15 +379,18 @@ fn put_header(header: &StateHeader, out: &mut BytesMut) {
             .flat_map(|(since, ahead)| [since.0, ahead.cast_unsigned()])
             .for_each(|number| out.u64(number));
     }
+    if !broadcasts.0.is_empty() {
+        backlog::put_broadcasts(out, broadcasts);
+    }
 }
 
 fn header(bytes: Bytes) -> Result<StateHeader, Malformed> {
     let mut reader = Reader::new("header row", bytes);
-    let (seed, behaviour) = (reader.fixed_u64()?, reader.u16()?);
-    let numbered = behaviour >= NUMBERED_SETTINGS_SINCE;
+    let (seed, cluster_version) = (reader.fixed_u64()?, reader.u16()?);
+    let numbered = Capability::NumberedSettings.is_in(cluster_version);
     let mut header = StateHeader {
         seed,
-        behaviour,
+        cluster_version,
         settings: if numbered { settings::numbered(&mut reader)? } else { settings::in_a_row(&mut reader)? },
         index: LogIndex(reader.u64()?),
         time: Timestamp(reader.u64()?),
@@ -393,6 +417,7 @@ fn header(bytes: Bytes) -> Result<StateHeader, Malformed> {
         full_queues: Vec::new(),
         room: Room::default(),
         calendar: Calendar::default(),
+        broadcasts: Broadcasts::default(),
         digest: reader.fixed_u64()?,
     };
     if numbered || !reader.is_empty() {
@@ -414,11 +439,13 @@ fn header(bytes: Bytes) -> Result<StateHeader, Malformed> {
             undelivered: undelivered(&mut reader)?,
         };
         header.counters.reached = LimitCounts::from_values(header.counters.reached.values(), reader.u64()?);
-        header.room = backlog::room(&mut reader, behaviour)?;
+        header.room = backlog::room(&mut reader, cluster_version)?;
     }
-    if behaviour >= CALENDAR_SINCE {
+    if Capability::Calendar.is_in(cluster_version) {
         let correction = |reader: &mut Reader| Ok((Timestamp(reader.u64()?), reader.u64()?.cast_signed()));
         header.calendar.0 = reader.trailing(|reader| reader.list(2, correction))?.unwrap_or_default();
+        header.broadcasts.0 =
+            reader.trailing(|reader| reader.list(4, backlog::broadcast))?.unwrap_or_default();
     }
     reader.end()?;
     Ok(header)

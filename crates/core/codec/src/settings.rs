@@ -1,7 +1,7 @@
 //! The bytes of the replicated settings, in a command and in the header of a stored state.
 //!
 //! ```text
-//!   from behaviour 4 on   count (number value)…       ascending; a setting that is left out has its old value
+//!   from cluster version 4 on   count (number value)…       ascending; a setting that is left out has its old value
 //!   before                value × 20   policy × 5      the policies are left out or stand elsewhere
 //! ```
 
@@ -61,7 +61,7 @@ mod tests {
     use bytes::{Bytes, BytesMut};
     use proptest::prelude::*;
     use quartet_broker::{
-        Broker, BrokerBuilder, ClusterCommand, Configure, Effects, NEWEST_BEHAVIOUR, Row, Upgrade,
+        Broker, BrokerBuilder, ClusterCommand, Configure, Effects, NEWEST_CLUSTER_VERSION, Row, Upgrade,
     };
 
     use super::*;
@@ -79,15 +79,15 @@ mod tests {
     }
 
     #[test]
-    fn the_header_changes_its_form_with_behaviour_4() {
+    fn the_header_changes_its_form_with_cluster_version_4() {
         let mut broker =
             Broker::new(7, Settings { maximum_inflight: 5, events: true, ..Settings::default() });
-        apply(&mut broker, ClusterCommand::Upgrade(Upgrade { behaviour: 3 }));
+        apply(&mut broker, ClusterCommand::Upgrade(Upgrade { cluster_version: 3 }));
         let (old, digest) = (stored(&broker), broker.digest().to_be_bytes());
         assert!(old.starts_with(b"\0\0\0\0\0\0\0\x07\x03\x05\xa0\x8d\x06\x80\x80\x80\x80\x01\0"), "{old:x}");
         assert!(old.ends_with(&[&digest[..], b"\x01\0\0\0\x03", b"\0\0\0\0"].concat()), "{old:x}");
 
-        apply(&mut broker, ClusterCommand::Upgrade(Upgrade { behaviour: 4 }));
+        apply(&mut broker, ClusterCommand::Upgrade(Upgrade { cluster_version: 4 }));
         let (new, digest) = (stored(&broker), broker.digest().to_be_bytes());
         assert!(new.starts_with(b"\0\0\0\0\0\0\0\x07\x04\x02\x01\x05\x1a\x01\0\0\x01\x01"), "{new:x}");
         assert!(new.ends_with(&[&digest[..], &[0; 15]].concat()), "{new:x}");
@@ -103,17 +103,17 @@ mod tests {
     }
 
     proptest! {
-        /// Also if the command comes before its behaviour. The builder compares the digest.
+        /// This also holds if the command comes before its cluster version. The builder compares the digest.
         #[test]
         fn any_settings_are_loaded_again_before_and_after_each_upgrade(
             settings in strategy::settings(),
-            proposed_for in 1..=NEWEST_BEHAVIOUR,
-            applied_in in 1..=NEWEST_BEHAVIOUR,
+            proposed_for in 1..=NEWEST_CLUSTER_VERSION,
+            applied_in in 1..=NEWEST_CLUSTER_VERSION,
         ) {
             let mut broker = Broker::new(7, Settings::default());
-            for behaviour in 1..=NEWEST_BEHAVIOUR {
-                apply(&mut broker, ClusterCommand::Upgrade(Upgrade { behaviour }));
-                if behaviour == applied_in {
+            for cluster_version in 1..=NEWEST_CLUSTER_VERSION {
+                apply(&mut broker, ClusterCommand::Upgrade(Upgrade { cluster_version }));
+                if cluster_version == applied_in {
                     apply(&mut broker, ClusterCommand::Configure(Configure::new(settings.clone(), proposed_for)));
                 }
                 let Ok(Row::Header(header)) = decode_row(&[1], stored(&broker)) else { panic!("no header") };

@@ -60,6 +60,24 @@ impl<'a> Writer<'a> {
         self.raw(bytes);
     }
 
+    /// The bytes that `write` appends, with their length before them. They stay in place if they are about as many as `expected`.
+    pub(crate) fn with_length(&mut self, expected: usize, write: impl FnOnce(&mut BytesMut)) {
+        let (start, room) = (self.out.len(), width(expected));
+        self.out.reserve(room + expected);
+        self.length(expected);
+        write(self.out);
+        let end = self.out.len();
+        let length = end - start - room;
+        if width(length) != room {
+            let bytes = self.out[start + room..].to_vec();
+            self.out.truncate(start);
+            return self.bytes(&bytes);
+        }
+        for (nth, byte) in self.out[start..start + room].iter_mut().enumerate() {
+            *byte = *byte & 0x80 | ((length >> (7 * nth)) & 0x7f) as u8;
+        }
+    }
+
     /// Bytes without their length.
     #[inline]
     pub(crate) fn raw(&mut self, bytes: &[u8]) {
@@ -70,6 +88,30 @@ impl<'a> Writer<'a> {
         self.bool(value.is_some());
         if let Some(value) = value {
             write(self, value);
+        }
+    }
+}
+
+/// The bytes that a length takes.
+fn width(length: usize) -> usize {
+    length.max(1).ilog2() as usize / 7 + 1
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_length_is_right_whatever_was_expected() {
+        let lengths = [0, 1, 127, 128, 300, 16_383, 16_384, 70_000];
+        for (expected, length) in
+            lengths.into_iter().flat_map(|expected| lengths.map(|length| (expected, length)))
+        {
+            let (bytes, mut known, mut guessed) =
+                ([7].repeat(length), BytesMut::from("before"), BytesMut::from("before"));
+            Writer::new(&mut known).bytes(&bytes);
+            Writer::new(&mut guessed).with_length(expected, |out| out.extend_from_slice(&bytes));
+            assert!(guessed == known, "{length} bytes in place of {expected}");
         }
     }
 }

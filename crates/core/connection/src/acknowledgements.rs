@@ -25,7 +25,7 @@ impl Acknowledgements {
         self.acks.push(Ack { kind, packet_id, reason });
     }
 
-    /// Proposes all of them, as one command if they fit.
+    /// Proposes all collected acknowledgements, as one command if they fit.
     pub(crate) fn flush(
         &mut self,
         connection: ConnectionId,

@@ -31,13 +31,13 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use bytes::Bytes;
-use quartet_access::Action;
+use quartet_acl::Action;
 use quartet_broker::{Connect, ConnectionCommand, LogIndex};
 use quartet_packet::{Auth, Packet, ReasonCode, UserProperties, Utf8String};
 
 use crate::identity::Grants;
 use crate::phase::Phase;
-use crate::{ClientCredentials, ClientIdentity, Connection, Ending, Error, MonotonicTime, Output};
+use crate::{ClientCredentials, ClientIdentity, Connection, DisconnectReason, Error, MonotonicTime, Output};
 
 /// Most packets of a client in one exchange. Usual mechanisms need two or three.
 const MAXIMUM_STEPS: u32 = 16;
@@ -191,7 +191,7 @@ impl Connection {
                 self.phase = Phase::AwaitAuth { connect: Box::new(connect) };
                 outputs.push(Output::Authenticate(step));
             }
-            Err(error) => self.end(Ending::Broken(error), outputs),
+            Err(error) => self.end(DisconnectReason::Broken(error), outputs),
         }
     }
 
@@ -231,7 +231,7 @@ impl Connection {
             Err(Error::BeforeConnAck(packet_type))
         };
         if let Err(error) = result {
-            self.end(Ending::Broken(error), outputs);
+            self.end(DisconnectReason::Broken(error), outputs);
         }
     }
 
@@ -306,7 +306,7 @@ impl Connection {
             }
         };
         if let Err(error) = result {
-            self.end(Ending::Broken(error), outputs);
+            self.end(DisconnectReason::Broken(error), outputs);
         }
     }
 

@@ -10,7 +10,7 @@ use crate::{Config, Connection, Error};
 #[derive(Debug)]
 pub(crate) struct Client {
     pub(crate) version: Version,
-    /// Whether it is a bridge of Mosquitto before 5.0.
+    /// Whether the client is a bridge of Mosquitto before 5.0.
     pub(crate) bridge: bool,
     /// The client identifier: from the client, assigned, or its user's name.
     pub(crate) client_id: Utf8String,

@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 use core::num::NonZeroU16;
 use core::time::Duration;
 
-use quartet_broker::Weaknesses;
+use quartet_broker::Mutants;
 use quartet_packet::Utf8String;
 
 use crate::{AdmissionPolicy, PublishRate, ResponseInformation};
@@ -58,7 +58,7 @@ pub struct Config {
     /// cannot be told and keep their own value.
     pub maximum_keep_alive: u16,
     /// Guards that a test has removed.
-    pub weaknesses: Weaknesses,
+    pub mutants: Mutants,
 }
 
 impl Default for Config {
@@ -81,7 +81,7 @@ impl Default for Config {
             system_topics: true,
             events: false,
             maximum_keep_alive: 0,
-            weaknesses: Weaknesses::default(),
+            mutants: Mutants::default(),
         }
     }
 }

@@ -19,7 +19,7 @@ use crate::keep_alive::KeepAlive;
 use crate::outbound_alias::OutboundAliases;
 use crate::phase::Phase;
 use crate::reserved_topics::{is_bridge_state, is_reserved};
-use crate::{Config, Connection, DropReason, Ending, Error, MonotonicTime, Output, StopReason};
+use crate::{Config, Connection, DisconnectReason, DropReason, Error, MonotonicTime, Output, StopReason};
 
 impl Connection {
     /// Handles the first packet of a client.
@@ -51,10 +51,10 @@ impl Connection {
         let client_id = client.client_id.clone();
         self.client = Some(Box::new(client));
         if let Err(error) = check(&self.config, connect) {
-            return self.end(Ending::Broken(error), outputs);
+            return self.end(DisconnectReason::Broken(error), outputs);
         }
         if let Phase::AwaitConnect { stopping: true, .. } = self.phase {
-            return self.end(Ending::Stopped(StopReason::ServerStopping), outputs);
+            return self.end(DisconnectReason::Stopped(StopReason::ServerStopping), outputs);
         }
         if connect.will.is_some() && kept_will.is_none() {
             outputs.push(Output::Dropped(DropReason::DollarTopic));
@@ -68,12 +68,12 @@ impl Connection {
                 if let Some(Err(error)) =
                     self.client.as_mut().map(|client| client.take_user_as_id(&self.config))
                 {
-                    return self.end(Ending::Broken(error), outputs);
+                    return self.end(DisconnectReason::Broken(error), outputs);
                 }
                 self.phase = Phase::AwaitConnAck;
                 outputs.push(Output::Propose(ConnectionCommand::Connect(command)));
             }
-            Admitted::Never => self.end(Ending::Broken(Error::NoCredentials), outputs),
+            Admitted::Never => self.end(DisconnectReason::Broken(Error::NoCredentials), outputs),
             Admitted::IfIdentified => {
                 self.begin_identification(now, command, ClientCredentials::of(connect, &client_id), outputs);
             }
@@ -91,7 +91,7 @@ impl Connection {
     ) {
         let Some(client) = &self.client else {
             let fault = self.fault();
-            return self.end(Ending::Broken(fault), outputs);
+            return self.end(DisconnectReason::Broken(fault), outputs);
         };
         self.keep_alive = KeepAlive::new(client.keep_alive, now);
         self.outbound_aliases =
@@ -105,7 +105,7 @@ impl Connection {
             // A client that has no CONNACK gets no DISCONNECT either [MQTT-3.14.0-1].
             self.phase = Phase::Closed;
             self.propose_disconnect(session, None, outputs);
-            self.close(Ending::Broken(error), outputs);
+            self.close(DisconnectReason::Broken(error), outputs);
         }
     }
 }

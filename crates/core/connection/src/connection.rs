@@ -8,7 +8,7 @@ use core::time::Duration;
 use bytes::BytesMut;
 use quartet_broker::{
     AckKind, Cleared, ConnectionCommand, ConnectionId, FaultKind, Faults, LogIndex, Message, Publish,
-    PublishVerdict, ServerPacket, SessionSlot, Weakness,
+    PublishVerdict, ServerPacket, SessionSlot,
 };
 use quartet_packet::{Decoder, DecoderRole, Packet, Utf8String};
 
@@ -27,7 +27,9 @@ use crate::presence::Presence;
 use crate::read_budget::{COMMAND_COST, READ_BUDGET, cost};
 use crate::read_pause::ReadPause;
 use crate::traffic::ConnectionTraffic;
-use crate::{CONNECT_PATIENCE, Config, Ending, Error, Input, MonotonicTime, Output, Reading, StopReason};
+use crate::{
+    CONNECT_PATIENCE, Config, DisconnectReason, Error, Input, MonotonicTime, Output, Reading, StopReason,
+};
 
 /// How long a socket without CONNECT stays open when the node stops. A client that has just connected has sent its CONNECT by then, and a
 /// silent one (a health check) delays the stop no longer.
@@ -45,7 +47,7 @@ pub struct Connection {
     pub(crate) phase: Phase,
     pub(crate) presence: Presence,
     /// Why the socket is closed.
-    pub(crate) ending: Option<Ending>,
+    pub(crate) disconnect_reason: Option<DisconnectReason>,
     had_connack: bool,
     /// A snapshot was installed, whose entries may have had the CONNACK.
     has_skipped_effects: bool,
@@ -102,7 +104,7 @@ impl Connection {
             id,
             phase: Phase::AwaitConnect { deadline: now.plus(config.connect_timeout), stopping: false },
             presence: Presence::default(),
-            ending: None,
+            disconnect_reason: None,
             had_connack: false,
             has_skipped_effects: false,
             is_awaited: false,
@@ -157,14 +159,14 @@ impl Connection {
                     self.phase = Phase::AwaitConnAck;
                 }
             }
-            Input::Closed(reason) => self.end(Ending::Closed(reason), outputs),
-            Input::ConnectRefused(refusal) => self.end(Ending::Refused(refusal), outputs),
+            Input::Closed(reason) => self.end(DisconnectReason::Closed(reason), outputs),
+            Input::ConnectRefused(refusal) => self.end(DisconnectReason::Refused(refusal), outputs),
             Input::Stop(stop) => self.stop(now, stop, outputs),
             Input::UseAnother(reference) => {
                 self.server_reference = Some(reference.clone());
                 self.stop(now, StopReason::ServerStopping, outputs);
             }
-            Input::PeerClosed => self.end(Ending::PeerClosed, outputs),
+            Input::PeerClosed => self.end(DisconnectReason::PeerClosed, outputs),
             Input::Timer { drained } => self.wake(now, drained, outputs),
         }
         self.flush(outputs);
@@ -204,7 +206,7 @@ impl Connection {
         }
     }
 
-    /// The same while the client does not take the bytes that are due to it.
+    /// Like `reading`, for a client that is not taking the bytes that are sent to it.
     #[must_use]
     pub fn reading_backed_up(&self) -> Reading {
         if self.is_awaited { self.reading() } else { Reading::Paused }
@@ -242,18 +244,14 @@ impl Connection {
 
     /// Why the socket is closed, if it is.
     #[must_use]
-    pub fn ending(&self) -> Option<Ending> {
-        self.ending
+    pub fn disconnect_reason(&self) -> Option<DisconnectReason> {
+        self.disconnect_reason
     }
 
     /// Whether a snapshot may have skipped the CONNACK. Only the state knows then whether this connection owns a session.
     #[must_use]
     pub fn may_have_missed_connack(&self) -> bool {
         self.has_skipped_effects && !self.is_over()
-    }
-
-    pub(crate) fn lacks(&self, weakness: Weakness) -> bool {
-        self.config.weaknesses.has(weakness)
     }
 
     /// The traffic since the last call.
@@ -347,7 +345,7 @@ impl Connection {
             let packet = match self.decoder.decode(buffer) {
                 Ok(Some(packet)) => packet,
                 Ok(None) => return,
-                Err(error) => return self.end(Ending::Broken(error.into()), outputs),
+                Err(error) => return self.end(DisconnectReason::Broken(error.into()), outputs),
             };
             self.traffic.received(&packet);
             let size = before.saturating_sub(buffer.len());
@@ -358,7 +356,7 @@ impl Connection {
                     // If the packet's answer is one too many, reading pauses and complete packets stay in the buffer.
                     self.may_hold_packets = true;
                     if let Err(error) = self.limit_rate(now, size, &packet, outputs) {
-                        return self.end(Ending::Broken(error), outputs);
+                        return self.end(DisconnectReason::Broken(error), outputs);
                     }
                     self.packet(now, session, packet, outputs);
                 }
@@ -379,7 +377,7 @@ impl Connection {
                     _,
                 ) => {
                     let fault = self.fault();
-                    return self.end(Ending::Broken(fault), outputs);
+                    return self.end(DisconnectReason::Broken(fault), outputs);
                 }
             }
         }
@@ -448,21 +446,23 @@ impl Connection {
         }
         match self.phase {
             Phase::AwaitConnect { stopping: true, .. } => {
-                self.end(Ending::Stopped(StopReason::ServerStopping), outputs);
+                self.end(DisconnectReason::Stopped(StopReason::ServerStopping), outputs);
             }
             Phase::AwaitConnect { stopping: false, .. } => {
-                self.end(Ending::Broken(Error::ConnectTimeout), outputs);
+                self.end(DisconnectReason::Broken(Error::ConnectTimeout), outputs);
             }
-            Phase::AwaitAuth { .. } => self.end(Ending::Broken(Error::AuthenticationTimeout), outputs),
+            Phase::AwaitAuth { .. } => {
+                self.end(DisconnectReason::Broken(Error::AuthenticationTimeout), outputs)
+            }
             Phase::Connected { .. } if self.grants.until.is_some_and(|until| until <= now) => {
-                self.end(Ending::Broken(Error::Expired), outputs);
+                self.end(DisconnectReason::Broken(Error::Expired), outputs);
             }
             Phase::Connected { .. } if drained && self.reading() == Reading::Open => {
                 let is_late =
                     |deadline: Option<MonotonicTime>| deadline.is_some_and(|deadline| deadline <= now);
                 let is_silent = is_late(self.keep_alive.deadline());
                 let error = if is_silent { Error::KeepAliveTimeout } else { Error::AuthenticationTimeout };
-                self.end(Ending::Broken(error), outputs);
+                self.end(DisconnectReason::Broken(error), outputs);
             }
             // The client's packets are unread because the node did not read them.
             Phase::Connected { .. } => {
@@ -471,7 +471,7 @@ impl Connection {
                     exchange.wait_until(now.plus(self.config.connect_timeout));
                 }
             }
-            Phase::AwaitConnAck => self.end(Ending::Stopped(StopReason::NotServing), outputs),
+            Phase::AwaitConnAck => self.end(DisconnectReason::Stopped(StopReason::NotServing), outputs),
             Phase::Deferred | Phase::Orphaned | Phase::Closed => {}
         }
     }
@@ -498,7 +498,7 @@ impl Connection {
             | Phase::AwaitConnAck
             | Phase::Connected { .. }
             | Phase::Orphaned
-            | Phase::Closed => self.end(Ending::Stopped(stop), outputs),
+            | Phase::Closed => self.end(DisconnectReason::Stopped(stop), outputs),
         }
     }
 

@@ -30,7 +30,7 @@ pub(crate) struct DeferredMessages {
     bytes: u64,
     /// The next packet is a PUBLISH that has to stay unread.
     has_met_publish: bool,
-    /// The one that is being tried.
+    /// The deferred message that is being tried.
     tried: Option<PacketId>,
     /// When the next try is due.
     pub(crate) due: Option<MonotonicTime>,

@@ -21,7 +21,7 @@ use crate::{ConnectRefusal, Connection, Error, Output, StopReason};
 
 /// Why a connection ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Ending {
+pub enum DisconnectReason {
     /// The client sent DISCONNECT with this reason.
     Disconnected(ReasonCode),
     /// The socket closed or failed without DISCONNECT.
@@ -36,7 +36,7 @@ pub enum Ending {
     Stopped(StopReason),
 }
 
-impl Ending {
+impl DisconnectReason {
     /// The reason code for a client that has no CONNACK yet; clients of 3.x get the corresponding return code. `None`: close without a
     /// packet.
     pub(crate) fn in_connack(self) -> Option<ReasonCode> {
@@ -127,43 +127,46 @@ impl Ending {
 
 impl Connection {
     /// Ends the connection in any phase. Only the first call counts.
-    pub(crate) fn end(&mut self, ending: Ending, outputs: &mut Vec<Output>) {
+    pub(crate) fn end(&mut self, disconnect_reason: DisconnectReason, outputs: &mut Vec<Output>) {
         match core::mem::replace(&mut self.phase, Phase::Closed) {
             Phase::Closed => return,
             Phase::Orphaned => {
-                if !ending.is_known_to_the_state() {
+                if !disconnect_reason.is_known_to_the_state() {
                     self.phase = Phase::Orphaned;
                 }
                 return;
             }
             Phase::AwaitConnect { .. } | Phase::AwaitAuth { .. } | Phase::Deferred => {
-                self.write_last_connack(ending);
+                self.write_last_connack(disconnect_reason);
             }
             Phase::AwaitConnAck => {
-                self.write_last_connack(ending);
-                if !ending.is_known_to_the_state() {
+                self.write_last_connack(disconnect_reason);
+                if !disconnect_reason.is_known_to_the_state() {
                     self.phase = Phase::Orphaned;
                 }
             }
             Phase::Connected { session } => {
                 // Acknowledgements that were read before the end come first.
                 self.acknowledgements.flush(self.id, session, outputs);
-                if !ending.is_known_to_the_state() {
-                    let disconnect =
-                        if let Ending::Disconnected(reason) = ending { Some(reason) } else { None };
+                if !disconnect_reason.is_known_to_the_state() {
+                    let disconnect = if let DisconnectReason::Disconnected(reason) = disconnect_reason {
+                        Some(reason)
+                    } else {
+                        None
+                    };
                     self.propose_disconnect(session, disconnect, outputs);
                 }
-                self.write_last_disconnect(ending);
+                self.write_last_disconnect(disconnect_reason);
             }
         }
-        self.close(ending, outputs);
+        self.close(disconnect_reason, outputs);
     }
 
     /// Has the socket closed, behind the last packets.
-    pub(crate) fn close(&mut self, ending: Ending, outputs: &mut Vec<Output>) {
+    pub(crate) fn close(&mut self, disconnect_reason: DisconnectReason, outputs: &mut Vec<Output>) {
         self.outbox.flush(outputs);
-        self.ending = Some(ending);
-        outputs.push(Output::Close(ending));
+        self.disconnect_reason = Some(disconnect_reason);
+        outputs.push(Output::Close(disconnect_reason));
     }
 
     /// Proposes the end of the connection. `disconnect` is the reason in the client's DISCONNECT; only a normal one drops the will
@@ -186,16 +189,16 @@ impl Connection {
     }
 
     /// Writes the CONNACK for a client that is refused, if there is a code for the reason.
-    fn write_last_connack(&mut self, ending: Ending) {
-        let (version, mut connack) = match (&self.client, ending) {
-            (None, Ending::Broken(Error::Packet(error))) => match error.connack() {
+    fn write_last_connack(&mut self, disconnect_reason: DisconnectReason) {
+        let (version, mut connack) = match (&self.client, disconnect_reason) {
+            (None, DisconnectReason::Broken(Error::Packet(error))) => match error.connack() {
                 Some(answer) => answer,
                 None => return,
             },
             (None, _) => return,
             (Some(client), _) => {
-                let elsewhere = self.other_server(ending).map(|_| ReasonCode::UseAnotherServer);
-                match elsewhere.or_else(|| ending.in_connack()) {
+                let elsewhere = self.other_server(disconnect_reason).map(|_| ReasonCode::UseAnotherServer);
+                match elsewhere.or_else(|| disconnect_reason.in_connack()) {
                     Some(reason) => (client.version, ConnAck::new(reason)),
                     None => return,
                 }
@@ -204,8 +207,8 @@ impl Connection {
         if !version.is_v5() && connack.reason.connect_return_code().is_none() {
             return;
         }
-        connack.reason_string = Utf8String::try_from(ending.to_string()).ok();
-        connack.server_reference = self.other_server(ending);
+        connack.reason_string = Utf8String::try_from(disconnect_reason.to_string()).ok();
+        connack.server_reference = self.other_server(disconnect_reason);
         let limit = self.maximum_packet_size();
         let whole = self.outbox.packet(&Packet::ConnAck(connack.clone().into()), version, limit);
         let said = whole.is_ok() || {
@@ -219,14 +222,14 @@ impl Connection {
     }
 
     /// Writes DISCONNECT, if the client's version and the standard allow it [MQTT-3.14.0-1].
-    fn write_last_disconnect(&mut self, ending: Ending) {
-        let Some(reason) = ending.in_disconnect() else { return };
+    fn write_last_disconnect(&mut self, disconnect_reason: DisconnectReason) {
+        let Some(reason) = disconnect_reason.in_disconnect() else { return };
         if !self.is_v5() {
             return;
         }
         let mut disconnect = quartet_packet::Disconnect::new(reason);
-        disconnect.reason_string = Utf8String::try_from(ending.to_string()).ok();
-        if let Some(reference) = self.other_server(ending) {
+        disconnect.reason_string = Utf8String::try_from(disconnect_reason.to_string()).ok();
+        if let Some(reference) = self.other_server(disconnect_reason) {
             disconnect.reason = ReasonCode::UseAnotherServer;
             disconnect.server_reference = Some(reference);
         }
@@ -237,8 +240,8 @@ impl Connection {
     }
 
     /// The server that a 5.0 client should use instead (MQTT 5.0, 4.11).
-    fn other_server(&self, ending: Ending) -> Option<Utf8String> {
-        let stops = ending == Ending::Stopped(StopReason::ServerStopping);
+    fn other_server(&self, disconnect_reason: DisconnectReason) -> Option<Utf8String> {
+        let stops = disconnect_reason == DisconnectReason::Stopped(StopReason::ServerStopping);
         self.server_reference.clone().filter(|_| stops && self.is_v5())
     }
 }
@@ -302,7 +305,7 @@ impl ConnectRefusal {
     }
 }
 
-impl fmt::Display for Ending {
+impl fmt::Display for DisconnectReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let text = match self {
             Self::Disconnected(reason) => {

@@ -77,7 +77,7 @@ pub enum Error {
          close their connection at them", u32::from(*.0)
     )]
     TopicCharacter(char),
-    /// The same in another string that subscribers receive: response topic, content type, user property.
+    /// A disallowed character in another string that subscribers receive: response topic, content type, user property.
     #[error(
         "a property has U+{:04X}; control characters and non-characters are refused, because many clients \
          close their connection at them", u32::from(*.0)
@@ -152,7 +152,7 @@ impl Error {
         looks.then(|| properties.disallowed()).flatten().map(Self::PropertyCharacter)
     }
 
-    /// The reason code of 5.0. [`Ending`](crate::Ending) decides which packet carries it, if any.
+    /// The reason code of 5.0. [`DisconnectReason`](crate::DisconnectReason) decides which packet carries it, if any.
     #[must_use]
     pub fn reason(&self) -> ReasonCode {
         match self {

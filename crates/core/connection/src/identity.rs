@@ -13,7 +13,7 @@ use core::fmt;
 use core::time::Duration;
 
 use bytes::Bytes;
-use quartet_access::{AccessList, Action, Subject};
+use quartet_acl::{AccessList, Action, Subject};
 use quartet_broker::{Principal, SecretId};
 use quartet_packet::{Connect, Topic, TopicFilter, Utf8String};
 

@@ -39,12 +39,12 @@ pub(crate) struct InFlight {
     qos1: u32,
     /// Identifiers of QoS 2 messages that are published but not released, and whether they were open before their last PUBLISH.
     qos2: PagedMap<PacketId, bool>,
-    /// Those that earlier connections have left, until this one names them. They do not count towards the Receive Maximum, which begins
-    /// anew with each connection (MQTT 5.0, 4.9): a program that has started again will never release them.
+    /// QoS 2 identifiers that earlier connections have left unreleased, until this one names them. They do not count towards the Receive
+    /// Maximum, which begins anew with each connection (MQTT 5.0, 4.9): a program that has started again will never release them.
     inherited: PagedMap<PacketId, ()>,
     /// QoS 0 messages on their way through the log.
     qos0: u32,
-    /// Those QoS 0 messages that go through the log only because of earlier commands, counted until none is left.
+    /// The number of QoS 0 messages that go through the log only because of earlier commands, counted until none is left.
     behind: u32,
     /// PUBLISH at QoS 1 and 2, SUBSCRIBE and UNSUBSCRIBE that are not answered yet.
     commands: u32,
@@ -128,7 +128,7 @@ impl InFlight {
         self.qos2.contains_key(&packet_id) || self.inherited.contains_key(&packet_id)
     }
 
-    /// Whether it had it before the last PUBLISH with it.
+    /// Whether a QoS 2 handshake had this identifier already before the last PUBLISH that used it.
     pub(crate) fn was_open(&self, packet_id: PacketId) -> bool {
         self.qos2.get(&packet_id) == Some(&true)
     }
@@ -182,7 +182,8 @@ impl InFlight {
         }
     }
 
-    /// That answer is delivered. Returns the number of codes to add.
+    /// Notes that the answer to a list of filters is delivered. Returns the number of reason codes to add for filters that were not
+    /// proposed.
     pub(crate) fn answered_filters(&mut self, packet_id: PacketId, faults: &mut Faults) -> usize {
         self.command_answered(faults);
         let place = self.beyond.iter().position(|(id, _)| *id == packet_id);

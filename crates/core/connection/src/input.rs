@@ -3,7 +3,7 @@
 use alloc::sync::Arc;
 
 use bytes::BytesMut;
-use quartet_access::Subject;
+use quartet_acl::Subject;
 use quartet_broker::{AccessState, Cleared, CloseReason, LogIndex, Message, ServerPacket};
 use quartet_packet::Utf8String;
 
@@ -63,7 +63,7 @@ pub enum Input<'a> {
     },
 }
 
-/// Why a node does not propose a CONNECT. The client is not told about problems that pass (see `ending.rs`).
+/// Why a node does not propose a CONNECT. The client is not told about problems that pass (see `disconnect_reason.rs`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ConnectRefusal {
     /// The node has had no leader for some seconds, or is far behind in applying, so it could not acknowledge anything.
@@ -105,7 +105,7 @@ pub enum StopReason {
     SlowUpload,
     /// An operator closes the connection: 0x98. The session stays.
     Administrative,
-    /// Its certificate is revoked, or its user is gone from the password file: 0x87.
+    /// The client's certificate is revoked, or its user is gone from the password file: 0x87.
     Revoked,
 }
 

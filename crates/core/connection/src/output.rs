@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use quartet_broker::{ConnectionCommand, Message, SessionSlot};
 
-use crate::{AuthenticationStep, ClientCredentials, Ending, MonotonicTime};
+use crate::{AuthenticationStep, ClientCredentials, DisconnectReason, MonotonicTime};
 
 /// An action, to be carried out in order.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,7 +41,7 @@ pub enum Output {
     /// The client publishes too fast, and is not read for a while: count it.
     Slowed,
     /// Write all pending bytes, then close the socket. This is the last output that concerns the socket.
-    Close(Ending),
+    Close(DisconnectReason),
 }
 
 /// Why a message was dropped.
@@ -56,13 +56,13 @@ pub enum DropReason {
     /// A message under `$SYS` to a client that may not receive it, but subscribed through another listener. At QoS 1 and 2 it counts as
     /// delivered.
     SystemTopic,
-    /// The client's credentials do not allow it to publish to the topic (QoS 0) or to receive its messages, or the access list no longer
+    /// The client's credentials do not allow it to publish to the topic (QoS 0) or to receive its messages, or the ACL no longer
     /// does.
     NotAuthorized,
     /// The topic or a property has a character at which many clients close their connection; an older release or another node accepted it.
     /// At QoS 1 and 2 its place in the window is released through the log.
     DisallowedCharacter,
-    /// A recovery could not read it.
+    /// A recovery could not read the message.
     Damaged,
     /// Larger than the client's Maximum Packet Size [MQTT-3.1.2-25]. At QoS 1 and 2 its place in the window is released through the log.
     TooLargeForClient,

@@ -1,16 +1,16 @@
 //! When a CONNECT may take over a session: only if its client was surely there after the last one.
 //!
 //! A CONNECT that is stuck on a slow node must not take over a session that has long continued elsewhere, and bring an old PUBLISH with it.
-//! So it carries the index of an entry that was applied here while the client was surely connected ([`Connect::read_at`]), and is refused if
-//! another CONNECT of the client was applied after that index. For an open socket this is the index at the last read. For a client that has
-//! closed already it is the last entry before it connected.
+//! So it carries the index of an entry that was applied here while the client was surely connected ([`Connect::read_at`]), and is refused
+//! if another CONNECT of the client was applied after that index. For an open socket this is the index at the last read. For a client that
+//! has closed already it is the last entry before it connected.
 
 use alloc::vec::Vec;
 
-use quartet_broker::{Connect, ConnectionCommand, LogIndex, Weakness};
+use quartet_broker::{Connect, ConnectionCommand, LogIndex, mutant};
 
 use crate::phase::Phase;
-use crate::{Connection, Ending, Output};
+use crate::{Connection, DisconnectReason, Output};
 
 /// How often a superseded CONNECT is proposed again. Two clients with the same id supersede each other for ever, and each attempt is a log
 /// entry.
@@ -37,7 +37,8 @@ impl Connection {
         self.presence.has_left = true;
     }
 
-    /// Whether it has. It may have done so long ago, so its QoS 0 messages take the log, which decides whether they still count.
+    /// Whether the client closed the connection before its CONNACK. It may have done so long ago, so its QoS 0 messages take the log, which
+    /// decides whether they still count.
     #[must_use]
     pub fn has_left(&self) -> bool {
         self.presence.has_left
@@ -45,7 +46,7 @@ impl Connection {
 
     /// The index for a CONNECT whose socket was seen after the entry `applied`.
     pub(crate) fn read_at(&self, applied: LogIndex) -> LogIndex {
-        let has_left = self.presence.has_left && !self.lacks(Weakness::PeerCloseIgnored);
+        let has_left = self.presence.has_left && !mutant!(self.config.mutants, PeerCloseIgnored);
         if has_left { self.presence.arrived_after } else { applied }
     }
 
@@ -55,7 +56,7 @@ impl Connection {
             |output: &mut Output| matches!(output, Output::Propose(ConnectionCommand::Connect(_)));
         if self.presence.has_left && outputs.pop_if(is_connect).is_some() {
             self.phase = Phase::Deferred;
-            self.end(Ending::PeerClosed, outputs);
+            self.end(DisconnectReason::PeerClosed, outputs);
         }
     }
 
@@ -64,7 +65,8 @@ impl Connection {
     ///
     /// That must be harmless even for a client that is gone: nothing was sent behind CONNECT, and it ends no lasting session.
     pub fn tries_connect_again(&mut self, has_sent_more: bool) -> bool {
-        let is_harmless = !self.presence.has_left && !has_sent_more || self.lacks(Weakness::AlwaysTriedAgain);
+        let is_harmless =
+            !self.presence.has_left && !has_sent_more || mutant!(self.config.mutants, AlwaysTriedAgain);
         let tries_again =
             matches!(self.phase, Phase::AwaitConnAck) && self.presence.tries < TRIES && is_harmless;
         if tries_again {
@@ -84,7 +86,7 @@ impl Connection {
     ) -> bool {
         if self.presence.tries > 0
             && connect.clean_start
-            && !self.lacks(Weakness::AlwaysTriedAgain)
+            && !mutant!(self.config.mutants, AlwaysTriedAgain)
             && has_lasting_session()
         {
             return false;

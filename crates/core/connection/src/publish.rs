@@ -1,16 +1,16 @@
-//! What becomes of a client's PUBLISH.
+//! Checks a client's PUBLISH, and turns it into a command or a direct QoS 0 delivery.
 //!
 //! ```text
 //!   QoS 0     objection? ─ yes ─► dropped          no ─► directly to the subscribers, or through the log
 //!   QoS 1, 2  always through the log, with a verdict: only the state knows whether its handshake is open already (invariant 5)
 //! ```
-//! Where a client cannot be told an objection, and would take silence for success, its connection ends.
+//! If a client cannot be told of an objection, and would take silence for success, its connection is closed.
 
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use quartet_access::Action;
-use quartet_broker::{ConnectionCommand, Message, Publish, PublishVerdict, SessionSlot, Weakness};
+use quartet_acl::Action;
+use quartet_broker::{ConnectionCommand, Message, Publish, PublishVerdict, SessionSlot, mutant};
 use quartet_packet::{self as packet, PacketId, PubRec, PublishProperties, QoS, ReasonCode, Topic};
 
 use crate::reserved_topics::{is_bridge_state, is_reserved};
@@ -42,7 +42,7 @@ impl Objection {
         }
     }
 
-    /// What a QoS 0 message is counted as. Large properties are counted at every QoS, when they are found.
+    /// The reason under which a dropped QoS 0 message is counted. Large properties are counted at every QoS, when they are found.
     fn drop_reason(self) -> Option<DropReason> {
         match self {
             Self::ReservedTopic => Some(DropReason::DollarTopic),
@@ -57,7 +57,7 @@ impl Objection {
 struct Checked {
     message: Message,
     objection: Option<Objection>,
-    /// A character in it at which other clients would close their connection.
+    /// Set if the message has a character that would make other clients close their connection.
     bad_character: Option<Error>,
 }
 
@@ -85,7 +85,7 @@ impl Connection {
             publish;
         let topic = match topic_alias {
             Some(alias) => self.inbound_aliases.resolve(topic, alias)?,
-            // The decoder refuses a PUBLISH with neither.
+            // The decoder refuses a PUBLISH with neither a topic nor an alias.
             None => topic.ok_or_else(|| self.fault())?,
         };
         let most = usize::try_from(self.config.maximum_properties_size).unwrap_or(usize::MAX);
@@ -113,7 +113,7 @@ impl Connection {
         })
     }
 
-    /// QoS 0 has no answer that could carry a reason.
+    /// Handles a QoS 0 PUBLISH, which has no acknowledgement that could carry a reason code.
     fn publish_at_most_once(
         &mut self,
         session: SessionSlot,
@@ -165,7 +165,7 @@ impl Connection {
                 return Err(error);
             }
         }
-        if message.qos == QoS::ExactlyOnce && self.lacks(Weakness::PubRecBeforeCommit) {
+        if message.qos == QoS::ExactlyOnce && mutant!(self.config.mutants, PubRecBeforeCommit) {
             self.write(&packet::Packet::PubRec(PubRec::new(packet_id)))?;
         }
         let by_disk = self.refuse_while_disk_is_short(&mut message, is_open);

@@ -1,7 +1,8 @@
 //! Reason strings of acknowledgements, which explain a refusal to a person.
 //!
 //! They are sent only with a refusal, and only if the client wants problem information [MQTT-3.1.2-29]. The encoder leaves them out if they
-//! exceed the client's Maximum Packet Size [MQTT-3.4.2-2]. Those of CONNACK and DISCONNECT come from [`Ending`](crate::Ending).
+//! exceed the client's Maximum Packet Size [MQTT-3.4.2-2]. Those of CONNACK and DISCONNECT come from
+//! [`DisconnectReason`](crate::DisconnectReason).
 
 use alloc::format;
 
@@ -60,4 +61,16 @@ pub(crate) fn of_filters(reasons: &[ReasonCode]) -> Option<Utf8String> {
 
 fn words(table: &[(ReasonCode, &'static str)], reason: ReasonCode) -> Option<&'static str> {
     table.iter().find(|(code, _)| *code == reason).map(|(_, text)| *text)
+}
+
+/// What this code means for a PUBLISH.
+#[must_use]
+pub fn why_message_is_refused(reason: ReasonCode) -> Option<&'static str> {
+    words(&OF_PUBLISH, reason)
+}
+
+/// What this code means for a filter.
+#[must_use]
+pub fn why_filter_is_refused(reason: ReasonCode) -> Option<&'static str> {
+    words(&OF_FILTER, reason)
 }

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use core::num::NonZeroU32;
 
 use quartet_broker::{
-    AckKind, ConnectionCommand, FilterRequest, SessionSlot, Subscribe, Unsubscribe, Weakness,
+    AckKind, ConnectionCommand, FilterRequest, SessionSlot, Subscribe, Unsubscribe, mutant,
 };
 use quartet_packet::{
     self as packet, Disconnect, Packet, PingResp, PubRel, ReasonCode, SubscriptionOptions,
@@ -16,7 +16,7 @@ use quartet_packet::{
 };
 
 use crate::reserved_topics::{is_event, is_system};
-use crate::{Connection, Ending, Error, MonotonicTime, Output};
+use crate::{Connection, DisconnectReason, Error, MonotonicTime, Output};
 
 impl Connection {
     /// Handles one packet after CONNACK.
@@ -40,10 +40,12 @@ impl Connection {
                     self.in_flight.owe();
                 }
                 self.acknowledgements.push(AckKind::PubRec, ack.packet_id, ack.reason);
-                match self.lacks(Weakness::PubRelBeforeCommit) {
-                    true => self.write(&Packet::PubRel(PubRel::new(ack.packet_id))),
-                    false => Ok(()),
-                }
+                mutant!(
+                    self.config.mutants,
+                    PubRelBeforeCommit,
+                    right = Ok(()),
+                    wrong = self.write(&Packet::PubRel(PubRel::new(ack.packet_id)))
+                )
             }
             Packet::PubRel(ack) => {
                 self.in_flight.release(ack.packet_id);
@@ -71,7 +73,7 @@ impl Connection {
             | Packet::PingResp(_) => Err(self.fault()),
         };
         if let Err(error) = result {
-            self.end(Ending::Broken(error), outputs);
+            self.end(DisconnectReason::Broken(error), outputs);
         }
     }
 
@@ -175,7 +177,7 @@ impl Connection {
             return Err(Error::SessionExpiry);
         }
         self.new_expiry = disconnect.session_expiry;
-        self.end(Ending::Disconnected(disconnect.reason), outputs);
+        self.end(DisconnectReason::Disconnected(disconnect.reason), outputs);
         Ok(())
     }
 

@@ -6,8 +6,8 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use quartet_access::Action;
-use quartet_broker::{AckKind, Message, ServerPacket, Undelivered, Weakness, is_notice};
+use quartet_acl::Action;
+use quartet_broker::{AckKind, Message, ServerPacket, Undelivered, is_notice, mutant};
 use quartet_packet::{
     EncodeError, Packet, PacketId, PubAck, PubComp, PubRec, PubRel, PublishHeader, QoS, ReasonCode, SubAck,
     UnsubAck, UserProperties, Utf8String, Version,
@@ -17,7 +17,7 @@ use crate::collectors::labelled;
 use crate::outbound_alias::TopicForm;
 use crate::phase::Phase;
 use crate::reserved_topics::{is_event, is_system};
-use crate::{Connection, DropReason, Ending, Error, Output, reason_string};
+use crate::{Connection, DisconnectReason, DropReason, Error, Output, reason_string};
 
 impl Connection {
     /// Sends one packet of the core to a connected client.
@@ -37,7 +37,7 @@ impl Connection {
                 let puback = PubAck { reason_string, ..PubAck::with_reason(packet_id, reason) };
                 self.check_sayable(reason).and_then(|()| self.write(&Packet::PubAck(puback)))
             }
-            ServerPacket::PubRec(packet_id, _) if self.lacks(Weakness::PubRecBeforeCommit) => {
+            ServerPacket::PubRec(packet_id, _) if mutant!(self.config.mutants, PubRecBeforeCommit) => {
                 self.in_flight.received(packet_id, false, &mut self.faults);
                 Ok(())
             }
@@ -51,6 +51,7 @@ impl Connection {
                 self.in_flight.released(&mut self.faults);
                 self.write(&Packet::PubRel(PubRel::with_reason(packet_id, reason)))
             }
+            ServerPacket::FreeId(packet_id) => self.write(&Packet::PubRel(PubRel::new(packet_id))),
             ServerPacket::PubComp(packet_id, reason) => {
                 self.in_flight.answered(&mut self.faults);
                 self.write(&Packet::PubComp(PubComp::with_reason(packet_id, reason)))
@@ -82,7 +83,7 @@ impl Connection {
             }
         };
         if let Err(error) = result {
-            self.end(Ending::Broken(error), outputs);
+            self.end(DisconnectReason::Broken(error), outputs);
         }
     }
 
@@ -221,7 +222,7 @@ impl Connection {
         };
         match (packet_id, qos, dup) {
             (None, _, _) => {}
-            (Some(packet_id), QoS::ExactlyOnce, true) if !self.lacks(Weakness::WithheldAtOnce) => {
+            (Some(packet_id), QoS::ExactlyOnce, true) if !mutant!(self.config.mutants, WithheldAtOnce) => {
                 self.in_flight.owe();
                 self.acknowledgements.push(AckKind::LeftOut, *packet_id, reason);
             }

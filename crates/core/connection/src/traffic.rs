@@ -9,15 +9,15 @@ pub struct ConnectionTraffic {
     pub packets_received: u64,
     /// Packets output for writing.
     pub packets_sent: u64,
-    /// PUBLISH packets among those received.
+    /// The number of PUBLISH packets received.
     pub publishes_received: u64,
-    /// PUBLISH packets among those sent.
+    /// The number of PUBLISH packets sent.
     pub publishes_sent: u64,
     /// Bytes of the payloads received.
     pub payload_received: u64,
     /// Bytes of the payloads sent.
     pub payload_sent: u64,
-    /// CONNECT packets among those received.
+    /// The number of CONNECT packets received.
     pub connects: u64,
     /// QoS 2 PUBLISH packets of an open handshake that were received again. They are answered and not delivered again.
     pub duplicates: u64,

@@ -25,7 +25,7 @@ pub enum EncodeError {
     TooLarge {
         /// The packet's type.
         packet: PacketType,
-        /// Its size in bytes, fixed header included.
+        /// The packet's size in bytes, fixed header included.
         size: usize,
         /// The limit in bytes.
         limit: usize,

@@ -50,6 +50,7 @@ mod qos;
 mod reader;
 mod reason_code;
 mod reserved;
+pub mod sparkplug;
 mod suback;
 mod subscribe;
 mod topic;

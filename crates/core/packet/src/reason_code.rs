@@ -272,7 +272,7 @@ impl ReasonCode {
 
     /// The corresponding return code in a CONNACK of 3.1 or 3.1.1. `None`: close without a CONNACK.
     ///
-    /// Only 0 to 5 exist there. Trouble of the server becomes 3, "server unavailable".
+    /// Only 0 to 5 exist there. A failure of the server becomes 3, "server unavailable".
     pub const fn connect_return_code(self) -> Option<u8> {
         match self {
             Self::Success => Some(0),

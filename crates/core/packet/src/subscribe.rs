@@ -105,7 +105,7 @@ impl Subscribe {
 /// Filters that are well formed but not processed.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct UnreadFilters {
-    /// Their bytes in the packet.
+    /// The filters as they are encoded in the packet.
     bytes: Bytes,
     count: usize,
 }

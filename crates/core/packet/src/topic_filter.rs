@@ -60,7 +60,7 @@ impl InvalidTopicFilter {
         &self.0
     }
 
-    /// Why it is invalid.
+    /// Why the filter is invalid.
     pub fn problem(&self) -> FilterProblem {
         match check(&self.0) {
             Ok(()) => FilterProblem::Empty,

@@ -78,8 +78,22 @@ impl Utf8String {
 
     /// A copy in a buffer of its own, for callers that keep the string longer than the packet.
     pub fn detach(&self) -> Self {
-        Self(Bytes::copy_from_slice(&self.0))
+        // With the word of the count, these sizes fill blocks of the allocator.
+        Self(match self.0.len() {
+            1..=24 => copy_beside_count::<24>(&self.0),
+            25..=40 => copy_beside_count::<40>(&self.0),
+            _ => Bytes::copy_from_slice(&self.0),
+        })
     }
+}
+
+/// A copy of at most `N` bytes, in one block with its reference count. A usual `Bytes` allocates a second block at its first clone.
+fn copy_beside_count<const N: usize>(bytes: &[u8]) -> Bytes {
+    let mut array = [0; N];
+    array.split_at_mut(bytes.len()).0.copy_from_slice(bytes);
+    let mut copy = Bytes::from_owner(array);
+    copy.truncate(bytes.len());
+    copy
 }
 
 /// See [`Utf8String::disallowed`]; `None` if the bytes are not UTF-8.
@@ -204,5 +218,13 @@ mod tests {
         }
         assert_eq!(disallowed("fan/\u{85}/\r"), Some('\u{85}'), "the first");
         assert_eq!(disallowed("Straße/温度/𝄞"), None);
+    }
+
+    #[test]
+    fn a_copy_of_any_length_is_equal() {
+        for length in 0..50 {
+            let text = Utf8String::try_from("x".repeat(length).as_str()).expect("a string");
+            assert_eq!(text.detach(), text);
+        }
     }
 }

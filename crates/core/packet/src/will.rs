@@ -13,7 +13,7 @@ use crate::{EncodeError, PacketProblem, PublishProperties, QoS, Topic, Version};
 pub struct Will {
     /// QoS to publish with.
     pub qos: QoS,
-    /// Whether it is published as a retained message.
+    /// Whether the will is published as a retained message.
     pub retain: bool,
     /// The topic to publish to.
     pub topic: Topic,
@@ -23,7 +23,7 @@ pub struct Will {
     pub delay_interval: u32,
     /// Message Expiry Interval in seconds.
     pub message_expiry: Option<u32>,
-    /// Properties that are published with it unaltered.
+    /// Properties that are published with the will unaltered.
     pub properties: PublishProperties,
 }
 

@@ -9,9 +9,9 @@ use crate::command::decode_connection_command;
 use crate::command::strategy::{ORIGIN, cluster_command, connection_command};
 
 fn numbered(first: u64, commands: &[ConnectionCommand]) -> NumberedCommands {
-    let (mut scratch, mut out) = (BytesMut::new(), BytesMut::new());
+    let mut out = BytesMut::new();
     for command in commands {
-        put_numbered_command(command, &mut scratch, &mut out);
+        put_numbered_command(command, &mut out);
     }
     NumberedCommands {
         origin: ORIGIN,
@@ -112,5 +112,15 @@ proptest! {
                 }
             }
         }
+    }
+}
+
+proptest! {
+    #[test]
+    fn handshakes_are_told_from_other_commands(commands in vec(connection_command(), 1..3)) {
+        let mut batch = BatchWriter::new(Timestamp(1), 0);
+        batch.numbered(&numbered(1, &commands));
+        let expected = commands.iter().all(|one| matches!(one, ConnectionCommand::Publish(_) | ConnectionCommand::Acknowledge(_)));
+        prop_assert_eq!(BatchReader::new(batch.finish()).expect("a batch").has_only_handshakes(), expected);
     }
 }

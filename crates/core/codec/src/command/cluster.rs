@@ -3,8 +3,8 @@
 use alloc::sync::Arc;
 
 use quartet_broker::{
-    AdvanceTime, Boot, ClusterCommand, Configure, LoadAccess, LogIndex, NEWEST_BEHAVIOUR, NodeDown, NodeId,
-    NodeUp, Origin, POLICIES_SINCE, ReportDisk, SetDate, Timestamp, Upgrade, VoteDigest,
+    AdvanceTime, Boot, Capability, ClusterCommand, Configure, LoadAccess, LogIndex, NEWEST_CLUSTER_VERSION,
+    NodeDown, NodeId, NodeUp, Origin, ReportDisk, SetDate, Timestamp, Upgrade, VoteDigest,
 };
 
 use super::{backlog, collector, kind, link, registry, removal, system};
@@ -34,7 +34,7 @@ pub(super) fn put_configure(out: &mut Writer<'_>, command: &Configure) {
 
 pub(super) fn put_upgrade(out: &mut Writer<'_>, command: Upgrade) {
     out.u8(kind::UPGRADE);
-    out.u16(command.behaviour);
+    out.u16(command.cluster_version);
 }
 
 pub(super) fn put_report_disk(out: &mut Writer<'_>, command: ReportDisk) {
@@ -74,14 +74,14 @@ pub(super) fn decode(reader: &mut Reader) -> Result<ClusterCommand, Malformed> {
         kind::NODE_DOWN => ClusterCommand::NodeDown(NodeDown { origin: origin(reader)? }),
         kind::ADVANCE_TIME => ClusterCommand::AdvanceTime(AdvanceTime),
         kind::CONFIGURE => {
-            ClusterCommand::Configure(Configure::new(settings::numbered(reader)?, NEWEST_BEHAVIOUR))
+            ClusterCommand::Configure(Configure::new(settings::numbered(reader)?, NEWEST_CLUSTER_VERSION))
         }
         kind::CONFIGURE_IN_A_ROW => {
             let mut settings = settings::in_a_row(reader)?;
             reader.trailing(|reader| settings::policies(reader, &mut settings))?;
-            ClusterCommand::Configure(Configure::new(settings, POLICIES_SINCE))
+            ClusterCommand::Configure(Configure::new(settings, Capability::Policies.since()))
         }
-        kind::UPGRADE => ClusterCommand::Upgrade(Upgrade { behaviour: reader.u16()? }),
+        kind::UPGRADE => ClusterCommand::Upgrade(Upgrade { cluster_version: reader.u16()? }),
         kind::VOTE_DIGEST => ClusterCommand::VoteDigest(VoteDigest {
             node: NodeId(reader.u64()?),
             index: LogIndex(reader.u64()?),

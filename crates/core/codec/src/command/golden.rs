@@ -270,7 +270,7 @@ fn commands_of_the_cluster() {
         ClusterCommand::Configure(Configure::new(newer, 3)),
         b"\x13\x01\x02\x03\x01\x04\x0b\x05\x0c\x0d\x0e\x0f\x06\x10\x07\xac\x02\x0a\x11\x12\x08\x09\x01\x01\x00\x01\x00",
     );
-    golden(ClusterCommand::Upgrade(Upgrade { behaviour: 300 }), b"\x14\xac\x02");
+    golden(ClusterCommand::Upgrade(Upgrade { cluster_version: 300 }), b"\x14\xac\x02");
     golden(
         ClusterCommand::VoteDigest(VoteDigest {
             node: NodeId(1),
@@ -344,6 +344,10 @@ fn commands_of_links() {
     golden(jobs(JobChange::Current(JobAction::Purge, vec![8])), b"\x1c\x02db\x05\x07\x09\x02\x01\x01\x08");
     golden(jobs(JobChange::PurgeFailed), b"\x1c\x02db\x05\x07\x09\x03");
     golden(jobs(JobChange::PurgeAll), b"\x1c\x02db\x05\x07\x09\x04");
+    golden(
+        change(LinkChange::Note(quartet_broker::LinkNote { key: "k".into(), value: "v".into() })),
+        b"\x1c\x02db\x05\x08\x01k\x01v",
+    );
     golden(change(LinkChange::Skip(9)), b"\x1c\x02db\x05\x05\x09");
     let runner = ConnectionId { node: NodeId(1), boot: Boot(2), serial: 3 };
     golden(
@@ -359,15 +363,19 @@ fn commands_of_links() {
         payload: "hi".into(),
         published_by: None,
     };
+    let of_operator = PublishOnce {
+        requester: runner,
+        key: PublishKey(*b"0123456789abcdef"),
+        content: 7,
+        valid_until: Timestamp(9),
+        message,
+        login: None,
+    };
+    let bytes = b"\x1e\x01\x02\x030123456789abcdef\0\0\0\0\0\0\0\x07\x09\x02\x01t\x02hi";
+    golden(ClusterCommand::PublishOnce(of_operator.clone()), bytes);
     golden(
-        ClusterCommand::PublishOnce(PublishOnce {
-            requester: runner,
-            key: PublishKey(*b"0123456789abcdef"),
-            content: 7,
-            valid_until: Timestamp(9),
-            message,
-        }),
-        b"\x1e\x01\x02\x030123456789abcdef\0\0\0\0\0\0\0\x07\x09\x02\x01t\x02hi",
+        ClusterCommand::PublishOnce(PublishOnce { login: Some(Default::default()), ..of_operator }),
+        &[bytes, &b"\0\0"[..]].concat(),
     );
     let [client_id, user, address, action, reason] = ["c", "u", "a", "b", "r"].map(text);
     golden(
@@ -526,7 +534,7 @@ fn relays() {
     let step = |source, sink, messages| RelayStep { source, sink, messages };
     let steps = vec![
         step(RelaySource::Message(id(9)), RelaySink::Link(Timestamp(7)), vec![message]),
-        step(RelaySource::Position(6), RelaySink::Refused, Vec::new()),
+        step(RelaySource::Position(6), RelaySink::DeadLetters, Vec::new()),
         step(
             RelaySource::Offset(Partition { topic: text("k"), number: 2 }, 8),
             RelaySink::Subscribers,
@@ -586,7 +594,7 @@ fn changes_of_the_registry() {
         [SecretEdit::Replace(hash()), SecretEdit::IfNone(hash()), SecretEdit::EndOld, SecretEdit::EndAll];
     let others = [&b"\x01\x01\x01h"[..], b"\x03\x01\x01h", b"\x04", b"\x05"]
         .map(|secret| [b"\x01u\x00", secret, &[0; 6]].concat());
-    let changes: [(RegistryChange, &[&[u8]]); 11] = [
+    let changes: [(RegistryChange, &[&[u8]]); 12] = [
         (EditUsers(vec![whole]), &[b"\x01\x01\x01u\x02\x02\x01\x01h\x01\x09\x01\x01\x01g\x01\x01\x01\x00\x01\x01\x01c\x01\x00\x01\x01n"]),
         (EditUsers(secrets.map(Some).map(edit).into()), &[b"\x01\x04", &others.concat()]),
         (RemoveUser("u".into()), &[b"\x02\x01u"]),
@@ -594,7 +602,7 @@ fn changes_of_the_registry() {
         (Unban(BanTarget::ClientId("c".into())), &[b"\x04\x00\x01c"]),
         (Unban(BanTarget::User("u".into())), &[b"\x04\x01\x01u"]),
         (AddToken(token()), &[b"\x05", &token_bytes()]),
-        (RemoveToken("t".into()), &[b"\x06\x01t"]),
+        (AddToken(quartet_broker::ApiToken { groups: ["g".into()].into(), ..*token() }.into()), &[b"\x05", &token_bytes(), b"\x01\x01g"]),(RemoveToken("t".into()), &[b"\x06\x01t"]),
         (SignOut(CookieId([3; 16]), Timestamp(9)), &[b"\x07", &[3; 16], b"\x09"]),
         (Record, &[b"\x08"]),
         (Failed(9), &[b"\x09\x09"]),

@@ -1,12 +1,14 @@
 //! Commands that link the cluster with other programs.
 //!
 //! ```text
-//!   ChangeLink      name read-at change(1: 1 define, 2 pause, 3 resume, 4 remove, 5 skip, 6 collect, 7 jobs)
-//!                   [definition options(1) count filter* | position | rules | request jobs]
+//!   ChangeLink      name read-at change(1: 1 define, 2 pause, 3 resume, 4 remove, 5 skip, 6 collect, 7 jobs, 8 note)
+//!                   [definition options(1) count filter* | position | rules | request jobs | key value]
 //!   TakeLink        name node boot serial read-at window
-//!   PublishOnce     node boot serial key(16) content(8) valid-until message
+//!   PublishOnce     node boot serial key(16) content(8) valid-until message [login]
 //!   ReportRefusal   client-id user address action reason
 //! ```
+
+use alloc::boxed::Box;
 
 use quartet_broker::{
     ChangeLink, ConnectionId, LinkChange, LogIndex, Origin, PublishKey, PublishOnce, ReportRefusal, TakeLink,
@@ -15,8 +17,10 @@ use quartet_broker::{
 
 use super::cluster::{origin, put_origin_fields};
 use super::collector::{job_change, put_job_change};
+use super::relay::{note, put_note};
 use super::{filter, kind, pack_options, text, unpack_options};
 use crate::message::{message, put_message};
+use crate::registry::{login, put_login};
 use crate::rows::collector::{put_rules, rules};
 use crate::{Malformed, Reader, Writer};
 
@@ -27,6 +31,7 @@ const REMOVE: u8 = 4;
 const SKIP: u8 = 5;
 const COLLECT: u8 = 6;
 const JOBS: u8 = 7;
+const NOTE: u8 = 8;
 
 pub(super) fn put_change_link(out: &mut Writer<'_>, command: &ChangeLink) {
     let ChangeLink { name, read_at, change } = command;
@@ -50,6 +55,10 @@ pub(super) fn put_change_link(out: &mut Writer<'_>, command: &ChangeLink) {
             out.u64(*request);
             put_job_change(out, change);
         }
+        LinkChange::Note(note) => {
+            out.u8(NOTE);
+            put_note(out, note);
+        }
         LinkChange::Pause => out.u8(PAUSE),
         LinkChange::Resume => out.u8(RESUME),
         LinkChange::Remove => out.u8(REMOVE),
@@ -71,6 +80,7 @@ pub(super) fn change_link(reader: &mut Reader) -> Result<ChangeLink, Malformed> 
         },
         COLLECT => LinkChange::Collect(rules(reader)?),
         JOBS => LinkChange::Jobs(reader.u64()?, job_change(reader)?),
+        NOTE => LinkChange::Note(note(reader)?),
         PAUSE => LinkChange::Pause,
         RESUME => LinkChange::Resume,
         REMOVE => LinkChange::Remove,
@@ -99,13 +109,14 @@ pub(super) fn take_link(reader: &mut Reader) -> Result<TakeLink, Malformed> {
 }
 
 pub(super) fn put_publish_once(out: &mut Writer<'_>, command: &PublishOnce) {
-    let PublishOnce { requester, key, content, valid_until, message } = command;
+    let PublishOnce { requester, key, content, valid_until, message, login } = command;
     out.u8(kind::PUBLISH_ONCE);
     put_connection(out, *requester);
     out.raw(&key.0);
     out.raw(&content.to_be_bytes());
     out.u64(valid_until.0);
     put_message(out, message);
+    login.iter().for_each(|login| put_login(out, **login));
 }
 
 pub(super) fn publish_once(reader: &mut Reader) -> Result<PublishOnce, Malformed> {
@@ -115,6 +126,7 @@ pub(super) fn publish_once(reader: &mut Reader) -> Result<PublishOnce, Malformed
         content: reader.fixed_u64()?,
         valid_until: Timestamp(reader.u64()?),
         message: message(reader)?,
+        login: reader.trailing(login)?.map(Box::new),
     })
 }
 

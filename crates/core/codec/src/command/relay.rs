@@ -2,11 +2,11 @@
 //!
 //! ```text
 //!   Relay   serial slot count step*
-//!   step    source(1: 1 message, 2 position, 3 offset, 4 retained) [packet-id(2) | position | topic partition offset]
+//!   step    source(1: 1 message, 2 position, 3 offset, 4 retained, 5 note) [packet-id(2) | position | topic partition offset | key value]
 //!           sink(1: 1 subscribers, 2 refused, 3 link) [time]  count message*
 //! ```
 
-use quartet_broker::{Origin, Partition, Relay, RelaySink, RelaySource, RelayStep, Timestamp};
+use quartet_broker::{LinkNote, Origin, Partition, Relay, RelaySink, RelaySource, RelayStep, Timestamp};
 
 use super::connection::{connection, put_head, slot};
 use super::kind;
@@ -17,9 +17,10 @@ const MESSAGE: u8 = 1;
 const POSITION: u8 = 2;
 const OFFSET: u8 = 3;
 const RETAINED: u8 = 4;
+const NOTE: u8 = 5;
 
 const SUBSCRIBERS: u8 = 1;
-const REFUSED: u8 = 2;
+const DEAD_LETTERS: u8 = 2;
 const LINK: u8 = 3;
 
 pub(super) fn put_relay(out: &mut Writer<'_>, Relay { connection, session, steps }: &Relay) {
@@ -52,10 +53,14 @@ fn put_step(out: &mut Writer<'_>, RelayStep { source, sink, messages }: &RelaySt
             out.u64(*next);
         }
         RelaySource::Retained => out.u8(RETAINED),
+        RelaySource::Note(note) => {
+            out.u8(NOTE);
+            put_note(out, note);
+        }
     }
     match sink {
         RelaySink::Subscribers => out.u8(SUBSCRIBERS),
-        RelaySink::Refused => out.u8(REFUSED),
+        RelaySink::DeadLetters => out.u8(DEAD_LETTERS),
         RelaySink::Link(time) => {
             out.u8(LINK);
             out.u64(time.0);
@@ -71,11 +76,12 @@ fn step(reader: &mut Reader) -> Result<RelayStep, Malformed> {
         POSITION => RelaySource::Position(reader.u64()?),
         OFFSET => RelaySource::Offset(partition(reader)?, reader.u64()?),
         RETAINED => RelaySource::Retained,
+        NOTE => RelaySource::Note(note(reader)?),
         _ => return Err(reader.malformed("no such source of a relay")),
     };
     let sink = match reader.u8()? {
         SUBSCRIBERS => RelaySink::Subscribers,
-        REFUSED => RelaySink::Refused,
+        DEAD_LETTERS => RelaySink::DeadLetters,
         LINK => RelaySink::Link(Timestamp(reader.u64()?)),
         _ => return Err(reader.malformed("no such sink of a relay")),
     };
@@ -89,4 +95,14 @@ pub(crate) fn put_partition(out: &mut Writer<'_>, Partition { topic, number }: &
 
 pub(crate) fn partition(reader: &mut Reader) -> Result<Partition, Malformed> {
     Ok(Partition { topic: reader.string()?, number: reader.u32()? })
+}
+
+pub(crate) fn put_note(out: &mut Writer<'_>, LinkNote { key, value }: &LinkNote) {
+    out.bytes(key.as_bytes());
+    out.bytes(value);
+}
+
+/// The value is copied: it stays in memory, and must not keep its whole entry there.
+pub(crate) fn note(reader: &mut Reader) -> Result<LinkNote, Malformed> {
+    Ok(LinkNote { key: reader.string()?.as_str().into(), value: reader.bytes()?.to_vec().into() })
 }

@@ -8,10 +8,10 @@ use proptest::option;
 use proptest::prelude::*;
 use quartet_broker::{
     Ack, AckKind, Acknowledge, AdvanceTime, Boot, ClusterCommand, Configure, Connect, ConnectionCommand,
-    ConnectionId, Disconnect, EndSession, FilterRequest, LoadAccess, LogIndex, Message, NEWEST_BEHAVIOUR,
-    NodeCounts, NodeDown, NodeGauges, NodeId, NodeUp, Origin, Principal, Publish, PublishSystem,
-    PublishVerdict, RemoveRetained, ReportDisk, ReportNode, SETTINGS, SessionSlot, Settings, Subscribe,
-    Unsubscribe, Upgrade, VoteDigest, Will,
+    ConnectionId, Disconnect, EndSession, FilterRequest, LoadAccess, LogIndex, Message,
+    NEWEST_CLUSTER_VERSION, NodeCounts, NodeDown, NodeGauges, NodeId, NodeUp, Origin, Principal, Publish,
+    PublishSystem, PublishVerdict, RemoveRetained, ReportDisk, ReportNode, SETTINGS, SessionSlot, Settings,
+    Subscribe, Unsubscribe, Upgrade, VoteDigest, Will,
 };
 use quartet_packet::{
     PacketId, PublishProperties, PublishProperty, QoS, ReasonCode, RetainHandling, SubscriptionOptions,
@@ -219,9 +219,10 @@ pub(crate) fn cluster_command() -> impl Strategy<Value = ClusterCommand> {
         origin().prop_map(|origin| ClusterCommand::NodeUp(NodeUp { origin })),
         origin().prop_map(|origin| ClusterCommand::NodeDown(NodeDown { origin })),
         Just(ClusterCommand::AdvanceTime(AdvanceTime)),
-        (settings(), 1..=NEWEST_BEHAVIOUR)
-            .prop_map(|(settings, behaviour)| ClusterCommand::Configure(Configure::new(settings, behaviour))),
-        any::<u16>().prop_map(|behaviour| ClusterCommand::Upgrade(Upgrade { behaviour })),
+        (settings(), 1..=NEWEST_CLUSTER_VERSION).prop_map(|(settings, cluster_version)| {
+            ClusterCommand::Configure(Configure::new(settings, cluster_version))
+        }),
+        any::<u16>().prop_map(|cluster_version| ClusterCommand::Upgrade(Upgrade { cluster_version })),
         (any::<u64>(), any::<u64>(), any::<u64>()).prop_map(|(node, index, digest)| {
             ClusterCommand::VoteDigest(VoteDigest { node: NodeId(node), index: LogIndex(index), digest })
         }),

@@ -4,8 +4,8 @@ use alloc::boxed::Box;
 
 use bytes::{Bytes, BytesMut};
 use quartet_broker::{
-    BUDGET_BASIS_SINCE, Backlog, BacklogId, BacklogMeasure, BacklogRun, BudgetBasis, LogIndex, NodeId,
-    NodeRoom, QueueRule, QueueRules, Room, RuleHolder, Timestamp, WhenQueueFull,
+    Backlog, BacklogId, BacklogMeasure, BacklogRun, Broadcast, Broadcasts, BudgetBasis, Capability, LogIndex,
+    NodeId, NodeRoom, QueueRule, QueueRules, Room, RuleHolder, Timestamp, WhenQueueFull,
 };
 
 use crate::{Malformed, Reader, Writer};
@@ -65,7 +65,7 @@ pub(crate) fn basis(reader: &mut Reader) -> Result<BudgetBasis, Malformed> {
     Ok(BudgetBasis { disk: reader.u64()?, node: NodeId(reader.u64()?) })
 }
 
-pub(super) fn put_room(out: &mut Writer<'_>, room: &Room, behaviour: u16) {
+pub(super) fn put_room(out: &mut Writer<'_>, room: &Room, cluster_version: u16) {
     let Room { backlogs, balance, measure, nodes, basis } = room;
     out.u64(*backlogs);
     out.u64(*balance);
@@ -76,17 +76,17 @@ pub(super) fn put_room(out: &mut Writer<'_>, room: &Room, behaviour: u16) {
         out.u64(*disk);
         out.bool(*short_of_memory);
     }
-    if behaviour >= BUDGET_BASIS_SINCE {
+    if Capability::BudgetBasis.is_in(cluster_version) {
         out.option(*basis, put_basis);
     }
 }
 
-pub(super) fn room(reader: &mut Reader, behaviour: u16) -> Result<Room, Malformed> {
+pub(super) fn room(reader: &mut Reader, cluster_version: u16) -> Result<Room, Malformed> {
     let (backlogs, balance, measure) = (reader.u64()?, reader.u64()?, measure(reader)?);
     let nodes = reader.list(3, |reader| {
         Ok((NodeId(reader.u64()?), NodeRoom { disk: reader.u64()?, short_of_memory: reader.bool()? }))
     })?;
-    let basis = if behaviour >= BUDGET_BASIS_SINCE { reader.option(basis)? } else { None };
+    let basis = if Capability::BudgetBasis.is_in(cluster_version) { reader.option(basis)? } else { None };
     Ok(Room { backlogs, balance, measure, nodes: nodes.into_iter().collect(), basis })
 }
 
@@ -129,4 +129,22 @@ pub(super) fn rules(bytes: Bytes) -> Result<QueueRules, Malformed> {
     let mut reader = Reader::new("row of the rules for queues", bytes);
     let rules = QueueRules::new(LogIndex(reader.u64()?), reader.list(6, rule)?);
     reader.end().map(|()| rules)
+}
+
+pub(super) fn put_broadcasts(out: &mut Writer<'_>, broadcasts: &Broadcasts) {
+    out.length(broadcasts.0.len());
+    for Broadcast { delivery, is_admitted, slots } in &broadcasts.0 {
+        super::session::put_delivery(out, delivery);
+        out.bool(*is_admitted);
+        out.length(slots.len());
+        slots.iter().for_each(|word| out.u64(*word));
+    }
+}
+
+pub(super) fn broadcast(reader: &mut Reader) -> Result<Broadcast, Malformed> {
+    Ok(Broadcast {
+        delivery: super::session::delivery(reader)?,
+        is_admitted: reader.bool()?,
+        slots: reader.list(1, Reader::u64)?,
+    })
 }

@@ -2,8 +2,8 @@
 //!
 //! ```text
 //!   collector   name rules, then for a stream: backlog last-time given-way gap*
-//!                           for a queue: done failed is-behind last-worker count line* addition*
-//!   line        key(8) attempts [handling] stage count job* [backlog]
+//!                           for a queue: done failed is-behind last-worker count key queue* addition*
+//!   key queue        key(8) attempts [handling] stage count job* [backlog]
 //!   delayed     due size [key(16)] [user [added]]
 //! ```
 
@@ -12,7 +12,7 @@ use alloc::boxed::Box;
 use bytes::{Bytes, BytesMut};
 use quartet_broker::{
     BacklogId, Boot, Collector, CollectorRules, ConnectionId, Cursor, DelayedBy, DelayedMessage, FailedJob,
-    Handling, JobKey, Line, Loss, MessageStream, NodeId, OpenJob, Past, Reading, SessionSlot, Stage,
+    Handling, JobKey, KeyQueue, Loss, MessageStream, NodeId, OpenJob, Past, Reading, SessionSlot, Stage,
     StreamRules, Timestamp, WorkProgress, WorkQueue, WorkRules,
 };
 use quartet_packet::PacketId;
@@ -117,8 +117,8 @@ pub(super) fn put_collector(collector: &Collector, out: &mut BytesMut) {
             out.u64(failed);
             out.bool(is_behind);
             out.u32(last_worker);
-            out.length(queue.lines().len());
-            queue.lines().for_each(|(key, line)| put_line(out, key, line));
+            out.length(queue.key_queues().len());
+            queue.key_queues().for_each(|(key, key_queue)| put_key_queue(out, key, key_queue));
             if served_at > 0 {
                 out.u8(SERVED_AT);
                 out.u64(served_at);
@@ -166,7 +166,7 @@ pub(super) fn collector(bytes: Bytes) -> Result<Collector, Malformed> {
                 served_at: 0,
                 last_request: 0,
             };
-            let mut queue = WorkQueue::restored(name, rules, progress, reader.list(12, line)?);
+            let mut queue = WorkQueue::restored(name, rules, progress, reader.list(12, key_queue)?);
             while let Some(number) = reader.trailing(Reader::u8)? {
                 match number {
                     FAILED_JOBS => queue.failed = Some(backlog(reader)?),
@@ -187,10 +187,10 @@ pub(super) fn collector(bytes: Bytes) -> Result<Collector, Malformed> {
     reader.end().map(|()| collector)
 }
 
-fn put_line(
+fn put_key_queue(
     out: &mut Writer<'_>,
     key: u64,
-    Line { jobs, backlog, stage, attempts, handling, bytes: _ }: &Line,
+    KeyQueue { jobs, backlog, stage, attempts, handling, bytes: _ }: &KeyQueue,
 ) {
     out.raw(&key.to_be_bytes());
     out.u32(*attempts);
@@ -226,7 +226,7 @@ fn put_line(
     out.option(backlog.as_deref(), put_backlog);
 }
 
-fn line(reader: &mut Reader) -> Result<(u64, Line), Malformed> {
+fn key_queue(reader: &mut Reader) -> Result<(u64, KeyQueue), Malformed> {
     let (key, attempts) = (reader.fixed_u64()?, reader.u32()?);
     let (handling, stage) = match reader.u8()? {
         HANDLING => (handling(reader)?, reader.u8()?),
@@ -248,7 +248,7 @@ fn line(reader: &mut Reader) -> Result<(u64, Line), Malformed> {
     };
     Ok((
         key,
-        Line {
+        KeyQueue {
             stage,
             attempts,
             jobs: reader.list(6, delivery)?.into(),
@@ -430,11 +430,11 @@ mod tests {
             Stage::Paused(Timestamp(7)),
             Stage::Dead(quartet_broker::JobFailure::WorkerLost),
         ];
-        let lines = (0..).zip(stages.map(|stage| Line {
+        let key_queues = (0..).zip(stages.map(|stage| KeyQueue {
             jobs: [job()].into(),
             stage,
             attempts: 1,
-            ..Line::default()
+            ..KeyQueue::default()
         }));
         let queue = WorkQueue::restored(
             "q".into(),
@@ -447,10 +447,10 @@ mod tests {
                 served_at: 0,
                 last_request: 0,
             },
-            lines,
+            key_queues,
         );
         let stages: [&[u8]; 4] = [b"\x01", b"\x02\x01\0\x01\x02\x01\x01\x02", b"\x03\x07", b"\x04\x02"];
-        let lines = (0_u64..)
+        let key_queues = (0_u64..)
             .zip(stages)
             .flat_map(|(key, stage)| [&key.to_be_bytes()[..], b"\x01", stage, b"\x01", JOB, b"\0"].concat());
         let rows = [
@@ -465,7 +465,7 @@ mod tests {
                 b"\x01q\x02\x01j\x82\x02\x09\x03\x04\x05\x01\x01d\x06\x07\x01\x08\x04"
                     .iter()
                     .copied()
-                    .chain(lines)
+                    .chain(key_queues)
                     .collect(),
             ),
             (
@@ -511,14 +511,14 @@ mod tests {
     }
 
     #[test]
-    fn golden_additions_of_behaviour_5() {
+    fn golden_additions_of_cluster_version_5() {
         let stream = [&b"\x01s\x01\x01\x01#\x07\x08\x09"[..], &[0; 12], b"\x05\x06\x02\x07"].concat();
-        let line =
+        let key_queue =
             [&[0; 8][..], b"\x01\x06\x01\x02\x01\x03\0\x04\x01\x01\x05\x06\x07\x05\x08\x01", JOB, b"\0"]
                 .concat();
         let queue = [
             &b"\x01q\x03\x01j\0\x09\x03\x04\x05\0\x06\x07\x01\x08\x01"[..],
-            &line,
+            &key_queue,
             b"\x01\x0a\x02\x09",
             &[0; 12],
             b"\x03\x0b\x04\x01k\x05\x0c\0\x0d\x01\x0e\x0f",
@@ -536,9 +536,9 @@ mod tests {
             vec![(SessionSlot(3), PacketId::new(4).expect("not 0"))],
             vec![ConnectionId { node: NodeId(5), boot: Boot(6), serial: 7 }],
         );
-        let (_, line) = queue.lines().next().expect("a line");
+        let (_, key_queue) = queue.key_queues().next().expect("a line");
         assert_eq!(
-            (line.stage, &line.handling),
+            (key_queue.stage, &key_queue.handling),
             (
                 Stage::Withheld(Timestamp(8)),
                 &Handling { since: Some(Timestamp(2)), late, is_done: true, denied }

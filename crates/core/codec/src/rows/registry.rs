@@ -36,7 +36,7 @@ const SIGN_OUT: u8 = 85;
 const ANSWER: u8 = 86;
 const AUDIT: u8 = 87;
 
-/// The first bytes of its keys.
+/// The first bytes of the keys of the registry's rows.
 pub(super) const KINDS: RangeInclusive<u8> = HEAD..=AUDIT;
 
 pub(super) fn put_key(key: &RegistryKey, out: &mut Vec<u8>) {

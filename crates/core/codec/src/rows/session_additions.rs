@@ -1,12 +1,14 @@
-//! The end of a session's row: what behaviours from 4 on have added. Each addition begins with its number, and is left out while it is
-//! empty. So the row of an earlier behaviour has none.
+//! The end of a session's row: what cluster versions from 4 on have added. Each addition begins with its number, and is left out while it
+//! is empty. So the row of an earlier cluster version has none.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 use core::num::NonZeroU64;
 
 use bytes::BytesMut;
-use quartet_broker::{DoubtTimes, Doubts, IdCount, KnownMessage, LinkMarks, Login, RecentIds, SessionPart};
+use quartet_broker::{
+    Deduplication, DeduplicationTimes, IdCount, KnownMessage, LinkMarks, Login, RecentIds, SessionPart,
+};
 
 use super::backlog::{backlog, put_backlog};
 use super::collector::{cursor, put_cursor, put_reading, reading};
@@ -17,7 +19,7 @@ use crate::{Malformed, Reader, Writer};
 
 /// A message for each held identifier, in their order.
 const HELD_MESSAGES: u8 = 1;
-const DOUBTS: u8 = 2;
+const DEDUPLICATION: u8 = 2;
 const UNDELIVERED: u8 = 3;
 const MAXIMUM_PACKET_SIZE: u8 = 4;
 const BACKLOG: u8 = 5;
@@ -28,6 +30,7 @@ const LOGIN: u8 = 8;
 const READINGS: u8 = 9;
 /// Once for each cursor.
 const CURSOR: u8 = 10;
+const UNFREED_IDS: u8 = 11;
 
 pub(super) fn put_additions(session: &SessionPart) -> BytesMut {
     let mut bytes = BytesMut::new();
@@ -36,9 +39,9 @@ pub(super) fn put_additions(session: &SessionPart) -> BytesMut {
         out.u8(HELD_MESSAGES);
         session.unreleased.iter().for_each(|(_, message)| put_known_message(out, *message));
     }
-    if let Some(doubts) = &session.doubts {
-        out.u8(DOUBTS);
-        put_doubts(out, doubts);
+    if let Some(deduplication) = &session.deduplication {
+        out.u8(DEDUPLICATION);
+        put_deduplication(out, deduplication);
     }
     if let Some(counts) = &session.undelivered {
         out.u8(UNDELIVERED);
@@ -72,6 +75,13 @@ pub(super) fn put_additions(session: &SessionPart) -> BytesMut {
         out.u8(CURSOR);
         put_cursor(out, cursor);
     }
+    let (left, awaited) = &session.unfreed_ids;
+    if *left > 0 || !awaited.is_empty() {
+        out.u8(UNFREED_IDS);
+        out.u16(*left);
+        out.length(awaited.len());
+        awaited.iter().for_each(|packet_id| out.packet_id(*packet_id));
+    }
     bytes
 }
 
@@ -84,12 +94,13 @@ pub(super) fn additions(reader: &mut Reader, session: &mut SessionPart) -> Resul
                     *message = known_message(reader)?;
                 }
             }
-            DOUBTS => session.doubts = Some(doubts(reader)?),
+            DEDUPLICATION => session.deduplication = Some(deduplication(reader)?),
             UNDELIVERED => session.undelivered = Some(Box::new(undelivered(reader)?)),
             MAXIMUM_PACKET_SIZE => session.maximum_packet_size = Some(reader.u32()?),
             BACKLOG => session.backlog = Some(backlog(reader)?),
             DEFERRED => session.deferred = Some(reader.packet_id()?),
             CURSOR => session.cursors.push(cursor(reader)?),
+            UNFREED_IDS => session.unfreed_ids = (reader.u16()?, reader.list(2, Reader::packet_id)?),
             LOGIN => session.login = login(reader)?,
             READINGS => {
                 for (_, replay) in &mut session.replays {
@@ -103,10 +114,10 @@ pub(super) fn additions(reader: &mut Reader, session: &mut SessionPart) -> Resul
     Ok(())
 }
 
-fn put_marks(out: &mut Writer<'_>, LinkMarks { skipped, set_aside, offsets }: &LinkMarks) {
+fn put_marks(out: &mut Writer<'_>, LinkMarks { skipped, dead_letters, offsets }: &LinkMarks) {
     out.u64(*skipped);
-    out.length(set_aside.len());
-    set_aside.iter().for_each(|position| out.u64(*position));
+    out.length(dead_letters.len());
+    dead_letters.iter().for_each(|position| out.u64(*position));
     out.length(offsets.len());
     for (partition, next) in offsets {
         put_partition(out, partition);
@@ -117,7 +128,7 @@ fn put_marks(out: &mut Writer<'_>, LinkMarks { skipped, set_aside, offsets }: &L
 fn marks(reader: &mut Reader) -> Result<LinkMarks, Malformed> {
     Ok(LinkMarks {
         skipped: reader.u64()?,
-        set_aside: reader.list(1, Reader::u64)?.into_iter().collect(),
+        dead_letters: reader.list(1, Reader::u64)?.into_iter().collect(),
         offsets: reader.list(3, |reader| Ok((partition(reader)?, reader.u64()?)))?.into_iter().collect(),
     })
 }
@@ -136,8 +147,8 @@ fn known_message(reader: &mut Reader) -> Result<KnownMessage, Malformed> {
     })
 }
 
-fn put_doubts(out: &mut Writer<'_>, Doubts { times, count, released, .. }: &Doubts) {
-    let DoubtTimes { now, connected, fresh, count_connected, given_up, given_up_earlier } = *times;
+fn put_deduplication(out: &mut Writer<'_>, Deduplication { times, count, released, .. }: &Deduplication) {
+    let DeduplicationTimes { now, connected, fresh, count_connected, given_up, given_up_earlier } = *times;
     for time in [now, connected, fresh, count_connected, given_up, given_up_earlier] {
         out.u64(time);
     }
@@ -155,8 +166,8 @@ fn put_doubts(out: &mut Writer<'_>, Doubts { times, count, released, .. }: &Doub
     }
 }
 
-fn doubts(reader: &mut Reader) -> Result<Doubts, Malformed> {
-    let times = DoubtTimes {
+fn deduplication(reader: &mut Reader) -> Result<Deduplication, Malformed> {
+    let times = DeduplicationTimes {
         now: reader.u64()?,
         connected: reader.u64()?,
         fresh: reader.u64()?,
@@ -174,5 +185,5 @@ fn doubts(reader: &mut Reader) -> Result<Doubts, Malformed> {
         has_reused: reader.bool()?,
     };
     let released = reader.list(12, |reader| Ok((reader.packet_id()?, known_message(reader)?)))?;
-    Ok(Doubts::new(times, count, released.into_iter().collect()))
+    Ok(Deduplication::new(times, count, released.into_iter().collect()))
 }

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quartet_broker::{ConnectionCommand, Principal};
-use quartet_connection::{AuthenticationResult, AuthenticationStep, Config, Ending, Error, Input, Reading};
+use quartet_connection::{
+    AuthenticationResult, AuthenticationStep, Config, DisconnectReason, Error, Input, Reading,
+};
 use quartet_packet::{Auth, Connect, Disconnect, Packet, PingReq, ReasonCode, Utf8String, Version};
 
 use crate::pair::{APPLIED, Pair, client, connack, publish, text};
@@ -87,7 +89,7 @@ fn unknown_methods_are_refused() {
         pair.send(Packet::Connect(connect().into()));
         pair.send(publish(1, 1, "t"));
         assert_eq!((pair.connack_code(), pair.received.len()), (Some(0x8C), 1));
-        assert_eq!(pair.ending, Some(Ending::Broken(Error::AuthenticationMethod)));
+        assert_eq!(pair.disconnect_reason, Some(DisconnectReason::Broken(Error::AuthenticationMethod)));
         assert!(pair.proposed.is_empty() && pair.steps.is_empty() && pair.connection.is_over());
     }
 }
@@ -130,7 +132,7 @@ fn without_a_method() {
     let [Packet::ConnAck(connack)] = pair.received.as_slice() else { panic!("{:?}", pair.received) };
     assert_eq!((&connack.authentication_method, &connack.authentication_data), (&None, &None));
     answer(&mut pair, success("alice"));
-    assert_eq!((pair.received.len(), pair.ending), (1, None), "nobody asked");
+    assert_eq!((pair.received.len(), pair.disconnect_reason), (1, None), "nobody asked");
 }
 
 /// [MQTT-4.12.0-7]: AUTH from a client whose CONNECT has no method.
@@ -139,7 +141,7 @@ fn auth_without_a_method() {
     for reason in [ReasonCode::ContinueAuthentication, ReasonCode::ReAuthenticate] {
         let mut pair = Pair::connected(Version::V5, config(), client(Version::V5));
         pair.send(auth(reason, b"x"));
-        assert_eq!(pair.ending, Some(Ending::Broken(Error::UnexpectedAuth)));
+        assert_eq!(pair.disconnect_reason, Some(DisconnectReason::Broken(Error::UnexpectedAuth)));
         assert_eq!(pair.disconnect_code(), Some(0x82));
     }
 }
@@ -184,7 +186,7 @@ fn out_of_turn_before_connack() {
         let mut pair = begun();
         answer(&mut pair, go_on(b"challenge"));
         pair.send(packet);
-        assert_eq!(pair.ending, Some(Ending::Broken(error)));
+        assert_eq!(pair.disconnect_reason, Some(DisconnectReason::Broken(error)));
         assert_eq!(pair.connack_code(), Some(0x82), "[MQTT-3.14.0-1]");
         assert!(pair.proposed.is_empty() && pair.connection.is_over());
     }
@@ -201,7 +203,7 @@ fn disconnect_before_connack() {
     answer(&mut pair, go_on(b"challenge"));
     pair.forget();
     pair.send(Packet::Disconnect(Disconnect::new(ReasonCode::Success)));
-    assert_eq!(pair.ending, Some(Ending::Disconnected(ReasonCode::Success)));
+    assert_eq!(pair.disconnect_reason, Some(DisconnectReason::Disconnected(ReasonCode::Success)));
     assert!(pair.proposed.is_empty() && pair.written.is_empty() && pair.connection.is_over());
 }
 
@@ -233,9 +235,9 @@ fn time_runs_out() {
             answer(&mut pair, go_on(b"challenge"));
         }
         pair.pass(Duration::from_millis(9_999));
-        assert_eq!(pair.ending, None);
+        assert_eq!(pair.disconnect_reason, None);
         pair.pass(Duration::from_millis(1));
-        assert_eq!(pair.ending, Some(Ending::Broken(Error::AuthenticationTimeout)));
+        assert_eq!(pair.disconnect_reason, Some(DisconnectReason::Broken(Error::AuthenticationTimeout)));
         assert_eq!(pair.connack_code(), None);
         answer(&mut pair, success("alice"));
         assert!(pair.proposed.is_empty(), "too late");
@@ -249,19 +251,19 @@ fn exchanges_are_bounded() {
     for _ in 0..15 {
         answer(&mut pair, go_on(b"again"));
         pair.send(auth(ReasonCode::ContinueAuthentication, b"again"));
-        assert_eq!(pair.ending, None);
+        assert_eq!(pair.disconnect_reason, None);
     }
     answer(&mut pair, go_on(b"again"));
     pair.send(auth(ReasonCode::ContinueAuthentication, b"again"));
-    assert_eq!(pair.ending, Some(Ending::Broken(Error::AuthenticationTooLong)));
+    assert_eq!(pair.disconnect_reason, Some(DisconnectReason::Broken(Error::AuthenticationTooLong)));
     assert_eq!(pair.connack_code(), Some(0x97));
 
     static LARGE: [u8; 40_000] = [7; 40_000];
     let mut pair = begun();
-    for error in [None, Some(Ending::Broken(Error::AuthenticationTooLong))] {
+    for error in [None, Some(DisconnectReason::Broken(Error::AuthenticationTooLong))] {
         answer(&mut pair, go_on(b"more"));
         pair.send(auth(ReasonCode::ContinueAuthentication, &LARGE));
-        assert_eq!(pair.ending, error);
+        assert_eq!(pair.disconnect_reason, error);
     }
 }
 
@@ -297,7 +299,7 @@ fn again_on_a_connected_client() {
             assert_eq!(std::mem::take(&mut pair.steps), [step(false, b"response")]);
             answer(&mut pair, success("alice"));
             assert!(is_auth(pair.received.last(), ReasonCode::Success, b"last"));
-            assert_eq!(pair.ending, None);
+            assert_eq!(pair.disconnect_reason, None);
             pair.forget();
         }
     }
@@ -335,7 +337,7 @@ fn again_out_of_turn() {
     ] {
         let mut pair = authenticated("alice");
         sent.into_iter().for_each(|packet| pair.send(packet));
-        assert_eq!(pair.ending, Some(Ending::Broken(error)));
+        assert_eq!(pair.disconnect_reason, Some(DisconnectReason::Broken(error)));
         assert_eq!(pair.disconnect_code(), Some(0x82));
     }
 }
@@ -348,18 +350,18 @@ fn again_and_time_runs_out() {
     pair.send(auth(ReasonCode::ReAuthenticate, b"first"));
     answer(&mut pair, go_on(b"challenge"));
     pair.ring_undrained();
-    assert_eq!(pair.ending, None);
+    assert_eq!(pair.disconnect_reason, None);
     pair.pass(Duration::from_millis(9_999));
-    assert_eq!(pair.ending, None);
+    assert_eq!(pair.disconnect_reason, None);
     pair.pass(Duration::from_millis(1));
-    assert_eq!(pair.ending, Some(Ending::Broken(Error::AuthenticationTimeout)));
+    assert_eq!(pair.disconnect_reason, Some(DisconnectReason::Broken(Error::AuthenticationTimeout)));
     assert_eq!(pair.disconnect_code(), Some(0x87));
 
     let mut pair = authenticated("alice");
     pair.send(auth(ReasonCode::ReAuthenticate, b"first"));
     answer(&mut pair, success("alice"));
     pair.pass(Duration::from_secs(86_400));
-    assert_eq!(pair.ending, None);
+    assert_eq!(pair.disconnect_reason, None);
 }
 
 /// [MQTT-3.15.2-2]: a challenge that exceeds the client's Maximum Packet Size cannot be left out.
@@ -370,7 +372,7 @@ fn a_challenge_that_does_not_fit() {
     connect.maximum_packet_size = NonZeroU32::new(30);
     pair.send(Packet::Connect(connect.into()));
     answer(&mut pair, go_on(b"a challenge of some thirty bytes"));
-    assert!(matches!(pair.ending, Some(Ending::Broken(Error::AnswerTooLarge { .. }))));
+    assert!(matches!(pair.disconnect_reason, Some(DisconnectReason::Broken(Error::AnswerTooLarge { .. }))));
     assert!(pair.written.concat().len() <= 30);
 }
 

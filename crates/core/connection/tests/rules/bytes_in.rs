@@ -5,7 +5,7 @@ use std::num::NonZeroU16;
 use bytes::{Bytes, BytesMut};
 use proptest::prelude::*;
 use quartet_broker::{Ack, CloseReason, ConnectionCommand, Message, Principal, ServerPacket};
-use quartet_connection::{AuthenticationResult, Config, Ending, Input, StopReason};
+use quartet_connection::{AuthenticationResult, Config, DisconnectReason, Input, StopReason};
 use quartet_packet::{
     Auth, Disconnect, Packet, PingReq, PubAck, PubComp, PubRec, PubRel, Publish, QoS, ReasonCode, Subscribe,
     SubscriptionOptions, SubscriptionRequest, TopicFilter, UserProperties, Utf8String, Version, encode,
@@ -20,7 +20,7 @@ struct Outcome {
     acks: Vec<Ack>,
     routed: Vec<Message>,
     written: Vec<u8>,
-    ending: Option<Ending>,
+    disconnect_reason: Option<DisconnectReason>,
 }
 
 fn script(version: Version) -> BytesMut {
@@ -92,7 +92,13 @@ fn play(version: Version, pieces: &[&[u8]], late: usize) -> Outcome {
         .into_iter()
         .filter(|command| !matches!(command, ConnectionCommand::Acknowledge(_)))
         .collect();
-    Outcome { commands, acks, routed: pair.routed, written: pair.written.concat(), ending: pair.ending }
+    Outcome {
+        commands,
+        acks,
+        routed: pair.routed,
+        written: pair.written.concat(),
+        disconnect_reason: pair.disconnect_reason,
+    }
 }
 
 /// Split at every offset, byte by byte, and with CONNACK early and late: the result is the same.
@@ -101,7 +107,7 @@ fn split_anywhere() {
     for version in [Version::V3_1_1, Version::V5] {
         let bytes = script(version);
         let whole = play(version, &[&bytes], 0);
-        assert_eq!(whole.ending, Some(Ending::Disconnected(ReasonCode::Success)));
+        assert_eq!(whole.disconnect_reason, Some(DisconnectReason::Disconnected(ReasonCode::Success)));
         assert_eq!((whole.commands.len(), whole.acks.len(), whole.routed.len()), (6, 4, 0));
         for offset in 0..=bytes.len() {
             let (front, back) = bytes.split_at(offset);
@@ -204,7 +210,9 @@ fn perform(pair: &mut Pair, event: Event) {
                 pair.deliver(ServerPacket::PubAck(packet_id, ReasonCode::Success));
             }
         }
-        Event::Message(qos, packet_id, size) if pair.connection.is_connected() || pair.ending.is_some() => {
+        Event::Message(qos, packet_id, size)
+            if pair.connection.is_connected() || pair.disconnect_reason.is_some() =>
+        {
             pair.deliver_message(
                 delivery(qos, if qos == 0 { 0 } else { packet_id }),
                 &message(vec![0; size]),
@@ -244,7 +252,7 @@ proptest! {
         let connects = pair.proposed.iter().filter(|command| matches!(command, ConnectionCommand::Connect(_))).count();
         prop_assert!(connects <= 1);
         let disconnects = pair.disconnects().len();
-        let taken = matches!(pair.ending, Some(Ending::Closed(_)));
+        let taken = matches!(pair.disconnect_reason, Some(DisconnectReason::Closed(_)));
         if pair.connection.is_over() && owned && !taken {
             prop_assert_eq!(disconnects, 1);
             prop_assert!(matches!(pair.proposed.last(), Some(ConnectionCommand::Disconnect(_))));

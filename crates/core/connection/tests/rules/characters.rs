@@ -6,7 +6,7 @@ use std::sync::Arc;
 use quartet_broker::{
     Ack, AckKind, ConnectionCommand, FilterRequest, Message, MessageHandle, PublishVerdict, ServerPacket,
 };
-use quartet_connection::{Config, DropReason, Ending, Error};
+use quartet_connection::{Config, DisconnectReason, DropReason, Error};
 use quartet_packet::{
     Packet, Publish, PublishProperties, PublishProperty, QoS, ReasonCode, Topic, Version, Will,
 };
@@ -44,7 +44,7 @@ fn a_publish_is_refused_in_its_answer() {
             let mut pair = Pair::usual(Version::V5);
             pair.send(publish(name, qos));
             assert_eq!(verdicts(&pair), [PublishVerdict::Refuse(ReasonCode::TopicNameInvalid)], "{name:?}");
-            assert_eq!(pair.ending, None, "{name:?}");
+            assert_eq!(pair.disconnect_reason, None, "{name:?}");
         }
         let mut pair = Pair::usual(Version::V5);
         pair.send(publish(name, QoS::AtMostOnce));
@@ -81,8 +81,8 @@ fn before_v5_the_connection_closes() {
         for qos in [QoS::AtMostOnce, QoS::AtLeastOnce, QoS::ExactlyOnce] {
             let mut pair = Pair::usual(version);
             pair.send(publish("fan/7/temp\r", qos));
-            assert_eq!(pair.ending, Some(Ending::Broken(Error::TopicCharacter('\r'))));
-            assert!(pair.ending.expect("closed").to_string().starts_with("the topic has U+000D;"));
+            assert_eq!(pair.disconnect_reason, Some(DisconnectReason::Broken(Error::TopicCharacter('\r'))));
+            assert!(pair.disconnect_reason.expect("closed").to_string().starts_with("the topic has U+000D;"));
             assert!(verdicts(&pair).is_empty() && pair.routed.is_empty());
         }
     }
@@ -97,7 +97,7 @@ fn an_open_handshake_goes_on() {
     pair.send(publish("bad\r", QoS::ExactlyOnce));
     assert_eq!(verdicts(&pair), [PublishVerdict::Refuse(ReasonCode::TopicNameInvalid)]);
     pair.deliver(ServerPacket::PubRec(id(5), ReasonCode::Success));
-    assert_eq!(pair.ending, None);
+    assert_eq!(pair.disconnect_reason, None);
 }
 
 /// Clusters that were formed before this setting keep their behaviour.
@@ -127,7 +127,7 @@ fn a_will_is_refused_with_its_connect() {
         let mut pair = Pair::new(version, Config::default());
         pair.send(Packet::Connect(connect.into()));
         assert_eq!((pair.connack_code(), pair.proposed.len()), (code, 0));
-        assert_eq!(pair.ending, Some(Ending::Broken(Error::TopicCharacter('\r'))));
+        assert_eq!(pair.disconnect_reason, Some(DisconnectReason::Broken(Error::TopicCharacter('\r'))));
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quartet_broker::{CloseReason, Connect, ConnectionCommand, Limit, Principal, ServerPacket};
 use quartet_connection::{
-    CONNECT_PATIENCE, Config, ConnectRefusal, Ending, Error, Input, Reading, StopReason,
+    CONNECT_PATIENCE, Config, ConnectRefusal, DisconnectReason, Error, Input, Reading, StopReason,
 };
 use quartet_packet::{Packet, PingReq, QoS, Utf8String, Version, Will};
 
@@ -109,7 +109,7 @@ fn empty_client_id() {
         pair.send(Packet::Connect(connect.into()));
         if code.is_some() {
             assert_eq!(pair.connack_code(), code, "return code 2 reads as 0x85");
-            assert_eq!(pair.ending, Some(Ending::Broken(Error::NoClientId)));
+            assert_eq!(pair.disconnect_reason, Some(DisconnectReason::Broken(Error::NoClientId)));
             assert!(pair.proposed.is_empty() && pair.connection.is_over());
             continue;
         }
@@ -184,7 +184,7 @@ fn a_will_that_is_refused_before_5() {
     let mut connect = client(Version::V3_1_1);
     connect.will = Some(Will { topic: topic("$SYS/c"), ..will(false) });
     pair.send(Packet::Connect(connect.into()));
-    assert_eq!(pair.ending, Some(Ending::Broken(Error::DollarTopic)));
+    assert_eq!(pair.disconnect_reason, Some(DisconnectReason::Broken(Error::DollarTopic)));
     assert_eq!(pair.written.concat(), [0x20, 2, 0, 5]);
     assert!(pair.proposed.is_empty());
 }
@@ -202,7 +202,7 @@ fn unknown_versions() {
         pair.bytes(bytes);
         let written: Vec<u8> = pair.written.concat();
         assert_eq!(written, answer);
-        assert!(matches!(pair.ending, Some(Ending::Broken(Error::Packet(_)))));
+        assert!(matches!(pair.disconnect_reason, Some(DisconnectReason::Broken(Error::Packet(_)))));
         assert!(pair.connection.is_over());
     }
 }
@@ -215,7 +215,7 @@ fn first_packet_is_connect() {
     {
         let mut pair = Pair::new(Version::V3_1_1, Config::default());
         pair.bytes(bytes);
-        assert!(pair.ending.is_some() && pair.written.is_empty() && pair.proposed.is_empty());
+        assert!(pair.disconnect_reason.is_some() && pair.written.is_empty() && pair.proposed.is_empty());
     }
 }
 
@@ -237,14 +237,14 @@ fn connect_timeout() {
     pair.bytes(b"\x10\x0d\x00\x04MQ");
     // Each of its six bytes adds a millisecond.
     pair.pass(Duration::from_millis(10_005));
-    assert_eq!(pair.ending, None);
+    assert_eq!(pair.disconnect_reason, None);
     pair.pass(Duration::from_millis(1));
-    assert_eq!(pair.ending, Some(Ending::Broken(Error::ConnectTimeout)));
+    assert_eq!(pair.disconnect_reason, Some(DisconnectReason::Broken(Error::ConnectTimeout)));
     assert!(pair.written.is_empty());
 
     let mut pair = Pair::usual(Version::V5);
     pair.pass(Duration::from_secs(86_400));
-    assert_eq!(pair.ending, None, "keep alive is off");
+    assert_eq!(pair.disconnect_reason, None, "keep alive is off");
 }
 
 /// [MQTT-3.2.0-1], invariant 8: packets sent before CONNACK wait for it and are then processed in order.
@@ -271,7 +271,7 @@ fn peer_closed_before_connack() {
     pair.send(Packet::Connect(client(Version::V5).into()));
     pair.send(publish(2, 1, "t"));
     pair.input(Input::PeerClosed);
-    assert_eq!(pair.ending, Some(Ending::PeerClosed));
+    assert_eq!(pair.disconnect_reason, Some(DisconnectReason::PeerClosed));
     assert!(!pair.connection.is_over(), "its CONNECT is proposed");
     assert_eq!(pair.proposed.len(), 1);
     pair.deliver(connack(300));
@@ -306,7 +306,7 @@ fn core_refuses_connect() {
             pair.send(Packet::Connect(client(version).into()));
             pair.input(Input::Closed(reason));
             assert_eq!(pair.connack_code(), code, "{reason:?} {version:?}");
-            assert_eq!(pair.ending, Some(Ending::Closed(reason)));
+            assert_eq!(pair.disconnect_reason, Some(DisconnectReason::Closed(reason)));
             assert!(pair.connection.is_over() && pair.disconnects().is_empty());
         }
     }
@@ -348,7 +348,7 @@ fn a_deferred_connect() {
         pair.send(Packet::Connect(client(Version::V5).into()));
         pair.input(Input::ConnectDeferred);
         pair.input(Input::Stop(stop));
-        assert_eq!((pair.ending, pair.connection.reading()), (None, Reading::Ahead));
+        assert_eq!((pair.disconnect_reason, pair.connection.reading()), (None, Reading::Ahead));
         pair.send(publish(2, 1, "t"));
         pair.input(Input::ConnectProposed);
         pair.deliver(connack(300));
@@ -372,13 +372,13 @@ fn a_leader_is_awaited_before_connack() {
         pair.send(Packet::Connect(client(Version::V5).into()));
         pair.input(Input::Stop(StopReason::NotServing));
         pair.pass(CONNECT_PATIENCE - Duration::from_millis(1));
-        assert_eq!(pair.ending, None);
+        assert_eq!(pair.disconnect_reason, None);
         if comes_back {
             pair.deliver(connack(300));
             assert_eq!(pair.connack_code(), Some(0));
         } else {
             pair.pass(Duration::from_millis(1));
-            assert_eq!(pair.ending, Some(Ending::Stopped(StopReason::NotServing)));
+            assert_eq!(pair.disconnect_reason, Some(DisconnectReason::Stopped(StopReason::NotServing)));
             assert!(pair.received.is_empty());
         }
     }
@@ -405,7 +405,7 @@ fn connack_does_not_fit() {
     pair.send(Packet::Connect(connect.into()));
     pair.deliver(connack(300));
     assert!(pair.written.is_empty());
-    assert!(matches!(pair.ending, Some(Ending::Broken(Error::AnswerTooLarge { .. }))));
+    assert!(matches!(pair.disconnect_reason, Some(DisconnectReason::Broken(Error::AnswerTooLarge { .. }))));
     assert_eq!(pair.disconnects(), [(None, true)]);
 }
 
@@ -450,7 +450,7 @@ fn a_will_to_a_reserved_topic_can_be_dropped() {
         connect.will = Some(Will { topic: topic(to), ..will(false) });
         pair.send(Packet::Connect(connect.into()));
         let [ConnectionCommand::Connect(proposed)] = pair.proposed.as_slice() else {
-            panic!("{:?}", pair.ending)
+            panic!("{:?}", pair.disconnect_reason)
         };
         assert_eq!((proposed.will.is_some(), pair.dropped.is_empty()), (is_kept, is_kept), "{to}");
     }

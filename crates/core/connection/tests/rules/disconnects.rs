@@ -4,7 +4,7 @@ use core::num::NonZeroU32;
 use core::time::Duration;
 
 use quartet_broker::{CloseReason, ConnectionCommand, Limit};
-use quartet_connection::{Config, Ending, Error, Input, Reading, StopReason};
+use quartet_connection::{Config, DisconnectReason, Error, Input, Reading, StopReason};
 use quartet_packet::{Disconnect, Packet, PingReq, PubAck, ReasonCode, Version};
 
 use crate::pair::{Pair, client, connack, id, publish, text};
@@ -25,7 +25,7 @@ fn disconnect_by_the_client() {
         let mut pair = Pair::usual(version);
         pair.send(disconnect(reason, None));
         assert_eq!(pair.disconnects(), [(None, will_due)]);
-        assert_eq!(pair.ending, Some(Ending::Disconnected(reason)));
+        assert_eq!(pair.disconnect_reason, Some(DisconnectReason::Disconnected(reason)));
         assert!(pair.written.is_empty() && pair.connection.is_over());
         assert_eq!(pair.connection.reading(), Reading::Closed);
     }
@@ -60,7 +60,7 @@ fn disconnect_with_a_servers_reason() {
     for code in [ReasonCode::SessionTakenOver, ReasonCode::ServerShuttingDown, ReasonCode::KeepAliveTimeout] {
         let mut pair = Pair::usual(Version::V5);
         pair.send(disconnect(code, None));
-        assert_eq!(pair.ending, Some(Ending::Broken(Error::DisconnectReason(code))));
+        assert_eq!(pair.disconnect_reason, Some(DisconnectReason::Broken(Error::DisconnectReason(code))));
         assert_eq!(pair.disconnect_code(), Some(0x82));
     }
 }
@@ -94,7 +94,7 @@ fn peer_closed() {
     pair.input(Input::Stop(StopReason::ServerStopping));
     pair.input(Input::Timer { drained: true });
     assert_eq!(pair.disconnects(), [(None, true)]);
-    assert_eq!(pair.ending, Some(Ending::PeerClosed));
+    assert_eq!(pair.disconnect_reason, Some(DisconnectReason::PeerClosed));
 }
 
 /// [MQTT-3.1.4-3] and the other reasons of the core: the state has ended the connection, so nothing is proposed.
@@ -113,7 +113,7 @@ fn closed_by_the_core() {
             let mut pair = Pair::usual(version);
             pair.input(Input::Closed(reason));
             assert_eq!(pair.disconnect_code(), code.filter(|_| version.is_v5()));
-            assert_eq!(pair.ending, Some(Ending::Closed(reason)));
+            assert_eq!(pair.disconnect_reason, Some(DisconnectReason::Closed(reason)));
             assert!(pair.proposed.is_empty() && pair.connection.is_over());
         }
     }
@@ -150,7 +150,7 @@ fn clients_are_sent_to_another_server() {
     for version in [Version::V3_1_1, Version::V5] {
         let mut pair = Pair::usual(version);
         pair.input(Input::UseAnother(&elsewhere));
-        assert_eq!(pair.ending, Some(Ending::Stopped(StopReason::ServerStopping)));
+        assert_eq!(pair.disconnect_reason, Some(DisconnectReason::Stopped(StopReason::ServerStopping)));
         assert_eq!(pair.disconnects(), [(None, true)]);
         match pair.received.last() {
             Some(Packet::Disconnect(disconnect)) => {
@@ -183,7 +183,7 @@ fn connect_while_the_process_stops() {
         let stop = || reference.map_or(Input::Stop(StopReason::ServerStopping), Input::UseAnother);
         let mut pair = Pair::new(version, Config::default());
         pair.input(stop());
-        assert_eq!(pair.ending, None);
+        assert_eq!(pair.disconnect_reason, None);
         pair.send(Packet::Connect(client(version).into()));
         assert_eq!(pair.connack_code(), code);
         assert!(pair.connection.is_over() && pair.proposed.is_empty());
@@ -194,7 +194,7 @@ fn connect_while_the_process_stops() {
         let mut silent = Pair::new(version, Config::default());
         silent.input(stop());
         silent.pass(Duration::from_secs(1));
-        assert_eq!(silent.ending, Some(Ending::Stopped(StopReason::ServerStopping)));
+        assert_eq!(silent.disconnect_reason, Some(DisconnectReason::Stopped(StopReason::ServerStopping)));
         assert!(silent.written.is_empty());
     }
 }
@@ -246,5 +246,5 @@ fn unexpected_auth() {
     assert_eq!(pair.disconnect_code(), Some(0x82));
     let mut pair = Pair::usual(Version::V3_1_1);
     pair.bytes(b"\xf0\x00");
-    assert!(pair.ending.is_some() && pair.written.is_empty());
+    assert!(pair.disconnect_reason.is_some() && pair.written.is_empty());
 }

@@ -1,6 +1,6 @@
 //! Malicious packets close their own connection, with the standard's reason code (MQTT 5.0 section 4.13).
 
-use quartet_connection::{Config, Ending, Error};
+use quartet_connection::{Config, DisconnectReason, Error};
 use quartet_packet::Version;
 
 use crate::pair::{Pair, client};
@@ -30,13 +30,13 @@ fn hostile_packets() {
         let mut pair = Pair::usual(Version::V5);
         pair.bytes(bytes);
         assert_eq!(pair.disconnect_code(), Some(*code), "{name}");
-        assert!(matches!(pair.ending, Some(Ending::Broken(Error::Packet(_)))), "{name}");
+        assert!(matches!(pair.disconnect_reason, Some(DisconnectReason::Broken(Error::Packet(_)))), "{name}");
         assert_eq!(pair.disconnects(), [(None, true)], "{name}");
         assert_eq!((pair.proposed.len(), pair.routed.len()), (1, 0), "{name}");
 
         let mut pair = Pair::usual(Version::V3_1_1);
         pair.bytes(bytes);
-        assert!(pair.ending.is_some() && pair.written.is_empty(), "{name}");
+        assert!(pair.disconnect_reason.is_some() && pair.written.is_empty(), "{name}");
         assert_eq!(pair.disconnects(), [(None, true)], "{name}");
     }
     let only_v5: &[(&str, &[u8], u8)] = &[
@@ -67,7 +67,7 @@ fn hostile_packet_in_the_middle() {
 fn huge_connect() {
     let mut pair = Pair::new(Version::V5, Config::default());
     pair.bytes(b"\x10\xff\xff\xff\x7f");
-    assert!(pair.ending.is_some());
+    assert!(pair.disconnect_reason.is_some());
     assert!(pair.proposed.is_empty());
 }
 
@@ -80,7 +80,7 @@ fn maximum_packet_size_after_connack() {
     let mut packet = b"\x30\xdc\xa7\x12\x00\x01t\x00".to_vec();
     packet.resize(300_000, b'x');
     pair.bytes(&packet);
-    assert_eq!((pair.routed.len(), pair.ending), (1, None));
+    assert_eq!((pair.routed.len(), pair.disconnect_reason), (1, None));
     pair.bytes(b"\x30\xdd\xa7\x12");
     assert_eq!(pair.disconnect_code(), Some(0x95));
 }

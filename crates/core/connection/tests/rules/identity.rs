@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quartet_access::AccessList;
+use quartet_acl::AccessList;
 use quartet_broker::{AckKind, ConnectionCommand, FilterRequest, Message, Principal, PublishVerdict};
 use quartet_connection::{
-    AdmissionPolicy, AuthenticationResult, ClientCredentials, ClientIdentity, Config, DropReason, Ending,
-    Error, Input, Reading,
+    AdmissionPolicy, AuthenticationResult, ClientCredentials, ClientIdentity, Config, DisconnectReason,
+    DropReason, Error, Input, Reading,
 };
 use quartet_packet::{Auth, Connect, Packet, QoS, ReasonCode, Utf8String, Version, Will};
 
@@ -57,20 +57,28 @@ fn which_clients_are_checked() {
         ..client(version)
     };
     for version in ALL {
-        for (admission, user, password, asked, ending) in [
+        for (admission, user, password, asked, disconnect_reason) in [
             (AdmissionPolicy::Everyone, false, false, false, None),
             (AdmissionPolicy::Everyone, true, true, false, None),
             (credentials(true), false, false, false, None),
             (credentials(true), true, false, true, None),
             (credentials(false), true, true, true, None),
-            (credentials(false), false, false, false, Some(Ending::Broken(Error::NoCredentials))),
+            (credentials(false), false, false, false, Some(DisconnectReason::Broken(Error::NoCredentials))),
             (AdmissionPolicy::Identified, false, false, true, None),
         ] {
             let mut pair = Pair::new(version, config(admission));
             pair.send(Packet::Connect(has(version, user, password).into()));
-            assert_eq!((pair.identified.len(), pair.ending), (usize::from(asked), ending), "{admission:?}");
-            assert_eq!(pair.proposed.len(), usize::from(!asked && ending.is_none()), "{admission:?}");
-            if ending.is_some() {
+            assert_eq!(
+                (pair.identified.len(), pair.disconnect_reason),
+                (usize::from(asked), disconnect_reason),
+                "{admission:?}"
+            );
+            assert_eq!(
+                pair.proposed.len(),
+                usize::from(!asked && disconnect_reason.is_none()),
+                "{admission:?}"
+            );
+            if disconnect_reason.is_some() {
                 assert_eq!(pair.connack_code(), Some(0x87), "return code 5 reads as 0x87");
             }
         }
@@ -133,9 +141,9 @@ fn not_identified() {
         let mut pair = Pair::new(version, config(AdmissionPolicy::Identified));
         pair.send(Packet::Connect(with_credentials(version).into()));
         pair.pass(Duration::from_millis(9_999));
-        assert_eq!(pair.ending, None);
+        assert_eq!(pair.disconnect_reason, None);
         pair.pass(Duration::from_millis(1));
-        assert_eq!(pair.ending, Some(Ending::Broken(Error::AuthenticationTimeout)));
+        assert_eq!(pair.disconnect_reason, Some(DisconnectReason::Broken(Error::AuthenticationTimeout)));
         assert_eq!(pair.connack_code(), None);
         pair.input(success(alice()));
         assert!(pair.proposed.is_empty(), "too late");
@@ -158,7 +166,7 @@ fn no_method_afterwards() {
         authentication_method,
         ..Auth::default()
     }));
-    assert_eq!(pair.ending, Some(Ending::Broken(Error::UnexpectedAuth)));
+    assert_eq!(pair.disconnect_reason, Some(DisconnectReason::Broken(Error::UnexpectedAuth)));
 }
 
 /// When an identity expires, the connection ends with 0xA0 in any case; the will is published and the session stays.
@@ -166,9 +174,9 @@ fn no_method_afterwards() {
 fn an_identity_expires() {
     let mut pair = connected_as(ClientIdentity { lifetime: Some(Duration::from_secs(60)), ..alice() });
     pair.pass(Duration::from_millis(59_999));
-    assert_eq!(pair.ending, None);
+    assert_eq!(pair.disconnect_reason, None);
     pair.ring_undrained();
-    assert_eq!(pair.ending, Some(Ending::Broken(Error::Expired)));
+    assert_eq!(pair.disconnect_reason, Some(DisconnectReason::Broken(Error::Expired)));
     assert_eq!(pair.disconnect_code(), Some(0xA0));
     assert_eq!(pair.disconnects(), [(None, true)]);
 }
@@ -222,7 +230,9 @@ fn the_limits_of_credentials_hold() {
 /// A will is checked with the CONNECT, because it is published when the client has gone.
 #[test]
 fn a_will_that_is_not_granted() {
-    for (to, ending) in [("up/alice", None), ("up/bob", Some(Ending::Broken(Error::WillNotGranted)))] {
+    for (to, disconnect_reason) in
+        [("up/alice", None), ("up/bob", Some(DisconnectReason::Broken(Error::WillNotGranted)))]
+    {
         let mut pair = Pair::new(Version::V5, config(AdmissionPolicy::Identified));
         let will = Will {
             qos: QoS::AtLeastOnce,
@@ -236,8 +246,11 @@ fn a_will_that_is_not_granted() {
         let connect = Connect { will: Some(will), ..with_credentials(Version::V5) };
         pair.send(Packet::Connect(connect.into()));
         pair.input(success(granted()));
-        assert_eq!((pair.ending, pair.proposed.len()), (ending, usize::from(ending.is_none())));
-        assert_eq!(pair.connack_code(), ending.map(|_| 0x87));
+        assert_eq!(
+            (pair.disconnect_reason, pair.proposed.len()),
+            (disconnect_reason, usize::from(disconnect_reason.is_none()))
+        );
+        assert_eq!(pair.connack_code(), disconnect_reason.map(|_| 0x87));
     }
 }
 
@@ -259,7 +272,10 @@ fn id_of(admission: AdmissionPolicy, user_name: Option<&str>, principal: Option<
         pair.input(success(Principal(text(principal)).into()));
     }
     let [ConnectionCommand::Connect(proposed)] = pair.proposed.as_slice() else {
-        assert_eq!((pair.ending, pair.connack_code()), (Some(Ending::Broken(Error::NoUser)), Some(0x87)));
+        assert_eq!(
+            (pair.disconnect_reason, pair.connack_code()),
+            (Some(DisconnectReason::Broken(Error::NoUser)), Some(0x87))
+        );
         return None;
     };
     assert_eq!(pair.connection.client_id(), Some(&proposed.client_id));

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quartet_connection::{Config, Ending, Error, Input};
+use quartet_connection::{Config, DisconnectReason, Error, Input};
 use quartet_packet::{Packet, PingReq, Version};
 
 use crate::pair::{Pair, client, delivery, message};
@@ -19,9 +19,9 @@ fn silence_closes() {
     for version in [Version::V3_1_1, Version::V5] {
         let mut pair = with_keep_alive(version, 2, Config::default());
         pair.pass(Duration::from_millis(2_999));
-        assert_eq!(pair.ending, None);
+        assert_eq!(pair.disconnect_reason, None);
         pair.pass(Duration::from_millis(1));
-        assert_eq!(pair.ending, Some(Ending::Broken(Error::KeepAliveTimeout)));
+        assert_eq!(pair.disconnect_reason, Some(DisconnectReason::Broken(Error::KeepAliveTimeout)));
         assert_eq!(pair.disconnect_code(), version.is_v5().then_some(0x8D));
         assert_eq!(pair.disconnects(), [(None, true)]);
     }
@@ -36,9 +36,9 @@ fn packets_keep_alive() {
         pair.send(Packet::PingReq(PingReq));
     }
     pair.pass(Duration::from_millis(2_999));
-    assert_eq!(pair.ending, None);
+    assert_eq!(pair.disconnect_reason, None);
     pair.pass(Duration::from_millis(1));
-    assert_eq!(pair.ending, Some(Ending::Broken(Error::KeepAliveTimeout)));
+    assert_eq!(pair.disconnect_reason, Some(DisconnectReason::Broken(Error::KeepAliveTimeout)));
 }
 
 /// A slow upload is not cut off while bytes come; bytes that the server sends do not count.
@@ -52,9 +52,9 @@ fn each_byte_of_the_client_counts() {
     pair.input(Input::Arriving { bytes: 1 });
     pair.pass(Duration::from_millis(2_900));
     pair.deliver_message(delivery(0, 0), &message(vec![1]));
-    assert_eq!(pair.ending, None);
+    assert_eq!(pair.disconnect_reason, None);
     pair.pass(Duration::from_millis(100));
-    assert_eq!(pair.ending, Some(Ending::Broken(Error::KeepAliveTimeout)));
+    assert_eq!(pair.disconnect_reason, Some(DisconnectReason::Broken(Error::KeepAliveTimeout)));
 }
 
 /// A CONNECT with a large will may take longer too, at a minimum of a kilobyte per second.
@@ -68,13 +68,13 @@ fn a_connect_may_take_as_long_as_it_flows() {
         );
         for _ in 0..25 {
             pair.pass(Duration::from_secs(1));
-            if pair.ending.is_none() {
+            if pair.disconnect_reason.is_none() {
                 pair.bytes(&vec![0; each]);
             }
         }
         assert_eq!(
-            pair.ending,
-            late.then_some(Ending::Broken(Error::ConnectTimeout)),
+            pair.disconnect_reason,
+            late.then_some(DisconnectReason::Broken(Error::ConnectTimeout)),
             "{each} bytes a second"
         );
     }
@@ -87,13 +87,13 @@ fn server_keep_alive() {
     for given in [0, 600] {
         let mut pair = with_keep_alive(Version::V5, given, config.clone());
         pair.pass(Duration::from_millis(14_999));
-        assert_eq!(pair.ending, None);
+        assert_eq!(pair.disconnect_reason, None);
         pair.pass(Duration::from_millis(1));
-        assert_eq!(pair.ending, Some(Ending::Broken(Error::KeepAliveTimeout)));
+        assert_eq!(pair.disconnect_reason, Some(DisconnectReason::Broken(Error::KeepAliveTimeout)));
     }
     let mut pair = with_keep_alive(Version::V3_1_1, 600, config);
     pair.pass(Duration::from_millis(899_999));
-    assert_eq!(pair.ending, None);
+    assert_eq!(pair.disconnect_reason, None);
 }
 
 /// A PINGREQ that this server has not read yet is not silence.
@@ -101,9 +101,9 @@ fn server_keep_alive() {
 fn a_delay_of_the_server_is_not_silence() {
     let mut pair = with_keep_alive(Version::V5, 2, Config::default());
     pair.ring_undrained();
-    assert_eq!(pair.ending, None);
+    assert_eq!(pair.disconnect_reason, None);
     pair.pass(Duration::from_millis(2_999));
-    assert_eq!(pair.ending, None);
+    assert_eq!(pair.disconnect_reason, None);
     pair.pass(Duration::from_millis(1));
-    assert_eq!(pair.ending, Some(Ending::Broken(Error::KeepAliveTimeout)));
+    assert_eq!(pair.disconnect_reason, Some(DisconnectReason::Broken(Error::KeepAliveTimeout)));
 }

@@ -6,7 +6,7 @@ mod authentication;
 mod bytes_in;
 mod characters;
 mod connect;
-mod endings;
+mod disconnects;
 mod hostile;
 mod identity;
 mod keep_alive;

@@ -9,8 +9,8 @@ use quartet_broker::{
     ServerPacket, SessionSlot,
 };
 use quartet_connection::{
-    AuthenticationStep, ClientCredentials, Config, Connection, DropReason, Ending, Input, MAX_PIPELINED,
-    MonotonicTime, Output, Reading,
+    AuthenticationStep, ClientCredentials, Config, Connection, DisconnectReason, DropReason, Input,
+    MAX_PIPELINED, MonotonicTime, Output, Reading,
 };
 use quartet_packet::{
     Connect, Decoder, DecoderRole, Packet, PacketId, Publish, QoS, Subscribe, SubscriptionOptions,
@@ -44,7 +44,7 @@ pub(crate) struct Pair {
     /// Number of reports that filters were not processed.
     pub(crate) filters_unread: u32,
     pub(crate) slowed: u32,
-    pub(crate) ending: Option<Ending>,
+    pub(crate) disconnect_reason: Option<DisconnectReason>,
     /// Set if the test does something that the core never does, such as sending unrequested answers.
     pub(crate) is_at_fault: bool,
     alarm: Option<MonotonicTime>,
@@ -75,7 +75,7 @@ impl Pair {
             system_denied: 0,
             filters_unread: 0,
             slowed: 0,
-            ending: None,
+            disconnect_reason: None,
             is_at_fault: false,
             alarm: None,
         };
@@ -97,7 +97,7 @@ impl Pair {
             matches!(pair.received.as_slice(), [Packet::ConnAck(_)]),
             "{:?} {:?}",
             pair.received,
-            pair.ending
+            pair.disconnect_reason
         );
         pair.forget();
         pair
@@ -161,7 +161,7 @@ impl Pair {
     pub(crate) fn deliver_message(&mut self, packet: ServerPacket, message: &Arc<Message>) {
         self.input(Input::judged(
             &Default::default(),
-            quartet_access::Subject::new("", ""),
+            quartet_acl::Subject::new("", ""),
             packet,
             Some(Arc::clone(message)),
         ));
@@ -195,7 +195,7 @@ impl Pair {
                     self.routed.push(message);
                 }
                 Output::Write(bytes) => {
-                    assert!(self.ending.is_none(), "written after close");
+                    assert!(self.disconnect_reason.is_none(), "written after close");
                     self.incoming.extend_from_slice(&bytes);
                     self.written.push(bytes);
                 }
@@ -206,8 +206,8 @@ impl Pair {
                 Output::SystemDenied => self.system_denied += 1,
                 Output::FiltersUnread => self.filters_unread += 1,
                 Output::Slowed => self.slowed += 1,
-                Output::Close(ending) => {
-                    assert!(self.ending.replace(ending).is_none(), "closed twice");
+                Output::Close(disconnect_reason) => {
+                    assert!(self.disconnect_reason.replace(disconnect_reason).is_none(), "closed twice");
                 }
             }
         }

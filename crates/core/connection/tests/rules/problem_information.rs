@@ -5,7 +5,9 @@ use std::num::NonZeroU32;
 
 use bytes::Bytes;
 use quartet_broker::{ConnectionCommand, PublishVerdict, ServerPacket};
-use quartet_connection::{Config, DropReason, Ending, Error, Input, ResponseInformation, StopReason};
+use quartet_connection::{
+    Config, DisconnectReason, DropReason, Error, Input, ResponseInformation, StopReason,
+};
 use quartet_packet::{
     Connect, Packet, Publish, PublishProperties, PublishProperty, QoS, ReasonCode, Utf8String, Version, Will,
 };
@@ -53,7 +55,7 @@ fn refusals_are_explained() {
     assert_eq!(texts.len(), 4);
     assert!(texts[0].as_str().contains('$'));
     assert!(texts[2].as_str().starts_with("filter 2 of 3: "), "{}", texts[2]);
-    assert_eq!(pair.ending, None, "an error in an acknowledgement does not end the connection");
+    assert_eq!(pair.disconnect_reason, None, "an error in an acknowledgement does not end the connection");
 }
 
 /// Success has no reason string.
@@ -141,7 +143,7 @@ fn payload_format() {
     for qos in 0..=2 {
         let mut pair = Pair::connected(Version::V5, checking(), client(Version::V5));
         pair.send(ill_formed(qos));
-        assert_eq!(pair.ending, None);
+        assert_eq!(pair.disconnect_reason, None);
         match pair.proposed.as_slice() {
             [] => assert_eq!((qos, pair.dropped.as_slice()), (0, &[DropReason::PayloadFormat][..])),
             [ConnectionCommand::Publish(publish)] => {
@@ -171,7 +173,7 @@ fn payload_format_of_a_will() {
         connect.will = Some(Will { properties: claims_utf8(), ..Will::new(topic("w"), payload.into()) });
         pair.send(Packet::Connect(connect.into()));
         assert_eq!(pair.connack_code(), code);
-        assert_eq!(pair.ending, code.map(|_| Ending::Broken(Error::PayloadFormat)));
+        assert_eq!(pair.disconnect_reason, code.map(|_| DisconnectReason::Broken(Error::PayloadFormat)));
         assert_eq!(pair.proposed.is_empty(), code.is_some());
     }
 }

@@ -4,7 +4,7 @@ use std::num::NonZeroU16;
 
 use bytes::Bytes;
 use quartet_broker::{Ack, AckKind, ConnectionCommand, PublishVerdict, ServerPacket};
-use quartet_connection::{Config, DropReason, Ending, Error, Reading};
+use quartet_connection::{Config, DisconnectReason, DropReason, Error, Reading};
 use quartet_packet::{
     Packet, PubAck, PubComp, PubRec, PubRel, QoS, ReasonCode, TopicFilter, Unsubscribe, UserProperties,
     Version,
@@ -132,7 +132,7 @@ fn retained_messages_go_through_the_log() {
             };
             assert!(command.message.retain && pair.routed.is_empty());
             assert_eq!(command.packet_id, (qos > 0).then(|| id(u16::from(qos))));
-            assert_eq!(pair.ending, None);
+            assert_eq!(pair.disconnect_reason, None);
         }
     }
 }
@@ -229,7 +229,7 @@ fn dollar_topics() {
         let mut pair = Pair::usual(version);
         pair.send(publish(0, 0, "$SYS/x"));
         assert_eq!(
-            (&pair.dropped[..], pair.routed.len(), pair.ending),
+            (&pair.dropped[..], pair.routed.len(), pair.disconnect_reason),
             (&[DropReason::DollarTopic][..], 0, None)
         );
     }
@@ -243,7 +243,7 @@ fn dollar_topics() {
 
         let mut pair = Pair::usual(Version::V3_1_1);
         pair.send(publish(qos, 1, "$SYS/x"));
-        assert_eq!(pair.ending, Some(Ending::Broken(Error::DollarTopic)));
+        assert_eq!(pair.disconnect_reason, Some(DisconnectReason::Broken(Error::DollarTopic)));
         assert!(matches!(pair.proposed.as_slice(), [ConnectionCommand::Disconnect(_)]));
     }
 }
@@ -258,10 +258,13 @@ fn refusal_by_the_core() {
         if version.is_v5() {
             let [Packet::PubAck(puback)] = pair.received.as_slice() else { panic!("{:?}", pair.received) };
             assert_eq!((puback.packet_id, puback.reason), (id(1), ReasonCode::NotAuthorized));
-            assert_eq!(pair.ending, None);
+            assert_eq!(pair.disconnect_reason, None);
         } else {
             assert!(pair.received.is_empty());
-            assert_eq!(pair.ending, Some(Ending::Broken(Error::Refused(ReasonCode::NotAuthorized))));
+            assert_eq!(
+                pair.disconnect_reason,
+                Some(DisconnectReason::Broken(Error::Refused(ReasonCode::NotAuthorized)))
+            );
         }
     }
 }
@@ -274,9 +277,9 @@ fn receive_maximum() {
         for packet_id in 1..=3 {
             pair.send(publish(qos, packet_id, "t"));
         }
-        assert_eq!(pair.ending, None);
+        assert_eq!(pair.disconnect_reason, None);
         pair.send(publish(qos, 4, "t"));
-        assert_eq!(pair.ending, Some(Ending::Broken(Error::ReceiveMaximum(3))));
+        assert_eq!(pair.disconnect_reason, Some(DisconnectReason::Broken(Error::ReceiveMaximum(3))));
         assert_eq!(pair.disconnect_code(), Some(0x93));
         assert_eq!(pair.proposed.len(), 4, "three messages and the end");
     }
@@ -291,16 +294,16 @@ fn receive_maximum_frees() {
     pair.send(publish(2, 2, "t"));
     pair.send(publish(2, 3, "t"));
     pair.send(publish(2, 3, "t"));
-    assert_eq!(pair.ending, None);
+    assert_eq!(pair.disconnect_reason, None);
     pair.deliver(ServerPacket::PubAck(id(1), ReasonCode::Success));
     pair.send(publish(2, 4, "t"));
-    assert_eq!(pair.ending, None);
+    assert_eq!(pair.disconnect_reason, None);
     pair.send(Packet::PubRel(PubRel::new(id(2))));
     pair.send(publish(2, 5, "t"));
-    assert_eq!(pair.ending, None);
+    assert_eq!(pair.disconnect_reason, None);
     pair.deliver(ServerPacket::PubRec(id(3), ReasonCode::QuotaExceeded));
     pair.send(publish(2, 6, "t"));
-    assert_eq!(pair.ending, None);
+    assert_eq!(pair.disconnect_reason, None);
     pair.send(publish(2, 7, "t"));
     assert_eq!(pair.disconnect_code(), Some(0x93));
 }
@@ -328,7 +331,7 @@ fn receive_maximum_after_resume() {
     for packet_id in [10, 1, 2] {
         pair.send(publish(2, packet_id, "t"));
     }
-    assert_eq!(pair.ending, None);
+    assert_eq!(pair.disconnect_reason, None);
     pair.send(publish(2, 11, "t"));
     assert_eq!(pair.disconnect_code(), Some(0x93));
 
@@ -340,10 +343,10 @@ fn receive_maximum_after_resume() {
             again.dup = dup;
             pair.send(Packet::Publish(again));
         }
-        assert_eq!(pair.ending, None);
+        assert_eq!(pair.disconnect_reason, None);
         pair.send(Packet::PubRel(PubRel::new(id(1))));
         pair.send(publish(2, 4, "t"));
-        assert_eq!(pair.ending, None);
+        assert_eq!(pair.disconnect_reason, None);
         pair.send(Packet::PubRel(PubRel::new(id(9))));
         pair.send(publish(2, 5, "t"));
         assert_eq!(pair.disconnect_code(), Some(0x93), "9 was not held: releasing it frees nothing");
@@ -352,7 +355,7 @@ fn receive_maximum_after_resume() {
     let mut pair = resumed(3);
     pair.send(Packet::PubRel(PubRel::new(id(1))));
     pair.send(publish(2, 1, "t"));
-    assert_eq!(pair.ending, None);
+    assert_eq!(pair.disconnect_reason, None);
 }
 
 /// Invariant 13: 3.1.1 has no Receive Maximum, so reading pauses while too many answers are owed, and continues with the buffer after that.

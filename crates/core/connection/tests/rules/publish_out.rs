@@ -4,7 +4,7 @@ use std::num::NonZeroU32;
 
 use bytes::Bytes;
 use quartet_broker::{Ack, AckKind, ConnectionCommand, MessageHandle, ServerPacket};
-use quartet_connection::{Config, DropReason, Ending, Error, Input};
+use quartet_connection::{Config, DisconnectReason, DropReason, Error, Input};
 use quartet_packet::{Packet, QoS, ReasonCode, Version, encoded_len};
 
 use crate::pair::{Pair, client, delivery, id, message};
@@ -102,7 +102,7 @@ fn client_maximum_packet_size() {
         assert_eq!(pair.dropped, [DropReason::TooLargeForClient]);
         let discard = Ack { kind: AckKind::Discard, packet_id: id(2), reason: ReasonCode::PacketTooLarge };
         assert_eq!(pair.acks(), if qos == 0 { vec![] } else { vec![discard] });
-        assert_eq!(pair.ending, None);
+        assert_eq!(pair.disconnect_reason, None);
     }
 }
 
@@ -142,7 +142,7 @@ fn withheld_messages_leave_no_identifier_behind() {
     let withheld = AckKind::Withheld;
     assert_eq!(acks, [(withheld, 1), (withheld, 2), (withheld, 3), (AckKind::LeftOut, 4)]);
     assert_eq!(pair.dropped, [DropReason::NotAuthorized; 5]);
-    assert_eq!((pair.received.len(), pair.ending), (0, None));
+    assert_eq!((pair.received.len(), pair.disconnect_reason), (0, None));
     pair.deliver(ServerPacket::PubRel(id(4), ReasonCode::Success));
     assert!(matches!(pair.received.as_slice(), [Packet::PubRel(_)]), "{:?}", pair.received);
 }
@@ -153,7 +153,10 @@ fn answers_that_do_not_fit() {
     let mut pair = with_limit(60);
     pair.is_at_fault = true;
     pair.deliver(ServerPacket::SubAck(id(1), vec![ReasonCode::Success; 100]));
-    assert!(matches!(pair.ending, Some(Ending::Broken(Error::AnswerTooLarge { limit: 60, .. }))));
+    assert!(matches!(
+        pair.disconnect_reason,
+        Some(DisconnectReason::Broken(Error::AnswerTooLarge { limit: 60, .. }))
+    ));
     assert_eq!(pair.disconnects(), [(None, true)]);
     assert!(pair.written.concat().len() <= 60);
 }
@@ -164,7 +167,7 @@ fn a_message_that_is_missing_ends_the_connection() {
     let mut pair = Pair::usual(Version::V5);
     pair.is_at_fault = true;
     pair.deliver(delivery(1, 1));
-    assert_eq!(pair.ending, Some(Ending::Broken(Error::Internal)));
+    assert_eq!(pair.disconnect_reason, Some(DisconnectReason::Broken(Error::Internal)));
     assert_eq!(pair.disconnect_code(), Some(0x83));
 }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quartet_broker::{ConnectionCommand, Publish, PublishVerdict, ServerPacket};
-use quartet_connection::{Config, Ending, Error, ExcessAction, PublishRate, Reading};
+use quartet_connection::{Config, DisconnectReason, Error, ExcessAction, PublishRate, Reading};
 use quartet_packet::{Packet, PingReq, ReasonCode, Version};
 
 use crate::pair::{Pair, client, id, publish};
@@ -41,7 +41,7 @@ fn a_fast_publisher_is_slowed() {
         let ids: Vec<_> = published(&pair).iter().map(|publish| publish.packet_id).collect();
         assert_eq!(ids, (1..=30).map(|number| Some(id(number))).collect::<Vec<_>>(), "all of them, in order");
         assert!(matches!(pair.received.first(), Some(Packet::PingResp(_))), "{:?}", pair.received);
-        assert_eq!((pair.slowed, pair.ending), (29, None));
+        assert_eq!((pair.slowed, pair.disconnect_reason), (29, None));
     }
 }
 
@@ -68,7 +68,7 @@ fn a_fast_publisher_is_closed() {
         pair.send(publish(1, number, "t"));
     }
     assert_eq!(published(&pair).len(), 1);
-    assert_eq!(pair.ending, Some(Ending::Broken(Error::PublishRate)));
+    assert_eq!(pair.disconnect_reason, Some(DisconnectReason::Broken(Error::PublishRate)));
     assert_eq!(pair.disconnect_code(), Some(0x96));
 }
 
@@ -83,14 +83,14 @@ fn short_of_disk() {
     assert_eq!(refused.verdict, PublishVerdict::Refuse(ReasonCode::QuotaExceeded));
     assert!(refused.message.payload.is_empty());
     pair.deliver(ServerPacket::PubRec(id(1), ReasonCode::QuotaExceeded));
-    assert_eq!(pair.ending, None);
+    assert_eq!(pair.disconnect_reason, None);
 
     let mut pair = Pair::usual(Version::V3_1_1);
     pair.connection.set_short_of_disk(true);
     pair.send(publish(0, 0, "t"));
     pair.send(publish(1, 1, "t"));
     pair.pass(Duration::from_secs(100));
-    assert_eq!((pair.routed.len(), published(&pair).len(), pair.ending), (1, 0, None));
+    assert_eq!((pair.routed.len(), published(&pair).len(), pair.disconnect_reason), (1, 0, None));
     pair.connection.set_short_of_disk(false);
     pair.pass(Duration::from_secs(1));
     assert_eq!(published(&pair).len(), 1);
@@ -114,7 +114,7 @@ fn a_full_queue_delays_clients_before_5_0() {
     let mut pair = Pair::usual(Version::V3_1_1);
     pair.send(publish(1, 1, "t"));
     pair.deliver(ServerPacket::PubAck(id(1), ReasonCode::QuotaExceeded));
-    assert_eq!((pair.received.len(), pair.ending), (1, None), "{:?}", pair.received);
+    assert_eq!((pair.received.len(), pair.disconnect_reason), (1, None), "{:?}", pair.received);
     pair.send(Packet::PingReq(PingReq));
     pair.send(publish(0, 0, "t"));
     assert_eq!((pair.received.len(), pair.routed.len()), (2, 1), "PINGREQ and QoS 0 are processed");
@@ -155,7 +155,10 @@ fn deferred_messages_get_no_answer_and_are_proposed_again_in_order() {
         "4 would overtake"
     );
     pair.deliver(ServerPacket::PubAck(id(1), ReasonCode::Success));
-    assert_eq!((proposed_ids(&pair), pair.received.len(), pair.ending), (vec![1, 2, 3, 4], 1, None));
+    assert_eq!(
+        (proposed_ids(&pair), pair.received.len(), pair.disconnect_reason),
+        (vec![1, 2, 3, 4], 1, None)
+    );
 }
 
 #[test]

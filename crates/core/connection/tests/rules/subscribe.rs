@@ -3,7 +3,7 @@
 use std::num::NonZeroU32;
 
 use quartet_broker::{ConnectionCommand, FilterRequest, ServerPacket};
-use quartet_connection::{Config, Ending, Error};
+use quartet_connection::{Config, DisconnectReason, Error};
 use quartet_packet::{
     Connect, MAX_FILTERS, Packet, QoS, ReasonCode, Subscribe, SubscriptionOptions, SubscriptionRequest,
     TopicFilter, Unsubscribe, UserProperties, Version,
@@ -79,7 +79,7 @@ fn no_local_on_shared() {
     let mut pair = Pair::usual(Version::V5);
     pair.bytes(b"\x82\x10\x00\x01\x00\x00\x0a$share/g/t\x04");
     assert_eq!(pair.disconnect_code(), Some(0x82));
-    assert!(matches!(pair.ending, Some(Ending::Broken(Error::Packet(_)))));
+    assert!(matches!(pair.disconnect_reason, Some(DisconnectReason::Broken(Error::Packet(_)))));
 }
 
 /// [MQTT-3.10.4-1], [MQTT-3.10.4-4]: UNSUBSCRIBE is proposed unaltered and answered by the core; 3.1.1 has no codes.
@@ -135,7 +135,7 @@ fn filters_beyond_the_bound_are_answered() {
         pair.forget();
         pair.bytes(&packet(0xa2, head, b"\0\x01t"));
         if !version.is_v5() {
-            assert_eq!(pair.ending, Some(Ending::Broken(Error::TooManyFilters)));
+            assert_eq!(pair.disconnect_reason, Some(DisconnectReason::Broken(Error::TooManyFilters)));
             continue;
         }
         pair.deliver(ServerPacket::UnsubAck(id(10), vec![ReasonCode::Success; MAX_FILTERS]));

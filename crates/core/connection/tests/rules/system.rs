@@ -37,7 +37,7 @@ fn filters_under_sys_are_refused() {
         }
         subscribe(&mut pair, &["$SYS/broker/uptime"]);
         assert_eq!(pair.system_denied, 1, "reported once for each connection");
-        assert!(pair.ending.is_none());
+        assert!(pair.disconnect_reason.is_none());
 
         let codes = vec![ReasonCode::NotAuthorized, ReasonCode::GrantedQos1];
         pair.deliver(ServerPacket::SubAck(id(10), codes));

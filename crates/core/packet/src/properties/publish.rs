@@ -43,7 +43,7 @@ impl PublishProperties {
         Self::from_bytes(bytes.freeze())
     }
 
-    /// These properties, and User Properties of the server behind them. They may exceed the number that a client may send, so the
+    /// Returns these properties, and User Properties of the server behind them. They may exceed the number that a client may send, so the
     /// result is only for a packet that goes out. A pair that is no text of MQTT is left out.
     #[must_use]
     pub fn with_user_properties(&self, pairs: &[(&str, &str)]) -> Self {
