@@ -17,7 +17,7 @@ mod warnings;
 use bytes::Bytes;
 use quartet_broker::{
     Admission, Broker, ClusterCommand, Command, ConnectionCommand, Effect, Effects, LogIndex,
-    NEWEST_BEHAVIOUR, NodeId, Origin, ServerPacket, SessionSlot, Upgrade, Weakness,
+    NEWEST_CLUSTER_VERSION, NodeId, Origin, ServerPacket, SessionSlot, Upgrade, mutant,
 };
 use quartet_codec::Malformed;
 use quartet_codec::batch::{BatchReader, EncodedCommands, NumberedCommands, Segment};
@@ -40,7 +40,7 @@ pub enum EntryContent<'a> {
     Raft(&'a [NodeId]),
 }
 
-/// What applying needs of a process.
+/// What applying an entry needs from the process that hosts the state.
 pub trait Host {
     /// Whether the command at this position of the entry is known to panic.
     fn is_poisoned(&self, position: u32) -> bool;
@@ -48,10 +48,10 @@ pub trait Host {
     /// Calls [`Broker::apply`], or [`Broker::end_entry`] without a command. Returns false if that panicked.
     fn run(&mut self, broker: &mut Broker, command: Option<Command>, effects: &mut Effects) -> bool;
 
-    /// Whether it wants to [`see`](Self::see) the effects on the connections of all nodes.
+    /// Whether the host wants to [`see`](Self::see) the effects on the connections of all nodes.
     fn sees_all(&self) -> bool;
 
-    /// Shows it all effects of the entry, before any is performed.
+    /// Shows the host all effects of the entry, before any is performed.
     fn see(&mut self, effects: &[Effect], messages: &MessageStore);
 }
 
@@ -62,7 +62,7 @@ pub enum ApplyFailure {
     Panicked(u32),
     /// This release cannot decode the entry.
     Malformed(Malformed),
-    /// The entry puts a behaviour in force that this release does not know.
+    /// The entry puts a cluster version in force that this release does not know.
     Outdated(u16),
 }
 
@@ -127,7 +127,7 @@ impl<H: Host> Applying<'_, H> {
         Ok(self.outcome)
     }
 
-    /// Returns the number of its commands.
+    /// Applies a batch, and returns the number of its commands.
     fn batch(&mut self, index: LogIndex, batch: &Bytes) -> Result<u32, ApplyFailure> {
         let reader = BatchReader::new(batch.clone())?;
         self.broker.begin_entry(index, reader.time());
@@ -135,10 +135,10 @@ impl<H: Host> Applying<'_, H> {
         for segment in reader {
             let count = match segment? {
                 Segment::Numbered(segment) => self.numbered(&segment, position).map(|()| segment.count)?,
-                Segment::Cluster(ClusterCommand::Upgrade(Upgrade { behaviour }))
-                    if behaviour > NEWEST_BEHAVIOUR =>
+                Segment::Cluster(ClusterCommand::Upgrade(Upgrade { cluster_version }))
+                    if cluster_version > NEWEST_CLUSTER_VERSION =>
                 {
-                    return Err(ApplyFailure::Outdated(behaviour));
+                    return Err(ApplyFailure::Outdated(cluster_version));
                 }
                 Segment::Cluster(command) => self.command(command.into(), position).map(|()| 1)?,
             };
@@ -158,7 +158,7 @@ impl<H: Host> Applying<'_, H> {
                 Admission::Next => {
                     self.encoded(segment.origin, bytes, position)?;
                     if !self.host.sees_all() {
-                        // At once, while the effects and their messages are in the processor's cache.
+                        // Collect at once, while the effects and their messages are in the processor's cache.
                         self.collect_effects();
                     }
                 }
@@ -202,7 +202,7 @@ impl<H: Host> Applying<'_, H> {
     fn command(&mut self, command: Command, position: u32) -> Result<(), ApplyFailure> {
         if self.host.is_poisoned(position) {
             self.outcome.tally.poisoned += 1;
-            let closes = !self.broker.weaknesses().has(Weakness::PoisonedClientKept);
+            let closes = !mutant!(self.broker.mutants(), PoisonedClientKept);
             self.broker.poisoned(command.connection().filter(|_| closes), &mut self.effects);
             return Ok(());
         }
@@ -248,7 +248,7 @@ impl<H: Host> Applying<'_, H> {
     }
 }
 
-/// Requests the memory of the sessions of the next commands.
+/// Prefetches the sessions of the next commands into the processor's cache.
 fn prefetch(broker: &Broker, commands: &mut EncodedCommands) {
     let (mut slots, mut count) = ([SessionSlot(0); AHEAD as usize], 0);
     let sessions = commands.take(slots.len()).flatten().filter_map(|(_, command)| session_of(command));

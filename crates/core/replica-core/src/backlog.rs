@@ -45,16 +45,16 @@ pub enum BacklogRead {
 /// The result of a [`BacklogRead`].
 #[derive(Debug)]
 pub enum BacklogFind {
-    /// Of queues.
+    /// Items that were read to refill queues.
     Items(Refill),
-    /// Of a stream.
+    /// History that was read from a stream.
     History(Box<Search>, History),
-    /// Of due messages.
+    /// Messages that were read because they are due.
     Due(PublishDue),
 }
 
 impl BacklogRead {
-    /// Reads it. The source may block.
+    /// Performs the read. The source may block.
     ///
     /// # Errors
     /// Those of the source.

@@ -12,7 +12,7 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use quartet_broker::{Boot, ClusterCommand, CommandNumber, NodeDown, NodeUp, Origin, Weakness, Weaknesses};
+use quartet_broker::{Boot, ClusterCommand, CommandNumber, Mutants, NodeDown, NodeUp, Origin, mutant};
 
 use crate::state_facts::StateFacts;
 use crate::{Failure, Moment, Notice, Output};
@@ -80,7 +80,7 @@ impl OwnBoot {
         &mut self,
         now: Moment,
         facts: &StateFacts,
-        weaknesses: Weaknesses,
+        mutants: Mutants,
         outputs: &mut Vec<Output>,
     ) -> Option<ClusterCommand> {
         self.due.take_if(|due| *due <= now)?;
@@ -99,21 +99,21 @@ impl OwnBoot {
                     _ if known > origin.boot => {
                         outputs.push(Output::Fail(Failure::StaleBoot { own: origin.boot, known }));
                     }
-                    _ if is_live || weaknesses.has(Weakness::BootNotRenewed) => {}
-                    _ => self.renew(weaknesses, outputs),
+                    _ if is_live || mutant!(mutants, BootNotRenewed) => {}
+                    _ => self.renew(mutants, outputs),
                 }
                 return None;
             }
             (Phase::Stored, _) => ClusterCommand::NodeUp(NodeUp { origin }),
         };
-        self.due = Some(now + RETRY_INTERVAL).filter(|_| !weaknesses.has(Weakness::NodeUpSentOnce));
+        self.due = Some(now + RETRY_INTERVAL).filter(|_| !mutant!(mutants, NodeUpSentOnce));
         Some(command)
     }
 
-    fn renew(&mut self, weaknesses: Weaknesses, outputs: &mut Vec<Output>) {
+    fn renew(&mut self, mutants: Mutants, outputs: &mut Vec<Output>) {
         self.phase = Phase::Storing;
         outputs.push(Output::NextBoot);
-        if weaknesses.has(Weakness::BootNotDurable) {
+        if mutant!(mutants, BootNotDurable) {
             self.stored(Boot(self.origin.boot.0 + 1));
         }
     }

@@ -13,7 +13,7 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use quartet_broker::{LogIndex, Weakness};
+use quartet_broker::{LogIndex, mutant};
 
 use crate::{Config, IDLE_TICK, Output, Report};
 use freed::FreedRule;
@@ -40,6 +40,8 @@ pub(crate) struct CheckpointRule {
     pub(crate) log_bytes: u64,
     /// Bytes of backlogs that the next checkpoint writes.
     pub(crate) backlog_bytes: u64,
+    /// The log is also kept for a standby that is silent. If it takes over, the messages that it lacks are found there.
+    pub(crate) standby_reached: Option<LogIndex>,
     /// Rows that the next checkpoint writes or deletes.
     changed: usize,
     /// Bytes of log since the start.
@@ -83,10 +85,10 @@ impl CheckpointRule {
         {
             outputs.push(Output::Checkpoint);
         }
-        let is_hasty = config.weaknesses.has(Weakness::PurgeBeforeCheckpoint);
+        let is_hasty = mutant!(config.mutants, PurgeBeforeCheckpoint);
         let checkpoint = if is_hasty { Some(applied) } else { report.checkpoint };
         let upto = checkpoint
-            .and_then(|index| self.purge_to(index.0, config.log_kept, slowest(report)))
+            .and_then(|index| self.purge_to(index.0, config.log_kept, slowest(report, self.standby_reached)))
             .map(LogIndex);
         outputs.extend(upto.filter(|upto| report.purged < *upto).map(Output::Purge));
         if core::mem::replace(&mut self.seen, applied).0 + 1 < applied.0 { CHECK_INTERVAL } else { IDLE_TICK }
@@ -110,9 +112,10 @@ impl CheckpointRule {
 }
 
 /// How far the slowest follower is that the log can still serve. Disk that is short is not spent on it.
-fn slowest(report: &Report) -> Option<LogIndex> {
+fn slowest(report: &Report, standby: Option<LogIndex>) -> Option<LogIndex> {
     let answering = report.followers.iter().filter(|follower| follower.silent < SILENCE);
-    let served = answering.map(|follower| follower.reached).filter(|reached| *reached >= report.purged);
+    let served =
+        answering.map(|follower| follower.reached).chain(standby).filter(|reached| *reached >= report.purged);
     served.min().filter(|_| !report.is_short_of_disk)
 }
 
@@ -161,8 +164,8 @@ mod tests {
         let followers = [(9, Duration::ZERO), (10, SILENCE), (30, Duration::ZERO), (40, Duration::ZERO)];
         let mut report =
             Report { purged: LogIndex(10), followers: followers.map(follower).into(), ..Report::default() };
-        assert_eq!(slowest(&report), Some(LogIndex(30)));
+        assert_eq!(slowest(&report, None), Some(LogIndex(30)));
         report.is_short_of_disk = true;
-        assert_eq!(slowest(&report), None);
+        assert_eq!(slowest(&report, None), None);
     }
 }

@@ -5,7 +5,7 @@
 //!   command                                                        when it is added again
 //!   a current value (time, $SYS, settings, a node's report)        the newest replaces the older one, at the end of the queue
 //!   the start or end of a boot                                     dropped if it equals the last such command of its node
-//!   any other (an access list, a removal, a digest)                dropped if the same command is waiting
+//!   any other (an ACL, a removal, a digest)                dropped if the same command is waiting
 //! ```
 
 use alloc::collections::VecDeque;
@@ -17,7 +17,7 @@ use quartet_codec::command::{decode_cluster_command, encode_cluster_command, is_
 /// Maximum number of waiting commands.
 pub const CLUSTER_COMMANDS: usize = 1024;
 
-/// Maximum bytes of waiting commands: several access lists of maximum length.
+/// Maximum bytes of waiting commands: several ACLs of maximum length.
 const CLUSTER_BYTES: usize = 8 << 20;
 
 /// One waiting command.

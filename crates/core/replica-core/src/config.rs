@@ -2,14 +2,14 @@
 
 use core::time::Duration;
 
-use quartet_broker::{LogIndex, NodeId, Weaknesses};
+use quartet_broker::{LogIndex, Mutants, NodeId};
 
 /// The configuration of a member.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Its Raft id.
+    /// The node's Raft id.
     pub node: NodeId,
-    /// The last entry in its log. Entries up to there were made before this process.
+    /// The last entry in the node's log. Entries up to there were made before this process.
     pub log_at_start: LogIndex,
     /// Most bytes of commands in one entry. A larger command gets its own.
     pub batch_bytes: usize,
@@ -27,16 +27,16 @@ pub struct Config {
     pub last_commands: Duration,
     /// The interval of `$SYS`; zero turns it off.
     pub system: Duration,
-    /// How long all members must have known a newer behaviour before it is put in force.
+    /// How long all members must have known a newer cluster version before it is put in force.
     pub upgrade_after: Duration,
     /// A checkpoint is due after this many bytes of applied log.
     pub checkpoint_bytes: u64,
-    /// It is also due when backlogs have this many bytes in memory.
+    /// A checkpoint is also due when backlogs have this many bytes in memory.
     pub backlog_bytes: u64,
     /// Bytes of log that are kept behind the newest checkpoint.
     pub log_kept: u64,
     /// Guards that a test has removed.
-    pub weaknesses: Weaknesses,
+    pub mutants: Mutants,
 }
 
 impl Config {

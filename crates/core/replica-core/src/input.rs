@@ -25,7 +25,7 @@ pub enum Input<'a> {
     Leader {
         /// The term.
         term: u64,
-        /// Its leader, if one is known.
+        /// The term's leader, if one is known.
         leader: Option<NodeId>,
         /// The wall clock, for a leader that has never heard a time stamp.
         wall: Timestamp,
@@ -40,9 +40,9 @@ pub enum Input<'a> {
     PeerSent(StreamId, Proposals),
     /// An entry of [`Append`](crate::Output::Append) is applied here, or will never be.
     EntryDone {
-        /// The term in which it was proposed.
+        /// The term in which the entry was proposed.
         term: u64,
-        /// Whether Raft has refused it, or another leader has replaced it.
+        /// Whether Raft has refused the entry, or another leader has replaced it.
         is_refused: bool,
     },
     /// An entry is applied, and its effects are performed.
@@ -57,14 +57,14 @@ pub enum Input<'a> {
     BootStored(Boot),
     /// The work of [`Upgrade`](crate::Output::Upgrade) is over.
     UpgradeTried {
-        /// Whether the behaviour is in force.
+        /// Whether the cluster version is in force.
         is_done: bool,
     },
-    /// A CONNECT here waits for the last words of a connection on another node.
-    AwaitLastWords(Ticket, ConnectionId),
+    /// A CONNECT here waits for the last commands of a connection on another node.
+    AwaitTakeoverDrain(Ticket, ConnectionId),
     /// The answer to [`AskPeer`](crate::Output::AskPeer).
     PeerAnswered(Ticket, PeerAnswer),
-    /// A peer waits for the last words of a connection here.
+    /// A peer waits for the last commands of a connection here.
     Finish(Ticket, ConnectionId),
     /// The work of [`ReadToEnd`](crate::Output::ReadToEnd) is done, and the outbox was emptied since.
     WasRead(Ticket),
@@ -74,20 +74,22 @@ pub enum Input<'a> {
 
 /// An entry that was just applied.
 pub struct AppliedEntry<'a> {
-    /// The state after it.
+    /// The state after the entry.
     pub broker: &'a Broker,
     /// Lists the voters after it.
     pub voters: &'a dyn Fn() -> Vec<NodeId>,
-    /// Its size in the log.
+    /// The entry's size in the log, in bytes.
     pub bytes: u64,
-    /// Whether it has a leader's time stamp.
+    /// Whether the entry has a leader's time stamp.
     pub is_stamped: bool,
-    /// Whether it has a gap in this node's stream.
+    /// Whether the entry has a gap in this node's stream.
     pub has_own_gap: bool,
     /// The messages that the next checkpoint deletes.
     pub released_messages: usize,
     /// The bytes of backlogs that it writes.
     pub backlog_bytes: u64,
+    /// The number of these backlogs.
+    pub grown_backlogs: usize,
 }
 
 /// What the driver knows of Raft, the disk and the peers.
@@ -95,6 +97,8 @@ pub struct AppliedEntry<'a> {
 pub struct Report {
     /// How long ago a leader was heard, or this leader heard a majority.
     pub led: Option<Duration>,
+    /// Whether other nodes say that they hear a leader, while this one does not.
+    pub are_others_led: bool,
     /// The last committed entry, as far as any leader has told. This node may not have it yet.
     pub committed: LogIndex,
     /// The last entry of this node's log.
@@ -103,12 +107,18 @@ pub struct Report {
     pub checkpoint: Option<LogIndex>,
     /// The last purged entry.
     pub purged: LogIndex,
-    /// What clients wait for in a new cluster or after a start: its first settings, or its access list.
+    /// What clients wait for in a new cluster or after a start: its first settings, or its ACL.
     pub awaited: Option<Serving>,
     /// All members, if this node leads.
     pub members: Vec<MemberReport>,
     /// How far the other members are, if this node leads. A member may be listed twice: with its log, and with a snapshot.
     pub followers: Vec<FollowerReport>,
+    /// Whether this node is a standby.
+    pub stands_by: bool,
+    /// Whether any member is one.
+    pub has_standby: bool,
+    /// On a leader: the last entry of the slowest standby that the log can still serve.
+    pub standby_reached: Option<LogIndex>,
     /// Whether a node of the cluster is short of disk.
     pub is_short_of_disk: bool,
     /// What this node itself is short of.
@@ -124,21 +134,23 @@ pub struct Report {
 /// The place in the log from which a follower goes on.
 #[derive(Clone, Copy, Debug)]
 pub struct FollowerReport {
-    /// The last entry that it has, or that it will have with the snapshot that is under way.
+    /// The last entry that the follower has, or that it will have with the snapshot that is under way.
     pub reached: LogIndex,
-    /// How long ago it answered. It is zero while a snapshot is under way.
+    /// How long ago the follower answered. It is zero while a snapshot is under way.
     pub silent: Duration,
 }
 
 /// A member as its leader sees it.
 #[derive(Clone, Copy, Debug)]
 pub struct MemberReport {
-    /// Its Raft id.
+    /// The member's Raft id.
     pub node: NodeId,
-    /// Whether it has a vote.
+    /// Whether the member has a vote.
     pub is_voter: bool,
-    /// How long ago it answered; `None` if it never has.
+    /// Whether the member should lead.
+    pub rank: crate::LeadRank,
+    /// How long ago the member answered; `None` if it never has.
     pub silent: Option<Duration>,
-    /// The newest behaviour that it knows; `None` if it has not said.
-    pub behaviour: Option<u16>,
+    /// The newest cluster version that the member knows; `None` if it has not said.
+    pub cluster_version: Option<u16>,
 }

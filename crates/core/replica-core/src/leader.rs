@@ -25,8 +25,8 @@ pub(crate) mod voters;
 
 use alloc::vec::Vec;
 
-use quartet_broker::{CALENDAR_SINCE, ClusterCommand, SetDate, Timestamp, Weakness};
-use quartet_codec::batch::BatchWriter;
+use quartet_broker::{Capability, ClusterCommand, SetDate, Timestamp, mutant};
+use quartet_codec::batch::{BatchWriter, SEGMENT_HEAD};
 
 use crate::leader::date::Clocks;
 use crate::leader::voters::Voters;
@@ -76,9 +76,9 @@ impl Leader {
         config: &Config,
         outputs: &mut Vec<Output>,
     ) {
-        if facts.behaviour >= CALENDAR_SINCE {
+        if Capability::Calendar.is_in(facts.cluster_version) {
             let wall = |node| {
-                if node == config.node || config.weaknesses.has(Weakness::OwnClockTrusted) {
+                if node == config.node || mutant!(config.mutants, OwnClockTrusted) {
                     Some(report.wall)
                 } else {
                     peers.wall_of(node, now)
@@ -155,7 +155,8 @@ impl Leader {
         if self.held_until.is_some() {
             return None;
         }
-        let capacity = self.queues.bytes().min(config.batch_bytes) + 128;
+        let capacity =
+            (self.queues.bytes() + SEGMENT_HEAD * self.queues.segments()).min(config.batch_bytes) + 128;
         let mut batch = BatchWriter::new(self.clock.as_mut()?.stamp(now), capacity);
         let mut entry = EntryBudget::new(config.batch_commands, config.batch_bytes, reach);
         while let Some(command) = self.queues.pop_cluster(&mut entry) {

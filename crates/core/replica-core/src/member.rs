@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use quartet_broker::{
-    Boot, Broker, CALENDAR_SINCE, ClusterCommand, CommandNumber, NodeId, Origin, Timestamp, Weakness,
+    Boot, Broker, Capability, ClusterCommand, CommandNumber, LogIndex, NodeId, Origin, Timestamp, mutant,
 };
 
 use crate::backlog::BacklogReads;
@@ -12,12 +12,13 @@ use crate::boot::OwnBoot;
 use crate::checkpoints::CheckpointRule;
 use crate::cluster_queue::{ClusterQueue, QueuedCommand};
 use crate::digests::DigestVotes;
-use crate::last_words::LastWords;
 use crate::leader::Leader;
 use crate::leader::clock::{HeardStamp, ReplicatedClock};
 use crate::serving::{OwnState, ServingRule};
+use crate::standby::StandbyProgress;
 use crate::state_facts::StateFacts;
 use crate::stream::Stream;
+use crate::takeover_drain::TakeoverDrain;
 use crate::vitals::PeerVitals;
 use crate::window::Window;
 use crate::{
@@ -27,6 +28,9 @@ use crate::{
 
 /// The beats for which the vitals of a peer count: several heartbeats.
 const VITALS_HOLD: u32 = 2;
+
+/// The beats for which a node that has failed as leader is not made one for its rank. Each further failure would stop all clients.
+const DECLINES_LEAD: u32 = 300;
 
 /// The protocol of one node: see the documentation of the crate.
 #[derive(Debug)]
@@ -41,13 +45,15 @@ pub struct Member {
     stream: Option<Stream>,
     /// `None` unless this node leads.
     leader: Option<Leader>,
-    /// Every node keeps it, so that a new leader has it.
+    /// The last time stamp heard from a leader. Every node keeps it, so that a new leader has it.
     heard: Option<HeardStamp>,
     serving: ServingRule,
     peers: PeerVitals,
+    standby: StandbyProgress,
+    declines_lead_until: Option<Moment>,
     digests: DigestVotes,
     checkpoints: CheckpointRule,
-    last_words: LastWords,
+    takeover_drain: TakeoverDrain,
     reads: BacklogReads,
     /// An input has left something to send or to append.
     has_news: bool,
@@ -71,9 +77,11 @@ impl Member {
             heard: None,
             serving: ServingRule::new(&config),
             peers: PeerVitals::default(),
+            standby: StandbyProgress::default(),
+            declines_lead_until: None,
             digests: DigestVotes::new(config.log_at_start),
             checkpoints: CheckpointRule::default(),
-            last_words: LastWords::default(),
+            takeover_drain: TakeoverDrain::default(),
             reads: BacklogReads::default(),
             has_news: false,
             check_due: Moment::START,
@@ -110,22 +118,23 @@ impl Member {
             Input::UpgradeTried { is_done } => {
                 self.leader.iter_mut().for_each(|leader| leader.upgrade.tried(now, is_done));
             }
-            Input::AwaitLastWords(ticket, _) if self.lacks(Weakness::LastWordsNotAwaited) => {
+            Input::AwaitTakeoverDrain(ticket, _) if mutant!(self.config.mutants, TakeoverDrainSkipped) => {
                 outputs.push(Output::WaitOver { ticket, is_complete: true });
             }
-            Input::AwaitLastWords(ticket, owner) => self.last_words.ask(now, ticket, owner, outputs),
+            Input::AwaitTakeoverDrain(ticket, owner) => self.takeover_drain.ask(now, ticket, owner, outputs),
             Input::PeerAnswered(ticket, answer) => {
-                self.last_words.answered(now, ticket, answer, outputs);
+                self.takeover_drain.answered(now, ticket, answer, outputs);
                 self.end_waits(outputs);
             }
             Input::Finish(ticket, connection) if self.boot.live() == Some(connection.origin()) => {
-                self.last_words.finish(now, ticket, connection.serial, outputs);
+                self.takeover_drain.finish(now, ticket, connection.serial, outputs);
             }
             // Connections of earlier boots have ended.
             Input::Finish(ticket, _) => outputs.push(Output::WaitOver { ticket, is_complete: true }),
             Input::WasRead(ticket) => {
-                let skips = self.lacks(Weakness::LastCommandsNotAwaited);
-                self.last_words.was_read(ticket, if skips { CommandNumber(0) } else { self.window.last() });
+                let skips = mutant!(self.config.mutants, LastCommandsNotAwaited);
+                self.takeover_drain
+                    .was_read(ticket, if skips { CommandNumber(0) } else { self.window.last() });
                 self.end_waits(outputs);
             }
             Input::Retire => {
@@ -140,7 +149,7 @@ impl Member {
         let stream = self.stream.as_ref().and_then(Stream::opens_at);
         let leader = self.leader.as_ref().and_then(|leader| leader.due(&self.facts, &self.config));
         let news = self.has_news.then_some(Moment::START);
-        [news, self.boot.due, stream, leader, self.last_words.due()].into_iter().flatten().min()
+        [news, self.boot.due, stream, leader, self.takeover_drain.due()].into_iter().flatten().min()
     }
 
     /// When the next [`Input::Check`] is due.
@@ -191,7 +200,7 @@ impl Member {
         self.checkpoints.log_bytes
     }
 
-    /// When this leader puts a newer behaviour in force, if every member knows one.
+    /// When this leader puts a newer cluster version in force, if every member knows one.
     #[must_use]
     pub fn upgrade_due(&self) -> Option<Moment> {
         self.leader.as_ref()?.upgrade.due()
@@ -202,18 +211,22 @@ impl Member {
     pub fn vitals_for(&self, node: NodeId) -> Vitals {
         Vitals {
             is_spared: self.leader.as_ref().and_then(|leader| leader.voters.spare(node)),
+            declines_lead: self.declines_lead_until.is_some(),
+            standby_reached: self.standby.reached,
             ..self.serving.vitals
         }
+    }
+
+    /// How long ago the first entry was applied that a standby lacks. `reached` is its last entry, if Raft knows it.
+    #[must_use]
+    pub fn standby_lag(&self, reached: Option<LogIndex>, now: Moment) -> Duration {
+        self.standby.lag(reached, self.facts.applied, now)
     }
 
     /// Whether no majority is fit without this node. Only then do its disk and memory set terms for the cluster.
     #[must_use]
     pub fn is_needed(&self) -> bool {
         self.serving.is_needed()
-    }
-
-    fn lacks(&self, weakness: Weakness) -> bool {
-        self.config.weaknesses.has(weakness)
     }
 
     fn number(&mut self, now: Moment, parcel: Parcel, outputs: &mut Vec<Output>) {
@@ -231,17 +244,17 @@ impl Member {
     }
 
     fn turn(&mut self, now: Moment, room: usize, outputs: &mut Vec<Output>) {
-        if let Some(command) = self.boot.turn(now, &self.facts, self.config.weaknesses, outputs)
+        if let Some(command) = self.boot.turn(now, &self.facts, self.config.mutants, outputs)
             && !(self.serving.is_sick() && matches!(command, ClusterCommand::NodeUp(_)))
         {
             self.propose(&command);
         }
         self.has_news = false;
-        self.last_words.turn(now, outputs);
+        self.takeover_drain.turn(now, outputs);
         let own = StreamId { node: self.config.node, number: 0 };
         let Some(stream) = &mut self.stream else { return };
         let is_new = stream.open(now);
-        if is_new && !self.config.weaknesses.has(Weakness::SentCommandsForgotten) && self.window.rewind(now) {
+        if is_new && !mutant!(self.config.mutants, SentCommandsForgotten) && self.window.rewind(now) {
             outputs.push(Output::Notice(Notice::Resent));
         }
         let mut next =
@@ -270,7 +283,7 @@ impl Member {
 
     fn check(&mut self, now: Moment, report: &Report, outputs: &mut Vec<Output>) {
         let has_stalled = self.stream.as_ref().is_some_and(|stream| stream.has_stalled(now, &self.window));
-        if has_stalled && !self.lacks(Weakness::StallIgnored) {
+        if has_stalled && !mutant!(self.config.mutants, StallIgnored) {
             self.end_stream(now, StreamEnd::Stall, outputs);
         }
         self.peers.forget_older(self.config.beat() * VITALS_HOLD, now);
@@ -279,7 +292,13 @@ impl Member {
             leader.check(now, report, &self.peers, &self.facts, &self.config, outputs);
             self.has_news |= !leader.queues.is_empty();
         }
-        let serving = self.serving.check(now, report, self.own_state(now, report), outputs);
+        let own = self.own_state(now, report);
+        let serving = self.serving.check(now, report, own, outputs);
+        self.standby.follow(
+            report.has_standby,
+            report.standby_reached.or(own.leader.and_then(|leader| leader.standby_reached)),
+        );
+        self.checkpoints.standby_reached = self.standby.reached;
         let checkpoints = self.checkpoints.check(report, self.facts.applied, &self.config, outputs);
         self.check_due = now.next_tick(Duration::min(serving, checkpoints));
     }
@@ -303,6 +322,7 @@ impl Member {
     }
 
     fn check_voters(&mut self, now: Moment, report: &Report, outputs: &mut Vec<Output>) {
+        self.declines_lead_until.take_if(|until| *until <= now);
         let voters = report
             .members
             .iter()
@@ -315,9 +335,14 @@ impl Member {
             return;
         };
         leader.voters.follow(now, beat, voters);
+        leader.voters.set_ranks(report.members.iter().map(|member| (member.node, member.rank)).collect());
         let hand_over =
             leader.voters.hand_over(now, beat, own, self.serving.unapplied(now), self.serving.is_sick());
-        outputs.extend(hand_over.filter(|_| !self.config.weaknesses.has(Weakness::SickLeaderStays)));
+        if hand_over.is_some() {
+            self.declines_lead_until = Some(now + beat * DECLINES_LEAD);
+        }
+        let hand_over = hand_over.or_else(|| leader.voters.give_way(now, beat, own.0));
+        outputs.extend(hand_over.filter(|_| !mutant!(self.config.mutants, SickLeaderStays)));
     }
 
     fn follow_leader(
@@ -335,7 +360,7 @@ impl Member {
         }
         if leads && self.leader.is_none() {
             let awaits_date = self.heard.is_none()
-                && self.facts.behaviour >= CALENDAR_SINCE
+                && Capability::Calendar.is_in(self.facts.cluster_version)
                 && self.facts.time > Timestamp(0);
             let clock = (!awaits_date).then(|| {
                 let (clock, cut) = ReplicatedClock::begin(self.facts.time, self.heard, now, wall);
@@ -363,6 +388,7 @@ impl Member {
     fn applied(&mut self, now: Moment, entry: &AppliedEntry<'_>, outputs: &mut Vec<Output>) {
         let broker = entry.broker;
         self.follow_state(now, broker, outputs);
+        self.standby.applied(broker.index(), now);
         if entry.has_own_gap {
             self.end_stream(now, StreamEnd::Gap, outputs);
         }
@@ -370,7 +396,9 @@ impl Member {
             self.heard = Some(HeardStamp { stamp: broker.time(), at: now });
         }
 
-        self.checkpoints.applied(broker.index(), entry.bytes, broker.changed() + entry.released_messages);
+        // Each broadcast changes the same sessions again. The bytes of their items say when these are due.
+        let changed = broker.changed().saturating_sub(entry.grown_backlogs);
+        self.checkpoints.applied(broker.index(), entry.bytes, changed + entry.released_messages);
         self.checkpoints.backlog_bytes = entry.backlog_bytes;
         if self.leader.is_some() {
             outputs.extend(self.reads.follow(now, broker).map(Output::ReadBacklog));
@@ -385,7 +413,7 @@ impl Member {
         self.digests = DigestVotes::new(self.config.log_at_start);
         self.checkpoints.begun();
         // The effects of its entries were skipped, so this node does not know what its clients should have received.
-        if !self.lacks(Weakness::SnapshotKeepsConnections) {
+        if !mutant!(self.config.mutants, SnapshotKeepsConnections) {
             outputs.push(Output::CloseAll(CloseAllReason::SnapshotInstalled));
         }
         self.follow_state(now, broker, outputs);
@@ -399,21 +427,25 @@ impl Member {
         self.boot.follow(cursor);
         if was_live != self.boot.is_live {
             self.check_due = Moment::START;
-            if !self.lacks(Weakness::OldCommandsKept) {
+            if !mutant!(self.config.mutants, OldCommandsKept) {
                 outputs.push(Output::Free(self.window.clear()));
             }
             outputs.push(Output::Live(self.boot.live()));
-            if was_live && !self.lacks(Weakness::ConnectionsOutliveBoot) {
+            if was_live && !mutant!(self.config.mutants, ConnectionsOutliveBoot) {
                 outputs.push(Output::CloseAll(CloseAllReason::BootEnded(own)));
             }
         }
         if let Some(cursor) = cursor {
-            self.window.pass(now, cursor, outputs);
+            self.window.pass(now, cursor, broker.is_broadcasting(), outputs);
         }
         self.end_waits(outputs);
     }
 
     fn end_waits(&mut self, outputs: &mut Vec<Output>) {
-        self.last_words.follow(self.facts.applied, self.boot.is_live.then(|| self.window.cursor()), outputs);
+        self.takeover_drain.follow(
+            self.facts.applied,
+            self.boot.is_live.then(|| self.window.cursor()),
+            outputs,
+        );
     }
 }

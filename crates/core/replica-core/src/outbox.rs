@@ -9,7 +9,7 @@ use core::mem::take;
 use core::ops::AddAssign;
 
 use bytes::BytesMut;
-use quartet_broker::{ConnectionCommand, Origin, Weakness, Weaknesses};
+use quartet_broker::{ConnectionCommand, Mutants, Origin, mutant};
 use quartet_codec::batch::put_numbered_command;
 
 use crate::Moment;
@@ -24,26 +24,26 @@ const PARCEL_COMMANDS: u32 = 1024;
 /// Most [`steps`] of one parcel. A command with more has its own.
 const PARCEL_STEPS: u64 = 4096;
 
-/// A CONNECT, the end of a connection, or a filter costs about as much as so many deliveries.
+/// A CONNECT, a disconnect or a filter costs about as much as this many deliveries.
 const SESSION_STEPS: u64 = 8;
 
 /// What became of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pushed {
-    /// It is in a parcel.
+    /// The command is in a parcel.
     Packed,
-    /// It takes turns with the wide commands of other connections.
+    /// The command takes turns with the wide commands of other connections.
     Held,
-    /// Its boot is not live, so it could never be applied.
+    /// The command's boot is not live, so it could never be applied.
     Dropped,
 }
 
 /// Bytes taken from each part of the window. The driver gives out permits for them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct WindowCost {
-    /// Of the part for all commands.
+    /// Bytes taken from the part for all commands.
     pub small: usize,
-    /// Of the part for large payloads.
+    /// Bytes taken from the part for large payloads.
     pub large: usize,
     /// The receivers of wide commands. Tell them to [`Outbox::free`].
     pub receivers: u64,
@@ -65,7 +65,7 @@ pub struct Parcel {
     pub(crate) commands: BytesMut,
     pub(crate) cost: WindowCost,
     pub(crate) steps: u64,
-    /// When its first command came.
+    /// When the parcel's first command arrived.
     pub(crate) since: Moment,
 }
 
@@ -74,16 +74,16 @@ pub struct Parcel {
 pub struct Outbox {
     live: Option<Origin>,
     parcels: Vec<Parcel>,
-    scratch: BytesMut,
+
     turns: Turns,
-    weaknesses: Weaknesses,
+    mutants: Mutants,
 }
 
 impl Outbox {
-    /// An empty one with planted bugs.
+    /// Creates an empty outbox with planted bugs.
     #[must_use]
-    pub fn weakened(weaknesses: Weaknesses) -> Self {
-        Self { weaknesses, ..Self::default() }
+    pub fn mutants(mutants: Mutants) -> Self {
+        Self { mutants, ..Self::default() }
     }
 
     /// Follows [`Output::Live`](crate::Output::Live).
@@ -92,7 +92,7 @@ impl Outbox {
         self.live = live;
     }
 
-    /// Adds a command whose messages have so many receivers, and has `pay` pay for its length.
+    /// Adds a command with the number of receivers of its messages. Calls `pay` to charge its length to the window.
     pub fn push(
         &mut self,
         command: &ConnectionCommand,
@@ -104,14 +104,11 @@ impl Outbox {
         if self.live != Some(connection.origin()) {
             return Pushed::Dropped;
         }
-        let counted = if self.weaknesses.has(Weakness::StepsUncounted) { 0 } else { receivers };
+        let counted = mutant!(self.mutants, StepsUncounted, right = receivers, wrong = 0);
         let (steps, receivers) = (steps(command) + counted, if receivers < WIDE { 0 } else { receivers });
-        let encode = |out: &mut BytesMut| WindowCost {
-            receivers,
-            ..pay(put_numbered_command(command, &mut self.scratch, out))
-        };
+        let encode = |out: &mut BytesMut| WindowCost { receivers, ..pay(put_numbered_command(command, out)) };
         if self.turns.lets_pass(connection.serial, receivers)
-            || receivers == 0 && self.weaknesses.has(Weakness::TurnOvertaken)
+            || receivers == 0 && mutant!(self.mutants, TurnOvertaken)
         {
             pack(&mut self.parcels, connection.origin(), steps, now, encode);
             return Pushed::Packed;
@@ -166,7 +163,7 @@ impl Outbox {
         take(&mut self.parcels)
     }
 
-    /// The number of commands in it, and their bytes.
+    /// The number of commands in the outbox, and their size in bytes.
     #[must_use]
     pub fn held(&self) -> (u64, u64) {
         let parcels = self.parcels.iter().map(|parcel| (parcel.count.into(), parcel.commands.len() as u64));

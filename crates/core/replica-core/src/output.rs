@@ -13,9 +13,9 @@ use crate::{HandOverReason, Proposals, Serving, StreamEnd, Ticket, WindowCost};
 pub enum Output {
     /// Open a stream of proposals to this leader.
     OpenStream(NodeId),
-    /// Drop that stream, with all that it has not sent.
+    /// Drop the stream to the leader, with all that it has not sent.
     CloseStream,
-    /// Send this on it.
+    /// Send these proposals on the stream to the leader.
     Send(Proposals),
     /// End the streams of all peers: this node leads no more, or an entry was refused. They send their commands again.
     EndPeerStreams,
@@ -25,7 +25,7 @@ pub enum Output {
         term: u64,
         /// The content of the entry.
         batch: Bytes,
-        /// The number of its commands.
+        /// The number of the entry's commands.
         commands: u32,
     },
     /// These bytes of the window are free again.
@@ -46,17 +46,17 @@ pub enum Output {
     ReadBacklog(BacklogRead),
     /// Purge the log up to this entry.
     Purge(LogIndex),
-    /// Ask all members once more, put the next behaviour in force, and answer with [`UpgradeTried`](crate::Input::UpgradeTried).
+    /// Ask all members once more, put the next cluster version in force, and answer with [`UpgradeTried`](crate::Input::UpgradeTried).
     Upgrade,
     /// Pass [`Finish`](crate::Input::Finish) to the node of this connection, and answer with [`PeerAnswered`](crate::Input::PeerAnswered).
     AskPeer(Ticket, ConnectionId),
     /// Read the socket of the connection with this serial to its end, and answer with [`WasRead`](crate::Input::WasRead).
     ReadToEnd(Ticket, u64),
-    /// A wait for last words is over.
+    /// A wait for last commands is over.
     WaitOver {
         /// The wait.
         ticket: Ticket,
-        /// False if it was given up.
+        /// False if the wait was given up.
         is_complete: bool,
     },
     /// This node must stop.
@@ -68,7 +68,7 @@ pub enum Output {
 /// Why all connections of this node are to be closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CloseAllReason {
-    /// Their boot is over. The node continues with the next boot.
+    /// The boot of the connections is over. The node continues with the next boot.
     BootEnded(Origin),
     /// No leader was heard for the time [`leaderless`](crate::Config::leaderless), so nothing can be acknowledged here.
     NoLeader,
@@ -81,7 +81,7 @@ pub enum CloseAllReason {
 /// Why a node must stop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Failure {
-    /// It was removed from the cluster.
+    /// The node was removed from the cluster.
     Removed,
     /// The log knows a later boot than the disk, so the disk is an old copy.
     StaleBoot {
@@ -90,7 +90,7 @@ pub enum Failure {
         /// The boot in the log.
         known: Boot,
     },
-    /// Its state differed from the majority's after this entry.
+    /// The node's state differed from the majority's after this entry.
     Diverged(LogIndex),
 }
 
@@ -99,7 +99,7 @@ pub enum Failure {
 pub enum Notice {
     /// A command took this long until it was applied here.
     CommandTook(Duration),
-    /// So many commands were dropped, because their boot is over.
+    /// This many commands were dropped, because their boot is over.
     DeadBoot(u32),
     /// The stream to the leader has ended.
     StreamEnded(StreamEnd),

@@ -6,7 +6,7 @@ pub(crate) mod sickness;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use quartet_broker::{LogIndex, Weakness, Weaknesses};
+use quartet_broker::{LogIndex, Mutants, mutant};
 
 use crate::serving::sickness::{DelayRule, ShortageRule, Sickness, Since};
 use crate::{CloseAllReason, Config, IDLE_TICK, Moment, Output, Report, Vitals};
@@ -18,6 +18,12 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// The most of an earlier wait that the vitals still show. After an outage of hours, nodes are compared again within seconds.
 const LONGEST_MEMORY: Duration = Duration::from_secs(5);
 
+/// A new leader has called each node that it can reach after so many beats.
+const UNCALLED: u32 = 2;
+
+/// After a switch-over a node serves on for so many beats, until balancers have noticed.
+const HANDING_OVER: u32 = 5;
+
 /// Whether this node serves clients, or why not. Unless it is [`Serving::Yes`], CONNECT is refused and the node is reported as not ready.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Serving {
@@ -27,16 +33,20 @@ pub enum Serving {
     Forming,
     /// No leader was heard for the time [`leaderless`](Config::leaderless).
     NoLeader,
-    /// It would fail its clients, and other nodes do not.
+    /// The node would fail its clients, and other nodes do not.
     Sick(Sickness),
     /// There is a leader, but this node has too many entries to apply, or one has waited too long.
     Behind,
     /// The start of this boot is not applied yet.
     BootNotApplied,
+    /// The node asks the other members whether another cluster has replaced this one.
+    AskingMembers,
     /// This node has formed the cluster, and the first settings are not in force yet.
     FirstRules,
-    /// The configured access list is not in force yet.
+    /// The configured ACL is not in force yet.
     AccessList,
+    /// The node is well, and follows the log for a standby site.
+    Standby,
     /// The node is shutting down or has failed.
     Stopping,
 }
@@ -46,6 +56,12 @@ impl Serving {
     #[must_use]
     pub fn is_yes(self) -> bool {
         self == Self::Yes
+    }
+
+    /// Whether this node has lost its leader.
+    #[must_use]
+    pub fn is_leaderless(self) -> bool {
+        matches!(self, Self::NoLeader | Self::Sick(Sickness::Uncalled))
     }
 
     /// The reason as text.
@@ -58,8 +74,10 @@ impl Serving {
             Self::Sick(sickness) => sickness.reason(),
             Self::Behind => "behind in applying the log",
             Self::BootNotApplied => "the start of this node is not committed yet",
+            Self::AskingMembers => "asking the other members whether this cluster has been replaced",
             Self::FirstRules => "the first settings of this cluster are not committed yet",
-            Self::AccessList => "the access list that the configuration names is not in force yet",
+            Self::AccessList => "the ACL that the configuration names is not in force yet",
+            Self::Standby => "it is a standby: clients belong to the main site",
             Self::Stopping => "stopping",
         }
     }
@@ -76,7 +94,7 @@ pub(crate) struct OwnState {
     pub(crate) leader: Option<Vitals>,
 }
 
-/// Decides it.
+/// Decides whether this node serves clients.
 #[derive(Debug)]
 pub(crate) struct ServingRule {
     serving: Serving,
@@ -86,31 +104,35 @@ pub(crate) struct ServingRule {
     led: Option<Moment>,
     keeping_up: KeepingUp,
     beat: Duration,
-    /// It has served since it last closed its clients.
+    /// The node has served since it last closed its clients.
     has_clients: bool,
     delays: DelayRule,
     shortage: ShortageRule,
     out: Since,
+    others_led: Since,
+    standby: Since,
     checked: Moment,
-    weaknesses: Weaknesses,
+    mutants: Mutants,
     pub(crate) vitals: Vitals,
 }
 
 impl ServingRule {
     pub(crate) fn new(config: &Config) -> Self {
         let keeping_up = KeepingUp::new(config.silence);
-        let (has_clients, delays, shortage, out, checked, vitals) = Default::default();
+        let (has_clients, delays, shortage, out, others_led, standby, checked, vitals) = Default::default();
         Self {
             serving: Serving::Forming,
             leaderless: config.leaderless,
             led: None,
             keeping_up,
             beat: config.beat(),
-            weaknesses: config.weaknesses,
+            mutants: config.mutants,
             has_clients,
             delays,
             shortage,
             out,
+            others_led,
+            standby,
             checked,
             vitals,
         }
@@ -148,13 +170,18 @@ impl ServingRule {
         let delay = self
             .delays
             .check(now, self.beat, (lag, stall), usual)
-            .filter(|_| !self.weaknesses.has(Weakness::SlowNodeStays));
+            .filter(|_| !mutant!(self.mutants, SlowNodeStays));
         let shortage = self
             .shortage
             .check(now, self.beat, report.shortage, leader.and_then(|leader| leader.is_spared))
-            .filter(|_| !self.weaknesses.has(Weakness::ShortNodeStays));
+            .filter(|_| !mutant!(self.mutants, ShortNodeStays));
+        let is_uncalled = self.others_led.follow(report.are_others_led, now) >= Some(self.beat * UNCALLED);
+        let stands_by = self
+            .standby
+            .follow(report.stands_by, now)
+            .is_some_and(|time| !self.has_clients || time >= self.beat * HANDING_OVER);
         let serving = if silent >= self.leaderless {
-            Serving::NoLeader
+            if is_uncalled { Serving::Sick(Sickness::Uncalled) } else { Serving::NoLeader }
         } else if let Some(sickness) = shortage.or(delay) {
             Serving::Sick(sickness)
         } else if is_behind {
@@ -162,12 +189,12 @@ impl ServingRule {
         } else if !is_live {
             Serving::BootNotApplied
         } else {
-            report.awaited.unwrap_or(Serving::Yes)
+            report.awaited.unwrap_or(if stands_by { Serving::Standby } else { Serving::Yes })
         };
         let before = core::mem::replace(&mut self.serving, serving);
         if before != serving {
             outputs.push(Output::Serving(serving));
-            if serving == Serving::NoLeader && before != Serving::Forming {
+            if matches!(serving, Serving::NoLeader | Serving::Standby) && before != Serving::Forming {
                 outputs.push(Output::CloseAll(CloseAllReason::NoLeader));
             } else if self.is_sick() {
                 outputs.push(Output::CloseAll(CloseAllReason::Sick));
@@ -182,10 +209,10 @@ impl ServingRule {
             stall,
             is_fit: self.has_clients && report.shortage.is_none(),
             out_for: self.out.follow(self.is_sick() && is_live, now).unwrap_or_default(),
-            is_spared: None,
             wall: report.wall,
+            ..Vitals::default()
         };
-        let is_idle = serving.is_yes()
+        let is_idle = (serving.is_yes() || serving == Serving::Standby)
             && stall < self.beat
             && report.committed <= applied
             && silent + IDLE_TICK < self.leaderless;

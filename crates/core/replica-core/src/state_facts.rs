@@ -10,7 +10,7 @@ pub(crate) struct StateFacts {
     pub(crate) applied: LogIndex,
     pub(crate) time: Timestamp,
     pub(crate) date: Timestamp,
-    pub(crate) behaviour: u16,
+    pub(crate) cluster_version: u16,
     pub(crate) reach: u64,
     pub(crate) has_work: bool,
     pub(crate) has_system: bool,
@@ -21,7 +21,8 @@ pub(crate) struct StateFacts {
 
 impl StateFacts {
     pub(crate) fn follow(&mut self, broker: &Broker) {
-        (self.applied, self.time, self.behaviour) = (broker.index(), broker.time(), broker.behaviour());
+        (self.applied, self.time, self.cluster_version) =
+            (broker.index(), broker.time(), broker.cluster_version());
         (self.has_work, self.has_system) = (broker.has_work(), broker.has_system());
         // A lost read is noticed after an entry.
         self.has_deadline = broker.next_deadline().is_some() || crate::backlog::is_awaited(broker);

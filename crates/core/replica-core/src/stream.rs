@@ -27,7 +27,7 @@ use crate::{Moment, Notice, Output};
 /// again only makes the log longer.
 const STALL: Duration = Duration::from_secs(2);
 
-/// The maximum of this time, after several stalls in a row.
+/// The longest stall timeout, reached after several stalls in a row.
 const LONGEST_STALL: Duration = Duration::from_secs(16);
 
 /// The wait between two attempts. It is doubled up to the maximum.
@@ -51,7 +51,7 @@ pub struct Proposals {
 pub struct PricedCommands {
     /// The commands.
     pub numbered: NumberedCommands,
-    /// Their steps, as their node has counted them. Nodes before 0.5.0 do not.
+    /// The steps of applying the commands, as their node has counted them. Nodes before 0.5.0 do not count them.
     pub steps: Option<u64>,
 }
 
@@ -125,7 +125,7 @@ impl Stream {
         }
     }
 
-    /// Opens it if its pause is over, and returns whether it did.
+    /// Opens the stream if its pause is over, and returns whether it did.
     pub(crate) fn open(&mut self, now: Moment) -> bool {
         let is_due = self.opens_at().is_some_and(|until| until <= now);
         if is_due {
@@ -138,7 +138,7 @@ impl Stream {
         window.stalled_since().is_some_and(|since| now - since > self.stall)
     }
 
-    /// Ends it, if it is open.
+    /// Ends the stream, if it is open.
     pub(crate) fn end(&mut self, now: Moment, why: StreamEnd, outputs: &mut Vec<Output>) {
         let Phase::Open { since } = self.phase else { return };
         if now - since > LONGEST_BACKOFF * 2 {

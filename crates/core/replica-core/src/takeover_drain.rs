@@ -19,12 +19,12 @@ use quartet_broker::{CommandNumber, ConnectionId, LogIndex, NodeId};
 use crate::{Moment, Output};
 
 /// The longest wait: many commits of a busy cluster. It also bounds the number of waits.
-pub const LAST_WORDS: Duration = Duration::from_millis(1800);
+pub const DRAIN_TIMEOUT: Duration = Duration::from_millis(1800);
 
 /// A node that did not answer is not asked again for this time: otherwise all clients that leave it would wait.
 const SILENT: Duration = Duration::from_secs(2);
 
-/// The name of a wait. A later one has a higher number.
+/// Identifies a wait. A later wait has a higher number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ticket(pub u64);
 
@@ -33,9 +33,9 @@ pub struct Ticket(pub u64);
 pub enum PeerAnswer {
     /// All commands of the connection are in the log up to this entry.
     Applied(LogIndex),
-    /// Its release does not know the call.
+    /// The peer's release does not know the call.
     Unknown,
-    /// It cannot be reached.
+    /// The peer cannot be reached.
     Failed,
 }
 
@@ -48,17 +48,17 @@ enum Awaited {
     Command(u64),
 }
 
-/// The waits of both sides.
+/// This node's waits, both as the node that asks and as the node that is asked.
 #[derive(Debug, Default)]
-pub(crate) struct LastWords {
-    /// With their deadlines, which rise with the tickets.
+pub(crate) struct TakeoverDrain {
+    /// The open waits with their deadlines, which rise with the tickets.
     waits: BTreeMap<Ticket, (Moment, Awaited)>,
     by_awaited: BTreeSet<(Awaited, Ticket)>,
-    /// Since when. One for each member at most.
+    /// The nodes that did not answer, and since when. Each member has at most one entry.
     silent: BTreeMap<NodeId, Moment>,
 }
 
-impl LastWords {
+impl TakeoverDrain {
     pub(crate) fn ask(
         &mut self,
         now: Moment,
@@ -69,7 +69,7 @@ impl LastWords {
         if self.silent.get(&owner.node).is_some_and(|since| now - *since < SILENT) {
             return outputs.push(Output::WaitOver { ticket, is_complete: false });
         }
-        self.wait(ticket, now + LAST_WORDS, Awaited::Peer(owner.node));
+        self.wait(ticket, now + DRAIN_TIMEOUT, Awaited::Peer(owner.node));
         outputs.push(Output::AskPeer(ticket, owner));
     }
 
@@ -93,7 +93,7 @@ impl LastWords {
     }
 
     pub(crate) fn finish(&mut self, now: Moment, ticket: Ticket, serial: u64, outputs: &mut Vec<Output>) {
-        self.wait(ticket, now + LAST_WORDS, Awaited::Socket);
+        self.wait(ticket, now + DRAIN_TIMEOUT, Awaited::Socket);
         outputs.push(Output::ReadToEnd(ticket, serial));
     }
 

@@ -10,6 +10,7 @@ use quartet_codec::batch::{BatchReader, Segment};
 use quartet_codec::command::decode_cluster_command;
 
 use super::*;
+use crate::backlog::Sweep;
 
 const OWN: Origin = Origin { node: NodeId(1), boot: Boot(4) };
 const OTHER: Origin = Origin { node: NodeId(2), boot: Boot(1) };
@@ -40,7 +41,7 @@ impl Bench {
             checkpoint_bytes: u64::MAX,
             backlog_bytes: u64::MAX,
             log_kept: 0,
-            weaknesses: Default::default(),
+            mutants: Default::default(),
         };
         let broker = Broker::new(1, Settings::default());
         let member = Member::new(config, OWN.boot, &broker);
@@ -71,10 +72,19 @@ impl Bench {
     fn entry(&mut self, change: impl FnOnce(&mut Broker)) -> Vec<Output> {
         self.broker.begin_entry(LogIndex(self.broker.index().0 + 1), Timestamp(1));
         change(&mut self.broker);
-        let (bytes, is_stamped, has_own_gap, released_messages, backlog_bytes) = Default::default();
+        let (bytes, is_stamped, has_own_gap, released_messages, backlog_bytes, grown_backlogs) =
+            Default::default();
         let (broker, voters) = (&self.broker, &Vec::new);
-        let entry =
-            AppliedEntry { broker, voters, bytes, is_stamped, has_own_gap, released_messages, backlog_bytes };
+        let entry = AppliedEntry {
+            broker,
+            voters,
+            bytes,
+            is_stamped,
+            has_own_gap,
+            released_messages,
+            backlog_bytes,
+            grown_backlogs,
+        };
         let mut outputs = Vec::new();
         self.member.handle(self.now, Input::Applied(entry), &mut outputs);
         outputs
@@ -217,10 +227,23 @@ fn clients_are_closed_once_after_some_seconds_without_a_leader() {
 }
 
 #[test]
+fn no_client_waits_at_a_node_that_alone_hears_no_leader() {
+    let mut bench = Bench::led_by(OTHER.node);
+    bench.tell(Input::Check(&led()));
+    let closed =
+        vec![Output::Serving(Serving::Sick(Sickness::Uncalled)), Output::CloseAll(CloseAllReason::Sick)];
+    for (milliseconds, expected) in [(2000, vec![]), (3000, closed)] {
+        bench.pass(milliseconds);
+        assert_eq!(bench.tell(Input::Check(&Report { are_others_led: true, ..Report::default() })), expected);
+    }
+    assert_eq!(bench.tell(Input::Check(&led())), [Output::Serving(Serving::Yes)]);
+}
+
+#[test]
 fn a_node_that_did_not_answer_is_not_waited_for_again() {
     let mut bench = Bench::led_by(OTHER.node);
     let ask =
-        |bench: &mut Bench, ticket| bench.tell(Input::AwaitLastWords(Ticket(ticket), connection(OTHER)));
+        |bench: &mut Bench, ticket| bench.tell(Input::AwaitTakeoverDrain(Ticket(ticket), connection(OTHER)));
     let over = |ticket, is_complete| [Output::WaitOver { ticket: Ticket(ticket), is_complete }];
     assert_eq!(ask(&mut bench, 1), [Output::AskPeer(Ticket(1), connection(OTHER))]);
     assert_eq!(bench.tell(Input::PeerAnswered(Ticket(1), PeerAnswer::Applied(LogIndex(3)))), []);
@@ -236,9 +259,10 @@ fn a_leader_ends_silent_boots_and_upgrades_when_all_have_been_ready_for_long() {
     let mut check = |milliseconds, silent| {
         let member = |node| MemberReport {
             is_voter: true,
+            rank: Default::default(),
             node,
             silent: Some(Duration::from_secs(silent)),
-            behaviour: Some(9),
+            cluster_version: Some(9),
         };
         bench.pass(milliseconds);
         let mut outputs =
@@ -254,4 +278,36 @@ fn a_leader_ends_silent_boots_and_upgrades_when_all_have_been_ready_for_long() {
         [(false, false), (true, false), (false, false)]
     );
     assert_eq!([check(588_000, 0), check(1000, 0)], [(false, true), (false, false)]);
+}
+
+#[test]
+fn a_stored_broadcast_keeps_its_message_alive() {
+    use quartet_broker::{Broadcast, Delivery, MessageHandle, NEWEST_CLUSTER_VERSION, Row, RowKey};
+    use quartet_codec::rows::{decode_row, put_key, put_row};
+    let mut header = Broker::new(1, Settings::default()).freeze().header().clone();
+    let delivery = Delivery::new(MessageHandle(7).in_backlog(), quartet_packet::QoS::ExactlyOnce, 9);
+    header.cluster_version = NEWEST_CLUSTER_VERSION;
+    header.broadcasts.0.push(Broadcast { delivery, is_admitted: true, slots: vec![0, u64::MAX] });
+    let (row, mut key, mut value) = (Row::Header(header), Vec::new(), bytes::BytesMut::new());
+    put_key(&RowKey::Header, &mut key);
+    put_row(&row, &mut value);
+    assert_eq!(decode_row(&key, value.freeze()).as_ref(), Ok(&row));
+    let mut sweep = Sweep::new(Vec::new());
+    sweep.row(&row);
+    assert!(sweep.is_live(7));
+}
+
+#[test]
+fn the_next_broadcast_waits_until_the_last_one_is_spread() {
+    let (mut window, mut outputs) = (window::Window::default(), Vec::new());
+    let cost = |receivers| WindowCost { receivers, ..WindowCost::default() };
+    let since = Moment::START;
+    window.push(
+        since,
+        Parcel { origin: OWN, count: 1, commands: Default::default(), cost: cost(50_000), steps: 1, since },
+    );
+    for (is_broadcasting, freed) in [(true, 49_999), (true, 49_999), (false, 1)] {
+        window.pass(since, CommandNumber(1), is_broadcasting, &mut outputs);
+        assert_eq!(outputs.last(), Some(&Output::Free(cost(freed))));
+    }
 }

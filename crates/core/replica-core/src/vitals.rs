@@ -3,7 +3,7 @@
 use alloc::collections::BTreeMap;
 use core::time::Duration;
 
-use quartet_broker::{NodeId, Timestamp};
+use quartet_broker::{LogIndex, NodeId, Timestamp};
 
 use crate::Moment;
 use crate::leader::clock::later;
@@ -13,15 +13,19 @@ use crate::leader::clock::later;
 pub struct Vitals {
     /// How long entries have lately waited there until they were applied.
     pub lag: Duration,
-    /// How long none of its own proposals has been applied, or its calls to the leader have failed.
+    /// How long none of the node's own proposals has been applied, or its calls to the leader have failed.
     pub stall: Duration,
-    /// It serves clients, and has disk and memory.
+    /// The node serves clients, and has disk and memory.
     pub is_fit: bool,
-    /// How long it has been out of service while its boot is live.
+    /// How long the node has been out of service while its boot is live.
     pub out_for: Duration,
     /// From a leader: whether a majority is fit without the node that is told. `None` while that is not known.
     pub is_spared: Option<bool>,
-    /// Its wall clock.
+    /// The node has lately handed the leadership over for a fault of its own, and does not want it back.
+    pub declines_lead: bool,
+    /// From a leader: the log is to be kept from here on, for a standby.
+    pub standby_reached: Option<LogIndex>,
+    /// The node's wall clock.
     pub wall: Timestamp,
 }
 

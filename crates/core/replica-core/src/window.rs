@@ -19,7 +19,7 @@ use quartet_codec::batch::NumberedCommands;
 
 use crate::{Moment, Notice, Output, Parcel, PricedCommands, WindowCost};
 
-/// A large command gets this long for each byte, as on a line of 4 Mbit/s. It travels to the leader, and back in its entry.
+/// The time allowed per byte of a large command, as at 4 Mbit/s. The command travels to the leader, and back in its entry.
 const BYTE_TIME: Duration = Duration::from_micros(2);
 
 /// The window of one boot.
@@ -36,6 +36,8 @@ pub(crate) struct Window {
     timed: Option<(u64, Moment)>,
     kept: VecDeque<(PricedCommands, WindowCost)>,
     bytes: usize,
+    /// One receiver stays under way while the state spreads a broadcast. So the next command that has to go alone waits, and no other.
+    withheld: u64,
 }
 
 fn last_of(PricedCommands { numbered, .. }: &PricedCommands) -> u64 {
@@ -87,8 +89,12 @@ impl Window {
         &mut self,
         now: Moment,
         CommandNumber(cursor): CommandNumber,
+        is_broadcasting: bool,
         outputs: &mut Vec<Output>,
     ) {
+        if !is_broadcasting && self.withheld > 0 {
+            outputs.push(Output::Free(self.drop_up_to(0)));
+        }
         if cursor <= self.cursor {
             return;
         }
@@ -96,7 +102,10 @@ impl Window {
         if let Some((_, since)) = self.timed.take_if(|(number, _)| *number <= cursor) {
             outputs.push(Output::Notice(Notice::CommandTook(now - since)));
         }
-        outputs.push(Output::Free(self.drop_up_to(cursor)));
+        let mut freed = self.drop_up_to(cursor);
+        self.withheld = freed.receivers.min(is_broadcasting.into());
+        freed.receivers -= self.withheld;
+        outputs.push(Output::Free(freed));
     }
 
     /// Drops all commands. The next one has the number 1.
@@ -105,7 +114,8 @@ impl Window {
     }
 
     fn drop_up_to(&mut self, number: u64) -> WindowCost {
-        let mut freed = WindowCost::default();
+        let mut freed =
+            WindowCost { receivers: core::mem::take(&mut self.withheld), ..WindowCost::default() };
         while let Some((segment, cost)) = self.kept.pop_front_if(|(segment, _)| last_of(segment) <= number) {
             self.bytes -= segment.numbered.commands.len();
             freed += cost;
@@ -113,7 +123,7 @@ impl Window {
         freed
     }
 
-    /// The last number that was given.
+    /// The last command number that was assigned.
     pub(crate) fn last(&self) -> CommandNumber {
         CommandNumber(self.last)
     }

@@ -20,7 +20,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::mem;
 
-use quartet_broker::{Message, MessageHandle, PagedMap, Weakness, Weaknesses};
+use quartet_broker::{Message, MessageHandle, Mutants, PagedMap, mutant};
 use quartet_codec::message::decode_message;
 
 use crate::backlog::{BacklogBuffer, UnwrittenMessage};
@@ -52,7 +52,7 @@ pub struct MessageStore {
     /// Items and messages of backlogs. The fields above know nothing of them.
     pub backlog: BacklogBuffer,
     /// Guards that a test has removed.
-    pub weaknesses: Weaknesses,
+    pub mutants: Mutants,
 }
 
 /// Where a message is.
@@ -131,7 +131,7 @@ impl MessageStore {
         }
         if handle.0 < self.due {
             self.released.push(handle);
-            if handle.0 >= self.fetched && !self.weaknesses.has(Weakness::ReleasedMessagesNotKept) {
+            if handle.0 >= self.fetched && !mutant!(self.mutants, ReleasedMessagesNotKept) {
                 self.kept.extend(held.map(|message| (handle, message)));
             }
         }
@@ -198,9 +198,11 @@ impl MessageStore {
     pub fn evict(&mut self, limit: u64, most: usize) -> Vec<Arc<Message>> {
         let mut evicted = Vec::new();
         while self.bytes > limit && evicted.len() < most {
-            let oldest = self.held.first_key_value().map(|(handle, _)| *handle).filter(|handle| {
-                *handle < self.written || self.weaknesses.has(Weakness::EvictedBeforeWritten)
-            });
+            let oldest = self
+                .held
+                .first_key_value()
+                .map(|(handle, _)| *handle)
+                .filter(|handle| *handle < self.written || mutant!(self.mutants, EvictedBeforeWritten));
             let Some(message) = oldest.and_then(|handle| self.held.remove(&handle)) else { break };
             self.bytes -= size(&message);
             evicted.push(message);
@@ -214,7 +216,7 @@ impl MessageStore {
         (self.held.len() + self.slices.len()) as u64
     }
 
-    /// Bytes of their payloads, properties and topics.
+    /// Bytes of the messages' payloads, properties and topics.
     #[must_use]
     pub fn bytes(&self) -> u64 {
         self.bytes

@@ -23,9 +23,9 @@ pub struct EntryOutcome {
     pub own_gap: bool,
     /// The entry has a QoS 0 message of one of this node's connections.
     pub own_qos0: bool,
-    /// Publisher and topic of its QoS 0 messages from other nodes.
+    /// Publisher and topic of the entry's QoS 0 messages from other nodes.
     pub peers_qos0: Vec<(ConnectionId, Topic)>,
-    /// The access list, if the entry changed it, or the groups of a user with sessions.
+    /// The ACL, if the entry changed it, or the groups of a user with sessions.
     pub access: Option<AccessState>,
     /// Clients whose sessions an operator has ended.
     pub ended: Vec<Utf8String>,
@@ -38,7 +38,7 @@ pub struct EntryOutcome {
     /// Internal faults that the broker found in its accounts.
     pub faults: Faults,
 
-    /// What became of its commands.
+    /// What became of the entry's commands.
     pub tally: Tally,
 }
 

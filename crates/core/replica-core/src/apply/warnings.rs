@@ -6,20 +6,20 @@ use quartet_packet::{Topic, Utf8String};
 /// A warning about one PUBLISH.
 #[derive(Debug)]
 pub struct ClientWarning {
-    /// Its client.
+    /// The client that the warning is about.
     pub client_id: Utf8String,
-    /// What has happened to it.
+    /// What has happened to the message.
     pub what: WarningCause,
 }
 
 /// Why there is a warning.
 #[derive(Debug)]
 pub enum WarningCause {
-    /// The client sent it again after its PUBREL, and it was recognised.
+    /// The client sent the message again after its PUBREL, and it was recognised.
     Repetition,
-    /// It is new, and its identifier was held for an earlier message.
+    /// The message is new, and its identifier was held for an earlier message.
     HeldIdentifier,
-    /// It was acknowledged and dropped, since the client may not publish to this topic.
+    /// The message was acknowledged and dropped, since the client may not publish to this topic.
     Denied(Topic),
 }
 

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use core::mem;
 
 use bytes::{Bytes, BytesMut};
-use quartet_broker::{BacklogId, Delivery, Message, MessageHandle, PagedMap, Weakness, Weaknesses};
+use quartet_broker::{BacklogId, Broker, Delivery, Message, MessageHandle, Mutants, PagedMap, mutant};
 use quartet_codec::backlog::{PieceWriter, piece_key};
 use quartet_codec::message::encode_message;
 
@@ -25,9 +25,9 @@ const MESSAGE_COST: usize = size_of::<(u64, UnwrittenMessage)>();
 /// A message that waits for its checkpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum UnwrittenMessage {
-    /// As [`encode_message`] writes it.
+    /// The message as [`encode_message`] writes it.
     Encoded(Bytes),
-    /// The same as this message, which is on disk when the checkpoint begins.
+    /// A copy of this message, which is on disk when the checkpoint begins.
     CopyOf(MessageHandle),
 }
 
@@ -43,14 +43,15 @@ pub struct UnwrittenBacklog {
     bytes: usize,
 }
 
-/// Its size is bounded by checkpoints, which the member asks for (`Config::backlog_bytes`).
+/// The backlog items and messages that no checkpoint has written yet. The buffer's size is bounded by checkpoints, which the member asks
+/// for (`Config::backlog_bytes`).
 #[derive(Debug, Default)]
 pub struct BacklogBuffer {
     next: UnwrittenBacklog,
     writing: Option<Arc<UnwrittenBacklog>>,
     block: BytesMut,
     /// Guards that a test has removed.
-    pub weaknesses: Weaknesses,
+    pub mutants: Mutants,
 }
 
 impl UnwrittenBacklog {
@@ -75,7 +76,7 @@ impl UnwrittenBacklog {
         Some(&self.messages[at].1)
     }
 
-    /// Its first piece that ends at this place or later.
+    /// The backlog's first piece that ends at this place or later.
     fn piece(&self, backlog: BacklogId, place: u64) -> Option<Piece> {
         let full = self.full.range((backlog, place)..=(backlog, u64::MAX)).next();
         let open = || self.open.get(&backlog.0).filter(|(last, _)| place <= *last);
@@ -137,17 +138,23 @@ impl BacklogBuffer {
             .or_else(|| self.next.piece(backlog, place))
     }
 
-    /// The memory of what the next checkpoint writes.
+    /// The memory of what the next checkpoint writes, beyond one empty piece for each session of the state. Otherwise each message to
+    /// a large fleet would need a checkpoint of its own.
     #[must_use]
-    pub fn bytes(&self) -> u64 {
-        self.next.bytes as u64
+    pub fn bytes(&self, broker: &Broker) -> u64 {
+        (self.next.bytes - PIECE_COST * self.grown().min(broker.receivers().session_count())) as u64
+    }
+
+    /// The number of backlogs that have items for the next checkpoint.
+    #[must_use]
+    pub fn grown(&self) -> usize {
+        self.next.open.len()
     }
 
     /// A checkpoint begins. What it has to write stays readable here until [`written`](Self::written).
     pub fn begin(&mut self) -> Arc<UnwrittenBacklog> {
         let unwritten = Arc::new(mem::take(&mut self.next));
-        self.writing =
-            (!self.weaknesses.has(Weakness::BacklogFreedBeforeWritten)).then(|| Arc::clone(&unwritten));
+        self.writing = (!mutant!(self.mutants, BacklogFreedBeforeWritten)).then(|| Arc::clone(&unwritten));
         unwritten
     }
 

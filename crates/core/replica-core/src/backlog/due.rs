@@ -13,7 +13,7 @@ use crate::Moment;
 const MESSAGES: usize = 128;
 const BYTES: u64 = 1 << 20;
 
-/// One that cannot be read now is left out, and holds up no other.
+/// Reads the due messages. A message that cannot be read now is left out, and holds up no other.
 pub(super) fn read_due<S: BacklogSource>(
     due: Vec<DueMessage>,
     source: &mut S,

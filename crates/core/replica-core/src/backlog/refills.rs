@@ -3,7 +3,7 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use quartet_broker::{BacklogId, Broker, QueueName, RefillPart, RefillRequest, Weakness};
+use quartet_broker::{BacklogId, Broker, QueueName, RefillPart, RefillRequest, mutant};
 
 use super::AGAIN;
 use super::source::{BacklogSource, items_around};
@@ -40,7 +40,7 @@ pub(super) struct Refills {
 impl Refills {
     /// What has to be read after an entry.
     pub(super) fn follow(&mut self, now: Moment, broker: &Broker) -> Vec<RefillRequest> {
-        let is_patient = broker.weaknesses().has(Weakness::RefillSentOnce);
+        let is_patient = mutant!(broker.mutants(), RefillSentOnce);
         self.asked.retain(|backlog, (asked, at)| {
             let is_open = |now: RefillRequest| now.from < asked.from + asked.count;
             (now - *at < AGAIN || is_patient)

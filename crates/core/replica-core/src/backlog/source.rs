@@ -11,9 +11,9 @@ use quartet_codec::backlog::{decode_piece, first_place};
 /// One row of items.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Piece {
-    /// The place of its last item.
+    /// The place of the piece's last item.
     pub last: u64,
-    /// Its bytes.
+    /// The piece's bytes.
     pub value: Bytes,
 }
 
@@ -25,13 +25,13 @@ pub trait BacklogSource {
     /// The first piece that ends at this place or later, among those that no checkpoint has written.
     fn piece_in_memory(&mut self, backlog: BacklogId, place: u64) -> Option<Piece>;
 
-    /// The same among those on disk.
+    /// The first piece on disk that ends at this place or later.
     ///
     /// # Errors
     /// The disk has failed.
     fn piece_on_disk(&mut self, backlog: BacklogId, place: u64) -> Result<Option<Piece>, Self::Error>;
 
-    /// A message; `None` if it is gone, or has to be mended first.
+    /// A message; `None` if it is gone, or has to be repaired first.
     ///
     /// # Errors
     /// The disk has failed.
@@ -55,7 +55,7 @@ pub(super) fn piece_around<S: BacklogSource>(
     })
 }
 
-/// Its items, with the place of the first.
+/// The items of the piece that `piece_around` finds, with the place of the first item.
 pub(super) fn items_around<S: BacklogSource>(
     source: &mut S,
     backlog: BacklogId,

@@ -9,7 +9,7 @@ use core::ops::Range;
 
 use bytes::Bytes;
 use quartet_broker::{
-    Backlog, BacklogId, BacklogMeasure, Delivery, ITEM_BYTES, QueueItem, Reading, Row, Weakness, Weaknesses,
+    Backlog, BacklogId, BacklogMeasure, Delivery, ITEM_BYTES, Mutants, QueueItem, Reading, Row, mutant,
 };
 use quartet_codec::Malformed;
 use quartet_codec::backlog::decode_piece;
@@ -19,13 +19,14 @@ use roaring::RoaringTreemap;
 /// The messages of one file that are needed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LiveMessages {
-    /// Their number.
+    /// The number of messages.
     pub count: u64,
-    /// Bytes of their topics, properties and payloads.
+    /// Bytes of the messages' topics, properties and payloads.
     pub bytes: u64,
 }
 
-/// Give it all rows of a checkpoint, and then all pieces. It keeps a bit for each message, and 24 bytes for each backlog.
+/// Finds the pieces and messages that a checkpoint still needs. Give it all rows of the checkpoint, and then all pieces. It keeps a bit for
+/// each message, and 24 bytes for each backlog.
 #[derive(Debug)]
 pub struct Sweep {
     /// The places of all backlogs; sorted once the pieces begin.
@@ -40,23 +41,24 @@ pub struct Sweep {
     measure: BacklogMeasure,
     missing_items: u64,
     /// Guards that a test has removed.
-    pub weaknesses: Weaknesses,
+    pub mutants: Mutants,
 }
 
 impl Sweep {
     /// A sweep over files with these ranges of numbers, ascending.
     #[must_use]
     pub fn new(files: Vec<Range<u64>>) -> Self {
-        let (places, is_sorted, numbers, homeless, measure, missing_items, weaknesses) = Default::default();
+        let (places, is_sorted, numbers, homeless, measure, missing_items, mutants) = Default::default();
         let live = vec![LiveMessages::default(); files.len()];
-        Self { places, is_sorted, numbers, files, live, homeless, measure, missing_items, weaknesses }
+        Self { places, is_sorted, numbers, files, live, homeless, measure, missing_items, mutants }
     }
 
     /// Notes a row of the state.
     pub fn row(&mut self, row: &Row) {
         match row {
             Row::Header(header) => {
-                (self.measure.index, self.measure.balance) = (header.index, header.room.balance)
+                (self.measure.index, self.measure.balance) = (header.index, header.room.balance);
+                header.broadcasts.0.iter().for_each(|broadcast| self.in_memory(&broadcast.delivery));
             }
             Row::Session(session) => {
                 self.backlog(session.backlog.as_deref());
@@ -89,6 +91,7 @@ impl Sweep {
             | Row::Ended { .. }
             | Row::Retained(_)
             | Row::UsedKey(..)
+            | Row::LinkNote(..)
             | Row::Registry(_) => {}
         }
     }
@@ -117,7 +120,7 @@ impl Sweep {
             live.iter().for_each(|item| self.mark(item.handle.number(), item.size));
             self.measure.live += live.len() as u64 * ITEM_BYTES;
             self.missing_items = self.missing_items.saturating_sub(live.len() as u64);
-            is_needed |= places.start <= first || !self.weaknesses.has(Weakness::SweepTakesBegunPieces);
+            is_needed |= places.start <= first || !mutant!(self.mutants, SweepTakesBegunPieces);
         }
         Ok(is_needed)
     }
@@ -168,7 +171,7 @@ impl Sweep {
     }
 
     fn in_memory(&mut self, delivery: &Delivery) {
-        if delivery.handle.is_in_backlog() && !self.weaknesses.has(Weakness::SweepIgnoresMemory) {
+        if delivery.handle.is_in_backlog() && !mutant!(self.mutants, SweepIgnoresMemory) {
             self.mark(delivery.handle.number(), delivery.size);
         }
     }

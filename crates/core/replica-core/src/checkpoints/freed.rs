@@ -7,7 +7,7 @@ use quartet_broker::{Broker, LogIndex};
 
 use crate::Moment;
 
-/// So many freed bytes are worth a checkpoint after [`SOON`]. Less waits until [`LATER`], since the sizes in flight are not known.
+/// This many freed bytes are worth a checkpoint after [`SOON`]. Less waits until [`LATER`], since the sizes in flight are not known.
 const MUCH: u64 = 1 << 20;
 const SOON: Duration = Duration::from_secs(3);
 const LATER: Duration = Duration::from_secs(20);
@@ -22,7 +22,7 @@ pub struct Waiting {
 }
 
 impl Waiting {
-    /// It takes constant time.
+    /// Measures what is waiting in the state, in constant time.
     #[must_use]
     pub fn in_state(broker: &Broker) -> Self {
         let statistics = broker.statistics();

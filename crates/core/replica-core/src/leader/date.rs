@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use quartet_broker::Timestamp;
 
-/// Clocks agree if they are within so many milliseconds. Machines without NTP drift by seconds, and a wrong setting by hours.
+/// Clocks agree if they are within this many milliseconds. Machines without NTP drift by seconds, and a wrong setting by hours.
 pub const CLOCKS_AGREE: u64 = 30_000;
 
 /// The date is corrected beyond so many milliseconds. A heartbeat that is late makes its clock seem behind.

@@ -17,7 +17,8 @@ const WORK: Duration = Duration::from_millis(5);
 /// Replicated time advances at least this often while something has a deadline. Sessions expire at most this late.
 const ADVANCE: Duration = Duration::from_secs(1);
 
-/// The same while nothing has a deadline. Votes on digests need entries, and so does the log to give back its memory.
+/// Replicated time advances at least this often while nothing has a deadline. Votes on digests need entries, and so does the log to give
+/// back its memory.
 const IDLE_ADVANCE: Duration = Duration::from_secs(4);
 
 /// A NodeDown, or the end of `$SYS`, is proposed again after this time if it is not applied.

@@ -6,7 +6,7 @@ use quartet_codec::command::is_publish;
 /// the fixed cost of an entry.
 const STEPS: u64 = 16_384;
 
-/// The same for messages whose receivers nobody has counted. Each counts as the widest that there can be, which few are.
+/// The most steps of one entry for messages whose receivers nobody has counted. Each counts as the widest that there can be, which few are.
 const POSSIBLE_STEPS: u64 = 8 * STEPS;
 
 /// The contents of an entry so far, and its limits. The first command always fits, however large or wide it is.

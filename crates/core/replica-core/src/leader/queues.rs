@@ -119,9 +119,17 @@ impl Queues {
         self.bytes + self.cluster.bytes()
     }
 
+    pub(super) fn segments(&self) -> usize {
+        self.by_node.values().map(|queue| queue.segments.len()).sum()
+    }
+
     pub(super) fn waiting(&mut self) -> Option<WaitingCommands> {
         let has_new_request = core::mem::take(&mut self.has_new_request);
-        (!self.is_empty()).then(|| WaitingCommands { bytes: self.bytes(), has_new_request })
+        (!self.is_empty()).then(|| WaitingCommands {
+            bytes: self.bytes(),
+            segments: self.segments(),
+            has_new_request,
+        })
     }
 
     pub(crate) fn is_empty(&self) -> bool {

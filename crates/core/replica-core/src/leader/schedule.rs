@@ -11,6 +11,9 @@
 //!
 //! Clients that wait for each answer before they publish again would only be slowed by this. They show as holds that no new request ends.
 //! Then the leader stops holding commands, and tries it again from time to time.
+//!
+//! A QoS 2 message brings two answers at about the same time: the publisher's PUBREL and the subscriber's PUBREC. So the first answer
+//! after a request is held for a second one, likewise only while that succeeds.
 
 use core::time::Duration;
 
@@ -22,10 +25,13 @@ const LARGE: usize = 64 << 10;
 /// From this many bytes on, commands are not held.
 const FEW: usize = 4 << 10;
 
+/// An answer has fewer bytes than this, together with the last acknowledgement of the message before it.
+const ONE_ANSWER: usize = 64;
+
 /// An entry that takes longer waits for a network or a disk, not for a processor. The next one does not wait for it.
 const OVERLAP: Duration = Duration::from_millis(5);
 
-/// With [`HOLD`], it bounds the latency that holding adds.
+/// The longest pause before an entry. With [`HOLD`], it bounds the latency that holding adds.
 const LONGEST_PAUSE: Duration = Duration::from_millis(2);
 
 /// How long commands wait for a new request after the pause. The timer adds up to a millisecond.
@@ -44,6 +50,8 @@ const RETRY_ENTRIES: u32 = 256;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct WaitingCommands {
     pub(super) bytes: usize,
+    /// The parts in which they came from their nodes.
+    pub(super) segments: usize,
     /// A command other than acknowledgements has come since the last call.
     pub(super) has_new_request: bool,
 }
@@ -55,9 +63,35 @@ pub(super) struct Schedule {
     /// The end of the pause after the last entry, once that is applied.
     pause_ends: Option<Moment>,
     last_request: Option<Moment>,
-    is_holding: bool,
+    /// A request waits.
+    has_request: bool,
+    /// The last entry had a request.
+    had_request: bool,
+    for_request: Hold,
+    for_answer: Hold,
+}
+
+/// One reason to hold commands, and how well it has paid.
+#[derive(Clone, Copy, Debug, Default)]
+struct Hold {
+    is_active: bool,
     credit: u32,
     entries_without_credit: u32,
+}
+
+impl Hold {
+    /// An entry is proposed. `has_timed_out`: no command has ended the wait for it.
+    fn end(&mut self, has_timed_out: bool) {
+        if core::mem::take(&mut self.is_active) {
+            self.credit = match has_timed_out {
+                true => self.credit.saturating_sub(COST_IN_VAIN),
+                false => MAXIMUM_CREDIT.min(self.credit + 1),
+            };
+        } else if self.credit == 0 {
+            self.entries_without_credit = (self.entries_without_credit + 1) % RETRY_ENTRIES;
+            self.credit = u32::from(self.entries_without_credit == 0);
+        }
+    }
 }
 
 impl Schedule {
@@ -81,26 +115,28 @@ impl Schedule {
         // The next request is expected after the same time as this one.
         let next_request =
             waiting.has_new_request.then(|| now + (now - self.last_request.replace(now).unwrap_or(now)));
-        let until = match self.pause_ends {
-            None if waiting.bytes < LARGE => self.last_entry.map(|last| last + OVERLAP),
-            Some(ends) if next_request.is_some_and(|next| now >= ends || next > ends + HOLD) => None,
-            Some(ends) if self.credit > 0 && waiting.bytes < FEW => Some(ends + HOLD),
-            _ => None,
+        self.has_request |= waiting.has_new_request;
+        let is_first_answer =
+            self.had_request && !self.has_request && waiting.segments == 1 && waiting.bytes < ONE_ANSWER;
+        let (until, hold) = match self.pause_ends {
+            None if waiting.bytes < LARGE => (self.last_entry.map(|last| last + OVERLAP), None),
+            Some(ends) if next_request.is_some_and(|next| now >= ends || next > ends + HOLD) => (None, None),
+            Some(ends) if self.for_request.credit > 0 && waiting.bytes < FEW => {
+                (Some(ends + HOLD), Some(&mut self.for_request))
+            }
+            Some(ends) if self.for_answer.credit > 0 && is_first_answer => {
+                (Some(ends + HOLD), Some(&mut self.for_answer))
+            }
+            _ => (None, None),
         };
         if until.is_some_and(|until| now < until) {
-            self.is_holding = self.pause_ends.is_some();
+            hold.into_iter().for_each(|hold| hold.is_active = true);
             return until;
         }
-        (self.last_entry, self.pause_ends) = (Some(now), None);
-        if core::mem::take(&mut self.is_holding) {
-            self.credit = match until {
-                Some(_) => self.credit.saturating_sub(COST_IN_VAIN),
-                None => MAXIMUM_CREDIT.min(self.credit + 1),
-            };
-        } else if self.credit == 0 {
-            self.entries_without_credit = (self.entries_without_credit + 1) % RETRY_ENTRIES;
-            self.credit = u32::from(self.entries_without_credit == 0);
-        }
+        (self.last_entry, self.pause_ends, self.had_request) =
+            (Some(now), None, core::mem::take(&mut self.has_request));
+        self.for_request.end(until.is_some());
+        self.for_answer.end(until.is_some());
         None
     }
 }
@@ -109,8 +145,8 @@ impl Schedule {
 mod tests {
     use super::*;
 
-    const PUBLISH: WaitingCommands = WaitingCommands { bytes: 100, has_new_request: true };
-    const PUBREL: WaitingCommands = WaitingCommands { bytes: 10, has_new_request: false };
+    const PUBLISH: WaitingCommands = WaitingCommands { bytes: 100, segments: 1, has_new_request: true };
+    const PUBREL: WaitingCommands = WaitingCommands { bytes: 10, segments: 2, has_new_request: false };
     const ENTRY: Duration = Duration::from_micros(400);
 
     /// Runs handshakes and returns how many PUBRELs were held. A client that `waits` publishes only after its PUBCOMP.
@@ -148,7 +184,10 @@ mod tests {
 
     #[test]
     fn a_hold_is_short_after_a_slow_entry_and_ends_with_many_commands() {
-        let (mut schedule, start) = (Schedule { credit: 1, ..Schedule::default() }, Moment::START);
+        let (mut schedule, start) = (
+            Schedule { for_request: Hold { credit: 1, ..Hold::default() }, ..Schedule::default() },
+            Moment::START,
+        );
         schedule.wait_until(start, PUBLISH);
         let applied = start + Duration::from_secs(1);
         schedule.all_applied(applied);
@@ -181,5 +220,31 @@ mod tests {
         assert_eq!(schedule.wait_until(now, WaitingCommands { bytes: LARGE, ..PUBLISH }), None);
         assert_eq!(schedule.wait_until(now, PUBLISH), Some(now + OVERLAP));
         assert_eq!(schedule.wait_until(now + OVERLAP, PUBLISH), None);
+    }
+
+    /// Runs handshakes of a waiting publisher, and returns how many first answers were held.
+    fn held_answers(schedule: &mut Schedule, now: &mut Moment, has_second: bool) -> usize {
+        let handshake = |_: &u32| {
+            *now = *now + ENTRY;
+            assert_eq!(schedule.wait_until(*now, PUBLISH), None);
+            schedule.all_applied(*now);
+            let held = schedule.wait_until(*now, WaitingCommands { segments: 1, ..PUBREL });
+            let is_paired = held.is_some() && has_second && schedule.wait_until(*now, PUBREL).is_none();
+            if let Some(until) = held.filter(|_| !is_paired) {
+                *now = until;
+                assert_eq!(schedule.wait_until(*now, WaitingCommands { segments: 1, ..PUBREL }), None);
+            }
+            schedule.all_applied(*now);
+            if has_second { is_paired } else { held.is_some() }
+        };
+        (0..1000).filter(handshake).count()
+    }
+
+    #[test]
+    fn the_first_answer_waits_for_a_second_only_while_one_comes() {
+        let (mut schedule, mut now) = (Schedule::default(), Moment::START);
+        held_answers(&mut schedule, &mut now, true);
+        assert!(held_answers(&mut schedule, &mut now, true) > 980);
+        assert!(held_answers(&mut schedule, &mut now, false) < 30);
     }
 }

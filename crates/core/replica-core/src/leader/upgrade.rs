@@ -1,4 +1,4 @@
-//! The leader puts a newer behaviour of the replicated state in force, after every member has known it for some time.
+//! The leader puts a newer cluster version of the replicated state in force, after every member has known it for some time.
 //!
 //! ```text
 //!   every member is live and knows a newer one ── for `upgrade_after` ──► all are asked once more ──► Upgrade proposed
@@ -20,15 +20,15 @@ use crate::{MemberReport, Moment, Output};
 /// Members that did not all answer are asked again after this time: one may have been busy.
 const RETRY: Duration = Duration::from_secs(10);
 
-/// The next behaviour after the one in force, among the newest that each member knows.
-pub fn next_behaviour(in_force: u16, known: impl Iterator<Item = u16>) -> Option<u16> {
+/// The next cluster version after the one in force, among the newest that each member knows.
+pub fn next_cluster_version(in_force: u16, known: impl Iterator<Item = u16>) -> Option<u16> {
     known.filter(|known| *known > in_force).min()
 }
 
 /// The wait of one leader.
 #[derive(Debug, Default)]
 pub(crate) struct UpgradeWait {
-    /// The boots of all members since they all know a newer behaviour, and when they are asked.
+    /// The boots of all members since they all know a newer cluster version, and when they are asked.
     ready: Option<(Vec<Origin>, Moment)>,
     is_trying: bool,
 }
@@ -49,7 +49,7 @@ impl UpgradeWait {
             return None;
         }
         let boot_if_ready = |member: &MemberReport| {
-            let knows_more = member.behaviour.is_some_and(|known| known > facts.behaviour);
+            let knows_more = member.cluster_version.is_some_and(|known| known > facts.cluster_version);
             facts.live_boots().find(|origin| origin.node == member.node && knows_more)
         };
         let boots: Option<Vec<Origin>> = members.iter().map(boot_if_ready).collect();

@@ -15,7 +15,8 @@ use crate::{Moment, Vitals};
 /// A delay of so many beats is too long, if it lasts for one more. A process that was only paused catches up in that one.
 pub(crate) const LATE: u32 = 4;
 
-/// It also has to be so many times the leader's. A proposal may wait for the entries under way, and then for its own.
+/// To count as slow, a node's delay must also be this many times the leader's. A proposal may wait for the entries under way, and then for
+/// its own.
 pub(crate) const FAR_SLOWER: u32 = 4;
 
 /// The beats for which a node has to be well before it returns. They double with each relapse, up to the second number.
@@ -33,13 +34,15 @@ const SPARED: u32 = 4;
 /// Why a node has left service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Sickness {
-    /// It applies the log far later than its leader.
+    /// The node applies the log far later than its leader.
     Slow,
-    /// Its proposals do not reach the log.
+    /// The node's proposals do not reach the log.
     CutOff,
-    /// It is below its reserve of disk.
+    /// The node hears no leader, and other nodes do.
+    Uncalled,
+    /// The node is below its reserve of disk.
     ShortOfDisk,
-    /// It is far above its memory mark.
+    /// The node is far above its memory mark.
     ShortOfMemory,
 }
 
@@ -49,6 +52,9 @@ impl Sickness {
             Self::Slow => "far slower than the leader: check its disk, processor and network",
             Self::CutOff => {
                 "its calls do not reach the leader: check the firewall and the network from this node to the others"
+            }
+            Self::Uncalled => {
+                "no leader is heard, but other nodes hear one: check the firewall and the network from them to this node"
             }
             Self::ShortOfDisk => "short of disk, and the others go on without it: free or enlarge its disk",
             Self::ShortOfMemory => {
@@ -63,7 +69,7 @@ impl Sickness {
 pub(crate) struct Since(Option<Moment>);
 
 impl Since {
-    /// How long it has held; `None` if it does not.
+    /// How long the condition has held; `None` if it does not.
     pub(crate) fn follow(&mut self, holds: bool, now: Moment) -> Option<Duration> {
         self.0 = holds.then(|| self.0.unwrap_or(now));
         self.0.map(|since| now - since)
@@ -114,6 +120,7 @@ impl DelayRule {
 #[derive(Debug, Default)]
 pub(super) struct ShortageRule {
     is_needed: bool,
+    has_left: bool,
     untold: Since,
     short: Since,
 }
@@ -130,7 +137,9 @@ impl ShortageRule {
         let is_forgotten = self.untold.follow(is_spared.is_none(), now) >= Some(beat * SPARED);
         self.is_needed = is_spared.map_or(self.is_needed || is_forgotten, |is_spared| !is_spared);
         let short_for = self.short.follow(shortage.is_some() && !self.is_needed, now);
-        shortage.filter(|_| short_for >= Some(beat * SHORT))
+        // A new leader does not know yet whether the other disks are full too, so its silence sends no node away.
+        self.has_left = short_for >= Some(beat * SHORT) && (self.has_left || is_spared == Some(true));
+        shortage.filter(|_| self.has_left)
     }
 
     pub(super) fn is_needed(&self) -> bool {
@@ -187,6 +196,16 @@ mod tests {
         assert_eq!(
             changes(|second, now| rule.check(now, BEAT, Some(Sickness::ShortOfDisk), word(second))),
             [2, 20, 32, 54]
+        );
+    }
+
+    #[test]
+    fn a_short_node_waits_for_the_word_of_a_new_leader() {
+        let mut rule = ShortageRule::default();
+        let word = |second| (second >= 3).then_some(false);
+        assert!(
+            changes(|second, now| rule.check(now, BEAT, Some(Sickness::ShortOfDisk), word(second)))
+                .is_empty()
         );
     }
 }
