@@ -18,7 +18,7 @@ impl Batch {
         self.0.len()
     }
 
-    /// Whether it has no bytes.
+    /// Whether the batch has no bytes.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()

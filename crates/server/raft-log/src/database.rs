@@ -134,7 +134,7 @@ impl Database {
         Self::read_from(open_for_reading(path), dir)
     }
 
-    /// The same for the holder of the directory's lock, who may cut off the torn end of a MANIFEST.
+    /// Opens an existing database for the holder of the directory's lock, who may cut off the torn end of a MANIFEST.
     pub(crate) fn open_locked(path: &Path, dir: &Path) -> Result<Self, Error> {
         Self::read_from(open_past_torn_manifest(path, || open_for_reading(path)), dir)
     }

@@ -26,7 +26,7 @@ pub(crate) const META: &str = "meta";
 
 /// The version of a new directory and its keys.
 pub(crate) const FORMAT: u32 = 1;
-/// Its version from the first file of payloads on, so that 0.3.0 refuses it.
+/// The directory's version once it has a payload file, so that 0.3.0 refuses it.
 pub(crate) const FORMAT_WITH_PAYLOADS: u32 = 2;
 
 /// The name of a stored value; see the table above.

@@ -67,7 +67,7 @@ pub use error::Error;
 pub use identity::Identity;
 pub use log::{OpenedLog, RaftLog, SLOT_BYTES, SLOTS, open};
 pub use max_open_files::max_open_files;
-pub use member::MemberRecord;
+pub use member::{MemberRecord, Placement, Predecessor};
 pub use poisoned::{MAX_POISONED, Poisoned};
 pub use read_only::{Entries, ReadOnlyLog, ScannedEntry, open_read_only};
 pub use reader::LogReader;

@@ -125,7 +125,7 @@ fn find_tail(database: &Database, capacity: usize) -> Result<Tail, Error> {
 pub struct OpenedLog {
     /// The node that it belongs to.
     pub identity: Identity,
-    /// Its log.
+    /// The node's Raft log.
     pub log: RaftLog,
 }
 

@@ -26,7 +26,7 @@ use bytes::Bytes;
 use crate::codec::PayloadPlace;
 pub(crate) use writer::PayloadWriter;
 
-/// Their directory in that of the log. The name of a file is its number.
+/// The directory of payload files, inside the log's directory. The name of a file is its number.
 pub(crate) const PAYLOADS: &str = "payloads";
 
 /// The files at one moment. They can be read for as long as this exists.

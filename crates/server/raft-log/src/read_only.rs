@@ -39,7 +39,7 @@ pub enum ScannedEntry {
     Entry(Entry),
     /// Entries that cannot be read.
     Damaged {
-        /// Their indexes.
+        /// The indexes of the damaged entries.
         indexes: RangeInclusive<u64>,
         /// The reason.
         why: String,
@@ -91,7 +91,7 @@ impl ReadOnlyLog {
         &self.identity
     }
 
-    /// The directory it is in.
+    /// The directory of the log.
     #[must_use]
     pub fn dir(&self) -> &Path {
         self.database.dir()

@@ -16,7 +16,7 @@ pub struct Statistics {
     pub requests: u64,
     /// Entries written to disk.
     pub entries: u64,
-    /// Bytes of those entries as stored.
+    /// The stored size of the written entries, in bytes.
     pub bytes: u64,
     /// Time spent in synced writes, in total.
     pub sync_time: Duration,

@@ -33,14 +33,15 @@ const LIST: &[(TestSwitch, &str)] = &[
 ];
 
 impl TestSwitch {
-    /// Its value in this process. An empty variable is not set.
+    /// The switch's value in this process. An empty variable counts as not set.
     #[must_use]
     pub fn value(self) -> Option<String> {
         let (_, name) = LIST.iter().find(|(switch, _)| *switch == self)?;
         std::env::var(name).ok().filter(|value| !value.is_empty())
     }
 
-    /// Its number; 0 if it is not set. If it names a file, that has the number, which may change while the process runs.
+    /// The switch's value as a number; 0 if it is not set. If the value names a file, the number is read from that file and may change
+    /// while the process runs.
     #[must_use]
     pub fn number(self) -> u64 {
         let number = |value: String| {

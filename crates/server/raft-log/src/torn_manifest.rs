@@ -20,6 +20,7 @@ const SECTOR: usize = 512;
 /// Those of `open`.
 pub fn open_past_torn_manifest<T>(database: &Path, open: impl Fn() -> Result<T, Error>) -> Result<T, Error> {
     match open() {
+        // RocksDB's C interface has no codes. If this text changes, the database is refused as damaged, and a test fails.
         Err(error)
             if error.kind() == ErrorKind::Corruption
                 && error.as_ref().contains("checksum mismatch")

@@ -112,12 +112,12 @@ impl Writer {
 
     /// Writes requests until all senders of the queue are dropped and the queue is empty.
     pub(crate) fn run(mut self) {
-        let alarm = Alarm(Arc::clone(&self.shared));
+        let panic_guard = PanicGuard(Arc::clone(&self.shared));
         while let Some(first) = self.requests.wait() {
             self.commit(first);
         }
         self.leave();
-        drop(alarm);
+        drop(panic_guard);
     }
 
     /// Writes one group: `first` and the requests queued behind it, up to the maximum size of a batch.
@@ -313,9 +313,9 @@ impl Writer {
 }
 
 /// Makes the log fail if the writer panics: otherwise callers would wait for ever.
-struct Alarm(Arc<Shared>);
+struct PanicGuard(Arc<Shared>);
 
-impl Drop for Alarm {
+impl Drop for PanicGuard {
     fn drop(&mut self) {
         if thread::panicking() {
             self.0.fail(&self.0.writer_gone());

@@ -181,6 +181,7 @@ impl Driver {
                     | ServerPacket::SubAck(..)
                     | ServerPacket::UnsubAck(..)
                     | ServerPacket::Routed
+                    | ServerPacket::FreeId(_)
                     | ServerPacket::Replaying
                     | ServerPacket::Deferred { .. }
                     | ServerPacket::Linked(_)

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quartet_broker::Settings;
-use quartet_raft_log::TestSwitch;
+use quartet_raft_log::{Placement, TestSwitch};
 
 use crate::Error;
 use crate::dial::{Dial, PlainDial};
@@ -41,9 +41,11 @@ pub struct Config {
     pub dial: Arc<dyn Dial>,
     /// This node's address for MQTT clients, `host:port`; may be empty.
     pub client_address: String,
+    /// The node's site and role. Whether it is a standby counts only when it joins a site that has no member yet.
+    pub placement: Placement,
     /// Proposed once, when the cluster is formed.
     pub settings: Settings,
-    /// The configuration names an access list: clients are served only after
+    /// The configuration names an ACL: clients are served only after
     /// [`Replica::set_access_list_settled`](crate::Replica::set_access_list_settled).
     pub access_list: bool,
     /// Where an import leaves its state. While it is there, this node forms no empty cluster.
@@ -111,7 +113,7 @@ pub struct Timing {
     pub silence: Duration,
     /// Interval between updates of `$SYS`; zero disables `$SYS`.
     pub system: Duration,
-    /// How long every member must have known a newer behaviour of the replicated state before the leader puts it in force. Until then any
+    /// How long every member must have known a newer cluster version of the replicated state before the leader puts it in force. Until then any
     /// node can go back to the previous release.
     pub upgrade_after: Duration,
     /// The time limit of each step of a shutdown: the change of leader, the end of the boot, and the checkpoint.
@@ -132,6 +134,7 @@ impl Config {
             peer_address: String::new(),
             dial: Arc::new(PlainDial),
             client_address: String::new(),
+            placement: Placement::default(),
             settings: Settings::of_new_clusters(),
             access_list: false,
             first_state: None,
@@ -154,7 +157,7 @@ impl Config {
         let refuse = |what: String, remedy| Err(Error::Config { what, remedy });
         let Limits { batch_bytes, batch_commands, entries_in_flight, grpc_message, window, .. } = self.limits;
         // A peer that cannot receive an entry receives no later one either.
-        let entry = batch_bytes.max(quartet_access::MAXIMUM_TEXT).saturating_add(HEADS);
+        let entry = batch_bytes.max(quartet_acl::MAXIMUM_TEXT).saturating_add(HEADS);
         if entry > grpc_message {
             let what = format!(
                 "a log entry may have {entry} bytes, and a message between nodes holds {grpc_message} bytes"
@@ -193,7 +196,7 @@ impl Config {
     }
 }
 
-/// From this behaviour of the replicated state on, every node accepts entries of any size.
+/// From this cluster version of the replicated state on, every node accepts entries of any size.
 pub const ANY_ENTRY_SIZE: u16 = 3;
 
 /// Maximum bytes that the headers of commands, entries and messages add to their contents.
@@ -202,8 +205,7 @@ pub(crate) const HEADS: usize = 64 << 10;
 /// The smallest window, in bytes. A quarter of it is for large payloads.
 const SMALLEST_WINDOW: usize = 256 << 10;
 
-/// The largest MQTT packet, and 32 MiB for the rest of its entry and message: headers and commands of the cluster, such as an access
-/// list.
+/// The largest MQTT packet, and 32 MiB for the rest of its entry and message: headers and commands of the cluster, such as an ACL.
 const LARGEST_MESSAGE: usize = (256 + 32) << 20;
 
 impl Default for Limits {

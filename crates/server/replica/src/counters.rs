@@ -75,7 +75,7 @@ counters! {
     resends_after_stall,
     /// Entries that this node proposed as leader.
     entries_proposed,
-    /// Commands in those entries.
+    /// Commands in the entries that this node proposed as leader.
     commands_batched,
     /// Entries refused or lost. Their commands are sent again under the same numbers.
     entries_refused,
@@ -121,8 +121,8 @@ counters! {
     backlog_waits,
     /// Files of backlogs that were found damaged or missing.
     backlog_files_damaged,
-    /// Those that were mended from a peer.
-    backlog_files_mended,
+    /// Backlog files that were repaired from a peer.
+    backlog_files_repaired,
     /// Transfers of snapshots from this node that went on after a break.
     snapshots_resumed,
     /// Snapshots received and installed.

@@ -15,8 +15,10 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::raft::responder::ProgressResponder;
 use parking_lot::Mutex;
 use quartet_broker::Boot;
-use quartet_member::{Failure, HandOverReason, Input, LAST_WORDS, Member, Output, Serving, Sickness};
 use quartet_raft_log::Batch;
+use quartet_replica_core::{
+    DRAIN_TIMEOUT, Failure, HandOverReason, Input, Member, Output, Serving, Sickness,
+};
 use tokio::sync::mpsc;
 
 use crate::applying::undelivered_log::UndeliveredLog;
@@ -50,19 +52,19 @@ struct Work<'a> {
 impl Driver {
     /// Runs until the replica stops, or Raft or the log fails.
     pub(crate) async fn run(self) {
-        let Formed { fate, log, view, .. } = &*self.formed;
+        let Formed { shutdown, log, view, .. } = &*self.formed;
         let mut log_failed = log.failed();
         tokio::select! {
             biased;
-            () = fate.stopping.cancelled() => {}
+            () = shutdown.stopping.cancelled() => {}
             Ok(()) = log_failed.wait_for(Option::is_some).map(|failed| failed.map(drop)) => {}
-            Err(error) = self.drive() => if log.failed().borrow().is_none() && !fate.stopping.is_cancelled() {
-                fate.fail(error);
+            Err(error) = self.drive() => if log.failed().borrow().is_none() && !shutdown.stopping.is_cancelled() {
+                shutdown.fail(error);
             },
         }
         // Raft's own error for a damaged log does not say what to do.
-        if let Some(error) = log.failed().borrow().clone().filter(|_| !fate.stopping.is_cancelled()) {
-            fate.fail(Error::Log(error));
+        if let Some(error) = log.failed().borrow().clone().filter(|_| !shutdown.stopping.is_cancelled()) {
+            shutdown.fail(Error::Log(error));
         }
         view.set_serving(Serving::Stopping);
         self.undelivered.lock().write_all();
@@ -158,6 +160,7 @@ impl Driver {
                         "most nodes cannot call this one; check the firewall and the network"
                     }
                     HandOverReason::Slow => "this node is far slower; check its disk and processor",
+                    HandOverReason::Outranked => "this node is a witness, or not in the preferred site",
                     HandOverReason::Sick => "this node has left service",
                 };
                 tracing::warn!("handing the leadership to node {}: {why}", to.0);
@@ -182,7 +185,7 @@ impl Driver {
             }
             Output::ReadToEnd(ticket, serial) => {
                 let read = tokio::time::timeout(
-                    LAST_WORDS,
+                    DRAIN_TIMEOUT,
                     self.sink
                         .finish_connection(serial)
                         .then(move |()| formed.member.inlet.wait_for_turns(serial, 0)),
@@ -196,7 +199,7 @@ impl Driver {
             Output::Fail(Failure::Removed) => return Err(Error::Removed { node: formed.identity.node_id }),
             Output::Fail(Failure::StaleBoot { own, known }) => return Err(Error::StaleBoot { own, known }),
             Output::Serving(Serving::AccessList) if !self.gates.awaits_own_file() => tracing::info!(
-                "another node of this new cluster names an access list: start that node, or load a list with quartet acl load FILE, or \
+                "another node of this new cluster names an ACL: start that node, or load a list with quartet acl load FILE, or \
                  continue without a list with quartet acl clear"
             ),
             // The handle has performed them, and the state machine stops a node that has diverged.

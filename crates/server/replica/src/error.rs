@@ -5,7 +5,8 @@
 
 use std::path::PathBuf;
 
-use quartet_broker::{Boot, LogIndex, NEWEST_BEHAVIOUR, NodeId};
+use quartet_broker::{Boot, LogIndex, NEWEST_CLUSTER_VERSION, NodeId};
+use quartet_raft_log::Predecessor;
 
 /// The remedy for a damaged checkpoint.
 pub(crate) const REBUILD: &str = "rebuild this node from its peers";
@@ -66,12 +67,12 @@ pub enum Error {
         /// What is wrong with it.
         why: String,
     },
-    /// The replicated state has a behaviour that this release does not know.
+    /// The replicated state has a cluster version that this release does not know.
     #[error(
-        "this cluster has behaviour {needed} and this release knows {NEWEST_BEHAVIOUR}: install {release} on this node and start it again on the same data"
+        "this cluster has behaviour {needed} and this release knows {NEWEST_CLUSTER_VERSION}: install {release} on this node and start it again on the same data"
     )]
     Outdated {
-        /// The behaviour in force.
+        /// The cluster version in force.
         needed: u16,
         /// The first release that knows it, if a peer has reported one.
         release: String,
@@ -89,9 +90,15 @@ pub enum Error {
         "this node (id {node}) was removed from its cluster, which goes on without it; to add it again, empty its data directory first"
     )]
     Removed {
-        /// Its Raft id.
+        /// The node's Raft id.
         node: u64,
     },
+    /// Another cluster has replaced this node's.
+    #[error("this node is fenced: another cluster has replaced its own after entry {}; `quartet site rejoin` saves the messages that only this disk has, and makes the node ready to join", .0.index)]
+    Fenced(Predecessor),
+    /// An operator has promoted this node's site without the main site. The process has to call [`take_over`](crate::take_over).
+    #[error("this node takes over from the lost site")]
+    TakesOver,
     /// Only the leader can do this, and this node does not lead.
     #[error("{}", match .leader { Some(node) => format!("node id {} leads, not this node; ask that one", node.0), None => "no leader is known; try again in a moment".to_owned() })]
     NotLeader {
@@ -116,6 +123,9 @@ pub enum Error {
         /// The error of the network.
         why: String,
     },
+    /// All seeds are empty, and this file has the state of an import. The cluster has to begin with its restore.
+    #[error("{} has the state of an import, with which this cluster begins", .0.display())]
+    FirstStateWaits(PathBuf),
     /// A backup could not be made, read or restored.
     #[error("{what}; {remedy}")]
     Backup {
@@ -124,7 +134,7 @@ pub enum Error {
         /// What to do.
         remedy: &'static str,
     },
-    /// An access list could not be put in force.
+    /// An ACL could not be put in force.
     #[error("{what}; {remedy}")]
     Access {
         /// The reason.
@@ -186,7 +196,7 @@ impl Error {
         }
     }
 
-    /// The error for a state with a behaviour that this release does not know. `release` is the first release that knows it, if a peer
+    /// The error for a state with a cluster version that this release does not know. `release` is the first release that knows it, if a peer
     /// has reported one.
     pub(crate) fn outdated(needed: u16, release: Option<&str>) -> Self {
         let release = release.map_or_else(

@@ -4,23 +4,24 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use openraft::Instant as _;
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
 use parking_lot::Mutex;
 use quartet_broker::{BacklogMeasure, Broker, ClusterCommand, NodeId};
-use quartet_member::{Input, Moment};
 use quartet_raft_log::{Identity, MemberRecord, RaftLog, TypeConfig};
+use quartet_replica_core::{Input, Moment};
 use tokio::sync::{Notify, watch};
 
 use crate::applying::state_machine::StateMachine;
 use crate::config::Config;
 use crate::counters::Counters;
 use crate::disk::checkpoint::Checkpoints;
-use crate::fate::Fate;
 use crate::peers::channels::Peers;
 use crate::peers::qos0::QoS0Sender;
 use crate::peers::qos0::receive::QoS0Receiver;
 use crate::proposing::handle::MemberHandle;
+use crate::shutdown::Shutdown;
 use crate::state::lock::StateLock;
 use crate::view::View;
 use crate::{Error, tick};
@@ -41,7 +42,7 @@ pub(crate) const LIVENESS: Duration = Duration::from_secs(1);
 pub(crate) struct Formed {
     pub(crate) config: Arc<Config>,
     pub(crate) counters: Arc<Counters>,
-    pub(crate) fate: Fate,
+    pub(crate) shutdown: Shutdown,
     pub(crate) identity: Identity,
     pub(crate) log: RaftLog,
     pub(crate) checkpoints: Arc<Checkpoints>,
@@ -100,6 +101,8 @@ pub(crate) struct LeaderContact {
     pub(crate) answered: Mutex<Moment>,
     /// This node takes neither entries nor snapshots: its disk is nearly full, and the cluster can spare it.
     pub(crate) is_full: AtomicBool,
+    /// Other nodes hear a leader, and this one does not.
+    pub(crate) are_others_led: AtomicBool,
 }
 
 impl LeaderContact {
@@ -118,6 +121,26 @@ impl LeaderContact {
 impl Formed {
     pub(crate) fn node(&self) -> NodeId {
         NodeId(self.identity.node_id)
+    }
+
+    pub(crate) fn stands_by(&self) -> bool {
+        self.view.roster.read().stands_by(self.node()).unwrap_or(self.config.placement.is_standby)
+    }
+
+    /// How long ago a leader was heard, or this leader heard a majority.
+    pub(crate) fn led(&self) -> Option<Duration> {
+        let (own, heard) =
+            (self.leadership.borrow().own, self.contact.heard.lock().map(|heard| tick::now() - heard));
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        // Raft counts only the answers of others: a leader that is the only voter is always its own quorum.
+        let is_alone = metrics.membership_config.voter_ids().count() == 1;
+        let acked = if is_alone {
+            Some(Duration::ZERO)
+        } else {
+            metrics.last_quorum_acked.map(|acked| acked.elapsed())
+        };
+        acked.filter(|_| own).into_iter().chain(heard).min()
     }
 
     pub(crate) fn members(&self) -> Vec<(NodeId, MemberRecord)> {
@@ -146,7 +169,7 @@ impl Formed {
             tokio::select! {
                 () = self.wait_for_state(|broker| in_force(broker).then_some(())) => {}
                 () = tokio::time::sleep(PROPOSED_AGAIN) => {}
-                () = self.fate.stopping.cancelled() => return Err(Error::Stopped),
+                () = self.shutdown.stopping.cancelled() => return Err(Error::Stopped),
             }
         }
         Ok(())
@@ -171,7 +194,7 @@ impl Formed {
         let ended: Result<(), String> = tokio::select! {
             ended = is_complete => ended,
             ended = ask => ended,
-            () = self.fate.stopping.cancelled() => return Err(Error::Stopped),
+            () = self.shutdown.stopping.cancelled() => return Err(Error::Stopped),
         };
         ended.map_err(|why| Error::Raft { why })
     }

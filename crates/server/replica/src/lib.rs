@@ -9,7 +9,7 @@
 //!                                   log      checkpoints
 //! ```
 //!
-//! The [`Member`](quartet_member::Member) decides, and this crate does its I/O: openraft, the disk and the peers.
+//! The [`Member`](quartet_replica_core::Member) decides, and this crate does its I/O: openraft, the disk and the peers.
 //!
 //! The server uses only [`Replica`] and [`Sink`]. It takes a permit before it reads a socket, so proposing a command never fails. A
 //! command has no result: the effects on this node's connections are delivered when this node applies the log entry.
@@ -24,21 +24,21 @@ mod dial;
 mod disk;
 mod driving;
 mod error;
-mod fate;
 mod formed;
 mod long_work;
+mod maintenance;
 mod members;
 mod peers;
 mod proposing;
 mod raft_rules;
 mod replica;
 mod service;
+mod shutdown;
 mod sink;
 mod start;
 mod state;
 mod status;
 mod tick;
-mod upkeep;
 mod view;
 
 pub use config::{ANY_ENTRY_SIZE, Config, Limits, Seed, Timing};
@@ -46,11 +46,13 @@ pub use counters::CounterValues;
 pub use dial::{CertifiedNodes, Dial};
 pub use disk::backup::{BackupContents, BackupExaminer, RestoredCluster, restore, write_first_state};
 pub use disk::checkpoint::salvage::LostMessages;
+pub use disk::fenced::StoppedDisk;
 pub use disk::inspect::{
     ClientTracker, CommandOutcome, DiskInspector, LoggedCommand, LoggedCommands, LoggedContent, LoggedEntry,
     Replay, ReplayStart, ReplayedEntry,
 };
-pub use disk::recovery::{DiskSummary, RecoveredCluster, recover, summarise_disk};
+pub use disk::lost_tail::TailItem;
+pub use disk::recovery::{DiskSummary, RecoveredCluster, recover, summarise_disk, take_over};
 pub use error::Error;
 pub use members::upgrade::UpgradeOutcome;
 pub use members::{MajorityRule, MembershipChange};
@@ -58,11 +60,12 @@ pub use peers::channels::{CONNECTION_WINDOW, STREAM_WINDOW};
 pub use peers::qos0::QoS0Publisher;
 pub use proposing::gates::Shortage;
 pub use proposing::permit::ProposalPermit;
-pub use quartet_member::apply::{ConnectionEffect, DeliveryContent};
-pub use quartet_member::{CLOCKS_AGREE, CloseAllReason, IDLE_TICK, Serving};
 pub use quartet_raft_log::{
-    DURATION_BOUNDS, DurationCounts, DurationHistogram, Identity, TestSwitch, test_switches,
+    DURATION_BOUNDS, DurationCounts, DurationHistogram, Identity, Placement, Predecessor, TestSwitch,
+    test_switches,
 };
+pub use quartet_replica_core::apply::{ConnectionEffect, DeliveryContent};
+pub use quartet_replica_core::{CLOCKS_AGREE, CloseAllReason, IDLE_TICK, Serving};
 pub use replica::Replica;
 pub use replica::access::AccessLoad;
 pub use replica::backup::{Backup, BackupChunk};
@@ -75,6 +78,6 @@ pub use tick::{tick, wall_clock};
 // Clippy makes no program, and lints all features at once.
 #[cfg(not(clippy))]
 const _: () = assert!(
-    !quartet_broker::WEAKENED,
-    "no node is built with planted bugs: use the feature `weakened` only with `-p quartet-sim`"
+    !quartet_broker::HAS_MUTANTS,
+    "no node is built with planted bugs: use the feature `mutants` only with `-p quartet-sim`"
 );

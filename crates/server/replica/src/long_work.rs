@@ -4,13 +4,18 @@
 
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
+use quartet_codec::batch::BatchReader;
 use tokio::runtime::{Handle, RuntimeFlavor};
 
 /// The most deliveries of short work: some tens of milliseconds, far below the interval of heartbeats.
 const DELIVERIES: u64 = 100_000;
 
-/// The most bytes of short work. It takes about as long to read an access list of this size.
+/// The most bytes of short work. It takes about as long to read an ACL of this size.
 const BYTES: u64 = 256 << 10;
+
+/// The most bytes of payloads in short work. They are copied and hashed, which takes some milliseconds.
+const PAYLOAD_BYTES: u64 = 4 << 20;
 
 /// A task that has had the thread for this long lets the others run.
 const TURN: Duration = Duration::from_millis(5);
@@ -26,6 +31,19 @@ pub(crate) struct SubscriptionCounts {
 /// Whether so many commands or messages may take long. In a very large state any command may: a table may have to grow.
 pub(crate) fn may_be_long(messages: u64, bytes: u64, subscriptions: SubscriptionCounts) -> bool {
     bytes > BYTES || messages.saturating_mul(subscriptions.reach).max(subscriptions.all) > DELIVERIES
+}
+
+/// Whether the batch of an entry may take long. One that is malformed is reported when it is applied.
+pub(crate) fn batch_may_be_long(batch: &Bytes, subscriptions: SubscriptionCounts) -> bool {
+    let reader = || BatchReader::new(batch.clone());
+    let (commands, bytes) = (reader().map_or(1, BatchReader::commands), batch.len() as u64);
+    // Handshakes grow no large table, and their payloads are not parsed. They are nearly all entries of a large fleet.
+    let is_light = || {
+        bytes <= PAYLOAD_BYTES
+            && commands.saturating_mul(subscriptions.reach) <= DELIVERIES
+            && reader().is_ok_and(BatchReader::has_only_handshakes)
+    };
+    may_be_long(commands, bytes, subscriptions) && !is_light()
 }
 
 /// Does `work` on this thread. If it `is_long`, the other tasks continue on another one.

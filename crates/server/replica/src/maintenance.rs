@@ -1,14 +1,14 @@
-//! The work in the background on a running node's disk: giving space back, finding damage, and mending it.
+//! The work in the background on a running node's disk: giving space back, finding damage, and repairing it.
 //!
 //! ```text
 //!   a new checkpoint ─► sweep: dead pieces and files go ─► compaction, if much was deleted
-//!   a start, and once a day ─► scrub: every file is read ─► damage ─► mend
+//!   a start, and once a day ─► scrub: every file is read ─► damage ─► repair
 //! ```
 //!
 //! One thread at a time does the first two lines, and rests nine times as long as it has worked.
 
-pub(crate) mod mend;
 pub(crate) mod purged_log;
+pub(crate) mod repair;
 mod rewrite;
 mod scrub;
 mod sweep;
@@ -40,13 +40,13 @@ const LONGEST_REST: Duration = Duration::from_secs(30);
 const AFTER_FAILURE: Duration = Duration::from_secs(10);
 
 /// The work on one database.
-struct Upkeep {
+struct Maintenance {
     database: Weak<Database>,
     /// The checkpoint of the last round, and the number of damaged files that no peer had then.
     seen: Option<(Option<u64>, usize)>,
     /// When the last round ended, and how long it took.
     last: (Instant, Duration),
-    /// Whether it has left work undone.
+    /// Whether the last round has left work undone.
     is_unfinished: bool,
     /// The most messages and bytes that have waited since then, and the most bytes of streams.
     highest: (u64, u64, u64),
@@ -56,34 +56,38 @@ struct Upkeep {
 
 /// Runs until the replica stops.
 pub(crate) async fn run(formed: Arc<Formed>) {
-    let mut upkeep = Upkeep::of(Weak::new());
-    while formed.fate.stopping.run_until_cancelled(tick(INTERVAL)).await.is_some() {
+    let mut maintenance = Maintenance::of(Weak::new());
+    while formed.shutdown.stopping.run_until_cancelled(tick(INTERVAL)).await.is_some() {
         let Some(database) = formed.checkpoints.database() else { continue };
-        if !Weak::ptr_eq(&upkeep.database, &Arc::downgrade(&database)) {
-            upkeep = Upkeep::of(Arc::downgrade(&database));
+        if !Weak::ptr_eq(&maintenance.database, &Arc::downgrade(&database)) {
+            maintenance = Maintenance::of(Arc::downgrade(&database));
         }
-        let is_due = upkeep.is_due(&formed, &database);
-        if !is_due && !upkeep.scrub.is_due() && !formed.checkpoints.has_reception() {
+        let is_due = maintenance.is_due(&formed, &database);
+        if !is_due && !maintenance.scrub.is_due() && !formed.checkpoints.has_reception() {
             continue;
         }
         let (working, worked_on) = (Arc::clone(&formed), Arc::clone(&database));
-        let work = blocking(move || (upkeep.work(&working, &worked_on, is_due), upkeep));
-        let Some(Ok((worked, back))) = formed.fate.stopping.run_until_cancelled(work).await else {
-            if formed.fate.stopping.is_cancelled() {
+        let work = blocking(move || (maintenance.work(&working, &worked_on, is_due), maintenance));
+        let Some(Ok((worked, back))) = formed.shutdown.stopping.run_until_cancelled(work).await else {
+            if formed.shutdown.stopping.is_cancelled() {
                 return database.end_compactions();
             }
-            return formed.fate.fail(Error::Raft { why: "the sweep of backlogs has panicked".to_owned() });
+            return formed
+                .shutdown
+                .fail(Error::Raft { why: "the sweep of backlogs has panicked".to_owned() });
         };
-        upkeep = back;
+        maintenance = back;
         let is_current = formed.checkpoints.database().is_some_and(|now| Arc::ptr_eq(&now, &database));
         drop(database);
         match worked {
             // A snapshot has replaced the database, and removed its files.
-            Err(_) if !is_current || formed.fate.is_over() => {}
-            Err(error @ Error::Checkpoint { remedy: crate::error::REBUILD, .. }) => formed.fate.fail(error),
+            Err(_) if !is_current || formed.shutdown.is_over() => {}
+            Err(error @ Error::Checkpoint { remedy: crate::error::REBUILD, .. }) => {
+                formed.shutdown.fail(error)
+            }
             Err(error) => {
-                tracing::warn!("disk space was not given back, which is tried again: {error}");
-                formed.fate.stopping.run_until_cancelled(tokio::time::sleep(AFTER_FAILURE)).await;
+                tracing::warn!("reclaiming disk space failed and will be retried: {error}");
+                formed.shutdown.stopping.run_until_cancelled(tokio::time::sleep(AFTER_FAILURE)).await;
             }
             Ok(()) => {}
         }
@@ -95,7 +99,7 @@ fn sizes(formed: &Formed) -> (Statistics, u64) {
     (broker.statistics(), broker.ledger().collected_bytes())
 }
 
-impl Upkeep {
+impl Maintenance {
     fn of(database: Weak<Database>) -> Self {
         let last = (Instant::now(), Duration::ZERO);
         Self {
@@ -159,7 +163,7 @@ impl Upkeep {
                 || !database.files.damage.all().is_empty()
             {
                 let measured = |measure| *formed.backlog_measure.lock() = Some(measure);
-                self.swept = Some(sweep::run(database, &|| formed.fate.is_over(), measured)?);
+                self.swept = Some(sweep::run(database, &|| formed.shutdown.is_over(), measured)?);
             }
             self.seen = news;
         }

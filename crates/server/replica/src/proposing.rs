@@ -1,4 +1,4 @@
-//! The ways into this node's [`Member`](quartet_member::Member).
+//! The ways into this node's [`Member`](quartet_replica_core::Member).
 //!
 //! ```text
 //!   connections ─ permit ─► inlet ─► the loop ─┐

@@ -6,6 +6,7 @@ mod lifetime;
 mod read_messages;
 mod read_status;
 mod removal;
+mod sites;
 #[cfg(test)]
 mod tests;
 mod token_keys;
@@ -18,14 +19,14 @@ use quartet_broker::{
     Broker, ClusterCommand, ConnectionCommand, ConnectionId, Faults, LogIndex, Message, MessageHandle,
     NodeId, Origin, Routes,
 };
-use quartet_member::apply::MessageLocation;
-use quartet_member::backlog::{BacklogFind, BacklogRead};
-use quartet_member::{Input, Serving};
 use quartet_packet::{Topic, Utf8String};
+use quartet_replica_core::apply::MessageLocation;
+use quartet_replica_core::backlog::{BacklogFind, BacklogRead};
+use quartet_replica_core::{Input, Serving};
 use tokio::sync::watch;
 
 use crate::config::Config;
-use crate::disk::{data_directory, stale};
+use crate::disk::{data_directory, fenced, stale};
 use crate::formed::Formed;
 use crate::members::formation::Formation;
 use crate::members::upgrade::{self, UpgradeOutcome};
@@ -64,10 +65,10 @@ impl Replica {
         config.check()?;
         let held = data_directory::hold(&config.data_dir)?;
         let parts = Parts::new(config);
-        let Parts { config, fate, gates, .. } = parts.clone();
+        let Parts { config, shutdown, gates, .. } = parts.clone();
         let disk = data_directory::open(&config, &parts.counters)?;
-        let lifetime = Arc::new(Lifetime::begin(fate.stopping.clone(), held)?);
-        let formation = Arc::new(Formation::new(config, fate, gates, disk.as_ref()));
+        let lifetime = Arc::new(Lifetime::begin(shutdown.stopping.clone(), held)?);
+        let formation = Arc::new(Formation::new(config, shutdown, gates, disk.as_ref()));
         lifetime.runtime().spawn(start::run(parts.clone(), sink, Arc::clone(&formation), disk));
         Ok(Self { parts: Arc::new(parts), formation, lifetime, backing_up: Arc::default() })
     }
@@ -113,7 +114,7 @@ impl Replica {
         will: Option<&Topic>,
     ) {
         let receivers = self.parts.view.receivers(command, will);
-        self.parts.inlet.propose(permit, &command.known_to(self.behaviour()), receivers, true);
+        self.parts.inlet.propose(permit, &command.known_to(self.cluster_version()), receivers, true);
     }
 
     /// Waits until no more than so many bytes of a connection's commands wait for their turn. Later commands of other connections
@@ -125,7 +126,7 @@ impl Replica {
     /// Like [`propose`](Self::propose), for a command that nobody waits for. It is sent with the next other command, or after a few
     /// milliseconds.
     pub fn propose_unawaited(&self, permit: &mut ProposalPermit, command: &ConnectionCommand) {
-        self.parts.inlet.propose(permit, &command.known_to(self.behaviour()), 0, false);
+        self.parts.inlet.propose(permit, &command.known_to(self.cluster_version()), 0, false);
     }
 
     /// The replicated setting [`maximum_inflight`](quartet_broker::Settings::maximum_inflight). It does not wait for `apply`.
@@ -163,7 +164,7 @@ impl Replica {
     ) -> Result<(), Error> {
         let mut formed = self.formation.formed.subscribe();
         let formed = async { formed.wait_for(Option::is_some).await.ok()?.clone() };
-        let formed = self.parts.fate.stopping.run_until_cancelled(formed).await.flatten();
+        let formed = self.parts.shutdown.stopping.run_until_cancelled(formed).await.flatten();
         formed.ok_or(Error::Stopped)?.propose_until(command, is_decided).await
     }
 
@@ -209,7 +210,7 @@ impl Replica {
         let Some(formed) = self.formation.formed().filter(|formed| formed.node() != owner.node) else {
             return;
         };
-        formed.member.wait(|ticket| Input::AwaitLastWords(ticket, owner)).await;
+        formed.member.wait(|ticket| Input::AwaitTakeoverDrain(ticket, owner)).await;
     }
 
     /// The live boot of this node, which is part of every connection's id; `None` until the start of a boot is applied.
@@ -228,16 +229,18 @@ impl Replica {
     /// Otherwise a node that is short leaves service.
     pub fn set_shortage(&self, shortage: Shortage) -> bool {
         *self.parts.gates.shortage.lock() = shortage;
-        self.formation.formed().is_some_and(|formed| formed.member.read(quartet_member::Member::is_needed))
+        self.formation.formed().is_some_and(|formed| {
+            !formed.stands_by() && formed.member.read(quartet_replica_core::Member::is_needed)
+        })
     }
 
     /// Waits until this replica has failed for good. The process should then print the error and exit.
     pub async fn failed(&self) -> Error {
-        let error = self.parts.fate.failure().await;
+        let error = self.parts.shutdown.failure().await;
         if let Some(formed) = self.formation.formed() {
-            tokio::time::timeout(self.parts.config.timing.shutdown, stale::note(&formed.log, &error))
-                .await
-                .ok();
+            let notes =
+                futures::future::join(stale::note(&formed.log, &error), fenced::note(&formed.log, &error));
+            tokio::time::timeout(self.parts.config.timing.shutdown, notes).await.ok();
         }
         error
     }
@@ -310,15 +313,15 @@ impl Replica {
         BacklogFiles {
             bytes: files.map_or(0, |files| files.size().1),
             measure: *formed.backlog_measure.lock(),
-            mended: formed.counters.backlog_files_mended.get(),
+            repaired: formed.counters.backlog_files_repaired.get(),
             damaged: files.map_or(0, |files| files.damage.unsupplied().len() as u64),
         }
     }
 
-    /// The behaviour in force. It does not wait for `apply`.
+    /// The cluster version in force. It does not wait for `apply`.
     #[must_use]
-    pub fn behaviour(&self) -> u16 {
-        self.parts.view.numbers.behaviour.load(Ordering::Relaxed)
+    pub fn cluster_version(&self) -> u16 {
+        self.parts.view.numbers.cluster_version.load(Ordering::Relaxed)
     }
 
     /// Reads the state between two entries. `apply` waits for `look`, so it must be short.
@@ -427,7 +430,7 @@ impl Replica {
         change::transfer(&formed, name).await
     }
 
-    /// Puts the newest behaviour of the replicated state that all members know in force now. After that no member can go back to a
+    /// Puts the newest cluster version of the replicated state that all members know in force now. After that no member can go back to a
     /// release that does not know it. Only the leader can do this.
     ///
     /// # Errors
@@ -447,7 +450,7 @@ impl Replica {
     pub async fn shutdown(&self) {
         let step = self.parts.config.timing.shutdown;
         self.parts.view.set_serving(Serving::Stopping);
-        if let Some(formed) = self.formation.formed().filter(|_| !self.parts.fate.has_failed()) {
+        if let Some(formed) = self.formation.formed().filter(|_| !self.parts.shutdown.has_failed()) {
             if !self.transfer_leadership().await && furthest_voter(&formed).is_some() {
                 tracing::warn!("no other node took over the leadership");
             }
@@ -481,7 +484,7 @@ impl Replica {
     }
 
     async fn stop(&self) {
-        self.parts.fate.stopping.cancel();
+        self.parts.shutdown.stopping.cancel();
         // Raft keeps the log open, and the next start must be able to lock it.
         let formed = self.formation.formed.send_replace(None);
         if let Some(formed) = &formed {

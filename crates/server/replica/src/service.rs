@@ -12,8 +12,9 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::raft::TransferLeaderRequest;
 use openraft::storage::Snapshot;
 use quartet_broker::{Boot, ConnectionId, NodeId};
-use quartet_member::Input;
+use quartet_raft_log::codec::decode_predecessor;
 use quartet_raft_log::{Identity, Vote};
+use quartet_replica_core::Input;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
@@ -21,15 +22,15 @@ use tonic::{Request, Response, Status, Streaming};
 use crate::config::Config;
 use crate::disk::checkpoint::{self, CheckpointData, Meta, OfferAnswer, SnapshotOffer};
 use crate::formed::{Formed, LIVENESS};
+use crate::maintenance::repair;
 use crate::members::change::MemberAddresses;
 use crate::members::formation::Formation;
-use crate::members::{announce, leader_gone};
+use crate::members::{announce, fence, leader_gone, others_led};
 use crate::peers::joined_appends::joined;
 use crate::peers::proto::peer_server::{Peer, PeerServer};
 use crate::peers::snapshot_sender::snapshot_part;
 use crate::peers::{proto, qos0, vitals, wire};
 use crate::tick::tick;
-use crate::upkeep::mend;
 
 type Answers<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
@@ -49,7 +50,7 @@ impl PeerService {
     }
 
     fn formed(&self) -> Result<Arc<Formed>, Status> {
-        if self.formation.fate.is_over() {
+        if self.formation.shutdown.is_over() {
             return Err(Status::unavailable("this node is stopping"));
         }
         self.formation
@@ -97,9 +98,25 @@ impl Peer for PeerService {
         request: Request<proto::AnnounceRequest>,
     ) -> Result<Response<proto::AnnounceResponse>, Status> {
         let (formed, node) = self.enter(&request)?;
-        let proto::AnnounceRequest { peer_address, client_address } = request.into_inner();
-        announce::heard(&formed, node, MemberAddresses { peer_address, client_address });
+        let proto::AnnounceRequest { peer_address, client_address, placement } = request.into_inner();
+        announce::heard(
+            &formed,
+            node,
+            MemberAddresses { peer_address, client_address, placement: placement.map(wire::placement) },
+        );
         Ok(formed.peers.peer_check.answer(proto::AnnounceResponse {}))
+    }
+
+    async fn fence(
+        &self,
+        request: Request<proto::FenceRequest>,
+    ) -> Result<Response<proto::FenceResponse>, Status> {
+        let (formed, _) = self.enter(&request)?;
+        fence::heard(
+            &formed,
+            decode_predecessor(&request.into_inner().predecessor).map_err(wire::malformed)?,
+        );
+        Ok(formed.peers.peer_check.answer(proto::FenceResponse {}))
     }
 
     async fn append(
@@ -189,6 +206,14 @@ impl Peer for PeerService {
         Ok(formed.peers.peer_check.answer(proto::LeaderGoneResponse { gone, last }))
     }
 
+    async fn is_led(
+        &self,
+        request: Request<proto::IsLedRequest>,
+    ) -> Result<Response<proto::IsLedResponse>, Status> {
+        let (formed, _) = self.enter(&request)?;
+        Ok(formed.peers.peer_check.answer(proto::IsLedResponse { is_led: others_led::is_led(&formed) }))
+    }
+
     async fn snapshot(
         &self,
         request: Request<Streaming<proto::SnapshotRequest>>,
@@ -221,7 +246,7 @@ impl Peer for PeerService {
         let checkpoints = Arc::clone(&formed.checkpoints);
         let received = blocking(move || checkpoints.finish_stream(attempt)).await?.map_err(|error| {
             if matches!(error, crate::Error::Outdated { .. }) {
-                formed.fate.fail(error.clone());
+                formed.shutdown.fail(error.clone());
             }
             tracing::warn!("a snapshot is refused: {error}");
             failed(error)
@@ -268,7 +293,7 @@ impl Peer for PeerService {
     ) -> Result<Response<Self::FetchBacklogStream>, Status> {
         let (formed, _) = self.enter(&request)?;
         let proto::FetchBacklogRequest { first, last } = request.into_inner();
-        let blocks = mend::supply(&formed, first..=last).await?;
+        let blocks = repair::supply(&formed, first..=last).await?;
         Ok(formed.peers.peer_check.answer(ReceiverStream::new(blocks).boxed()))
     }
 
@@ -370,7 +395,7 @@ async fn take_proposals(
                 }
             }
             _ = ends.changed() => break Status::aborted("this node does not lead, or an entry was refused: send again"),
-            () = formed.fate.stopping.cancelled() => break Status::unavailable("this node is stopping"),
+            () = formed.shutdown.stopping.cancelled() => break Status::unavailable("this node is stopping"),
         }
     };
     tracing::debug!("the stream of node {} ends: {ended}", node.0);

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quartet_member::Serving;
+use quartet_replica_core::Serving;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -11,14 +11,14 @@ use crate::view::View;
 
 /// The end of a replica. Clones share it.
 #[derive(Clone)]
-pub(crate) struct Fate {
+pub(crate) struct Shutdown {
     pub(crate) stopping: CancellationToken,
     /// The first failure. The replica cannot be used after it.
     failed: watch::Sender<Option<Error>>,
     view: Arc<View>,
 }
 
-impl Fate {
+impl Shutdown {
     pub(crate) fn new(view: Arc<View>) -> Self {
         Self { stopping: CancellationToken::new(), failed: watch::Sender::new(None), view }
     }
@@ -32,7 +32,10 @@ impl Fate {
         self.failed.send_if_modified(|failed| {
             let first = failed.is_none();
             if first {
-                tracing::error!("this replica has failed: {error}");
+                match error {
+                    Error::FirstStateWaits(_) | Error::TakesOver => tracing::info!("{error}"),
+                    _ => tracing::error!("this replica has failed: {error}"),
+                }
                 *failed = Some(error);
             }
             first
@@ -55,7 +58,7 @@ impl Fate {
         self.failed.borrow().is_some()
     }
 
-    /// Whether it has failed or stops.
+    /// Whether the replica has failed or is stopping.
     pub(crate) fn is_over(&self) -> bool {
         self.has_failed() || self.stopping.is_cancelled()
     }

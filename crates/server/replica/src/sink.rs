@@ -4,8 +4,8 @@ use std::num::NonZeroU32;
 
 use futures::future::BoxFuture;
 use quartet_broker::{Boot, LogIndex, Message};
-use quartet_member::CloseAllReason;
-use quartet_member::apply::ConnectionEffect;
+use quartet_replica_core::CloseAllReason;
+use quartet_replica_core::apply::ConnectionEffect;
 
 /// A QoS 0 message that is sent between nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -9,22 +9,22 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use parking_lot::Mutex;
-use quartet_broker::{Boot, LogIndex, NodeId, Weaknesses};
-use quartet_member::Member;
+use quartet_broker::{Boot, LogIndex, Mutants, NodeId};
+use quartet_replica_core::Member;
 
 use crate::applying::performer::Performer;
 use crate::applying::state_machine::StateMachine;
 use crate::config::{Config, MemoryShares, Timing};
 use crate::counters::Counters;
 use crate::disk::data_directory::{self, Disk, Reach};
-use crate::disk::{blocking, stale};
+use crate::disk::{blocking, fenced, stale};
 use crate::driving::Driver;
-use crate::fate::Fate;
 use crate::formed::{Formed, Raft};
 use crate::members::formation::{Formation, InitialCluster};
-use crate::members::{announce, complete_changes, first_rules, leader_gone};
+use crate::members::{announce, complete_changes, fence, first_rules, leader_gone, others_led};
 use crate::peers::channels::Peers;
 use crate::peers::client::PeerNetworkFactory;
 use crate::peers::peer_identity::PeerCheck;
@@ -34,11 +34,12 @@ use crate::proposing::gates::Gates;
 use crate::proposing::handle::MemberHandle;
 use crate::proposing::inlet::Inlet;
 use crate::raft_rules::raft_rules;
+use crate::shutdown::Shutdown;
 use crate::sink::Sink;
 use crate::state::Applier;
 use crate::state::lock::StateLock;
 use crate::view::View;
-use crate::{Error, long_work, upkeep};
+use crate::{Error, long_work, maintenance};
 
 /// Maximum entries in one message to a follower. The log bounds them in bytes too.
 const ENTRIES_PER_MESSAGE: u64 = 1024;
@@ -49,12 +50,15 @@ const PURGE_ENTRIES: u64 = 10_000;
 /// In practice no time-out: a large snapshot takes long, and keep-alive probes detect a dead peer.
 const SNAPSHOT_TIMEOUT: u64 = 3_600_000;
 
+/// A node among peers of another cluster ends after this time. Before that it finds out whether it is fenced.
+const FENCE_FIRST: Duration = Duration::from_secs(1);
+
 /// The parts that exist before this node belongs to a cluster. [`start`] hands each to those that need it.
 #[derive(Clone)]
 pub(crate) struct Parts {
     pub(crate) config: Arc<Config>,
     pub(crate) counters: Arc<Counters>,
-    pub(crate) fate: Fate,
+    pub(crate) shutdown: Shutdown,
     pub(crate) view: Arc<View>,
     /// The replicated state. It is empty until this node is formatted.
     pub(crate) applier: Arc<StateLock>,
@@ -66,7 +70,7 @@ impl Parts {
     pub(crate) fn new(config: Config) -> Self {
         let (counters, view) = (Arc::new(Counters::default()), Arc::new(View::new()));
         Self {
-            fate: Fate::new(Arc::clone(&view)),
+            shutdown: Shutdown::new(Arc::clone(&view)),
             applier: Arc::new(StateLock::new(Applier::new(0))),
             inlet: Arc::new(Inlet::new(
                 MemoryShares::of(&config).window,
@@ -83,7 +87,7 @@ impl Parts {
 
 /// Starts the replica. Any error makes it fail.
 pub(crate) async fn run(parts: Parts, sink: Arc<dyn Sink>, formation: Arc<Formation>, disk: Option<Disk>) {
-    let Parts { fate, gates, .. } = &parts;
+    let Parts { shutdown, gates, .. } = &parts;
     let up = async {
         let disk = match disk {
             Some(disk) => disk,
@@ -107,25 +111,31 @@ pub(crate) async fn run(parts: Parts, sink: Arc<dyn Sink>, formation: Arc<Format
             }
         };
         formation.formed.send_replace(Some(Arc::clone(&formed)));
-        if pristine && let Some(InitialCluster { members, behaviour }) = formation.initial_cluster().await {
+        if pristine
+            && let Some(InitialCluster { members, cluster_version }) = formation.initial_cluster().await
+        {
             tracing::info!(
                 "forming cluster {:032x} with {} members",
                 formed.identity.cluster_id,
                 members.len()
             );
-            first_rules::note(&formed, gates, behaviour).await?;
+            first_rules::note(&formed, gates, cluster_version).await?;
+            let voters =
+                members.iter().filter(|(_, member)| !member.stays_learner).map(|(node, _)| *node).collect();
+            let members = quartet_raft_log::Membership::new(vec![voters], members)
+                .map_err(|error| Error::Raft { why: error.to_string() })?;
             formed.raft.initialize(members).await.map_err(|error| Error::Raft { why: error.to_string() })?;
-            first_rules::put_in_force(&formed, gates, behaviour).await?;
-        } else if let Some(behaviour) = noted {
+            first_rules::put_in_force(&formed, gates, cluster_version).await?;
+        } else if let Some(cluster_version) = noted {
             // Settings that are already in the log are applied once this boot is live. Never an error: the view has the sender.
             formed.view.origin.subscribe().wait_for(Option::is_some).await.ok();
-            first_rules::put_in_force(&formed, gates, behaviour).await?;
+            first_rules::put_in_force(&formed, gates, cluster_version).await?;
         }
         Ok(())
     };
     tokio::select! {
-        ended = up => if let Err(error) = ended && !fate.stopping.is_cancelled() { fate.fail(error) },
-        () = fate.stopping.cancelled() => {}
+        ended = up => if let Err(error) = ended && !shutdown.stopping.is_cancelled() { shutdown.fail(error) },
+        () = shutdown.stopping.cancelled() => {}
     }
 }
 
@@ -135,6 +145,7 @@ async fn start(parts: Parts, sink: Arc<dyn Sink>, mut disk: Disk) -> Result<Arc<
     let Disk { identity, log, checkpoints, applier: mut loaded, diverged } = disk;
     let (node, log_at_start, checkpoints) =
         (NodeId(identity.node_id), last.unwrap_or(0), Arc::new(checkpoints));
+    fenced::check(&log)?;
     stale::check(&log)?;
     let boot = Boot(log.next_boot().await?);
     tracing::info!("boot {} of {identity}", boot.0);
@@ -144,7 +155,7 @@ async fn start(parts: Parts, sink: Arc<dyn Sink>, mut disk: Disk) -> Result<Arc<
         loaded = rebuilt.with_rules_of(&loaded);
     }
 
-    let Parts { config, counters, fate, view, applier, inlet, gates } = parts;
+    let Parts { config, counters, shutdown, view, applier, inlet, gates } = parts;
     let member = Member::new(member_config(&config, node, LogIndex(log_at_start)), boot, &loaded.broker);
     let member = Arc::new(MemberHandle::new(member, inlet, view.clone(), sink.clone(), counters.clone()));
     long_work::run(true, || view.replace(&loaded));
@@ -156,7 +167,7 @@ async fn start(parts: Parts, sink: Arc<dyn Sink>, mut disk: Disk) -> Result<Arc<
         counters: counters.clone(),
         view: view.clone(),
         sink: sink.clone(),
-        stopping: fate.stopping.clone(),
+        stopping: shutdown.stopping.clone(),
     });
     let performer = Performer {
         view: view.clone(),
@@ -168,7 +179,7 @@ async fn start(parts: Parts, sink: Arc<dyn Sink>, mut disk: Disk) -> Result<Arc<
         log_at_start,
     };
     let (undelivered, disk) = (performer.undelivered.clone(), (log.clone(), checkpoints.clone()));
-    let machine = StateMachine::new(disk, applier.clone(), member.clone(), fate.clone(), performer).await;
+    let machine = StateMachine::new(disk, applier.clone(), member.clone(), shutdown.clone(), performer).await;
     let network = PeerNetworkFactory { peers: peers.clone(), own: member.clone() };
     let raft = Raft::new(identity.node_id, raft_config(&config.timing)?, network, log.clone(), machine).await;
     let raft = raft.map_err(|fatal| Error::Raft { why: fatal.to_string() })?;
@@ -181,12 +192,12 @@ async fn start(parts: Parts, sink: Arc<dyn Sink>, mut disk: Disk) -> Result<Arc<
 
     let (after, runtime) = (view.qos0_after.clone(), tokio::runtime::Handle::current());
     let qos0 =
-        QoS0Sender::new(peers.clone(), after, config.limits.qos0_queue, fate.stopping.clone(), runtime);
+        QoS0Sender::new(peers.clone(), after, config.limits.qos0_queue, shutdown.stopping.clone(), runtime);
     let (leadership, contact, backlog_measure, changes) = Default::default();
     let formed = Arc::new(Formed {
         config,
         counters,
-        fate,
+        shutdown,
         identity,
         log,
         checkpoints,
@@ -202,11 +213,13 @@ async fn start(parts: Parts, sink: Arc<dyn Sink>, mut disk: Disk) -> Result<Arc<
         backlog_measure,
         changes,
     });
+    tokio::spawn(fence::run(formed.clone(), gates.clone()));
     tokio::spawn(Driver { formed: formed.clone(), gates, sink, undelivered }.run());
-    tokio::spawn(upkeep::run(formed.clone()));
-    tokio::spawn(upkeep::purged_log::run(formed.clone()));
-    tokio::spawn(upkeep::mend::run(formed.clone()));
-    // These three wait for rare events, and then call peers.
+    tokio::spawn(maintenance::run(formed.clone()));
+    tokio::spawn(maintenance::purged_log::run(formed.clone()));
+    tokio::spawn(maintenance::repair::run(formed.clone()));
+    // These wait for rare events, and then call peers.
+    tokio::spawn(others_led::run(formed.clone()));
     tokio::spawn(leader_gone::run(formed.clone()));
     tokio::spawn(announce::run(formed.clone()));
     tokio::spawn(complete_changes::run(formed.clone()));
@@ -214,21 +227,26 @@ async fn start(parts: Parts, sink: Arc<dyn Sink>, mut disk: Disk) -> Result<Arc<
 }
 
 fn peers(parts: &Parts, peer_check: PeerCheck) -> Arc<Peers> {
-    let Parts { config, counters, fate, view, .. } = parts.clone();
+    let Parts { config, counters, shutdown, view, .. } = parts.clone();
     let roster = Arc::clone(&view.roster);
     // While this node serves, its disk is right: a caller of another cluster has a wrong address.
     let on_wrong_disk = Box::new(move |error| {
-        let stray = matches!(error, Error::OtherCluster { .. }) && view.serving.borrow().is_yes();
-        if !stray {
-            fate.fail(error);
-        }
+        let Error::OtherCluster { theirs, .. } = error else { return shutdown.fail(error) };
+        let (shutdown, view) = (shutdown.clone(), Arc::clone(&view));
+        tokio::spawn(async move {
+            tokio::time::sleep(FENCE_FIRST).await;
+            let serves = view.serving.borrow().is_yes();
+            if !serves && !fence::is_predecessor(&view, theirs) {
+                shutdown.fail(error);
+            }
+        });
     });
     Arc::new(Peers::new(Arc::new(peer_check), roster, counters, &config, on_wrong_disk))
 }
 
-fn member_config(config: &Config, node: NodeId, log_at_start: LogIndex) -> quartet_member::Config {
+fn member_config(config: &Config, node: NodeId, log_at_start: LogIndex) -> quartet_replica_core::Config {
     let Timing { leaderless, silence, last_commands, system, upgrade_after, .. } = config.timing;
-    quartet_member::Config {
+    quartet_replica_core::Config {
         node,
         log_at_start,
         batch_bytes: config.limits.batch_bytes,
@@ -243,12 +261,12 @@ fn member_config(config: &Config, node: NodeId, log_at_start: LogIndex) -> quart
         checkpoint_bytes: config.checkpoint_bytes,
         backlog_bytes: MemoryShares::of(config).unwritten_backlog,
         log_kept: config.log_kept,
-        weaknesses: Weaknesses::default(),
+        mutants: Mutants::default(),
     }
 }
 
 fn raft_config(timing: &Timing) -> Result<Arc<openraft::Config>, Error> {
-    let millis = |duration: std::time::Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
+    let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     let config = openraft::Config {
         cluster_name: "quartet".to_owned(),
         heartbeat_interval: millis(timing.heartbeat),

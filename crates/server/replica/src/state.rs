@@ -13,8 +13,10 @@ use quartet_broker::{
     Broker, Command, ConnectionCommand, Effect, Effects, FaultKind, Faults, LogIndex, NodeId, Origin,
     Settings,
 };
-use quartet_member::apply::{ApplyFailure, EntryContent, EntryOutcome, Host, MessageStore, apply_entry};
 use quartet_raft_log::{Entry, EntryPayload, LogId, Poisoned, StoredMembership};
+use quartet_replica_core::apply::{
+    ApplyFailure, EntryContent, EntryOutcome, Host, MessageStore, apply_entry,
+};
 
 use crate::Error;
 use connection_event::ConnectionEvent;
@@ -117,7 +119,7 @@ impl Applier {
             Err(ApplyFailure::Malformed(why)) => {
                 Err(Error::Entry { index: LogIndex(index), why: why.to_string() })
             }
-            Err(ApplyFailure::Outdated(behaviour)) => Err(Error::outdated(behaviour, None)),
+            Err(ApplyFailure::Outdated(cluster_version)) => Err(Error::outdated(cluster_version, None)),
         }
     }
 }

@@ -3,18 +3,19 @@
 use std::time::Duration;
 
 use quartet_broker::{BacklogMeasure, DigestVerdict, Faults, LogIndex, NodeId, Origin, Statistics};
+use quartet_raft_log::{Placement, Predecessor};
 
 use crate::{CounterValues, DurationCounts, Serving};
 
 /// One node's files with the messages of backlogs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct BacklogFiles {
-    /// Their size.
+    /// The total size of the files, in bytes.
     pub bytes: u64,
     /// What the last sweep has found alive; `None` before the first.
     pub measure: Option<BacklogMeasure>,
-    /// Damaged files that were mended from a peer since the start.
-    pub mended: u64,
+    /// Damaged files that were repaired from a peer since the start.
+    pub repaired: u64,
     /// Damaged or missing files that no peer has supplied so far.
     pub damaged: u64,
 }
@@ -54,19 +55,23 @@ impl Role {
 /// One member, as this node knows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberStatus {
-    /// Its Raft id.
+    /// The member's Raft id.
     pub node: NodeId,
-    /// Its name.
+    /// The member's name.
     pub name: String,
-    /// Its address for peers.
+    /// The member's address for peers.
     pub peer_address: String,
-    /// Its address for clients.
+    /// The member's address for clients.
     pub client_address: String,
-    /// Whether it has a vote.
+    /// Whether the member has a vote.
     pub voter: bool,
-    /// Whether it is a learner that does not become a voter.
+    /// Whether the member is a learner that does not become a voter.
     pub stays_learner: bool,
-    /// Its highest known boot, and whether that boot is live.
+    /// The member's site and role.
+    pub placement: Placement,
+    /// On the leader, for a standby: the age of the first entry that it lacks.
+    pub standby_lag: Option<Duration>,
+    /// The member's highest known boot, and whether that boot is live.
     pub boot: Option<(u64, bool)>,
     /// On the leader: the last entry on its disk.
     pub matched: Option<LogIndex>,
@@ -111,7 +116,7 @@ pub struct Status {
     pub node: Option<NodeId>,
     /// This node's name.
     pub name: String,
-    /// Its role in Raft.
+    /// The node's role in Raft.
     pub role: Role,
     /// Raft's term.
     pub term: u64,
@@ -125,6 +130,10 @@ pub struct Status {
     pub committed: LogIndex,
     /// The last entry in the log.
     pub last_log: LogIndex,
+    /// The term of that entry.
+    pub last_log_term: u64,
+    /// The clusters that this one has replaced, the newest last.
+    pub predecessors: Vec<Predecessor>,
     /// Committed entries that are not applied yet, also those that have not arrived here.
     pub lag: u64,
     /// The last entry in the newest checkpoint.
@@ -137,15 +146,15 @@ pub struct Status {
     pub serving: Serving,
     /// Statistics of the replicated state.
     pub statistics: Statistics,
-    /// The behaviour of the replicated state in force, and the newest one that this node knows.
-    pub behaviour: (u16, u16),
-    /// On the leader, if every member knows a newer behaviour: the time until it is put in force.
+    /// The cluster version in force, and the newest one that this node knows.
+    pub cluster_version: (u16, u16),
+    /// On the leader, if every member knows a newer cluster version: the time until it is put in force.
     pub upgrade_in: Option<Duration>,
     /// The nodes that are short of disk. While there is one, commands that would make the state grow are refused.
     pub short_of_disk: Vec<NodeId>,
     /// The digest of the state at `applied`.
     pub digest: u64,
-    /// The number of rules in the access list; `None` without a list, when everything is allowed.
+    /// The number of rules in the ACL; `None` without a list, when everything is allowed.
     pub access_rules: Option<usize>,
     /// The newest entry whose digest votes are decided, and the result.
     pub voted: Option<(LogIndex, DigestVerdict)>,
@@ -159,4 +168,12 @@ pub struct Status {
     pub sizes: ReplicaSizes,
     /// How long operations take.
     pub times: ReplicaTimes,
+}
+
+impl MemberStatus {
+    /// Whether the member only follows the log.
+    #[must_use]
+    pub fn stands_by(&self) -> bool {
+        self.placement.is_standby && !self.voter
+    }
 }

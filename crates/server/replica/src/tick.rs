@@ -6,8 +6,8 @@ use std::sync::LazyLock;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use quartet_broker::Timestamp;
-use quartet_member::Moment;
 use quartet_raft_log::TestSwitch;
+use quartet_replica_core::Moment;
 use tokio::time::{Instant, Sleep, sleep_until};
 
 static START: LazyLock<Instant> = LazyLock::new(Instant::now);

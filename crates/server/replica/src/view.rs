@@ -8,8 +8,8 @@ use parking_lot::RwLock;
 use quartet_broker::{
     AccessState, Broker, ConnectionCommand, LogIndex, Origin, Routes, Settings, WhenWillDenied,
 };
-use quartet_member::{CLUSTER_COMMANDS, Serving, WIDE};
 use quartet_packet::{Topic, Utf8String};
+use quartet_replica_core::{CLUSTER_COMMANDS, Serving, WIDE};
 use tokio::sync::{Notify, broadcast, watch};
 
 use crate::long_work::SubscriptionCounts;
@@ -20,7 +20,7 @@ use crate::state::roster::Roster;
 pub(crate) struct View {
     /// Subscriptions and session owners.
     pub(crate) routes: Arc<RwLock<Routes>>,
-    /// The access list in force on this node. Checks outside the log use it.
+    /// The ACL in force on this node. Checks outside the log use it.
     pub(crate) access: watch::Sender<AccessState>,
     /// Members and boots.
     pub(crate) roster: Arc<RwLock<Roster>>,
@@ -40,10 +40,10 @@ pub(crate) struct View {
     advanced: Notify,
 }
 
-/// The behaviour, the number of subscriptions, and the settings that connections ask for.
+/// The cluster version, the number of subscriptions, and the settings that connections ask for.
 #[derive(Default)]
 pub(crate) struct StateNumbers {
-    pub(crate) behaviour: AtomicU16,
+    pub(crate) cluster_version: AtomicU16,
     subscriptions: AtomicU64,
     reach: AtomicU64,
     pub(crate) maximum_inflight: AtomicU16,
@@ -86,7 +86,7 @@ impl View {
     /// Copies what an entry may have changed without an effect.
     pub(crate) fn follow(&self, applier: &Applier) {
         let (broker, numbers) = (&applier.broker, &self.numbers);
-        numbers.behaviour.store(broker.behaviour(), Ordering::Relaxed);
+        numbers.cluster_version.store(broker.cluster_version(), Ordering::Relaxed);
         numbers.subscriptions.store(broker.subscription_count(), Ordering::Relaxed);
         numbers.reach.store(broker.reach(), Ordering::Relaxed);
         numbers.maximum_inflight.store(broker.settings().maximum_inflight, Ordering::Relaxed);

@@ -1,4 +1,4 @@
-//! Tests of backlogs on a replica's disk: after crashes, in a recovery, under pressure, and with damage that no peer can mend.
+//! Tests of backlogs on a replica's disk: after crashes, in a recovery, under pressure, and with damage that no peer can fix.
 #![allow(
     clippy::unwrap_used,
     missing_docs,

@@ -7,7 +7,7 @@ use std::num::NonZeroU32;
 use std::time::Duration;
 
 use quartet_broker::{
-    Boot, ClusterCommand, ConnectionCommand, Disconnect, LogIndex, NEWEST_BEHAVIOUR, NodeDown, NodeId,
+    Boot, ClusterCommand, ConnectionCommand, Disconnect, LogIndex, NEWEST_CLUSTER_VERSION, NodeDown, NodeId,
     Upgrade, VoteDigest, Will,
 };
 use quartet_replica::{ChosenConsumer, CloseAllReason, Error, Role};
@@ -365,21 +365,27 @@ async fn a_node_whose_digest_differs_from_the_majority_stops() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_new_cluster_has_the_newest_behaviour_and_stops_before_an_unknown_one() {
+async fn a_new_cluster_has_the_newest_cluster_version_and_stops_before_an_unknown_one() {
     // A single node: of several, the last one could not learn what is committed.
     let mut cluster = Cluster::start(1, |_| {}).await;
-    // The node serves clients, so the newest behaviour is in force.
-    assert_eq!(cluster.node(0).replica.status().behaviour, (NEWEST_BEHAVIOUR, NEWEST_BEHAVIOUR));
+    // The node serves clients, so the newest cluster version is in force.
+    assert_eq!(
+        cluster.node(0).replica.status().cluster_version,
+        (NEWEST_CLUSTER_VERSION, NEWEST_CLUSTER_VERSION)
+    );
     let again = cluster.node(0).replica.upgrade().await.unwrap();
-    assert_eq!((again.behaviour, again.changed), (NEWEST_BEHAVIOUR, false));
+    assert_eq!((again.cluster_version, again.changed), (NEWEST_CLUSTER_VERSION, false));
 
     // The leader of a later release would propose this.
-    let behaviour = NEWEST_BEHAVIOUR + 1;
-    cluster.node(0).replica.propose_cluster(&ClusterCommand::Upgrade(Upgrade { behaviour }));
+    let cluster_version = NEWEST_CLUSTER_VERSION + 1;
+    cluster.node(0).replica.propose_cluster(&ClusterCommand::Upgrade(Upgrade { cluster_version }));
     let error = cluster.node(0).replica.failed().await;
-    assert!(matches!(&error, Error::Outdated { needed, .. } if *needed == behaviour), "{error}");
+    assert!(matches!(&error, Error::Outdated { needed, .. } if *needed == cluster_version), "{error}");
     assert!(error.to_string().contains("install the release that its peers run"), "{error}");
-    assert_eq!(cluster.node(0).replica.inspect(quartet_broker::Broker::behaviour).await, NEWEST_BEHAVIOUR);
+    assert_eq!(
+        cluster.node(0).replica.inspect(quartet_broker::Broker::cluster_version).await,
+        NEWEST_CLUSTER_VERSION
+    );
     // A restart applies the log up to the same entry.
     cluster.abort(0).await;
     cluster.start_node(0).await;

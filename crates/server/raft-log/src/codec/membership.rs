@@ -3,7 +3,7 @@
 //! ```text
 //!   membership  = count(4) voter-set*   count(4) member*
 //!   voter-set   = count(4) node-id(8)*            one set, or two during a joint change
-//!   member      = node-id(8) name peer-address client-address stays-learner(1)
+//!   member      = node-id(8) name peer-address client-address flags(1) [placement]     flags: 1 stays a learner, 2 has a placement
 //!   stored      = present(1) [log-id(16)]  membership
 //! ```
 //!
@@ -12,6 +12,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::log_id::{log_id, put_log_id};
+use super::placement::{placement, placement_bytes};
 use super::reader::{RecordReader, put_count, put_string};
 use super::{seal, unseal};
 use crate::error::Error;
@@ -75,7 +76,9 @@ pub(super) fn put_membership(membership: &Membership, out: &mut Vec<u8>) {
         put_string(&member.name, out);
         put_string(&member.peer_address, out);
         put_string(&member.client_address, out);
-        out.push(u8::from(member.stays_learner));
+        let placement = placement_bytes(member);
+        out.push(u8::from(member.stays_learner) | u8::from(!placement.is_empty()) << 1);
+        out.extend(placement);
     }
 }
 
@@ -85,7 +88,9 @@ pub(super) fn membership_len(membership: &Membership) -> usize {
     let members = membership.nodes();
     8 + voters.map(|set| 4 + 8 * set.len()).sum::<usize>()
         + members
-            .map(|(_, m)| 21 + m.name.len() + m.peer_address.len() + m.client_address.len())
+            .map(|(_, m)| {
+                21 + m.name.len() + m.peer_address.len() + m.client_address.len() + placement_bytes(m).len()
+            })
             .sum::<usize>()
 }
 
@@ -101,15 +106,16 @@ pub(super) fn membership(reader: &mut RecordReader<'_>) -> Result<Membership, Er
     let mut members = BTreeMap::new();
     for _ in 0..reader.count(21)? {
         let node_id = reader.u64()?;
+        let (name, peer_address, client_address) = (reader.string()?, reader.string()?, reader.string()?);
+        let flags @ ..4 = reader.u8()? else { return Err(reader.malformed("a member has unknown flags")) };
+        let (placement, predecessors) = if flags & 2 == 0 { Default::default() } else { placement(reader)? };
         let member = MemberRecord {
-            name: reader.string()?,
-            peer_address: reader.string()?,
-            client_address: reader.string()?,
-            stays_learner: match reader.u8()? {
-                0 => false,
-                1 => true,
-                _ => return Err(reader.malformed("staying a learner is neither 0 nor 1")),
-            },
+            name,
+            peer_address,
+            client_address,
+            stays_learner: flags & 1 != 0,
+            placement,
+            predecessors,
         };
         members.insert(node_id, member);
     }
@@ -127,6 +133,7 @@ mod tests {
             peer_address: format!("10.0.0.{n}:7400"),
             client_address: String::new(),
             stays_learner: n == 4,
+            ..MemberRecord::default()
         };
         let members: BTreeMap<u64, MemberRecord> = (1..=4).map(|n| (n, member(n))).collect();
         let joint = vec![BTreeSet::from([1, 2, 3]), BTreeSet::from([2, 3, 4])];

@@ -194,9 +194,9 @@ async fn the_first_failure_is_permanent_and_reported_to_all() {
 async fn a_panic_of_the_writer_is_a_failure() {
     let (_dir, log, writer) = idle(|_| {});
     let mut failed = log.failed();
-    let alarm = Alarm(Arc::clone(&writer.shared));
+    let guard = PanicGuard(Arc::clone(&writer.shared));
     let panicked = thread::spawn(move || {
-        let _alarm = alarm;
+        let _alarm = guard;
         let _writer = writer;
         panic!("for the test");
     });

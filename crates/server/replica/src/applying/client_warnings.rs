@@ -4,8 +4,8 @@ use std::collections::HashMap;
 use std::mem::{Discriminant, discriminant};
 use std::time::{Duration, Instant};
 
-use quartet_member::apply::{ClientWarning, WarningCause};
 use quartet_packet::Utf8String;
+use quartet_replica_core::apply::{ClientWarning, WarningCause};
 
 /// After a warning, the next one about the same client comes after this time. A client may repeat its mistake for as long as it runs.
 const SILENCE: Duration = Duration::from_secs(3600);
@@ -49,7 +49,7 @@ impl WarningLog {
                     client_id,
                     topic = topic.as_str(),
                     messages,
-                    "a PUBLISH was dropped and acknowledged because the access list does not allow it to this client: before MQTT \
+                    "a PUBLISH was dropped and acknowledged because the ACL does not allow it to this client: before MQTT \
                      5.0 the only other way to refuse it is to close the connection; allow the topic, or change the client"
                 ),
             }

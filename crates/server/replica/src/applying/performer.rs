@@ -6,8 +6,8 @@ use std::time::Instant;
 
 use parking_lot::Mutex;
 use quartet_broker::{LogIndex, RouteChange, SessionSlot};
-use quartet_member::apply::{EntryOutcome, Tally};
 use quartet_raft_log::Poisoned;
+use quartet_replica_core::apply::{EntryOutcome, Tally};
 
 use super::client_warnings::WarningLog;
 use super::undelivered_log::{Missed, UndeliveredLog};
@@ -107,6 +107,7 @@ impl Performer {
                 | RouteChange::Unsubscribed { .. }
                 | RouteChange::Link { .. }
                 | RouteChange::QueuesQos0(_)
+                | RouteChange::SparkplugAware(_)
                 | RouteChange::CopyForEachIdentifier(_)
                 | RouteChange::ControlCharactersInProperties(_) => {}
             }

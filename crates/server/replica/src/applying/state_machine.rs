@@ -17,9 +17,9 @@ use std::time::Instant;
 use futures::{Stream, StreamExt};
 use openraft::storage::{EntryResponder, RaftLogStorage, RaftSnapshotBuilder, RaftStateMachine, Snapshot};
 use openraft::type_config::alias::SnapshotOf;
-use quartet_codec::batch::BatchReader;
-use quartet_member::{AppliedEntry, Failure, Input, Member};
+use quartet_broker::Capability;
 use quartet_raft_log::{Entry, EntryPayload, LogId, Poisoned, RaftLog, StoredMembership, TypeConfig};
+use quartet_replica_core::{AppliedEntry, Failure, Input, Member};
 
 use super::entry_reader::EntryReader;
 use super::performer::Performer;
@@ -27,14 +27,11 @@ use crate::Error;
 use crate::disk::blocking;
 use crate::disk::checkpoint::{CheckpointData, CheckpointSource, Checkpoints, Meta};
 use crate::disk::divergence::DivergenceMark;
-use crate::fate::Fate;
 use crate::long_work::{self, Turn};
 use crate::proposing::handle::MemberHandle;
+use crate::shutdown::Shutdown;
 use crate::state::Applier;
 use crate::state::lock::StateLock;
-
-/// From this behaviour on no node goes back to a release that cannot read large entries from files.
-const PAYLOAD_FILES_SINCE: u16 = 4;
 
 /// Raft's state machine.
 pub(crate) struct StateMachine {
@@ -43,7 +40,7 @@ pub(crate) struct StateMachine {
     pub(super) checkpoints: Arc<Checkpoints>,
     entry_reader: EntryReader,
     member: Arc<MemberHandle>,
-    fate: Fate,
+    shutdown: Shutdown,
     performer: Performer,
 }
 
@@ -52,28 +49,32 @@ impl StateMachine {
         (mut log, checkpoints): (RaftLog, Arc<Checkpoints>),
         applier: Arc<StateLock>,
         member: Arc<MemberHandle>,
-        fate: Fate,
+        shutdown: Shutdown,
         performer: Performer,
     ) -> Self {
         let entry_reader = EntryReader::new(log.get_log_reader().await);
-        Self { log, applier, checkpoints, entry_reader, member, fate, performer }
+        Self { log, applier, checkpoints, entry_reader, member, shutdown, performer }
     }
 
     /// Writes a checkpoint at once if backlogs grow faster than the usual ones write them. Publishers wait meanwhile, since their
     /// windows fill. Raft and the member do not hear of it: their own checkpoints stay due, and purge the log.
     async fn write_backlogs(&mut self) -> Result<(), Error> {
         let most = 2 * self.checkpoints.memory.unwritten_backlog;
-        let is_full = move |applier: &StateLock| applier.lock().messages.backlog.bytes() > most;
+        let is_full = move |applier: &StateLock| {
+            let applier = applier.lock();
+            applier.messages.backlog.bytes(&applier.broker) > most
+        };
         if !is_full(&self.applier) {
             return Ok(());
         }
-        let (checkpoints, applier, fate) =
-            (Arc::clone(&self.checkpoints), Arc::clone(&self.applier), self.fate.clone());
+        let (checkpoints, applier, shutdown) =
+            (Arc::clone(&self.checkpoints), Arc::clone(&self.applier), self.shutdown.clone());
         self.performer.counters.backlog_waits.one();
         let write = move || {
             checkpoints.wait_for_write();
             if is_full(&applier) {
-                checkpoints.write(&CheckpointSource { applier: &applier, stopped: &|| fate.is_over() })?;
+                checkpoints
+                    .write(&CheckpointSource { applier: &applier, stopped: &|| shutdown.is_over() })?;
             }
             Ok(())
         };
@@ -82,8 +83,11 @@ impl StateMachine {
 
     async fn apply_one(&mut self, entry: &Entry) -> Result<(), Error> {
         self.write_backlogs().await?;
-        let is_long =
-            long_work::may_be_long(commands(entry), size(entry), self.performer.view.subscriptions());
+        let subscriptions = self.performer.view.subscriptions();
+        let is_long = match &entry.payload {
+            EntryPayload::Normal(batch) => long_work::batch_may_be_long(&batch.0, subscriptions),
+            EntryPayload::Blank | EntryPayload::Membership(_) => long_work::may_be_long(1, 0, subscriptions),
+        };
         loop {
             match long_work::run(is_long, || self.try_apply(entry))? {
                 Err(panicked) => self.recover(panicked).await?,
@@ -107,7 +111,7 @@ impl StateMachine {
             Err(panicked) => return Ok(Err(panicked)),
         };
         self.performer.view.follow(&applier);
-        if applier.broker.behaviour() >= PAYLOAD_FILES_SINCE {
+        if Capability::PayloadFiles.is_in(applier.broker.cluster_version()) {
             self.log.use_payload_files();
         }
         drop(applier);
@@ -123,7 +127,8 @@ impl StateMachine {
             bytes: size(entry),
             is_stamped: matches!(entry.payload, EntryPayload::Normal(_)),
             has_own_gap,
-            backlog_bytes: applier.messages.backlog.bytes(),
+            backlog_bytes: applier.messages.backlog.bytes(&applier.broker),
+            grown_backlogs: applier.messages.backlog.grown(),
             released_messages: applier.messages.to_delete(),
         }))))
     }
@@ -141,16 +146,8 @@ impl StateMachine {
     /// Makes the replica fail, and returns the error that stops Raft.
     fn give_up(&self, error: Error) -> io::Error {
         let told = io::Error::other(error.to_string());
-        self.fate.fail(error);
+        self.shutdown.fail(error);
         told
-    }
-}
-
-/// The number of commands in an entry. One that is malformed is reported when it is applied.
-fn commands(entry: &Entry) -> u64 {
-    match &entry.payload {
-        EntryPayload::Normal(batch) => BatchReader::new(batch.0.clone()).map_or(1, BatchReader::commands),
-        EntryPayload::Blank | EntryPayload::Membership(_) => 1,
     }
 }
 
@@ -196,7 +193,12 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
 
     async fn get_snapshot_builder(&mut self) -> CheckpointBuilder {
         let (checkpoints, applier) = (Arc::clone(&self.checkpoints), Arc::clone(&self.applier));
-        CheckpointBuilder { checkpoints, applier, member: Arc::clone(&self.member), fate: self.fate.clone() }
+        CheckpointBuilder {
+            checkpoints,
+            applier,
+            member: Arc::clone(&self.member),
+            shutdown: self.shutdown.clone(),
+        }
     }
 
     async fn install_snapshot(&mut self, meta: &Meta, snapshot: CheckpointData) -> Result<(), io::Error> {
@@ -234,7 +236,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
 pub(crate) struct CheckpointBuilder {
     applier: Arc<StateLock>,
     member: Arc<MemberHandle>,
-    fate: Fate,
+    shutdown: Shutdown,
     checkpoints: Arc<Checkpoints>,
 }
 
@@ -242,11 +244,11 @@ impl RaftSnapshotBuilder<TypeConfig> for CheckpointBuilder {
     type SnapshotData = CheckpointData;
 
     async fn build_snapshot(&mut self) -> Result<SnapshotOf<TypeConfig, CheckpointData>, io::Error> {
-        let Self { checkpoints, applier, member, fate } = self.clone();
+        let Self { checkpoints, applier, member, shutdown } = self.clone();
         let write = move || {
             // Entries that are applied during the write count for the next checkpoint. Counting some twice is harmless.
             member.tell(Input::CheckpointBegun);
-            let stopped = || fate.is_over();
+            let stopped = || shutdown.is_over();
             let (meta, database) =
                 checkpoints.write(&CheckpointSource { applier: &applier, stopped: &stopped })?;
             Ok((meta, CheckpointData::Own(database)))
@@ -256,7 +258,7 @@ impl RaftSnapshotBuilder<TypeConfig> for CheckpointBuilder {
             Err(error) => {
                 let error: Error = error;
                 let told = io::Error::other(error.to_string());
-                self.fate.fail(error);
+                self.shutdown.fail(error);
                 Err(told)
             }
         }

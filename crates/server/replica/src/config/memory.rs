@@ -18,7 +18,7 @@ pub(crate) struct MemoryShares {
     pub(crate) log_queue: usize,
     /// One memtable of the checkpoints' database. Each of its two families has up to two.
     pub(crate) checkpoint_memtable: usize,
-    /// That database's cache of blocks and indexes.
+    /// The size of the checkpoint database's cache of blocks and indexes, in bytes.
     pub(crate) block_cache: usize,
     /// Items and messages of backlogs that no checkpoint has written. Beyond it a checkpoint is due, and at twice as much `apply` waits.
     pub(crate) unwritten_backlog: u64,

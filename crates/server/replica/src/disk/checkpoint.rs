@@ -17,7 +17,7 @@
 //! once in the Raft log.
 //!
 //! The items of backlogs are rows behind those of the state, and their messages are files beside the database ([`backlog`]). The files
-//! are synced before the batch. A start reads neither, and a sweep deletes both (`upkeep`).
+//! are synced before the batch. A start reads neither, and a sweep deletes both (`maintenance`).
 //!
 //! A peer that is far behind receives all rows of one database snapshot ([`outgoing`], [`stream`]) and writes them into a second database
 //! ([`reception`], [`incoming`]). Once that is complete, synced and loaded, one renamed file puts it in use ([`directory`]).

@@ -4,6 +4,7 @@
 //!   <data_dir>/raft-log/      identity, boot counter, votes, entries      (quartet-raft-log)
 //!   <data_dir>/checkpoints/   the state as rows in a separate database     (checkpoint)
 //!   <data_dir>/diverged-*/    a state that differed from the majority's, kept for analysis (rebuild)
+//!   <data_dir>/retired-*/     the data of a cluster that another one has replaced (fenced)
 //!   <data_dir>/recovering/    the data of a new cluster until it is complete; before-recovery/: the old data (new_cluster)
 //! ```
 //!
@@ -46,11 +47,13 @@ const RECOVERING: &str = "recovering";
 const BEFORE_RECOVERY: &str = "before-recovery";
 /// The start of the directory name for a diverged state. The number of the log entry follows.
 const DIVERGED: &str = "diverged-";
+/// The start of the directory name for the data of a replaced cluster. Its id follows.
+pub(crate) const RETIRED: &str = "retired-";
 
 /// Slots of the Raft log that this crate uses: the mark of a diverged state, and the note of a new cluster's first settings.
 pub(crate) const DIVERGED_SLOT: u8 = 0;
 pub(crate) const FIRST_RULES_SLOT: u8 = 1;
-/// Set if the cluster waited for an access list when it was formed.
+/// Set if the cluster waited for an ACL when it was formed.
 pub(crate) const ACCESS_AWAITED_SLOT: u8 = 2;
 /// The last version of the access file that this node has processed.
 pub(crate) const ACCESS_FILE_SLOT: u8 = 3;
@@ -58,6 +61,8 @@ pub(crate) const ACCESS_FILE_SLOT: u8 = 3;
 pub(crate) const STALE_SLOT: u8 = 4;
 /// The last good keys of the server of `authentication.jwt.jwks_url`, in JSON.
 pub(crate) const TOKEN_KEYS_SLOT: u8 = 5;
+/// Set if another cluster has replaced that of this disk.
+pub(crate) const FENCED_SLOT: u8 = 6;
 
 /// This file marks a recovery as complete.
 pub(crate) const COMPLETE: &str = "complete";
@@ -116,7 +121,10 @@ pub(crate) fn hold(dir: &Path) -> Result<File, Error> {
             }
             Err(TryLockError::Error(error)) => {
                 // NFS, for example, cannot lock directories. The Raft log's own lock remains.
-                tracing::warn!("{} is not locked, which its file system may not do: {error}", dir.display());
+                tracing::warn!(
+                    "{} is not locked; its file system may not support locks: {error}",
+                    dir.display()
+                );
                 return Ok(held);
             }
         }
@@ -186,7 +194,8 @@ fn refuse_foreign(dir: &Path) -> Result<(), Error> {
     let names = entries.filter_map(|entry| entry.ok().map(|entry| entry.file_name()));
     let ours = [LOG, CHECKPOINTS, RECOVERING, BEFORE_RECOVERY, LOST_AND_FOUND];
     let own = |name: &OsString| {
-        ours.iter().any(|our| name == our) || name.to_str().is_some_and(|name| name.starts_with(DIVERGED))
+        ours.iter().any(|our| name == our)
+            || name.to_str().is_some_and(|name| name.starts_with(DIVERGED) || name.starts_with(RETIRED))
     };
     let foreign = names.filter(|name| !own(name)).min();
     match foreign {

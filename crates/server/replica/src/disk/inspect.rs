@@ -36,7 +36,7 @@ const TRIES: usize = 10;
 
 /// The data directory at one moment.
 pub struct DiskInspector {
-    log: quartet_raft_log::ReadOnlyLog,
+    pub(super) log: quartet_raft_log::ReadOnlyLog,
     poisoned: Arc<BTreeSet<Poisoned>>,
     /// The newest checkpoint, if there is one.
     checkpoint: Result<Option<(Arc<Database>, CheckpointHead)>, Error>,

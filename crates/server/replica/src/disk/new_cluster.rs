@@ -76,7 +76,7 @@ fn mark(dir: &Path) -> io::Result<()> {
     File::open(dir)?.sync_all()
 }
 
-fn failed(path: &Path, doing: &str, error: &io::Error) -> Error {
+pub(super) fn failed(path: &Path, doing: &str, error: &io::Error) -> Error {
     let why = format!("{doing}: {error}");
     Error::Checkpoint { path: path.to_owned(), why, remedy: "check the disk and do it again" }
 }

@@ -18,19 +18,22 @@ use std::time::Duration;
 
 use openraft::Membership;
 use openraft::storage::{RaftLogReader, RaftLogStorage};
-use quartet_broker::{Effects, LogIndex, NodeId};
-use quartet_raft_log::{Identity, LogId, MemberRecord, StoredMembership};
+use quartet_broker::{Capability, Effects, LogIndex, NodeId};
+use quartet_raft_log::{Identity, LogId, MemberRecord, Predecessor, StoredMembership};
 
 use crate::config::Config;
 use crate::counters::Counters;
 use crate::disk::checkpoint::CheckpointHead;
 use crate::disk::checkpoint::{Checkpoints, write_whole};
 use crate::disk::data_directory::{self, Disk};
-use crate::disk::{blocking, new_cluster};
-use crate::state::Applier;
+use crate::disk::{blocking, fenced, new_cluster};
 use crate::state::replay::{replay, unreadable};
+use crate::state::{Applier, roster};
 use crate::tick::wall_clock;
 use crate::{DiskInspector, Error, LostMessages};
+
+/// Most predecessors that a cluster remembers. Each membership has the list once for each member.
+const PREDECESSORS: usize = 16;
 
 /// The contents of a disk. Operators use it to choose the disk to recover from.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,7 +46,7 @@ pub struct DiskSummary {
     pub age: Duration,
     /// The members in its last membership, ordered by id.
     pub members: Vec<(NodeId, String)>,
-    /// Sessions in its state.
+    /// The number of sessions in the disk's state.
     pub sessions: u64,
     /// Messages queued in these sessions.
     pub queued_messages: u64,
@@ -104,35 +107,89 @@ pub async fn recover(config: &Config) -> Result<RecoveredCluster, Error> {
             remedy: "name it there in the configuration of every node, first in the list, then recover",
         });
     }
+    fork(config, None).await
+}
+
+/// Like [`recover`], for the promotion of this node's site. All other members stay, under new ids: they join when their disks are empty.
+///
+/// # Errors
+/// Those of [`summarise_disk`]; [`Error::Checkpoint`] if the disk cannot be written.
+pub async fn take_over(config: &Config) -> Result<RecoveredCluster, Error> {
+    fork(config, Some(&config.placement.site)).await
+}
+
+async fn fork(config: &Config, promoted_site: Option<&str>) -> Result<RecoveredCluster, Error> {
     let _held = hold(config).await?;
     let ReadDisk { disk_summary, mut applier, checkpoints, term, last } = read(config).await?;
     let aside = data_directory::aside_dir(config);
-    if aside.exists() {
+    let mut predecessors = roster::predecessors(&applier.membership);
+    if aside.exists() && promoted_site.is_some() {
+        // Nobody is at the machine to move it.
+        let earlier = fenced::retired_dir(&config.data_dir, rand::random());
+        std::fs::rename(&aside, earlier)
+            .map_err(|error| new_cluster::failed(&aside, "moving it away", &error))?;
+    } else if aside.exists() {
         let why = "it holds what was set aside by an earlier recovery".to_owned();
         return Err(Error::Checkpoint { path: aside, why, remedy: "move it away, then recover again" });
     }
     let own_id = NodeId(disk_summary.identity.node_id);
     let node_id = new_cluster::free_id(&applier).max(own_id.0 + 1);
     let identity = Identity { cluster_id: rand::random(), node_id, name: config.name.clone() };
+    if Capability::Sites.is_in(applier.broker.cluster_version()) {
+        predecessors.drain(..predecessors.len().saturating_sub(PREDECESSORS - 1));
+        predecessors.push(Predecessor {
+            cluster_id: disk_summary.identity.cluster_id,
+            term: last.leader_id.term,
+            index: last.index,
+            date: applier.broker.date().0,
+            promoted_site: promoted_site.unwrap_or_default().to_owned(),
+        });
+    }
+    applier.broker.fork(wall_clock());
+    if promoted_site.is_some() {
+        applier.broker.extend_sessions(wall_clock());
+        applier.broker.record_restore("site promote", &config.name, wall_clock());
+    }
     // Removing the old nodes ends their connections. The sessions are released in steps when the node runs.
     applier.broker.begin_entry(LogIndex(last.index), applier.broker.time());
     for node in new_cluster::members(&applier).into_iter().chain([own_id]) {
         applier.broker.remove_node(node, &mut Effects::of(None));
     }
     applier.broker.pause_links();
-    let own = applier.membership.membership().get_node(&own_id.0);
-    let mut member = own.cloned().unwrap_or_default();
-    member.name.clone_from(&config.name);
-    member.stays_learner = false;
-    if !config.peer_address.is_empty() {
-        member.peer_address.clone_from(&config.peer_address);
-    }
+    let members = next_members(config, applier.membership.membership(), own_id, promoted_site);
+    let members = (node_id..)
+        .zip(members.map(|member| MemberRecord { predecessors: predecessors.clone(), ..member }))
+        .collect();
     let write = config.clone();
     let written = identity.clone();
-    let build = move || build(&write, &written, &mut applier, &checkpoints, member, last);
+    let build = move || build(&write, &written, &mut applier, &checkpoints, members, last);
     let lost = blocking(build).await??;
     new_cluster::complete(config, &identity, term).await?;
     Ok(RecoveredCluster { identity, disk: DiskSummary { lost, ..disk_summary }, aside })
+}
+
+/// The members of the new cluster, this node first.
+fn next_members(
+    config: &Config,
+    old: &quartet_raft_log::Membership,
+    own: NodeId,
+    promoted_site: Option<&str>,
+) -> impl Iterator<Item = MemberRecord> {
+    let mut members = BTreeMap::from_iter(old.nodes().map(|(node, member)| (*node, member.clone())));
+    match promoted_site {
+        Some(site) => roster::promote(&mut members, site),
+        None => members.retain(|node, _| *node == own.0),
+    }
+    let mut member = MemberRecord {
+        name: config.name.clone(),
+        stays_learner: false,
+        ..members.remove(&own.0).unwrap_or_default()
+    };
+    member.placement.is_standby = false;
+    if !config.peer_address.is_empty() {
+        member.peer_address.clone_from(&config.peer_address);
+    }
+    [member].into_iter().chain(members.into_values())
 }
 
 /// Locks the data directory, but does not create a missing one.
@@ -211,12 +268,12 @@ fn build(
     identity: &Identity,
     applier: &mut Applier,
     checkpoints: &Checkpoints,
-    member: MemberRecord,
+    members: BTreeMap<u64, MemberRecord>,
     last: LogId,
 ) -> Result<LostMessages, Error> {
     let dir = new_cluster::begin(config)?;
     let voters = vec![BTreeSet::from([identity.node_id])];
-    let membership = Membership::new(voters, BTreeMap::from([(identity.node_id, member)]));
+    let membership = Membership::new(voters, members);
     let membership = membership.map_err(|error| Error::Raft { why: error.to_string() })?;
     let membership = StoredMembership::new(Some(last), membership);
     let head = CheckpointHead { cluster_id: identity.cluster_id, last_log_id: Some(last), membership };

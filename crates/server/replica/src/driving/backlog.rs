@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use quartet_broker::{BacklogId, Message, MessageHandle};
 use quartet_codec::Malformed;
-use quartet_member::apply::MessageLocation;
-use quartet_member::backlog::{BacklogFind, BacklogRead, BacklogSource, Piece};
+use quartet_replica_core::apply::MessageLocation;
+use quartet_replica_core::backlog::{BacklogFind, BacklogRead, BacklogSource, Piece};
 
 use crate::Error;
 use crate::disk::blocking;

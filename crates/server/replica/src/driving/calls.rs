@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use quartet_broker::{ConnectionId, LogIndex, NodeId};
-use quartet_member::{LAST_WORDS, PeerAnswer};
+use quartet_replica_core::{DRAIN_TIMEOUT, PeerAnswer};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
@@ -47,7 +47,7 @@ pub(super) async fn finish(formed: &Formed, owner: ConnectionId) -> PeerAnswer {
         let request = peers.request(proto::FinishRequest { boot: owner.boot.0, serial: owner.serial });
         peers.answer(owner.node, client.finish(request).await)
     };
-    match timeout(LAST_WORDS, answer).await {
+    match timeout(DRAIN_TIMEOUT, answer).await {
         Ok(Ok(proto::FinishResponse { applied })) => PeerAnswer::Applied(LogIndex(applied)),
         Ok(Err(status)) if status.code() == Code::Unimplemented => PeerAnswer::Unknown,
         Ok(Err(_)) | Err(_) => PeerAnswer::Failed,

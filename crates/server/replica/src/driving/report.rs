@@ -5,10 +5,12 @@ use std::time::Duration;
 
 use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver;
-use quartet_broker::{LogIndex, NEWEST_BEHAVIOUR, NodeId};
-use quartet_member::{FollowerReport, MemberReport, Report, Sickness, Waiting};
+use quartet_broker::{LogIndex, NEWEST_CLUSTER_VERSION, NodeId};
+use quartet_raft_log::MemberRecord;
+use quartet_replica_core::{FollowerReport, MemberReport, Report, Sickness, Waiting};
 
 use crate::formed::{Formed, LIVENESS};
+use crate::members::sites;
 use crate::proposing::gates::Gates;
 use crate::{Error, Shortage, tick};
 
@@ -18,22 +20,20 @@ pub(super) fn read(formed: &Formed, gates: &Gates) -> Result<Report, Error> {
     let (own, checkpoint) = (formed.leadership.borrow().own, formed.checkpoints.index().map(LogIndex));
     let awaited = gates.awaited(&formed.view.access.borrow());
     let waiting = formed.applier.try_lock().map(|applier| (tick::now(), Waiting::in_state(&applier.broker)));
-    let heard = formed.contact.heard.lock().map(|heard| tick::now() - heard);
+    let (led, stands_by) = (formed.led(), formed.stands_by());
     let metrics = formed.raft.metrics();
     let metrics = metrics.borrow_watched();
     metrics.running_state.as_ref().map_err(|fatal| Error::Raft { why: fatal.to_string() })?;
-    // Raft counts only the answers of others: a leader that is the only voter is always its own quorum.
-    let is_alone = metrics.membership_config.voter_ids().count() == 1;
-    let acked =
-        if is_alone { Some(Duration::ZERO) } else { metrics.last_quorum_acked.map(|acked| acked.elapsed()) };
+
     let silent = |node: &u64| Some(metrics.heartbeat.as_ref()?.get(node)?.as_ref()?.elapsed());
-    let member = |(node, _): (&u64, _)| MemberReport {
+    let member = |(node, record): (&u64, &MemberRecord)| MemberReport {
+        rank: sites::rank(&record.placement),
         node: NodeId(*node),
         is_voter: metrics.membership_config.voter_ids().any(|voter| voter == *node),
         silent: silent(node),
-        behaviour: match *node == formed.identity.node_id {
-            true => Some(NEWEST_BEHAVIOUR),
-            false => formed.peers.peer_check.release_of(NodeId(*node)).map(|release| release.behaviour),
+        cluster_version: match *node == formed.identity.node_id {
+            true => Some(NEWEST_CLUSTER_VERSION),
+            false => formed.peers.peer_check.release_of(NodeId(*node)).map(|release| release.cluster_version),
         },
     };
     let others = metrics.replication.iter().flatten().filter(|(node, _)| **node != formed.identity.node_id);
@@ -44,14 +44,23 @@ pub(super) fn read(formed: &Formed, gates: &Gates) -> Result<Report, Error> {
     let by_snapshot = by_snapshot.map(|reached| FollowerReport { reached, silent: Duration::ZERO });
     let committed = metrics.local_committed.map_or(0, |committed| committed.index);
     let Shortage { of_disk, of_memory, .. } = *gates.shortage.lock();
+    let purged = LogIndex(metrics.purged.map_or(0, |purged| purged.index));
+    let standbys =
+        || metrics.membership_config.membership().nodes().filter(|(_, member)| member.placement.is_standby);
+    let reached = standbys()
+        .filter_map(|(node, _)| Some(LogIndex(metrics.replication.as_ref()?.get(node)?.as_ref()?.index)));
     Ok(Report {
+        stands_by,
+        has_standby: standbys().next().is_some(),
+        standby_reached: reached.filter(|reached| *reached >= purged).min(),
         shortage: of_disk.then_some(Sickness::ShortOfDisk).or(of_memory.then_some(Sickness::ShortOfMemory)),
         unanswered: tick::now() - (*formed.contact.answered.lock() + LIVENESS),
-        led: acked.filter(|_| own).into_iter().chain(heard).min(),
+        led,
+        are_others_led: formed.contact.are_others_led.load(Ordering::Relaxed),
         committed: LogIndex(committed.max(formed.contact.committed.load(Ordering::Relaxed))),
         last: LogIndex(metrics.last_log_index.unwrap_or(0)),
         checkpoint,
-        purged: LogIndex(metrics.purged.map_or(0, |purged| purged.index)),
+        purged,
         awaited,
         waiting,
         wall: tick::wall_clock(),

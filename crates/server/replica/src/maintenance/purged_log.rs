@@ -17,7 +17,7 @@ const QUIET_BYTES: u64 = 1 << 20;
 /// Runs until the replica stops.
 pub(crate) async fn run(formed: Arc<Formed>) {
     let (mut written, mut freed) = (0, None);
-    while formed.fate.stopping.run_until_cancelled(tick(PERIOD)).await.is_some() {
+    while formed.shutdown.stopping.run_until_cancelled(tick(PERIOD)).await.is_some() {
         let bytes = formed.log.statistics().bytes;
         let purged = formed.raft.metrics().borrow_watched().purged.map(|last| last.index);
         if bytes - std::mem::replace(&mut written, bytes) < QUIET_BYTES && purged > freed {

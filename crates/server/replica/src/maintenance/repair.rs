@@ -1,4 +1,4 @@
-//! Mends damaged message files from a peer, and supplies a peer's.
+//! Repairs damaged message files from a peer, and supplies a peer's.
 //!
 //! The peer's checkpoint may be earlier or later than this node's. Either way it has every message of the range that a queue still
 //! needs. What this node can read of its own files is kept, since its checkpoint may need more until the next one.
@@ -21,7 +21,7 @@ use crate::formed::Formed;
 use crate::peers::proto;
 use crate::tick::tick;
 
-/// The interval of the look for damage, and of the attempts to mend it. A reader waits for several.
+/// The interval of the look for damage, and of the attempts to repair it. A reader waits for several.
 const INTERVAL: Duration = Duration::from_secs(1);
 
 /// A peer that sends nothing for this long is given up. It may have to write a checkpoint first.
@@ -30,7 +30,7 @@ const SILENCE: Duration = Duration::from_secs(20);
 /// Blocks that wait between the connection and the disk.
 const WAITING: usize = 16;
 
-/// Mends all damage that is found, until the replica stops.
+/// Repairs all damage that is found, until the replica stops.
 pub(crate) async fn run(formed: Arc<Formed>) {
     let work = async {
         loop {
@@ -42,15 +42,15 @@ pub(crate) async fn run(formed: Arc<Formed>) {
             for damage in files.damage.all() {
                 // An earlier one may have covered it.
                 if files.damage.within(&damage.numbers).is_some() {
-                    mend(&formed, &files, &damage).await;
+                    repair(&formed, &files, &damage).await;
                 }
             }
         }
     };
-    formed.fate.stopping.run_until_cancelled(work).await;
+    formed.shutdown.stopping.run_until_cancelled(work).await;
 }
 
-async fn mend(formed: &Formed, files: &Arc<MessageFiles>, damage: &Damage) {
+async fn repair(formed: &Formed, files: &Arc<MessageFiles>, damage: &Damage) {
     let old = files.within(&damage.numbers);
     let first = old.iter().map(|file| file.name.first).fold(*damage.numbers.start(), u64::min);
     let last = old.iter().map(|file| file.name.last).fold(*damage.numbers.end(), u64::max);
@@ -60,9 +60,9 @@ async fn mend(formed: &Formed, files: &Arc<MessageFiles>, damage: &Damage) {
             Ok(new) => {
                 if files.replace(&old, new) {
                     files.damage.forget(&(first..=last));
-                    formed.counters.backlog_files_mended.one();
+                    formed.counters.backlog_files_repaired.one();
                     tracing::warn!(
-                        "the messages {first} to {last} of {} were mended from {member}",
+                        "the messages {first} to {last} of {} were repaired from {member}",
                         damage.path.display()
                     );
                     // The peer may have swept what only the checkpoint here still refers to.

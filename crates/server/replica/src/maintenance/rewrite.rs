@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quartet_member::backlog::{LiveMessages, Sweep};
+use quartet_replica_core::backlog::{LiveMessages, Sweep};
 
 use crate::Error;
 use crate::disk::backlog::block::FRONT;
@@ -27,7 +27,7 @@ pub(super) struct LiveFile {
 }
 
 impl LiveFile {
-    /// Its size after a rewrite, at most.
+    /// The upper bound of the file's size after a rewrite, in bytes.
     fn needed(&self) -> u64 {
         self.file.bytes.min(self.live.bytes + self.live.count * OVERHEAD)
     }

@@ -4,7 +4,7 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use quartet_broker::BacklogMeasure;
-use quartet_member::backlog::Sweep;
+use quartet_replica_core::backlog::Sweep;
 
 use super::rewrite::{self, LiveFile};
 use crate::Error;
@@ -22,7 +22,7 @@ pub(super) struct Swept {
     pub(super) sweep: Sweep,
     /// The files that it has seen, in order, with their last numbers.
     pub(super) files: Vec<(u64, Weak<MessageFile>)>,
-    /// Whether it has rewritten all that are worth it.
+    /// Whether the sweep has rewritten all files that are worth rewriting.
     pub(super) is_complete: bool,
 }
 
@@ -81,7 +81,7 @@ pub(super) fn run(
 fn judge_damage(files: &MessageFiles, sweep: &Sweep, next: u64) {
     let mut noted_below = 0;
     for number in sweep.homeless() {
-        // A file may have been mended since the sweep began.
+        // A file may have been repaired since the sweep began.
         if number >= noted_below && files.within(&(number..=number)).is_empty() {
             let damage = files.missing(number, next.saturating_sub(1));
             noted_below = damage.numbers.end() + 1;

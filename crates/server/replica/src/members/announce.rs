@@ -14,12 +14,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quartet_broker::NodeId;
-use quartet_raft_log::MemberRecord;
+use quartet_raft_log::{MemberRecord, Placement};
 
+use super::switch_over;
 use crate::formed::Formed;
 use crate::members::change::{self, MemberAddresses};
 use crate::peers::channels::client;
-use crate::peers::proto;
+use crate::peers::{proto, wire};
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -29,19 +30,22 @@ const ANSWER: Duration = Duration::from_secs(2);
 /// Calls the peers until one has answered and the membership matches the configuration.
 pub(crate) async fn run(formed: Arc<Formed>) {
     let config = &formed.config;
-    let moved = MemberAddresses {
+    let mut moved = MemberAddresses {
         peer_address: config.peer_address.clone(),
         client_address: config.client_address.clone(),
+        placement: None,
     };
     let mut heard = false;
     loop {
+        moved.placement = switch_over::check_cluster_version(&formed).ok().map(|()| config.placement.clone());
         let members = formed.members();
         let known = members.iter().find(|(node, _)| *node == formed.node());
         let told = known.is_some_and(|(_, member)| moved.is_where(member));
         if told && (heard || members.len() == 1) {
-            return;
-        }
-        if known.is_some() && !told && formed.leadership.borrow().own {
+            if moved.placement.is_some() || config.placement == Placement::default() {
+                return;
+            }
+        } else if known.is_some() && !told && formed.leadership.borrow().own {
             if let Err(error) = change::update_addresses(&formed, formed.node(), &moved).await {
                 tracing::debug!("this node's new address is not written yet: {error}");
             }
@@ -52,7 +56,7 @@ pub(crate) async fn run(formed: Arc<Formed>) {
         }
         tokio::select! {
             () = tokio::time::sleep(RETRY_INTERVAL) => {}
-            () = formed.fate.stopping.cancelled() => return,
+            () = formed.shutdown.stopping.cancelled() => return,
         }
     }
 }
@@ -66,8 +70,10 @@ async fn tell(formed: &Formed, node: NodeId, member: &MemberRecord, moved: &Memb
         let call = async {
             let mut client =
                 client(&*formed.config.dial, &member.name, address, formed.config.limits.grpc_message)?;
-            let MemberAddresses { peer_address, client_address } = moved.clone();
-            let request = formed.peers.request(proto::AnnounceRequest { peer_address, client_address });
+            let MemberAddresses { peer_address, client_address, placement } = moved.clone();
+            let placement = placement.as_ref().map(wire::put_placement);
+            let request =
+                formed.peers.request(proto::AnnounceRequest { peer_address, client_address, placement });
             formed.peers.answer(node, client.announce(request).await)
         };
         if let Ok(Ok(proto::AnnounceResponse {})) = tokio::time::timeout(ANSWER, call).await {
@@ -84,7 +90,9 @@ pub(crate) fn heard(formed: &Arc<Formed>, node: NodeId, moved: MemberAddresses) 
     if moved.is_where(member) {
         return;
     }
-    formed.peers.moved(node, &member.peer_address, &moved.peer_address);
+    if !moved.peer_address.is_empty() {
+        formed.peers.moved(node, &member.peer_address, &moved.peer_address);
+    }
     if formed.leadership.borrow().own {
         let formed = Arc::clone(formed);
         tokio::spawn(async move {

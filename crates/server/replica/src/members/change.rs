@@ -5,15 +5,16 @@ use std::time::Duration;
 
 use openraft::{ChangeMembers, raft::Precondition};
 use quartet_broker::NodeId;
-use quartet_raft_log::{LogId, MemberRecord};
+use quartet_raft_log::{LogId, MemberRecord, Placement};
 
 use super::membership_view::{MembershipView, furthest_voter};
 use super::quorum::Quorum;
-use super::{MajorityRule, MembershipChange, complete_changes};
+use super::{MajorityRule, MembershipChange, complete_changes, sites, switch_over};
 use crate::Error;
 use crate::formed::Formed;
 use crate::members::formation::{ask, release_of};
 use crate::peers::proto::{HelloResponse, hello_response::State};
+use crate::peers::wire;
 
 /// A change needs one or two entries. If they are not committed by then, too few voters answer.
 const COMMIT: Duration = Duration::from_secs(10);
@@ -34,7 +35,9 @@ pub(crate) async fn add(
         peer_address: address.to_owned(),
         client_address: hello.client_address.clone(),
         stays_learner,
+        ..MemberRecord::default()
     };
+    let wish = placed(formed, &view, wish, &hello)?;
     let node = match view.named(name) {
         None => {
             refuse_used_disk(&hello, formed, address)?;
@@ -75,7 +78,7 @@ pub(crate) async fn add(
         refused(why, "the node is a learner without a disk: correct that, and add it again")
     })?;
     let mut voters = view.voters.clone();
-    if !stays_learner {
+    if !wish.stays_learner {
         voters.insert(node.0);
     }
     Ok(MembershipChange { node, warnings: view.quorum(&voters).warnings() })
@@ -141,9 +144,10 @@ pub(crate) async fn replace(
     let wish = MemberRecord {
         name: name.to_owned(),
         peer_address: address.to_owned(),
-        client_address: hello.client_address,
-        stays_learner: member.stays_learner,
+        client_address: hello.client_address.clone(),
+        ..member.clone()
     };
+    let wish = placed(formed, &view, wish, &hello)?;
     let gone = if view.voters.contains(&old) {
         ChangeMembers::RemoveVoters(BTreeSet::from([old]))
     } else {
@@ -209,10 +213,13 @@ pub(crate) async fn update_addresses(
     let Some(member) = view.members.get(&node.0) else { return Ok(()) };
     let mut wish = member.clone();
     now.write(&mut wish);
+    if let Some(placement) = now.placement.clone() {
+        wish = sites::place(wish, placement, view.voters.contains(&node.0), &view.members);
+    }
     if *member == wish {
         return Ok(());
     }
-    tracing::info!("{member} has moved to {}", wish.peer_address);
+    tracing::info!(site = wish.placement.site, "{member} has moved to {}", wish.peer_address);
     commit(formed, ChangeMembers::SetNodes(BTreeMap::from([(node.0, wish)])), view.base).await
 }
 
@@ -221,12 +228,18 @@ pub(crate) async fn update_addresses(
 pub(crate) struct MemberAddresses {
     pub(crate) peer_address: String,
     pub(crate) client_address: String,
+    /// `None` before sites are in force.
+    pub(crate) placement: Option<Placement>,
 }
 
 impl MemberAddresses {
-    /// Whether the membership has the same address for peers.
+    /// Whether the membership has the same address for peers, site and role.
     pub(crate) fn is_where(&self, member: &MemberRecord) -> bool {
-        self.peer_address.is_empty() || self.peer_address == member.peer_address
+        let is_placed = |own: &Placement| {
+            own.site == member.placement.site && own.is_witness == member.placement.is_witness
+        };
+        (self.peer_address.is_empty() || self.peer_address == member.peer_address)
+            && self.placement.as_ref().is_none_or(is_placed)
     }
 
     fn write(&self, member: &mut MemberRecord) {
@@ -286,9 +299,19 @@ pub(super) async fn commit(
     change: ChangeMembers<u64, MemberRecord>,
     base: Option<LogId>,
 ) -> Result<(), Error> {
+    commit_keeping(formed, change, base, false).await
+}
+
+/// Like `commit`. With `keeps`, a node that loses its vote stays as a learner.
+pub(super) async fn commit_keeping(
+    formed: &Formed,
+    change: ChangeMembers<u64, MemberRecord>,
+    base: Option<LogId>,
+    keeps: bool,
+) -> Result<(), Error> {
     let only = Precondition::LastMembershipLogId { last_membership_log_id: base };
-    // `retain` is false: a removed voter leaves the membership, and does not become a learner.
-    match tokio::time::timeout(COMMIT, formed.raft.change_membership_if(change, false, [only])).await {
+
+    match tokio::time::timeout(COMMIT, formed.raft.change_membership_if(change, keeps, [only])).await {
         Ok(Ok(_)) => Ok(()),
         Ok(Err(error)) => Err(refused(error.to_string(), "look at the members and try again")),
         Err(_) => Err(refused(
@@ -307,9 +330,9 @@ async fn greet(formed: &Formed, name: &str, address: &str) -> Result<HelloRespon
         let what = format!("the node at {address} is {:?}, not {name:?}", hello.name);
         return Err(refused(what, "name it as its node.name does, or correct the address"));
     }
-    let (release, needed) = (release_of(&hello), formed.view.roster.read().behaviour());
-    if release.behaviour < needed {
-        let knows = release.behaviour;
+    let (release, needed) = (release_of(&hello), formed.view.roster.read().cluster_version());
+    if release.cluster_version < needed {
+        let knows = release.cluster_version;
         let what = format!("{name} runs {release} and knows behaviour {knows}, this cluster has {needed}");
         return Err(refused(what, "install on it the release that the other nodes run"));
     }
@@ -336,6 +359,23 @@ fn disk(hello: &HelloResponse) -> String {
     }
 }
 
-fn refused(what: String, remedy: &'static str) -> Error {
+/// A member in the place that its answer names.
+pub(super) fn placed(
+    formed: &Formed,
+    view: &MembershipView,
+    member: MemberRecord,
+    hello: &HelloResponse,
+) -> Result<MemberRecord, Error> {
+    let wish = hello.placement.clone().map(wire::placement).unwrap_or_default();
+    let is_voter = view.named(&member.name).is_some_and(|(node, _)| view.voters.contains(&node));
+    match switch_over::check_cluster_version(formed) {
+        Ok(()) => Ok(sites::place(member, wish, is_voter, &view.members)),
+        Err(too_early) if wish.is_standby && !member.stays_learner => Err(too_early),
+        // The node announces its site when the cluster version is in force.
+        Err(_) => Ok(member),
+    }
+}
+
+pub(super) fn refused(what: String, remedy: &'static str) -> Error {
     Error::Members { what, remedy }
 }

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   joint membership without a change in progress  ─► only its second set of voters stays
+//!   voter that is marked as a standby              ─► the next step of the switch-over
 //!   learner without a boot and with an empty disk  ─► formatted with the id from the membership
 //!   learner that is live and has caught up         ─► voter, if a majority of the voters would then still answer
 //! ```
@@ -10,14 +11,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::join_all;
 use openraft::ChangeMembers;
 use quartet_broker::NodeId;
-use quartet_member::IDLE_TICK;
 use quartet_raft_log::{Identity, MemberRecord};
+use quartet_replica_core::IDLE_TICK;
 use tokio::time::Instant;
 
-use super::change::commit;
+use super::change::{commit, commit_keeping, placed};
 use super::membership_view::MembershipView;
+use super::{sites, switch_over};
 use crate::formed::Formed;
 use crate::members::formation::{ask, send_format};
 use crate::peers::proto::hello_response::State;
@@ -38,17 +41,19 @@ pub(crate) async fn run(formed: Arc<Formed>) {
     loop {
         tokio::select! {
             leads = leadership.wait_for(|now| now.own) => if leads.is_err() { return },
-            () = formed.fate.stopping.cancelled() => return,
+            () = formed.shutdown.stopping.cancelled() => return,
         }
+        let mut is_switching = true;
         // An operator's change is in progress otherwise.
         if let Ok(_alone) = formed.changes.try_lock()
             && let Ok(mut view) = MembershipView::read(&formed)
         {
+            is_switching = sites::next_step(&view.members, &view.voters, view.own).is_some();
             look(&formed, &mut view, &mut near).await;
         }
         tokio::select! {
-            () = tick(if near.is_empty() { IDLE_TICK } else { CHECK_INTERVAL }) => {}
-            () = formed.fate.stopping.cancelled() => return,
+            () = tick(if near.is_empty() && !is_switching { IDLE_TICK } else { CHECK_INTERVAL }) => {}
+            () = formed.shutdown.stopping.cancelled() => return,
         }
     }
 }
@@ -57,9 +62,19 @@ pub(crate) async fn run(formed: Arc<Formed>) {
 async fn look(formed: &Formed, view: &mut MembershipView, near: &mut BTreeMap<u64, Instant>) {
     if view.joint {
         let nothing = ChangeMembers::AddVoterIds(BTreeSet::new());
-        match commit(formed, nothing, view.base).await {
+        let is_switching = view
+            .members
+            .iter()
+            .any(|(node, member)| member.placement.is_standby && view.voters.contains(node));
+        match commit_keeping(formed, nothing, view.base, is_switching).await {
             Ok(()) => tracing::info!("an unfinished change of the members is complete"),
             Err(error) => tracing::debug!("the change of the members is still unfinished: {error}"),
+        }
+        return;
+    }
+    if let Some(step) = sites::next_step(&view.members, &view.voters, view.own) {
+        if let Err(error) = switch_over::take(formed, view, step).await {
+            tracing::warn!("the switch-over is not finished yet: {error}");
         }
         return;
     }
@@ -68,18 +83,17 @@ async fn look(formed: &Formed, view: &mut MembershipView, near: &mut BTreeMap<u6
         let learns = |(node, _): &(&u64, &MemberRecord)| !view.voters.contains(node);
         view.members.iter().filter(learns).map(|(node, member)| (*node, member.clone())).collect()
     };
+    // All at once: the nodes of a lost site would each cost a time-out.
+    let empty =
+        learners.iter().filter(|(node, _)| formed.view.roster.read().highest_boot(NodeId(*node)).is_none());
+    join_all(Vec::from_iter(empty.map(|(node, member)| welcome(formed, view, *node, member)))).await;
     for (node, member) in &learners {
         let node = *node;
         let boot = formed.view.roster.read().highest_boot(NodeId(node));
         match boot {
-            None => {
-                if let Err(why) = format(formed, NodeId(node), member).await {
-                    tracing::debug!("learner {node} is not formatted: {why}");
-                }
-            }
+            None => {}
             Some((_, alive)) if alive && !member.stays_learner => {
-                let matched = view.matched.get(&node).map_or(0, |at| at.0);
-                if !view.answers(node) || view.last_log.0.saturating_sub(matched) > NEAR {
+                if !has_caught_up(formed, view, node) {
                     near.remove(&node);
                 } else if near.entry(node).or_insert_with(Instant::now).elapsed() >= NEAR_FOR {
                     view.confirm(formed).await;
@@ -94,6 +108,31 @@ async fn look(formed: &Formed, view: &mut MembershipView, near: &mut BTreeMap<u6
     }
 }
 
+/// Whether a member lives, and is close behind the leader.
+pub(super) fn has_caught_up(formed: &Formed, view: &MembershipView, node: u64) -> bool {
+    let is_live = formed.view.roster.read().highest_boot(NodeId(node)).is_some_and(|(_, is_live)| is_live);
+    is_live
+        && view.answers(node)
+        && view.last_log.0.saturating_sub(view.matched.get(&node).map_or(0, |at| at.0)) <= NEAR
+}
+
+/// Formats a learner without a boot. A restore knows only its address, so its site comes first: a standby must not get a vote.
+async fn welcome(formed: &Formed, view: &MembershipView, node: u64, member: &MemberRecord) {
+    let steps = async {
+        let hello = ask(&formed.config, &member.name, &member.peer_address).await?;
+        let wish = placed(formed, view, member.clone(), &hello).map_err(|error| error.to_string())?;
+        match hello.name == member.name && wish != *member {
+            true => commit(formed, ChangeMembers::SetNodes(BTreeMap::from([(node, wish)])), view.base)
+                .await
+                .map_err(|error| error.to_string()),
+            false => format(formed, NodeId(node), member).await,
+        }
+    };
+    if let Err(why) = steps.await {
+        tracing::debug!("learner {node} is not formatted: {why}");
+    }
+}
+
 async fn promote(formed: &Formed, view: &MembershipView, node: u64, member: &MemberRecord) {
     let mut voters = view.voters.clone();
     voters.insert(node);
@@ -104,7 +143,7 @@ async fn promote(formed: &Formed, view: &MembershipView, node: u64, member: &Mem
     }
     match commit(formed, ChangeMembers::AddVoterIds(BTreeSet::from([node])), view.base).await {
         Ok(()) => tracing::info!("{member} (node {node}) has caught up and is a voter now"),
-        Err(error) => tracing::warn!("{member} (node {node}) has caught up and is no voter yet: {error}"),
+        Err(error) => tracing::warn!("{member} (node {node}) has caught up but is not a voter yet: {error}"),
     }
 }
 

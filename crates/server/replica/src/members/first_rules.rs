@@ -1,4 +1,4 @@
-//! The first settings of a new cluster: those of the configuration, and the newest behaviour that all seeds know.
+//! The first settings of a new cluster: those of the configuration, and the newest cluster version that all seeds know.
 //!
 //! ```text
 //!   the cluster is formed ─► noted on the first seed's disk ─► Raft starts ─► proposed until in force ─► the note is removed
@@ -20,10 +20,10 @@ use crate::formed::Formed;
 use crate::members::upgrade;
 use crate::proposing::gates::Gates;
 
-/// The format of the note. The behaviour follows. The note is empty when nothing is left to do.
+/// The format of the note. The cluster version follows this byte. The note is empty when nothing is left to do.
 const VERSION: u8 = 1;
 
-/// The behaviour that still has to be put in force together with the first settings.
+/// The cluster version that still has to be put in force together with the first settings.
 ///
 /// # Errors
 /// [`Error::Log`].
@@ -40,30 +40,30 @@ pub(crate) fn noted(log: &RaftLog) -> Result<Option<u16>, Error> {
 ///
 /// # Errors
 /// [`Error::Log`].
-pub(crate) async fn note(formed: &Formed, gates: &Gates, behaviour: u16) -> Result<(), Error> {
+pub(crate) async fn note(formed: &Formed, gates: &Gates, cluster_version: u16) -> Result<(), Error> {
     gates.first_rules.store(true, Ordering::Release);
-    let [high, low] = behaviour.to_be_bytes();
+    let [high, low] = cluster_version.to_be_bytes();
     Ok(formed.log.save_slot(FIRST_RULES_SLOT, &[VERSION, high, low]).await?)
 }
 
-/// Puts the settings and the behaviour in force, and removes the note.
+/// Puts the settings and the cluster version in force, and removes the note.
 ///
 /// # Errors
 /// [`Error::Stopped`], [`Error::Log`].
-pub(crate) async fn put_in_force(formed: &Formed, gates: &Gates, behaviour: u16) -> Result<(), Error> {
-    // In this order: a setting counts only once its behaviour is in force.
-    upgrade::propose(formed, behaviour).await?;
-    propose_settings(formed, behaviour).await?;
+pub(crate) async fn put_in_force(formed: &Formed, gates: &Gates, cluster_version: u16) -> Result<(), Error> {
+    // In this order: a setting counts only once its cluster version is in force.
+    upgrade::propose(formed, cluster_version).await?;
+    propose_settings(formed, cluster_version).await?;
     gates.first_rules.store(false, Ordering::Release);
     Ok(formed.log.save_slot(FIRST_RULES_SLOT, &[]).await?)
 }
 
 /// Proposes the settings until settings are in force: these, or those that an operator has set since, which must not be overwritten.
-async fn propose_settings(formed: &Formed, behaviour: u16) -> Result<(), Error> {
-    let (settings, none) = (formed.config.settings.clone().to_form(behaviour), Settings::default());
+async fn propose_settings(formed: &Formed, cluster_version: u16) -> Result<(), Error> {
+    let (settings, none) = (formed.config.settings.clone().to_form(cluster_version), Settings::default());
     if settings == none {
         return Ok(());
     }
-    let first = ClusterCommand::Configure(Configure::new(settings, behaviour));
+    let first = ClusterCommand::Configure(Configure::new(settings, cluster_version));
     formed.propose_until(&first, |broker| *broker.settings() != none).await
 }

@@ -12,27 +12,29 @@
 //! A node with an empty disk must never form a cluster if one exists, so the first seed needs an answer of every seed. It may stop at any
 //! step and continue after a restart: the cluster id is on the disks that were formatted. A restart never changes the membership.
 //!
-//! A new cluster starts with the newest behaviour that all of its seeds know.
+//! A new cluster starts with the newest cluster version that all of its seeds know.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use quartet_broker::NEWEST_BEHAVIOUR;
-use quartet_raft_log::{Identity, MemberRecord};
+use quartet_broker::{Capability, NEWEST_CLUSTER_VERSION};
+use quartet_raft_log::{Identity, MemberRecord, Predecessor};
 use tokio::sync::watch;
 use tonic::Request;
 
+use super::sites;
 use crate::config::{Config, Seed};
 use crate::disk::data_directory::{self, Disk};
-use crate::disk::{backup, blocking};
-use crate::fate::Fate;
+use crate::disk::{backup, blocking, fenced};
 use crate::formed::Formed;
 use crate::peers::channels::client;
-use crate::peers::proto;
 use crate::peers::release::Release;
+use crate::peers::{proto, wire};
 use crate::proposing::gates::Gates;
+use crate::shutdown::Shutdown;
+use crate::state::roster;
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -48,23 +50,25 @@ const SAY: Duration = Duration::from_secs(5);
 /// This node's part in forming a cluster.
 pub(crate) struct Formation {
     config: Arc<Config>,
-    pub(crate) fate: Fate,
+    pub(crate) shutdown: Shutdown,
     gates: Arc<Gates>,
     /// The running parts, from the start of Raft until the stop.
     pub(crate) formed: watch::Sender<Option<Arc<Formed>>>,
     identity: watch::Sender<Option<Identity>>,
     /// The disk belonged to a running cluster before this process started. Known before Raft starts.
     lived: bool,
+    /// The predecessor clusters in this node's checkpoint, for the time before Raft runs.
+    predecessors: Vec<Predecessor>,
     /// Allows one Format at a time.
     formatting: tokio::sync::Mutex<()>,
     said: Mutex<Option<tokio::time::Instant>>,
 }
 
-/// The members and the behaviour of a new cluster.
+/// The members and the cluster version of a new cluster.
 pub(crate) struct InitialCluster {
     pub(crate) members: BTreeMap<u64, MemberRecord>,
-    /// The newest behaviour that all members know.
-    pub(crate) behaviour: u16,
+    /// The newest cluster version that all members know.
+    pub(crate) cluster_version: u16,
 }
 
 /// The combined state of the seeds.
@@ -74,17 +78,24 @@ enum SeedsState {
     Ready(Option<u128>),
     /// A cluster exists already.
     Living(u128),
-    /// They were formatted for different clusters.
+    /// The seeds were formatted for different clusters.
     Mixed,
 }
 
 impl Formation {
     /// `disk` is the formatted disk of this node, if there is one.
-    pub(crate) fn new(config: Arc<Config>, fate: Fate, gates: Arc<Gates>, disk: Option<&Disk>) -> Self {
+    pub(crate) fn new(
+        config: Arc<Config>,
+        shutdown: Shutdown,
+        gates: Arc<Gates>,
+        disk: Option<&Disk>,
+    ) -> Self {
         let identity = watch::Sender::new(disk.map(|disk| disk.identity.clone()));
         let lived = disk.is_some_and(|disk| !disk.log.is_pristine());
         let (formed, formatting, said) = Default::default();
-        Self { config, fate, gates, formed, identity, lived, formatting, said }
+        let predecessors =
+            disk.map(|disk| roster::predecessors(&disk.applier.membership)).unwrap_or_default();
+        Self { config, shutdown, gates, formed, identity, lived, predecessors, formatting, said }
     }
 
     pub(crate) fn formed(&self) -> Option<Arc<Formed>> {
@@ -101,8 +112,13 @@ impl Formation {
             Some(_) if initialised => State::Initialised,
             Some(_) => State::Formatted,
         };
+        let predecessors = self
+            .formed()
+            .map_or_else(|| self.predecessors.clone(), |formed| formed.view.roster.read().predecessors());
         proto::HelloResponse {
             state: state.into(),
+            placement: Some(wire::put_placement(&self.config.placement)),
+            predecessors: predecessors.iter().map(wire::put_predecessor).collect(),
             name: self.config.name.clone(),
             cluster_id: identity
                 .as_ref()
@@ -111,13 +127,13 @@ impl Formation {
             node_id: identity.map(|identity| identity.node_id).unwrap_or_default(),
             client_address: self.config.client_address.clone(),
             release: own.version,
-            behaviour: own.behaviour.into(),
+            cluster_version: own.cluster_version.into(),
             access_list: self.config.access_list,
         }
     }
 
     /// Accepts an identity if this node has none, or has the same one. Durable when this returns. It completes even if the caller gives
-    /// up: otherwise the disk could have an identity that this process does not know. `access_list`: a seed names an access list, and no
+    /// up: otherwise the disk could have an identity that this process does not know. `access_list`: a seed names an ACL, and no
     /// client is served until it is in force.
     pub(crate) async fn format(
         self: &Arc<Self>,
@@ -158,7 +174,8 @@ impl Formation {
     pub(crate) async fn formatted(self: &Arc<Self>) -> Identity {
         let mut identity = self.identity.subscribe();
         let lead = async {
-            if is_first(&self.config) {
+            // The nodes of an old site may be all the seeds that they know, and all be empty.
+            if is_first(&self.config) && !fenced::has_left_a_cluster(&self.config) {
                 self.make_ready().await;
                 std::future::pending().await
             } else {
@@ -189,17 +206,33 @@ impl Formation {
         if !first || !is_first(&self.config) {
             return None;
         }
-        let behaviour = self.make_ready().await?;
-        let members = self.config.seeds.iter().zip(1_u64..).map(|(seed, node)| {
+        let mut answers = self.make_ready().await?;
+        let cluster_version = answers
+            .iter()
+            .map(|answer| release_of(answer).cluster_version)
+            .fold(NEWEST_CLUSTER_VERSION, u16::min);
+        answers.insert(0, self.hello());
+        let mut members = BTreeMap::new();
+        for ((seed, answer), node) in self.config.seeds.iter().zip(answers).zip(1_u64..) {
             let Seed { name, peer_address, client_address } = seed.clone();
-            (node, MemberRecord { name, peer_address, client_address, stays_learner: false })
-        });
-        Some(InitialCluster { members: members.collect(), behaviour })
+            let member = MemberRecord { name, peer_address, client_address, ..MemberRecord::default() };
+            let mut member = sites::place(
+                member,
+                answer.placement.map(wire::placement).unwrap_or_default(),
+                node == FIRST,
+                &members,
+            );
+            if !Capability::Sites.is_in(cluster_version) {
+                member.placement = Default::default();
+            }
+            members.insert(node, member);
+        }
+        Some(InitialCluster { members, cluster_version })
     }
 
-    /// Tries until all seeds have an identity of this cluster. Returns the newest behaviour that all of them know; `None` if the cluster
+    /// Tries until all seeds have an identity of this cluster. Returns the answers of the others, in their order; `None` if the cluster
     /// exists already and this node belongs to it, or if the replica has failed.
-    async fn make_ready(self: &Arc<Self>) -> Option<u16> {
+    async fn make_ready(self: &Arc<Self>) -> Option<Vec<proto::HelloResponse>> {
         loop {
             let own = self.identity.borrow().as_ref().map(|own| own.cluster_id);
             let (answers, silent) = self.ask_all().await;
@@ -212,10 +245,7 @@ impl Formation {
                 }
                 SeedsState::Ready(None) if self.fails_for_first_state().await => return None,
                 SeedsState::Ready(cluster_id) => match self.format_all(cluster_id, &answers).await {
-                    Ok(()) => {
-                        let known = answers.iter().map(|answer| release_of(answer).behaviour);
-                        return Some(known.fold(NEWEST_BEHAVIOUR, u16::min));
-                    }
+                    Ok(()) => return Some(answers),
                     Err(why) => self.say(&why),
                 },
                 SeedsState::Mixed => {
@@ -230,7 +260,7 @@ impl Formation {
     async fn fails_for_first_state(&self) -> bool {
         let config = self.config.clone();
         let checked = blocking(move || backup::check_none_waits(&config)).await;
-        checked.flatten().map_err(|error| self.fate.fail(error)).is_err()
+        checked.flatten().map_err(|error| self.shutdown.fail(error)).is_err()
     }
 
     /// Logs what a node with an empty disk waits for, unless it is the first seed.
@@ -238,7 +268,11 @@ impl Formation {
         let listed = self.config.seeds.iter().any(|seed| seed.name == self.config.name);
         loop {
             tokio::time::sleep(SAY).await;
-            if listed && let Some(cluster_id) = self.living().await {
+            if fenced::has_left_a_cluster(&self.config) {
+                self.say(
+                    "this node has left its old cluster, and waits until the leader of the new one calls it",
+                );
+            } else if listed && let Some(cluster_id) = self.living().await {
                 self.say_lost(cluster_id);
             } else if listed {
                 let first = self.config.seeds.first().map(|seed| seed.name.as_str()).unwrap_or_default();
@@ -339,7 +373,7 @@ pub(crate) async fn ask(config: &Config, name: &str, address: &str) -> Result<pr
 
 /// The release of the node that sent this answer.
 pub(crate) fn release_of(answer: &proto::HelloResponse) -> Release {
-    Release::reported(Some(&answer.release), u16::try_from(answer.behaviour).ok())
+    Release::reported(Some(&answer.release), u16::try_from(answer.cluster_version).ok())
 }
 
 /// Gives the node at an address its identity, which is durable when this returns.
@@ -414,8 +448,8 @@ mod tests {
         let open =
             || data_directory::open(&config, &Arc::default()).expect("it opens").expect("it has an identity");
         let state = |disk: &Disk| {
-            let (fate, gates) = (Fate::new(Arc::new(View::new())), Arc::new(Gates::new(false)));
-            Formation::new(Arc::new(config.clone()), fate, gates, Some(disk)).hello().state()
+            let (shutdown, gates) = (Shutdown::new(Arc::new(View::new())), Arc::new(Gates::new(false)));
+            Formation::new(Arc::new(config.clone()), shutdown, gates, Some(disk)).hello().state()
         };
         let mut disk = open();
         assert_eq!(state(&disk), State::Formatted);

@@ -68,7 +68,7 @@ pub(crate) async fn run(formed: Arc<Formed>) {
     loop {
         tokio::select! {
             () = formed.contact.suspected.notified() => {}
-            () = formed.fate.stopping.cancelled() => return,
+            () = formed.shutdown.stopping.cancelled() => return,
         }
         let Some(suspect) = suspect(&formed) else { continue };
         let mut before = None;
@@ -178,7 +178,7 @@ impl SuspectedLeader {
     }
 }
 
-/// Whether they are a majority of each set of voters. There are two sets during a joint change.
+/// Whether the nodes in `found` are a majority of each set of voters. There are two sets during a joint change.
 fn is_quorum(membership: &StoredMembership, found: &BTreeMap<u64, Option<LogId>>) -> bool {
     membership.membership().get_joint_config().iter().all(|voters| {
         let agreeing = voters.iter().filter(|voter| found.contains_key(voter)).count();

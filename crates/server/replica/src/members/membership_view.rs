@@ -1,5 +1,6 @@
 //! [`MembershipView`]: the membership and its members' state, as the leader sees them before a change.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -10,6 +11,7 @@ use quartet_broker::{LogIndex, NodeId};
 use quartet_raft_log::{LogId, MemberRecord};
 
 use super::quorum::Quorum;
+use super::sites;
 use crate::Error;
 use crate::formed::Formed;
 use crate::members::formation::ask;
@@ -132,7 +134,7 @@ impl MembershipView {
     }
 }
 
-/// The best successor for a leader: another voter that answered recently, and among those the one with the most complete log.
+/// The best successor for a leader: another voter that answered recently, and among those of the best rank the one with the most complete log.
 pub(crate) fn furthest_voter(formed: &Formed) -> Option<NodeId> {
     let metrics = formed.raft.metrics();
     let metrics = metrics.borrow_watched();
@@ -142,7 +144,10 @@ pub(crate) fn furthest_voter(formed: &Formed) -> Option<NodeId> {
         heard.is_some_and(|heard| heard.elapsed() < LATELY)
     };
     let index = |voter: &u64| matched.get(voter).copied().flatten().map(|matched| matched.index);
+    let rank = |voter| {
+        metrics.membership_config.membership().get_node(&voter).map(|member| sites::rank(&member.placement))
+    };
     let voters = metrics.membership_config.membership().voter_ids();
     let others = voters.filter(|voter| *voter != formed.identity.node_id);
-    others.max_by_key(|voter| (answered(voter), index(voter))).map(NodeId)
+    others.max_by_key(|voter| (answered(voter), Reverse(rank(*voter)), index(voter))).map(NodeId)
 }

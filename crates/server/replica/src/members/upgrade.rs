@@ -1,4 +1,4 @@
-//! Puts a newer behaviour of the replicated state in force, when the member says that it is time, or an operator asks.
+//! Puts a newer cluster version of the replicated state in force, when the member says that it is time, or an operator asks.
 //!
 //! After the upgrade, peers refuse a node with an older release (`peers/peer_identity.rs`).
 
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use quartet_broker::{ClusterCommand, Upgrade, release_with};
-use quartet_member::next_behaviour;
+use quartet_replica_core::next_cluster_version;
 
 use crate::Error;
 use crate::formed::Formed;
@@ -17,11 +17,11 @@ use crate::peers::release::Release;
 /// After this time an operator gets an error that the upgrade is not committed.
 const COMMIT: Duration = Duration::from_secs(10);
 
-/// The result of an upgrade to the newest behaviour.
+/// The result of an upgrade to the newest cluster version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct UpgradeOutcome {
-    /// The behaviour in force.
-    pub behaviour: u16,
+    /// The cluster version in force.
+    pub cluster_version: u16,
     /// Whether the call has changed it.
     pub changed: bool,
 }
@@ -29,25 +29,28 @@ pub struct UpgradeOutcome {
 /// A member and its release; `None` if it does not answer.
 type MemberRelease = (String, Option<Release>);
 
-/// The next behaviour after the one in force that some member knows, and the members that do not know it.
+/// The next cluster version after the one in force that some member knows, and the members that do not know it.
 fn next(in_force: u16, members: &[MemberRelease]) -> Option<(u16, Vec<&MemberRelease>)> {
-    let known = members.iter().filter_map(|(_, release)| Some(release.as_ref()?.behaviour));
-    let next = next_behaviour(in_force, known)?;
-    let knows = |release: &Option<Release>| release.as_ref().is_some_and(|release| release.behaviour >= next);
+    let known = members.iter().filter_map(|(_, release)| Some(release.as_ref()?.cluster_version));
+    let next = next_cluster_version(in_force, known)?;
+    let knows =
+        |release: &Option<Release>| release.as_ref().is_some_and(|release| release.cluster_version >= next);
     Some((next, members.iter().filter(|(_, release)| !knows(release)).collect()))
 }
 
-/// Tries it, and logs the result. Returns whether it is done.
+/// Attempts the upgrade, and logs the result. Returns whether the upgrade is done.
 pub(crate) async fn when_due(formed: &Formed) -> bool {
     let tried = at_once(formed).await;
     match &tried {
-        Ok(UpgradeOutcome { behaviour, .. }) => tracing::info!("behaviour {behaviour} is in force"),
-        Err(error) => tracing::warn!("no newer behaviour is put in force yet: {error}"),
+        Ok(UpgradeOutcome { cluster_version, .. }) => {
+            tracing::info!("cluster version {cluster_version} is in force")
+        }
+        Err(error) => tracing::warn!("the cluster version is not raised yet: {error}"),
     }
     tried.is_ok()
 }
 
-/// Asks each member now, and puts the newest behaviour that all know in force. Only the leader can do this.
+/// Asks each member now, and puts the newest cluster version that all know in force. Only the leader can do this.
 ///
 /// # Errors
 /// [`Error::NotLeader`]; [`Error::Members`] with the members that prevent it, or if it is not committed.
@@ -65,53 +68,56 @@ pub(crate) async fn at_once(formed: &Formed) -> Result<UpgradeOutcome, Error> {
         (member.name.clone(), release)
     });
     let members: Vec<MemberRelease> = join_all(asked).await;
-    let in_force = formed.view.roster.read().behaviour();
-    let Some((behaviour, hindering)) = next(in_force, &members) else {
-        return Ok(UpgradeOutcome { behaviour: in_force, changed: false });
+    let in_force = formed.view.roster.read().cluster_version();
+    let Some((cluster_version, hindering)) = next(in_force, &members) else {
+        return Ok(UpgradeOutcome { cluster_version: in_force, changed: false });
     };
     if !hindering.is_empty() {
-        return Err(hindered(behaviour, &hindering));
+        return Err(hindered(cluster_version, &hindering));
     }
-    let proposed = tokio::time::timeout(COMMIT, propose(formed, behaviour)).await;
+    let proposed = tokio::time::timeout(COMMIT, propose(formed, cluster_version)).await;
     proposed.map_err(|_| Error::Members {
-        what: format!("behaviour {behaviour} is not committed within {} s", COMMIT.as_secs()),
+        what: format!("behaviour {cluster_version} is not committed within {} s", COMMIT.as_secs()),
         remedy: "look at quartet cluster status, and try again",
     })??;
-    Ok(UpgradeOutcome { behaviour, changed: true })
+    Ok(UpgradeOutcome { cluster_version, changed: true })
 }
 
-fn hindered(behaviour: u16, hindering: &[&MemberRelease]) -> Error {
+fn hindered(cluster_version: u16, hindering: &[&MemberRelease]) -> Error {
     let each = hindering.iter().map(|(name, release)| match release {
         Some(release) => format!("{name} runs {release}"),
         None => format!("{name} does not answer"),
     });
     let who = each.collect::<Vec<_>>().join(", ");
-    let release = release_with(behaviour).unwrap_or("the newest release");
+    let release = release_with(cluster_version).unwrap_or("the newest release");
     Error::Members {
-        what: format!("behaviour {behaviour} needs {release} or newer on every member, but {who}"),
+        what: format!("behaviour {cluster_version} needs {release} or newer on every member, but {who}"),
         remedy: "see to that first",
     }
 }
 
-/// Proposes the behaviour until it is in force here.
+/// Proposes the cluster version until it is in force here.
 ///
 /// # Errors
 /// [`Error::Stopped`].
-pub(crate) async fn propose(formed: &Formed, behaviour: u16) -> Result<(), Error> {
-    let upgrade = ClusterCommand::Upgrade(Upgrade { behaviour });
-    formed.propose_until(&upgrade, |broker| broker.behaviour() >= behaviour).await
+pub(crate) async fn propose(formed: &Formed, cluster_version: u16) -> Result<(), Error> {
+    let upgrade = ClusterCommand::Upgrade(Upgrade { cluster_version });
+    formed.propose_until(&upgrade, |broker| broker.cluster_version() >= cluster_version).await
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn member(name: &str, behaviour: Option<u16>) -> MemberRelease {
-        (name.to_owned(), behaviour.map(|behaviour| Release::reported(Some("9.9.9"), Some(behaviour))))
+    fn member(name: &str, cluster_version: Option<u16>) -> MemberRelease {
+        (
+            name.to_owned(),
+            cluster_version.map(|cluster_version| Release::reported(Some("9.9.9"), Some(cluster_version))),
+        )
     }
 
     #[test]
-    fn the_next_behaviour_is_known_to_all_members() {
+    fn the_next_cluster_version_is_known_to_all_members() {
         let hindered = |members: &[MemberRelease]| {
             let next = next(1, members);
             next.map(|(next, who)| (next, who.iter().map(|(name, _)| name.clone()).collect::<Vec<_>>()))

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use parking_lot::{Mutex, RwLock};
 use quartet_broker::NodeId;
 use quartet_raft_log::{LogId, MemberRecord};
+use tokio::sync::Notify;
 use tonic::metadata::MetadataMap;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Response, Status};
@@ -18,6 +19,7 @@ use crate::Error;
 use crate::config::Config;
 use crate::counters::Counters;
 use crate::dial::{CertifiedNodes, Dial};
+use crate::peers::peer_identity::{OTHER_CLUSTER_KEY, PeerRefusal};
 use crate::state::roster::Roster;
 
 /// A peer answers within a few round trips, even over the longest distance.
@@ -35,7 +37,7 @@ const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The receiving side sets its window: the server for entries, the client for snapshots that it fetches.
 pub const STREAM_WINDOW: u32 = 8 << 20;
 
-/// The same bound for all calls of a connection.
+/// The flow-control window for all calls of a connection together, in bytes.
 pub const CONNECTION_WINDOW: u32 = 32 << 20;
 
 /// Interval between log lines about refused peers, which call repeatedly. Each refusal is counted.
@@ -48,6 +50,8 @@ pub(crate) struct Peers {
     pub(crate) peer_check: Arc<PeerCheck>,
     pub(crate) counters: Arc<Counters>,
     pub(crate) transfers: Transfers,
+    /// Notified when a call fails because the two nodes are of different clusters.
+    pub(crate) met_other_cluster: Notify,
     roster: Arc<RwLock<Roster>>,
     /// Called when peers report that this node has the wrong disk.
     on_wrong_disk: Box<dyn Fn(Error) + Send + Sync>,
@@ -82,6 +86,7 @@ impl Peers {
             peer_check,
             counters,
             transfers: Transfers::default(),
+            met_other_cluster: Notify::new(),
             roster,
             on_wrong_disk,
             dial: Arc::clone(&config.dial),
@@ -139,7 +144,7 @@ impl Peers {
         self.peer_check.request(message)
     }
 
-    /// Checks the identity of a caller, its certificate, and whether it knows the behaviour in force.
+    /// Checks the identity of a caller, its certificate, and whether it knows the cluster version in force.
     pub(crate) fn admit(
         &self,
         metadata: &MetadataMap,
@@ -153,10 +158,13 @@ impl Peers {
             Some(certified) => name(node).filter(|name| !certified.include(name)),
             None => None,
         };
-        let in_force = self.roster.read().behaviour();
+        let in_force = self.roster.read().cluster_version();
         let checked = self.peer_check.check(metadata, replicated, is_other);
-        checked.and_then(|peer_check| peer_check.check_behaviour(in_force)).map_err(|refusal| {
+        checked.and_then(|peer_check| peer_check.check_cluster_version(in_force)).map_err(|refusal| {
             self.counters.peers_refused.one();
+            if matches!(refusal, PeerRefusal::Cluster { .. }) {
+                self.met_other_cluster.notify_one();
+            }
             if let Some(error) = self.peer_check.called_by_other_cluster(&refusal) {
                 (self.on_wrong_disk)(error);
             }
@@ -192,6 +200,9 @@ impl Peers {
             Err(status) => {
                 if status.code() == tonic::Code::PermissionDenied {
                     self.redial(node);
+                }
+                if status.metadata().contains_key(OTHER_CLUSTER_KEY) {
+                    self.met_other_cluster.notify_one();
                 }
                 let stale = stale_boot(&status, self.peer_check.node(), self.peer_check.boot());
                 let other = || self.peer_check.refused_by_other_cluster(&status);

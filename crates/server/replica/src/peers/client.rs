@@ -21,8 +21,8 @@ use openraft::raft::{
 };
 use openraft::type_config::alias::SnapshotOf;
 use quartet_broker::{LogIndex, NodeId};
-use quartet_member::Input;
 use quartet_raft_log::{LogId, MemberRecord, TypeConfig, Vote};
+use quartet_replica_core::Input;
 use tonic::{Code, Status};
 
 use super::channels::{PeerChannels, Peers};
@@ -148,6 +148,7 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
                 Ok(answers)
             };
             let answers = within(open).await.map_err(rpc_error)?;
+            #[expect(clippy::result_large_err, reason = "openraft chooses the type")]
             let results = answers.map(|answer| answer.and_then(wire::append_result).map_err(rpc_error));
             Ok(results.boxed())
         })

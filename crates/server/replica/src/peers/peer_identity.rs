@@ -7,14 +7,14 @@
 //!   quartet-boot         the current boot of the node
 //!   quartet-incarnation  a random number for each process: distinguishes two processes with the same boot
 //!   quartet-release      its release; missing in 0.1.0
-//!   quartet-behaviour    the newest behaviour of the replicated state that it knows; missing in 0.1.0, which knows 1
+//!   quartet-behaviour    the newest cluster version of the replicated state that it knows; missing in 0.1.0, which knows 1
 //! ```
 //!
 //! A node with a boot below its highest known one runs on a disk that was restored from an old copy. So does a node with a known boot but
 //! another incarnation than before. It has forgotten votes and entries, so it must neither vote nor count for a commit. It is refused,
 //! with the reason. The same holds for a node that answers.
 //!
-//! A node that does not know the behaviour in force would apply the same log differently. It is refused too, whether it calls or answers,
+//! A node that does not know the cluster version in force would apply the same log differently. It is refused too, whether it calls or answers,
 //! with the release to install.
 
 use std::collections::HashMap;
@@ -23,7 +23,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use quartet_broker::{Boot, NEWEST_BEHAVIOUR, NodeId, release_with};
+use quartet_broker::{Boot, NEWEST_CLUSTER_VERSION, NodeId, release_with};
 use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::{Code, Request, Response, Status};
 
@@ -39,13 +39,13 @@ const NODE_KEY: &str = "quartet-node";
 const BOOT_KEY: &str = "quartet-boot";
 const INCARNATION_KEY: &str = "quartet-incarnation";
 const RELEASE_KEY: &str = "quartet-release";
-const BEHAVIOUR_KEY: &str = "quartet-behaviour";
+const CLUSTER_VERSION_KEY: &str = "quartet-behaviour";
 /// In a refusal: the highest known boot of the refused node.
 const KNOWN_BOOT_KEY: &str = "quartet-known-boot";
 /// In a refusal: the cluster of the node that refuses.
-const OTHER_CLUSTER_KEY: &str = "quartet-other-cluster";
-/// In a refusal: the behaviour in force, and the first release that knows it.
-const NEEDED_BEHAVIOUR_KEY: &str = "quartet-needed-behaviour";
+pub(super) const OTHER_CLUSTER_KEY: &str = "quartet-other-cluster";
+/// In a refusal: the cluster version in force, and the first release that knows it.
+const NEEDED_CLUSTER_VERSION_KEY: &str = "quartet-needed-behaviour";
 const NEEDED_RELEASE_KEY: &str = "quartet-needed-release";
 
 /// After its start a node waits this long for a peer of its own cluster before it concludes that all peers belong to another one: an
@@ -69,13 +69,13 @@ pub(crate) enum PeerRefusal {
     Protocol(u64),
     /// Another cluster than this node's.
     Cluster { theirs: u128, ours: u128 },
-    /// It reports the id of this node.
+    /// The peer reports the id of this node.
     Self_,
-    /// Its certificate belongs to another node.
+    /// The peer's certificate belongs to another node.
     Certificate { node: NodeId, name: String },
-    /// Its disk was restored from an old copy.
+    /// The peer's disk was restored from an old copy.
     StaleBoot { node: NodeId, shown: Boot, known: Boot },
-    /// It does not know the behaviour in force.
+    /// The peer does not know the cluster version in force.
     Outdated { node: NodeId, release: Release, needed: u16 },
 }
 
@@ -101,7 +101,7 @@ impl fmt::Display for PeerRefusal {
                 f,
                 "this cluster has behaviour {needed}, node {} runs {release} and knows {}: install {} or newer on it",
                 node.0,
-                release.behaviour,
+                release.cluster_version,
                 release_with(*needed).unwrap_or("the release that its peers run")
             ),
         }
@@ -120,7 +120,7 @@ impl From<PeerRefusal> for Status {
             status.metadata_mut().insert(OTHER_CLUSTER_KEY, ours);
         }
         if let PeerRefusal::Outdated { needed, .. } = refusal {
-            status.metadata_mut().insert(NEEDED_BEHAVIOUR_KEY, MetadataValue::from(needed));
+            status.metadata_mut().insert(NEEDED_CLUSTER_VERSION_KEY, MetadataValue::from(needed));
             if let Some(release) = release_with(needed) {
                 status.metadata_mut().insert(NEEDED_RELEASE_KEY, MetadataValue::from_static(release));
             }
@@ -138,18 +138,18 @@ pub(crate) fn stale_boot(status: &Status, node: NodeId, own: Boot) -> Option<Err
     }
 }
 
-/// The error for this node if a peer refused it because its release does not know the behaviour in force.
+/// The error for this node if a peer refused it because its release does not know the cluster version in force.
 pub(crate) fn outdated(status: &Status) -> Option<Error> {
-    let needed = status.metadata().get(NEEDED_BEHAVIOUR_KEY)?.to_str().ok()?.parse().ok()?;
+    let needed = status.metadata().get(NEEDED_CLUSTER_VERSION_KEY)?.to_str().ok()?.parse().ok()?;
     let release = status.metadata().get(NEEDED_RELEASE_KEY).and_then(|release| release.to_str().ok());
-    (needed > NEWEST_BEHAVIOUR).then(|| Error::outdated(needed, release))
+    (needed > NEWEST_CLUSTER_VERSION).then(|| Error::outdated(needed, release))
 }
 
 impl PeerIdentity {
-    /// Returns the identity if the node knows the behaviour `in_force`.
-    pub(crate) fn check_behaviour(self, in_force: u16) -> Result<Self, PeerRefusal> {
+    /// Returns the identity if the node knows the cluster version `in_force`.
+    pub(crate) fn check_cluster_version(self, in_force: u16) -> Result<Self, PeerRefusal> {
         let Self { node, ref release, .. } = self;
-        if release.behaviour >= in_force {
+        if release.cluster_version >= in_force {
             return Ok(self);
         }
         Err(PeerRefusal::Outdated { node, release: release.clone(), needed: in_force })
@@ -211,7 +211,7 @@ impl PeerCheck {
         self.other_cluster(u128::from_str_radix(theirs, 16).ok()?)
     }
 
-    /// The same error if this node refuses a caller of another cluster: its callers are its peers, if there are no others.
+    /// The error for this node if it refuses a caller of another cluster. Its callers count as its peers if it has no others.
     pub(crate) fn called_by_other_cluster(&self, refusal: &PeerRefusal) -> Option<Error> {
         match refusal {
             PeerRefusal::Cluster { theirs, .. } => self.other_cluster(*theirs),
@@ -253,7 +253,7 @@ impl PeerCheck {
         metadata.insert(BOOT_KEY, MetadataValue::from(self.boot().0));
         metadata.insert(INCARNATION_KEY, MetadataValue::from(self.incarnation));
         metadata.insert(RELEASE_KEY, MetadataValue::from_static(env!("CARGO_PKG_VERSION")));
-        metadata.insert(BEHAVIOUR_KEY, MetadataValue::from(NEWEST_BEHAVIOUR));
+        metadata.insert(CLUSTER_VERSION_KEY, MetadataValue::from(NEWEST_CLUSTER_VERSION));
     }
 
     /// Reads and checks the identity of a peer. `replicated` returns the highest boot of a node in the log. `is_other` returns the name
@@ -317,7 +317,7 @@ fn read(metadata: &MetadataMap) -> Result<PeerIdentity, PeerRefusal> {
         incarnation: number(INCARNATION_KEY)?,
         release: Release::reported(
             text(RELEASE_KEY).ok(),
-            text(BEHAVIOUR_KEY).ok().and_then(|behaviour| behaviour.parse().ok()),
+            text(CLUSTER_VERSION_KEY).ok().and_then(|cluster_version| cluster_version.parse().ok()),
         ),
     })
 }
@@ -433,20 +433,20 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_does_not_know_the_behaviour_in_force_is_told_which_release_to_install() {
+    fn a_node_that_does_not_know_the_cluster_version_in_force_is_told_which_release_to_install() {
         let control = PeerCheck::new(7, NodeId(1), Boot(1), 1);
         let mut first_release = shown(7, 2, 1, 50);
         first_release.remove(RELEASE_KEY);
-        first_release.remove(BEHAVIOUR_KEY);
+        first_release.remove(CLUSTER_VERSION_KEY);
         let peer_check = control.check(&first_release, |_| None, itself).expect("a member");
         assert_eq!(control.release_of(NodeId(2)), Some(Release::reported(None, None)));
-        assert!(peer_check.clone().check_behaviour(1).is_ok(), "nothing new is in force");
+        assert!(peer_check.clone().check_cluster_version(1).is_ok(), "nothing new is in force");
         assert_eq!(
-            peer_check.check_behaviour(2).unwrap_err().to_string(),
+            peer_check.check_cluster_version(2).unwrap_err().to_string(),
             "this cluster has behaviour 2, node 2 runs 0.1.0 and knows 1: install 0.2.0 or newer on it"
         );
         let new = control.check(&shown(7, 3, 1, 50), |_| None, itself).expect("a member");
-        assert!(new.check_behaviour(NEWEST_BEHAVIOUR).is_ok());
+        assert!(new.check_cluster_version(NEWEST_CLUSTER_VERSION).is_ok());
     }
 
     /// The refusal that the next release will send.
@@ -454,7 +454,9 @@ mod tests {
     fn a_node_recognises_that_its_release_is_too_old() {
         let mut status = Status::permission_denied("");
         assert!(outdated(&status).is_none());
-        status.metadata_mut().insert(NEEDED_BEHAVIOUR_KEY, MetadataValue::from(NEWEST_BEHAVIOUR + 1));
+        status
+            .metadata_mut()
+            .insert(NEEDED_CLUSTER_VERSION_KEY, MetadataValue::from(NEWEST_CLUSTER_VERSION + 1));
         status.metadata_mut().insert(NEEDED_RELEASE_KEY, MetadataValue::from_static("9.9.0"));
         let told = outdated(&status).expect("too old").to_string();
         assert!(told.contains("install 9.9.0 or newer on this node"), "{told}");

@@ -38,7 +38,7 @@ const BACKOFF: Duration = Duration::from_millis(200);
 /// The connection that has published a QoS 0 message.
 #[derive(Clone, Copy, Debug)]
 pub struct QoS0Publisher {
-    /// Its serial number.
+    /// The connection's serial number.
     pub serial: u64,
     /// The last entry with an effect for it. A peer delivers the message after that entry.
     pub after: LogIndex,

@@ -1,8 +1,8 @@
-//! The release of a node, and the newest behaviour of the replicated state that it knows.
+//! The release of a node, and the newest cluster version of the replicated state that it knows.
 
 use std::fmt;
 
-use quartet_broker::NEWEST_BEHAVIOUR;
+use quartet_broker::NEWEST_CLUSTER_VERSION;
 
 /// The release of nodes that do not report one.
 const SILENT: &str = "0.1.0";
@@ -14,21 +14,21 @@ const LONGEST: usize = 32;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Release {
     pub(crate) version: String,
-    /// The newest behaviour that the release knows.
-    pub(crate) behaviour: u16,
+    /// The newest cluster version that the release knows.
+    pub(crate) cluster_version: u16,
 }
 
 impl Release {
     pub(crate) fn own() -> Self {
-        Self { version: env!("CARGO_PKG_VERSION").to_owned(), behaviour: NEWEST_BEHAVIOUR }
+        Self { version: env!("CARGO_PKG_VERSION").to_owned(), cluster_version: NEWEST_CLUSTER_VERSION }
     }
 
     /// The release that another node reports. Missing values are those of the first release.
-    pub(crate) fn reported(version: Option<&str>, behaviour: Option<u16>) -> Self {
+    pub(crate) fn reported(version: Option<&str>, cluster_version: Option<u16>) -> Self {
         let version = version.filter(|version| !version.is_empty()).unwrap_or(SILENT);
         Self {
             version: version.chars().take(LONGEST).collect(),
-            behaviour: behaviour.filter(|behaviour| *behaviour > 0).unwrap_or(1),
+            cluster_version: cluster_version.filter(|cluster_version| *cluster_version > 0).unwrap_or(1),
         }
     }
 }

@@ -39,7 +39,7 @@ const WAITING: usize = 4;
 pub(super) struct SnapshotSender<'a> {
     pub(super) peers: &'a Peers,
     pub(super) node: NodeId,
-    /// Its connections. They change with its address.
+    /// Returns the connections to the peer. They change with the peer's address.
     pub(super) channels: &'a (dyn Fn() -> Result<Arc<PeerChannels>, Status> + Sync),
 }
 

@@ -9,12 +9,14 @@ use openraft::raft::{
 use openraft::storage::SnapshotMeta;
 use quartet_broker::{Boot, CommandNumber, NodeId, Origin};
 use quartet_codec::batch::NumberedCommands;
-use quartet_member::{PricedCommands, Proposals};
 use quartet_raft_log::codec::{
     decode_log_id, decode_membership, decode_stored_membership, decode_vote, encode_log_id,
-    encode_membership, encode_vote,
+    encode_membership, encode_predecessor, encode_vote,
 };
-use quartet_raft_log::{Batch, CommittedLeaderId, Entry, EntryPayload, LogId, TypeConfig, Vote};
+use quartet_raft_log::{
+    Batch, CommittedLeaderId, Entry, EntryPayload, LogId, Placement, Predecessor, TypeConfig, Vote,
+};
+use quartet_replica_core::{PricedCommands, Proposals};
 use tonic::Status;
 
 use super::proto;
@@ -199,6 +201,24 @@ pub(crate) fn proposals(node: NodeId, request: proto::ProposeRequest) -> Result<
         cluster: request.cluster,
         segments: request.segments.into_iter().map(segment).collect::<Result<_, _>>()?,
     })
+}
+
+pub(crate) fn put_placement(placement: &Placement) -> proto::Placement {
+    proto::Placement {
+        site: placement.site.clone(),
+        is_witness: placement.is_witness,
+        is_standby: placement.is_standby,
+    }
+}
+
+pub(crate) fn placement(proto::Placement { site, is_witness, is_standby }: proto::Placement) -> Placement {
+    Placement { site, is_witness, is_standby, is_preferred: false }
+}
+
+pub(crate) fn put_predecessor(predecessor: &Predecessor) -> bytes::Bytes {
+    let mut out = Vec::new();
+    encode_predecessor(predecessor, &mut out);
+    out.into()
 }
 
 #[cfg(test)]

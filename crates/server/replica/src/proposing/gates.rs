@@ -1,4 +1,4 @@
-//! Clients are not served until the first settings (`members/first_rules.rs`) and the configured access list are in force.
+//! Clients are not served until the first settings (`members/first_rules.rs`) and the configured ACL are in force.
 //!
 //! ```text
 //!   this node's configuration names a list ──► this node waits until the file is processed: it may differ from the list in force
@@ -11,8 +11,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 use quartet_broker::AccessState;
-use quartet_member::Serving;
 use quartet_raft_log::RaftLog;
+use quartet_replica_core::Serving;
 
 use crate::Error;
 use crate::disk::data_directory::ACCESS_AWAITED_SLOT;
@@ -23,23 +23,25 @@ const VERSION: u8 = 1;
 /// What this node is short of.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Shortage {
-    /// It is below its reserve of disk.
+    /// The node's free disk space is below its reserve.
     pub of_disk: bool,
     /// Half of that reserve is used too.
     pub of_reserve: bool,
-    /// It is far above its memory mark.
+    /// The node is far above its memory mark.
     pub of_memory: bool,
 }
 
 /// The reasons for which this node does not serve clients yet.
 #[derive(Debug)]
 pub(crate) struct Gates {
-    /// Its own access file is not processed yet.
+    /// This node's own ACL file is not processed yet.
     own: AtomicBool,
     /// The new cluster waits for its first list.
     first: AtomicBool,
     /// This node has to put the cluster's first settings in force.
     pub(crate) first_rules: AtomicBool,
+    /// No member has said at this start that the cluster is replaced.
+    pub(crate) has_asked_members: AtomicBool,
     pub(crate) shortage: Mutex<Shortage>,
 }
 
@@ -50,6 +52,7 @@ impl Gates {
             own: AtomicBool::new(own),
             first: AtomicBool::new(false),
             first_rules: AtomicBool::new(false),
+            has_asked_members: AtomicBool::new(false),
             shortage: Mutex::default(),
         }
     }
@@ -84,6 +87,9 @@ impl Gates {
 
     /// What clients have to wait for while this list is in force.
     pub(crate) fn awaited(&self, access: &AccessState) -> Option<Serving> {
+        if !self.has_asked_members.load(Ordering::Acquire) {
+            return Some(Serving::AskingMembers);
+        }
         if self.first_rules.load(Ordering::Acquire) {
             return Some(Serving::FirstRules);
         }
@@ -104,10 +110,13 @@ mod tests {
         let (none, some) =
             (AccessState::default(), AccessState { loaded_at: LogIndex(7), ..AccessState::default() });
         let gate = Gates::new(false);
+        assert_eq!(gate.awaited(&none), Some(Serving::AskingMembers));
+        gate.has_asked_members.store(true, Ordering::Release);
         assert!(gate.awaited(&none).is_none(), "nobody names a list");
         gate.await_first();
         assert!(gate.awaited(&none).is_some() && gate.awaited(&some).is_none());
         let gate = Gates::new(true);
+        gate.has_asked_members.store(true, Ordering::Release);
         assert!(
             gate.awaited(&none).is_some() && gate.awaited(&some).is_some(),
             "the file may say something else"

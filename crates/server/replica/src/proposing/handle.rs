@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use quartet_broker::NodeId;
-use quartet_member::{Failure, Input, Member, Moment, Output, Serving, StreamId, Ticket};
+use quartet_replica_core::{Failure, Input, Member, Moment, Output, Serving, StreamId, Ticket};
 use tokio::sync::{Notify, oneshot, watch};
 
 use super::inlet::Inlet;
@@ -34,7 +34,7 @@ pub(crate) struct MemberHandle {
 
 struct Locked {
     member: Member,
-    /// Those that the loop has not taken yet.
+    /// The member's outputs that the loop has not taken yet.
     outputs: Vec<Output>,
     /// When the loop wakes by itself.
     sleeps_until: Moment,
@@ -90,7 +90,7 @@ impl MemberHandle {
         failure
     }
 
-    /// The same for the loop, which is awake.
+    /// Gives the member an input from the driving loop, which is already awake.
     pub(crate) fn feed(&self, input: Input<'_>) {
         self.handle(&mut self.locked.lock(), input);
     }
@@ -128,7 +128,7 @@ impl MemberHandle {
         Rest { until: locked.sleeps_until, has_unsent }
     }
 
-    /// Begins a wait for last words, and waits for its end.
+    /// Begins a wait for last commands, and waits for its end.
     pub(crate) async fn wait(&self, input: impl FnOnce(Ticket) -> Input<'static>) {
         let (end, ended) = oneshot::channel();
         {
@@ -190,7 +190,7 @@ impl MemberHandle {
                         _ => tracing::info!("{}", serving.reason()),
                     }
                     self.view.set_serving(*serving);
-                    // The loop says what the access list waits for.
+                    // The loop says what the ACL waits for.
                     return *serving == Serving::AccessList;
                 }
                 Output::CloseAll(why) => self.sink.close_all(*why),

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quartet_broker::{ConnectionCommand, Origin};
-use quartet_member::{Outbox, Parcel, Pushed, WindowCost};
+use quartet_replica_core::{Outbox, Parcel, Pushed, WindowCost};
 use tokio::sync::Notify;
 
 use super::budget::Budget;
@@ -25,7 +25,7 @@ const LARGE: usize = 64 << 10;
 /// PUBREL again.
 const UNAWAITED_DELAY: Duration = Duration::from_millis(10);
 
-/// So many bytes of commands wake the loop even with a commit interval.
+/// This many bytes of waiting commands wake the loop, even with a commit interval.
 const GATHERED: usize = 16 << 10;
 
 /// The outbox and the room in the window.
@@ -49,7 +49,7 @@ struct Waiting {
     is_watched: bool,
     /// The loop was woken for them.
     is_urgent: bool,
-    /// Their bytes.
+    /// The size of the waiting commands, in bytes.
     bytes: usize,
 }
 

@@ -1,7 +1,7 @@
 //! Turns the member's notices into lines of the log and counts.
 
 use quartet_broker::DigestVerdict;
-use quartet_member::{Notice, StreamEnd};
+use quartet_replica_core::{Notice, StreamEnd};
 
 use crate::counters::Counters;
 

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use quartet_member::WindowCost;
+use quartet_replica_core::WindowCost;
 
 use super::inlet::Inlet;
 

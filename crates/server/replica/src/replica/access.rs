@@ -1,17 +1,17 @@
-//! Proposes an access list until it is in force here.
+//! Proposes an ACL until it is in force here.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use quartet_access::AccessList;
-use quartet_broker::{AccessState, ClusterCommand, LoadAccess, LogIndex, REGISTRY_SINCE};
+use quartet_acl::AccessList;
+use quartet_broker::{AccessState, Capability, ClusterCommand, LoadAccess, LogIndex};
 use tokio::sync::watch;
 
 use crate::config::{ANY_ENTRY_SIZE, HEADS};
 use crate::disk::data_directory::ACCESS_FILE_SLOT;
 use crate::{Error, Replica};
 
-/// An access list is proposed again after this time: a proposal may be lost with its leader, and applying it twice changes nothing.
+/// An ACL is proposed again after this time: a proposal may be lost with its leader, and applying it twice changes nothing.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The wait ends after this time, which is enough for several elections.
@@ -20,25 +20,25 @@ const GIVEN_UP: Duration = Duration::from_secs(10);
 /// The format of the stored digest of the access file.
 const SEEN_VERSION: u8 = 1;
 
-/// A new access list for the cluster.
+/// A new ACL for the cluster.
 #[derive(Clone, Debug)]
 pub struct AccessLoad {
     /// The text of the list; empty for none.
     pub text: Arc<str>,
     /// The list that it replaces: [`AccessState::loaded_at`].
     pub replaces: LogIndex,
-    /// Whether it comes from a file that a node watches.
+    /// Whether the ACL comes from a file that a node watches.
     pub from_file: bool,
 }
 
 impl Replica {
-    /// The access list that is in force on this node.
+    /// The ACL that is in force on this node.
     #[must_use]
     pub fn access(&self) -> watch::Receiver<AccessState> {
         self.parts.view.access.subscribe()
     }
 
-    /// The configured access list ([`Config::access_list`](crate::Config::access_list)) or one with priority is in force: this node may
+    /// The configured ACL ([`Config::access_list`](crate::Config::access_list)) or one with priority is in force: this node may
     /// serve clients from now on.
     pub fn set_access_list_settled(&self) {
         self.parts.gates.own_file_is_processed();
@@ -68,7 +68,7 @@ impl Replica {
         Ok(formed.log.save_slot(ACCESS_FILE_SLOT, &note).await?)
     }
 
-    /// Loads an access list and waits until it is in force here. On every node it is in force from the same entry on, which is returned.
+    /// Loads an ACL and waits until it is in force here. On every node it is in force from the same entry on, which is returned.
     ///
     /// # Errors
     /// [`Error::Access`]: the text is not a valid list, another list came first, or the list was not committed.
@@ -78,7 +78,7 @@ impl Replica {
         let text: Arc<str> = match list {
             Ok(ref list)
                 if let [group, ..] = list.undeclared_groups()
-                    && self.behaviour() < REGISTRY_SINCE =>
+                    && !Capability::Registry.is_in(self.cluster_version()) =>
             {
                 let what = format!("group {group:?} has no line of its own, which nodes before 0.4.0 need");
                 return Err(Error::Access { what, remedy: "write a line `group NAME USER…` for it" });
@@ -89,7 +89,7 @@ impl Replica {
                 return Err(Error::Access { what, remedy: "correct the list" });
             }
         };
-        if self.behaviour() < ANY_ENTRY_SIZE {
+        if self.cluster_version() < ANY_ENTRY_SIZE {
             check_older(text.len(), self.parts.config.limits.older_message)?;
         }
         let mut access = self.access();
@@ -108,11 +108,11 @@ impl Replica {
         match tokio::time::timeout(GIVEN_UP, in_force).await {
             Ok(now) if now.list.text() == &*text => Ok(now.loaded_at),
             Ok(now) => Err(Error::Access {
-                what: format!("another access list came first, with entry {}", now.loaded_at.0),
+                what: format!("another ACL came first, with entry {}", now.loaded_at.0),
                 remedy: "look at it (quartet acl show), then load yours again",
             }),
             Err(_) => Err(Error::Access {
-                what: format!("the access list is not committed after {} s", GIVEN_UP.as_secs()),
+                what: format!("the ACL is not committed after {} s", GIVEN_UP.as_secs()),
                 remedy: "it may still come into force: see quartet cluster status and quartet acl show",
             }),
         }
@@ -126,7 +126,7 @@ fn check_older(list: usize, message: usize) -> Result<(), Error> {
     }
     Err(Error::Access {
         what: format!(
-            "the access list has {list} bytes: too many for nodes of an older release, which take messages of {message} bytes \
+            "the ACL has {list} bytes: too many for nodes of an older release, which take messages of {message} bytes \
              (cluster.maximum_message_size)"
         ),
         remedy: "shorten it, or load it once every node runs this release and quartet cluster upgrade is done",

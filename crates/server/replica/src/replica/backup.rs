@@ -42,7 +42,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(5);
 /// A chunk of a backup. All chunks in order are its file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BackupChunk {
-    /// Its bytes.
+    /// The chunk's bytes.
     pub bytes: Bytes,
     /// The approximate size of the backup in bytes; 0 in all chunks but the first.
     pub about: u64,
@@ -162,7 +162,7 @@ fn send(formed: &Formed, database: &Database, give: &mpsc::Sender<BackupChunk>) 
     });
     match (sent, slow) {
         (Ok(()), _) => Ok(bytes),
-        (Err(_), _) if formed.fate.stopping.is_cancelled() => Err(Error::Stopped),
+        (Err(_), _) if formed.shutdown.stopping.is_cancelled() => Err(Error::Stopped),
         (Err(_), Some(what)) => Err(Error::Backup { what, remedy: "write it to a faster disk or network" }),
         (Err(error), None) => Err(error),
     }
@@ -183,7 +183,7 @@ fn wait_and_give(
             Err(TrySendError::Closed(_)) => return Err(None),
             Err(TrySendError::Full(back)) => back,
         };
-        if formed.fate.stopping.is_cancelled() {
+        if formed.shutdown.stopping.is_cancelled() {
             return Err(None);
         }
         if let Some(why) = too_slow(begun.elapsed()) {

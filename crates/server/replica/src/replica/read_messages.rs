@@ -13,8 +13,8 @@ use crate::formed::Formed;
 /// Maximum bytes of messages that are read in one call, except for the last message: they wait in memory.
 const READ_BYTES: usize = 4 << 20;
 
-/// How long a reader waits for a damaged message to be mended. After that its client may do better on another node.
-const MENDING: Duration = Duration::from_secs(5);
+/// How long a reader waits for a damaged message to be repaired. After that its client may do better on another node.
+const REPAIR_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The interval of its attempts.
 const AGAIN: Duration = Duration::from_millis(100);
@@ -25,10 +25,10 @@ pub(super) fn read(formed: &Formed, handles: &[MessageHandle]) -> Vec<Option<Arc
     loop {
         match up_to_damage(formed, handles) {
             Ok(messages) if !messages.is_empty() || handles.is_empty() => return messages,
-            Ok(_) if begun.elapsed() < MENDING && !formed.fate.is_over() => thread::sleep(AGAIN),
+            Ok(_) if begun.elapsed() < REPAIR_TIMEOUT && !formed.shutdown.is_over() => thread::sleep(AGAIN),
             Ok(_) => return vec![None],
             Err(error) => {
-                formed.fate.fail(error);
+                formed.shutdown.fail(error);
                 return vec![None];
             }
         }

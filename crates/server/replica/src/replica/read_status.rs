@@ -5,10 +5,11 @@ use std::sync::atomic::Ordering;
 
 use openraft::async_runtime::WatchReceiver;
 use openraft::{Instant as _, ServerState};
-use quartet_broker::{DigestVerdict, LogIndex, NEWEST_BEHAVIOUR, NodeId};
-use quartet_member::Member;
+use quartet_broker::{DigestVerdict, LogIndex, NEWEST_CLUSTER_VERSION, NodeId};
+use quartet_replica_core::Member;
 
 use crate::formed::Formed;
+use crate::members::leader_gone::last_log_id;
 use crate::start::Parts;
 use crate::status::{MemberStatus, ReplicaSizes, ReplicaTimes, Role, Status};
 use crate::tick;
@@ -20,7 +21,7 @@ pub(super) fn read(parts: &Parts, formed: Option<&Formed>) -> Status {
     let (numbered, log_since_checkpoint, queued_bytes, upgrade_due) =
         formed.map(|formed| formed.member.read(facts)).unwrap_or_default();
     let unnumbered = parts.inlet.held();
-    let (statistics, behaviour, short_of_disk, digest, voted, sizes, boots) = {
+    let (statistics, cluster_version, short_of_disk, digest, voted, sizes, boots) = {
         let applier = parts.applier.lock();
         let sizes = ReplicaSizes {
             window_commands: numbered.0 + unnumbered.0,
@@ -38,9 +39,10 @@ pub(super) fn read(parts: &Parts, formed: Option<&Formed>) -> Status {
             applier.broker.voted().map(|voted| (voted, applier.broker.digest_verdict(voted, &voters)));
         let voted = verdicts.filter(|(_, verdict)| *verdict != DigestVerdict::Waiting).last();
         let broker = &applier.broker;
-        let (statistics, behaviour) = (broker.statistics(), broker.behaviour());
-        (statistics, behaviour, broker.short_of_disk().collect(), broker.digest(), voted, sizes, boots)
+        let (statistics, cluster_version) = (broker.statistics(), broker.cluster_version());
+        (statistics, cluster_version, broker.short_of_disk().collect(), broker.digest(), voted, sizes, boots)
     };
+    let predecessors = parts.view.roster.read().predecessors();
     let mut status = Status {
         cluster_id: None,
         node: None,
@@ -52,13 +54,15 @@ pub(super) fn read(parts: &Parts, formed: Option<&Formed>) -> Status {
         applied: parts.view.applied(),
         committed: LogIndex(0),
         last_log: LogIndex(0),
+        last_log_term: 0,
+        predecessors,
         lag: 0,
         checkpoint: LogIndex(0),
         purged: LogIndex(0),
         origin: *parts.view.origin.borrow(),
         serving: *parts.view.serving.borrow(),
         statistics,
-        behaviour: (behaviour, NEWEST_BEHAVIOUR),
+        cluster_version: (cluster_version, NEWEST_CLUSTER_VERSION),
         upgrade_in: upgrade_due.map(|due| due - tick::now()),
         short_of_disk,
         digest,
@@ -78,10 +82,17 @@ pub(super) fn read(parts: &Parts, formed: Option<&Formed>) -> Status {
     };
     if let Some(formed) = formed {
         add_raft(&mut status, formed, &boots);
+        status.last_log_term = last_log_id(formed).map_or(0, |last| last.leader_id.term);
+        for standby in
+            status.members.iter_mut().filter(|member| member.stands_by() && status.role == Role::Leader)
+        {
+            let reached = standby.matched.filter(|matched| matched.0 > 0);
+            standby.standby_lag = Some(formed.member.read(|member| member.standby_lag(reached, tick::now())));
+        }
         let committed = status.committed.0.max(formed.contact.committed.load(Ordering::Relaxed));
         status.lag = committed.saturating_sub(status.applied.0);
     }
-    if parts.fate.has_failed() {
+    if parts.shutdown.has_failed() {
         status.role = Role::Stopped;
     }
     status
@@ -124,6 +135,8 @@ fn add_raft(status: &mut Status, formed: &Formed, boots: &BTreeMap<NodeId, (u64,
             client_address: member.client_address.clone(),
             voter: votes(node),
             stays_learner: member.stays_learner,
+            placement: member.placement.clone(),
+            standby_lag: None,
             boot: boots.get(&NodeId(*node)).copied(),
             matched: metrics
                 .replication

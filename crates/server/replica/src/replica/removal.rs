@@ -3,7 +3,7 @@
 use std::future::pending;
 use std::time::Duration;
 
-use quartet_broker::{Broker, ClusterCommand, EndSession, REMOVALS_SINCE, RemoveRetained, release_with};
+use quartet_broker::{Broker, Capability, ClusterCommand, EndSession, RemoveRetained, release_with};
 use quartet_packet::{Topic, Utf8String};
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
@@ -89,10 +89,10 @@ impl Replica {
 
     /// Refuses if a member does not know these commands: it could not apply the log any further.
     async fn check_removals(&self) -> Result<(), Error> {
-        if self.inspect(Broker::behaviour).await >= REMOVALS_SINCE {
+        if self.inspect(Broker::cluster_version).await >= Capability::Removals.since() {
             return Ok(());
         }
-        let release = release_with(REMOVALS_SINCE).unwrap_or("the newest release");
+        let release = release_with(Capability::Removals.since()).unwrap_or("the newest release");
         Err(Error::Removal {
             what: format!("nothing can be removed yet: every member has to run {release} or newer"),
             remedy: "once they do, quartet cluster upgrade switches it on",

@@ -16,7 +16,7 @@ impl Replica {
         self.formation.formed()?.log.slot(TOKEN_KEYS_SLOT).ok()?
     }
 
-    /// Stores them if they have changed, and if this node has a disk yet.
+    /// Stores the JWT keys if they have changed, and if this node has a disk yet.
     ///
     /// # Errors
     /// [`Error::Log`].

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quartet_broker::{CloseReason, ConnectionId, Effect, Message, MessageHandle, ServerPacket};
-use quartet_member::apply::{MessageLocation, MessageStore};
+use quartet_replica_core::apply::{MessageLocation, MessageStore};
 
 /// An effect of an entry on a connection.
 #[derive(Clone, Debug, PartialEq)]

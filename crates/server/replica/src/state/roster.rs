@@ -4,14 +4,14 @@
 use std::collections::BTreeMap;
 
 use quartet_broker::{Boot, Broker, NodeId};
-use quartet_raft_log::{LogId, MemberRecord, StoredMembership};
+use quartet_raft_log::{LogId, MemberRecord, Predecessor, StoredMembership};
 
 use crate::state::Applier;
 
 /// Members and boots after the last applied entry.
 #[derive(Debug, Default)]
 pub(crate) struct Roster {
-    behaviour: u16,
+    cluster_version: u16,
     /// The highest boot of each node, and whether it is live.
     boots: BTreeMap<NodeId, (Boot, bool)>,
     membership: StoredMembership,
@@ -20,19 +20,23 @@ pub(crate) struct Roster {
 impl Roster {
     pub(crate) fn of(applier: &Applier) -> Self {
         let Applier { broker, membership, .. } = applier;
-        Self { behaviour: broker.behaviour(), boots: boots(broker).collect(), membership: membership.clone() }
+        Self {
+            cluster_version: broker.cluster_version(),
+            boots: boots(broker).collect(),
+            membership: membership.clone(),
+        }
     }
 
     /// Whether the copy is up to date.
     pub(crate) fn is_of(&self, applier: &Applier) -> bool {
         let Applier { broker, membership, .. } = applier;
-        self.behaviour == broker.behaviour()
+        self.cluster_version == broker.cluster_version()
             && self.membership.log_id() == membership.log_id()
             && boots(broker).eq(self.boots.iter().map(|(node, boot)| (*node, *boot)))
     }
 
-    pub(crate) fn behaviour(&self) -> u16 {
-        self.behaviour
+    pub(crate) fn cluster_version(&self) -> u16 {
+        self.cluster_version
     }
 
     /// See [`Broker::highest_boot`].
@@ -54,6 +58,18 @@ impl Roster {
         self.membership.membership().get_node(&node.0)
     }
 
+    /// Whether a node is a standby; `None` if it is no member yet.
+    pub(crate) fn stands_by(&self, node: NodeId) -> Option<bool> {
+        Some(
+            self.member(node)?.placement.is_standby
+                && !self.membership.voter_ids().any(|voter| voter == node.0),
+        )
+    }
+
+    pub(crate) fn predecessors(&self) -> Vec<Predecessor> {
+        predecessors(&self.membership)
+    }
+
     /// The log entry that contained the membership.
     pub(crate) fn membership_at(&self) -> Option<LogId> {
         *self.membership.log_id()
@@ -62,4 +78,21 @@ impl Roster {
 
 fn boots(broker: &Broker) -> impl Iterator<Item = (NodeId, (Boot, bool))> {
     broker.boots().map(|(origin, alive)| (origin.node, (origin.boot, alive)))
+}
+
+/// The clusters that this one has replaced.
+pub(crate) fn predecessors(membership: &StoredMembership) -> Vec<Predecessor> {
+    membership.membership().nodes().next().map(|(_, member)| member.predecessors.clone()).unwrap_or_default()
+}
+
+/// Marks a site as the preferred one. If it is a standby, it also changes places with all other members.
+pub(crate) fn promote(members: &mut BTreeMap<u64, MemberRecord>, site: &str) {
+    let switches =
+        members.values().any(|member| member.placement.site == site && member.placement.is_standby);
+    for MemberRecord { placement, stays_learner, .. } in members.values_mut() {
+        placement.is_preferred = placement.site == site;
+        if switches {
+            (placement.is_standby, *stays_learner) = (!placement.is_preferred, !placement.is_preferred);
+        }
+    }
 }

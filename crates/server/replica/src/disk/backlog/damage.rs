@@ -1,4 +1,4 @@
-//! The ranges of messages that this node cannot read, until they are mended.
+//! The ranges of messages that this node cannot read, until they are repaired.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use crate::Error;
 use crate::counters::Counters;
 
-/// Ranges that are listed at once. Further ones are found again when these are mended.
+/// Ranges that are listed at once. Further ones are found again when these are repaired.
 const MOST: usize = 1024;
 
 /// Messages that cannot be read.
@@ -40,7 +40,7 @@ impl From<Damage> for Error {
 pub(crate) struct DamageList {
     /// Each with whether the peers were asked for it in vain.
     found: Mutex<Vec<(Damage, bool)>>,
-    /// Set while a running node uses the files. Otherwise nobody mends them, and the caller reports the damage.
+    /// Set while a running node uses the files. Otherwise nobody repairs them, and the caller reports the damage.
     counters: Mutex<Option<Arc<Counters>>>,
 }
 
@@ -79,7 +79,7 @@ impl DamageList {
         self.found.lock().iter().map(|(damage, _)| damage.clone()).collect()
     }
 
-    /// The damage that no peer could mend.
+    /// The damage that no peer could repair.
     pub(crate) fn unsupplied(&self) -> Vec<Damage> {
         let found = self.found.lock();
         found.iter().filter(|(_, is_unsupplied)| *is_unsupplied).map(|(damage, _)| damage.clone()).collect()
@@ -92,7 +92,7 @@ impl DamageList {
         known.is_some_and(|(_, is_unsupplied)| !std::mem::replace(is_unsupplied, true))
     }
 
-    /// These messages can be read again, or are not needed any more.
+    /// Forgets the damage of these messages: they can be read again, or are no longer needed.
     pub(crate) fn forget(&self, numbers: &RangeInclusive<u64>) {
         self.found.lock().retain(|(damage, _)| !covers(numbers, &damage.numbers));
     }

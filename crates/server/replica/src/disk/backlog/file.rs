@@ -55,7 +55,7 @@ impl FileName {
 pub(crate) struct MessageFile {
     pub(crate) name: FileName,
     pub(crate) path: PathBuf,
-    /// Its size.
+    /// The size of the file, in bytes.
     pub(crate) bytes: u64,
     is_retired: AtomicBool,
 }
@@ -77,7 +77,7 @@ impl MessageFile {
         self.is_retired.load(Ordering::SeqCst)
     }
 
-    /// Opens it, and reads and checks its index.
+    /// Opens the file, and reads and checks its index.
     pub(super) fn open(&self) -> Result<OpenFile, Damage> {
         let file = File::open(&self.path).map_err(|error| self.damage(format!("opening it: {error}")))?;
         let blocks = self.index(&file).map_err(|why| self.damage(why))?;
@@ -116,7 +116,7 @@ impl MessageFile {
         Ok(blocks)
     }
 
-    /// Its blocks in order, from the one that would have the message `from`. A damaged block does not end them.
+    /// The file's blocks in order, from the one that would have the message `from`. Iteration continues past a damaged block.
     pub(crate) fn blocks(&self, from: u64) -> impl Iterator<Item = Result<Block, Damage>> {
         let (open, unopened) = match self.open() {
             Ok(open) => (Some(open), None),

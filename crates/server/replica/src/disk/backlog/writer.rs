@@ -11,10 +11,10 @@ use super::file::{BlockPlace, FileName, MessageFile, VERSION, index_bytes};
 use super::{MessageFiles, failed, make_directory, sync};
 use crate::Error;
 
-/// A file ends with the block that takes it beyond this size. It is the unit in which disk comes back, and in which damage is mended.
+/// A file ends with the block that takes it beyond this size. It is the unit in which disk comes back, and in which damage is repaired.
 pub(crate) const FILE_BYTES: u64 = 16 << 20;
 
-/// The ending of a file that is being written.
+/// The extension of a file that is being written.
 pub(super) const PART: &str = "part";
 
 /// Takes messages with ascending numbers. Files that were not [taken](Self::take) are removed on drop.

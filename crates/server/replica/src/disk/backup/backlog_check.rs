@@ -4,12 +4,12 @@ use bytes::Bytes;
 use quartet_broker::Row;
 use quartet_codec::backlog::decode_piece_key;
 use quartet_codec::message::decode_message;
-use quartet_member::backlog::Sweep;
+use quartet_replica_core::backlog::Sweep;
 
 use super::contents::countable;
 use crate::disk::backlog::block::Block;
 
-/// Give it the rows, the pieces and the blocks, in this order.
+/// Checks the backlogs of a backup. Give it the rows, the pieces and the blocks, in this order.
 pub(super) struct BacklogCheck {
     sweep: Sweep,
     /// The items of all backlogs.

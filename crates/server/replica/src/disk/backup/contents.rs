@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use quartet_broker::{Collector, LogIndex, NEWEST_BEHAVIOUR, NodeId, RegistryRow, Row};
+use quartet_broker::{Collector, LogIndex, NEWEST_CLUSTER_VERSION, NodeId, RegistryRow, Row};
 use quartet_codec::backlog::PIECE;
 use quartet_codec::message::decode_message;
-use quartet_codec::rows::{HEAD_KEY, behaviour, decode_row};
+use quartet_codec::rows::{HEAD_KEY, cluster_version, decode_row};
 
 use super::backlog_check::BacklogCheck;
 use super::title::{BackupTitle, LONGEST, none};
@@ -27,9 +27,9 @@ const COUNTED: u64 = 1 << 56;
 pub struct BackupContents {
     /// The release that wrote it.
     pub release: String,
-    /// When it was made, in milliseconds since 1970 by the clock of its node.
+    /// When the backup was made, in milliseconds since 1970 by the clock of its node.
     pub made: u64,
-    /// Its size in bytes.
+    /// The backup's size in bytes.
     pub bytes: u64,
     /// The cluster that it was made from.
     pub cluster_id: u128,
@@ -37,8 +37,8 @@ pub struct BackupContents {
     pub last: (u64, LogIndex),
     /// The members at that time, ordered by id.
     pub members: Vec<(NodeId, String)>,
-    /// The behaviour in force at that time.
-    pub behaviour: u16,
+    /// The cluster version in force at that time.
+    pub cluster_version: u16,
     /// The number of sessions.
     pub sessions: u64,
     /// Subscriptions of all sessions.
@@ -59,7 +59,7 @@ pub struct BackupContents {
     pub stream_messages: u64,
     /// Delayed messages.
     pub delayed_messages: u64,
-    /// Rules of the access list; `None` if there is no list.
+    /// Rules of the ACL; `None` if there is no list.
     pub access_rules: Option<u64>,
 }
 
@@ -70,14 +70,14 @@ impl BackupContents {
         Duration::from_millis(wall_clock().0.saturating_sub(self.made))
     }
 
-    /// Refuses a state with a behaviour that this release does not know.
-    pub(super) fn check_behaviour(&self) -> Result<(), Error> {
-        if self.behaviour <= NEWEST_BEHAVIOUR {
+    /// Refuses a state with a cluster version that this release does not know.
+    pub(super) fn check_cluster_version(&self) -> Result<(), Error> {
+        if self.cluster_version <= NEWEST_CLUSTER_VERSION {
             return Ok(());
         }
-        let Self { behaviour, release, .. } = self;
+        let Self { cluster_version, release, .. } = self;
         let what = format!(
-            "the backup's cluster was at behaviour {behaviour}, this release knows {NEWEST_BEHAVIOUR}"
+            "the backup's cluster was at behaviour {cluster_version}, this release knows {NEWEST_CLUSTER_VERSION}"
         );
         let what = format!("{what}: it was made by {release}");
         Err(Error::Backup { what, remedy: "restore it with that release, or a later one" })
@@ -116,8 +116,8 @@ impl BackupExaminer {
             let wrong = |why: String| none(format!("from byte {at} on: {why}"));
             let Some(record) = self.reader.next().map_err(wrong)? else { return Ok(rest) };
             if let Err(why) = self.count(record.family, &record.key, record.value) {
-                // Rows of a later behaviour are not damage.
-                self.contents.check_behaviour()?;
+                // Rows of a later cluster version are not damage.
+                self.contents.check_cluster_version()?;
                 return Err(wrong(why));
             }
         }
@@ -170,8 +170,8 @@ impl BackupExaminer {
             contents.members = members.map(|(node, member)| (NodeId(*node), member.name.clone())).collect();
             return Ok(());
         }
-        if let Some(needed) = behaviour(key, &value).map_err(|error| error.to_string())? {
-            contents.behaviour = needed;
+        if let Some(needed) = cluster_version(key, &value).map_err(|error| error.to_string())? {
+            contents.cluster_version = needed;
         }
         let row = decode_row(key, value).map_err(|error| error.to_string())?;
         let on_disk = self.backlogs.row(&row)?;
@@ -218,7 +218,7 @@ impl BackupExaminer {
                 countable([message.number])?;
                 contents.delayed_messages += 1;
             }
-            Row::QueueRules(_) | Row::Ended { .. } | Row::UsedKey(..) => {}
+            Row::QueueRules(_) | Row::Ended { .. } | Row::UsedKey(..) | Row::LinkNote(..) => {}
         }
         Ok(())
     }
@@ -311,15 +311,15 @@ mod tests {
 
     #[test]
     fn a_backup_of_a_later_release_is_not_called_damaged() {
-        let refused = |behaviour: u16| {
-            // A header with this behaviour, and nothing else that reads.
-            let behaviour = u8::try_from(behaviour).expect("one byte long as an integer");
-            let header = [0, 0, 0, 0, 0, 0, 0, 0, behaviour, 0xFF];
+        let refused = |cluster_version: u16| {
+            // A header with this cluster version, and nothing else that reads.
+            let cluster_version = u8::try_from(cluster_version).expect("one byte long as an integer");
+            let header = [0, 0, 0, 0, 0, 0, 0, 0, cluster_version, 0xFF];
             let error = BackupExaminer::default().push(&of_row(&[1], &header)).expect_err("it does not read");
             error.to_string()
         };
-        let later = refused(NEWEST_BEHAVIOUR + 1);
+        let later = refused(NEWEST_CLUSTER_VERSION + 1);
         assert!(later.contains("made by 9.1.0") && later.contains("restore it with that release"), "{later}");
-        assert!(refused(NEWEST_BEHAVIOUR).contains("not a complete backup"), "damage is damage");
+        assert!(refused(NEWEST_CLUSTER_VERSION).contains("not a complete backup"), "damage is damage");
     }
 }

@@ -61,21 +61,14 @@ pub fn write_first_state(state: ImportedState, settings: Settings, mut out: impl
 /// no longer possible then. A file that cannot be read may be one. Blocks.
 ///
 /// # Errors
-/// [`Error::Backup`].
+/// [`Error::FirstStateWaits`].
 pub(crate) fn check_none_waits(config: &Config) -> Result<(), Error> {
     let Some(path) = config.first_state.as_deref().filter(|path| path.exists()) else { return Ok(()) };
     // The backup of a cluster has members.
     if examine(path).is_some_and(|contents| !contents.members.is_empty()) {
         return Ok(());
     }
-    Err(Error::Backup {
-        what: format!(
-            "{} has the sessions and messages of an import, and was not restored into {}",
-            path.display(),
-            config.data_dir.display()
-        ),
-        remedy: "restore it with `quartet backup restore FILE --config FILE` and start again, or remove it to begin empty",
-    })
+    Err(Error::FirstStateWaits(path.to_owned()))
 }
 
 fn examine(path: &Path) -> Option<BackupContents> {

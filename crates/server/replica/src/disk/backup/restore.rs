@@ -17,7 +17,8 @@ use std::io::{self, Read};
 use std::sync::Arc;
 
 use openraft::Membership;
-use quartet_raft_log::{Identity, MemberRecord, StoredMembership};
+use quartet_broker::Capability;
+use quartet_raft_log::{Identity, MemberRecord, Placement, StoredMembership};
 
 use super::contents::{BackupContents, BackupExaminer};
 use crate::Error;
@@ -97,18 +98,23 @@ fn write(config: &Config, backup: impl Read) -> Result<RestoredCluster, Error> {
     let own = new_cluster::free_id(&applier);
     let closed = new_cluster::members(&applier);
     applier.broker.restore(wall_clock(), closed);
+    applier.broker.record_restore("backup restore", &config.name, wall_clock());
     let others: Vec<&Seed> = config.seeds.iter().filter(|seed| seed.name != config.name).collect();
     let member = MemberRecord {
         name: config.name.clone(),
         peer_address: config.peer_address.clone(),
         client_address: config.client_address.clone(),
-        stays_learner: false,
+        placement: match Capability::Sites.is_in(applier.broker.cluster_version()) {
+            true => Placement { is_standby: false, ..config.placement.clone() },
+            false => Placement::default(),
+        },
+        ..MemberRecord::default()
     };
     let awaited = others.iter().map(|seed| MemberRecord {
         name: seed.name.clone(),
         peer_address: seed.peer_address.clone(),
         client_address: seed.client_address.clone(),
-        stays_learner: false,
+        ..MemberRecord::default()
     });
     let members: BTreeMap<u64, MemberRecord> = (own..).zip([member].into_iter().chain(awaited)).collect();
     let membership = Membership::new(vec![BTreeSet::from([own])], members);
@@ -145,7 +151,7 @@ fn read(checkpoints: &Checkpoints, mut backup: impl Read) -> Result<(BackupConte
         incoming.write(examiner.take(&buffer[..length])?)?;
     }
     let contents = examiner.finish()?;
-    contents.check_behaviour()?;
+    contents.check_cluster_version()?;
     let received = incoming.finish()?;
     let applier = checkpoints.adopt(&meta(&received.head), &received)?;
     Ok((contents, applier))

@@ -7,7 +7,7 @@ use quartet_broker::{BacklogId, Message, MessageHandle};
 use quartet_codec::backlog::{PIECE, decode_piece_key};
 use quartet_codec::message::{decode_message, encode_message};
 use quartet_codec::rows::{HEAD_KEY, decode_row};
-use quartet_member::backlog::{Sweep, UnwrittenBacklog, UnwrittenMessage};
+use quartet_replica_core::backlog::{Sweep, UnwrittenBacklog, UnwrittenMessage};
 
 use super::database::{CheckpointBatch, Database, DatabaseSnapshot, RowFamily};
 use crate::Error;
@@ -28,7 +28,7 @@ impl<'a> StoredMessages<'a> {
         Self { database, backlog: MessageReader::new(&database.files) }
     }
 
-    /// A message; `None` if it was released. A peer can mend the inner error, but not the outer one. Blocks.
+    /// A message; `None` if it was released. A peer can repair the inner error, but not the outer one. Blocks.
     pub(crate) fn get(&mut self, handle: MessageHandle) -> Result<Result<Option<Message>, Damage>, Error> {
         if !handle.is_in_backlog() {
             return self.database.message(handle).map(Ok);

@@ -9,14 +9,14 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use quartet_broker::{
-    BacklogId, BrokerBuilder, Message, MessageHandle, NEWEST_BEHAVIOUR, RowChange, RowKey, Statistics,
+    BacklogId, BrokerBuilder, Message, MessageHandle, NEWEST_CLUSTER_VERSION, RowChange, RowKey, Statistics,
 };
 use quartet_codec::backlog::{PIECE, decode_piece_key, piece_key};
 use quartet_codec::message::{decode_message, encode_message};
-use quartet_codec::rows::{HEAD_KEY, behaviour, decode_row, is_session, put_key, put_row};
-use quartet_member::apply::MessageStore;
-use quartet_member::backlog::Piece;
+use quartet_codec::rows::{HEAD_KEY, cluster_version, decode_row, is_session, put_key, put_row};
 use quartet_raft_log::open_past_torn_manifest;
+use quartet_replica_core::apply::MessageStore;
+use quartet_replica_core::backlog::Piece;
 use rocksdb::{
     BottommostLevelCompaction, ColumnFamily, ColumnFamilyDescriptor, CompactOptions, DB, DBCompressionType,
     DBRawIterator, DBRecoveryMode, ErrorKind, FlushOptions, Options, ReadOptions, Snapshot, WriteBatch,
@@ -506,8 +506,8 @@ impl DatabaseSnapshot<'_> {
                 found = Some(CheckpointHead::decode(value).map_err(|error| damaged(error.to_string()))?);
                 return Ok(());
             }
-            if let Some(needed) = behaviour(key, &value).map_err(|error| damaged(error.to_string()))?
-                && needed > NEWEST_BEHAVIOUR
+            if let Some(needed) = cluster_version(key, &value).map_err(|error| damaged(error.to_string()))?
+                && needed > NEWEST_CLUSTER_VERSION
             {
                 return Err(Error::outdated(needed, None));
             }

@@ -26,7 +26,7 @@ pub(crate) enum SnapshotPart {
 pub(crate) struct StreamPosition {
     /// The last row.
     pub(crate) row: Option<(RowFamily, Vec<u8>)>,
-    /// It needs no message of a backlog below this number.
+    /// The receiver needs no backlog message below this number.
     pub(crate) backlog_below: u64,
 }
 

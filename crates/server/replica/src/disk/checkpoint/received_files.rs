@@ -22,12 +22,12 @@ const NEXT_INDEX: &str = "INDEX.part";
 
 pub(super) struct ReceivedFiles {
     pub(super) files: Arc<MessageFiles>,
-    /// They may lack messages of an earlier state.
+    /// The highest index of the checkpoints that the files came from. The files may lack messages of an earlier state.
     pub(super) index: u64,
 }
 
 impl ReceivedFiles {
-    /// Those that an earlier run has left in the directory of checkpoints. Blocks.
+    /// Finds the files that an earlier run has left in the checkpoint directory. Blocks.
     pub(super) fn find(checkpoints: &Path) -> Result<Option<Self>, Error> {
         let dir = checkpoints.join(RECEIVED);
         match fs::read_to_string(dir.join(INDEX)).ok().and_then(|text| text.trim_end().parse().ok()) {

@@ -46,7 +46,7 @@ struct PartialSnapshot {
 pub(crate) struct SnapshotOffer {
     /// A random number, the same for all attempts.
     pub(crate) transfer: u64,
-    /// Its last entry.
+    /// The index of the snapshot's last entry.
     pub(crate) index: u64,
     pub(crate) has_backlog: bool,
     /// The numbers of messages that it does not need.

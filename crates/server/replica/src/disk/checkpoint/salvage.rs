@@ -21,7 +21,7 @@ use crate::disk::checkpoint::RowFamily;
 /// The messages that cannot be read. Their topics are lost with them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LostMessages {
-    /// Their numbers.
+    /// The numbers of the lost messages.
     pub numbers: BTreeSet<u64>,
     /// The files with damaged blocks.
     pub files: Vec<PathBuf>,

@@ -7,15 +7,15 @@ use bytes::Bytes;
 use quartet_broker::{
     Ack, AckKind, Acknowledge, Boot, Broker, ClusterCommand, Command, CommandNumber, Connect,
     ConnectionCommand, ConnectionId, Effect, Effects, FilterRequest, LogIndex, Message, MessageHandle,
-    NEWEST_BEHAVIOUR, NodeId, NodeUp, Origin, Principal, Publish, PublishVerdict, ServerPacket, SessionSlot,
-    Settings, Subscribe, Timestamp, Upgrade,
+    NEWEST_CLUSTER_VERSION, NodeId, NodeUp, Origin, Principal, Publish, PublishVerdict, ServerPacket,
+    SessionSlot, Settings, Subscribe, Timestamp, Upgrade,
 };
-use quartet_member::apply::MessageStore;
 use quartet_packet::{
     PacketId, PublishProperties, QoS, ReasonCode, SubscriptionOptions, Topic, TopicFilter, Utf8String,
     Version,
 };
 use quartet_raft_log::LogId;
+use quartet_replica_core::apply::MessageStore;
 
 use super::*;
 use crate::state::lock::StateLock;
@@ -236,7 +236,7 @@ fn each_checkpoint_builds_on_the_one_before() {
     copy(dir.path(), other.path());
     let (checkpoints, _) = open(other.path());
     for handle in loaded.broker.messages() {
-        assert!(matches!(loaded.messages.get(handle), quartet_member::apply::MessageLocation::Disk(_)));
+        assert!(matches!(loaded.messages.get(handle), quartet_replica_core::apply::MessageLocation::Disk(_)));
         assert_eq!(checkpoints.database().unwrap().message(handle).unwrap().unwrap().payload.len(), 1000);
     }
     assert_eq!(checkpoints.database().unwrap().message(MessageHandle(1 << 40)).unwrap(), None);
@@ -504,20 +504,20 @@ fn a_whole_state_is_written_into_a_new_directory() {
 }
 
 #[test]
-fn a_state_of_a_newer_behaviour_is_not_served() {
+fn a_state_of_a_newer_cluster_version_is_not_served() {
     let dir = tempfile::tempdir().unwrap();
     let mut living = Living::new();
     let checkpoints =
         Checkpoints::open(dir.path(), CLUSTER, Arc::default(), false, MemoryShares::default()).unwrap().0;
-    living.apply(ClusterCommand::Upgrade(Upgrade { behaviour: NEWEST_BEHAVIOUR }));
+    living.apply(ClusterCommand::Upgrade(Upgrade { cluster_version: NEWEST_CLUSTER_VERSION }));
     living.checkpoint(&checkpoints);
     living.is(&checkpoints.load_newest().unwrap());
     // Applied directly to the state, as a later release does it.
-    living.apply(ClusterCommand::Upgrade(Upgrade { behaviour: NEWEST_BEHAVIOUR + 1 }));
+    living.apply(ClusterCommand::Upgrade(Upgrade { cluster_version: NEWEST_CLUSTER_VERSION + 1 }));
     living.checkpoint(&checkpoints);
     drop(checkpoints);
     let opened = Checkpoints::open(dir.path(), CLUSTER, Arc::default(), false, MemoryShares::default());
     assert!(
-        matches!(opened.map(|_| ()), Err(Error::Outdated { needed, .. }) if needed == NEWEST_BEHAVIOUR + 1)
+        matches!(opened.map(|_| ()), Err(Error::Outdated { needed, .. }) if needed == NEWEST_CLUSTER_VERSION + 1)
     );
 }

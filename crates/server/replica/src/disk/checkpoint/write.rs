@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use quartet_broker::{Changes, Message, MessageHandle};
-use quartet_member::apply::MessageLocation;
-use quartet_member::backlog::UnwrittenBacklog;
+use quartet_replica_core::apply::MessageLocation;
+use quartet_replica_core::backlog::UnwrittenBacklog;
 
 use super::backlog::PIECE_KEYS;
 use super::database::{CheckpointBatch, Database, RowFamily};
@@ -186,7 +186,7 @@ fn verify(database: &Database, cluster_id: u128) -> Result<(), Error> {
         return Err(database.damaged("a checkpoint just written has a digest that is not its own"));
     }
     snapshot.check_messages(&loaded)?;
-    // Files that are lost or damaged are no fault of this checkpoint, and are mended.
+    // Files that are lost or damaged are no fault of this checkpoint, and are repaired.
     let is_sound = database.files.is_checked() && database.files.damage.all().is_empty();
     match snapshot.check_backlog(&files)? {
         Err(damage)

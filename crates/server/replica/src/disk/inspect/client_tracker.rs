@@ -23,9 +23,9 @@ const PAGE: usize = 1000;
 /// Whether a command was applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CommandOutcome {
-    /// It was applied, or skipped because it makes `apply` panic.
+    /// The command was applied, or skipped because it makes `apply` panic.
     Counted,
-    /// It was applied before, and its node has sent it again.
+    /// The command was applied before, and its node has sent it again.
     Repeated,
     /// A command before it is missing, so its node sends both again.
     Gap,

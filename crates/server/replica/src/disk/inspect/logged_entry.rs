@@ -53,13 +53,13 @@ pub enum LoggedContent {
 /// One command of an entry.
 #[derive(Debug)]
 pub struct LoggedCommand {
-    /// Its position in the entry, from 0.
+    /// The command's position in the entry, from 0.
     pub position: u32,
     /// The stream that it belongs to, and its number; `None` for a command of the cluster.
     pub from: Option<(Origin, CommandNumber)>,
     /// The decoded command. After a damaged command of the cluster, the rest of the entry cannot be read.
     pub command: Result<Command, Malformed>,
-    /// It made `apply` panic, and is skipped.
+    /// The command made `apply` panic, and is skipped.
     pub poisoned: bool,
 }
 
@@ -111,6 +111,8 @@ pub(super) fn members(membership: &Membership) -> Vec<MemberStatus> {
         client_address: member.client_address.clone(),
         voter: votes(node),
         stays_learner: member.stays_learner,
+        placement: member.placement.clone(),
+        standby_lag: None,
         boot: None,
         matched: None,
         silent: None,

@@ -13,8 +13,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use quartet_broker::{Broker, LogIndex, Message, MessageHandle};
-use quartet_member::apply::MessageLocation;
 use quartet_raft_log::{Entries, Entry, Poisoned, ScannedEntry};
+use quartet_replica_core::apply::MessageLocation;
 
 use super::DiskInspector;
 use super::logged_entry::{LoggedEntry, members};

@@ -7,8 +7,8 @@ use crate::disk::backup::title::BackupTitle;
 /// Adds `count` messages to the backlogs, and writes a checkpoint.
 fn grow(living: &mut Living, checkpoints: &Checkpoints, count: u16) {
     let settings = Settings { queued_in_memory: 0, ..living.applier.lock().broker.settings().clone() };
-    living.apply(ClusterCommand::Upgrade(Upgrade { behaviour: NEWEST_BEHAVIOUR }));
-    living.apply(ClusterCommand::Configure(quartet_broker::Configure::new(settings, NEWEST_BEHAVIOUR)));
+    living.apply(ClusterCommand::Upgrade(Upgrade { cluster_version: NEWEST_CLUSTER_VERSION }));
+    living.apply(ClusterCommand::Configure(quartet_broker::Configure::new(settings, NEWEST_CLUSTER_VERSION)));
     (0..count).for_each(|number| living.publish(101 + 2 * number));
     living.checkpoint(checkpoints);
 }

@@ -1,0 +1,106 @@
+//! The encoding of what a member has from cluster version 5 on.
+//!
+//! ```text
+//!   placement    = site marks(1) count(4) predecessor*        marks: 1 witness, 2 standby, 4 preferred
+//!   predecessor  = cluster-id(16) term(8) index(8) date(8) promoted-site
+//! ```
+
+use super::reader::{RecordReader, put_count, put_string};
+use super::{seal, unseal};
+use crate::{Error, MemberRecord, Placement, Predecessor};
+
+/// Bytes of a predecessor without a site.
+const SHORTEST_PREDECESSOR: usize = 44;
+
+/// Writes one value to the end of `out`.
+pub fn encode_predecessor(predecessor: &Predecessor, out: &mut Vec<u8>) {
+    seal(out, |out| put_predecessor(predecessor, out));
+}
+
+/// The inverse of [`encode_predecessor`].
+///
+/// # Errors
+/// [`Error::Malformed`].
+pub fn decode_predecessor(value: &[u8]) -> Result<Predecessor, Error> {
+    let mut reader = RecordReader::new("predecessor", unseal("predecessor", value)?);
+    let predecessor = predecessor(&mut reader)?;
+    reader.end().map(|()| predecessor)
+}
+
+/// Empty for a member that an older release can read.
+pub(super) fn placement_bytes(MemberRecord { placement, predecessors, .. }: &MemberRecord) -> Vec<u8> {
+    let mut out = Vec::new();
+    if *placement != Placement::default() || !predecessors.is_empty() {
+        put_string(&placement.site, &mut out);
+        out.push(
+            u8::from(placement.is_witness)
+                | u8::from(placement.is_standby) << 1
+                | u8::from(placement.is_preferred) << 2,
+        );
+        put_count(predecessors.len(), &mut out);
+        predecessors.iter().for_each(|predecessor| put_predecessor(predecessor, &mut out));
+    }
+    out
+}
+
+pub(super) fn placement(reader: &mut RecordReader<'_>) -> Result<(Placement, Vec<Predecessor>), Error> {
+    let (site, marks @ ..8) = (reader.string()?, reader.u8()?) else {
+        return Err(reader.malformed("a member has unknown marks"));
+    };
+    let [is_witness, is_standby, is_preferred] = [1, 2, 4].map(|mark| marks & mark != 0);
+    let predecessors =
+        (0..reader.count(SHORTEST_PREDECESSOR)?).map(|_| predecessor(reader)).collect::<Result<_, _>>()?;
+    Ok((Placement { site, is_witness, is_standby, is_preferred }, predecessors))
+}
+
+fn put_predecessor(
+    Predecessor { cluster_id, term, index, date, promoted_site }: &Predecessor,
+    out: &mut Vec<u8>,
+) {
+    out.extend(cluster_id.to_be_bytes());
+    out.extend([term, index, date].into_iter().flat_map(|number| number.to_be_bytes()));
+    put_string(promoted_site, out);
+}
+
+fn predecessor(reader: &mut RecordReader<'_>) -> Result<Predecessor, Error> {
+    Ok(Predecessor {
+        cluster_id: reader.u128()?,
+        term: reader.u64()?,
+        index: reader.u64()?,
+        date: reader.u64()?,
+        promoted_site: reader.string()?,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_bytes_never_change() {
+        assert!(placement_bytes(&MemberRecord::default()).is_empty());
+        let member = MemberRecord {
+            placement: Placement {
+                site: "a".into(),
+                is_witness: true,
+                is_standby: false,
+                is_preferred: true,
+            },
+            predecessors: vec![Predecessor {
+                cluster_id: 9,
+                term: 1,
+                index: 2,
+                date: 3,
+                promoted_site: "b".into(),
+            }],
+            ..MemberRecord::default()
+        };
+        let numbers = [0_u64, 9, 1, 2, 3].map(u64::to_be_bytes).concat();
+        let bytes = [b"\0\0\0\x01a\x05\0\0\0\x01", &numbers[..], b"\0\0\0\x01b"].concat();
+        assert_eq!(placement_bytes(&member), bytes);
+        assert_eq!(
+            placement(&mut RecordReader::new("", &bytes)).expect("valid"),
+            (member.placement, member.predecessors)
+        );
+    }
+}

@@ -1,0 +1,103 @@
+//! A switch-over: a standby site becomes the main site while both live. It is an ordinary change of Raft's members, so nothing is lost.
+//!
+//! ```text
+//!   the marks change places ─► the new site gets votes ─► it leads ─► the old site loses its votes, and stands by
+//! ```
+//! Only the first step is the operator's. Each leader takes the next one from the membership (`sites.rs`).
+
+use quartet_broker::Capability;
+
+use openraft::ChangeMembers;
+
+use super::change::{commit, commit_keeping, refused};
+use super::complete_changes::has_caught_up;
+use super::membership_view::MembershipView;
+use super::sites::{Members, SwitchStep};
+use crate::Error;
+use crate::formed::Formed;
+use crate::state::roster::promote;
+
+/// Begins a switch-over. A site that has votes only becomes the preferred one.
+pub(crate) async fn begin(formed: &Formed, site: &str) -> Result<(), Error> {
+    let _alone = formed.changes.lock().await;
+    let mut view = MembershipView::settled(formed).await?;
+    view.confirm(formed).await;
+    check_site(formed, &view, site)?;
+    let mut new = view.members.iter().filter(|(node, member)| {
+        member.placement.site == site && member.placement.is_standby && !view.voters.contains(node)
+    });
+    if let Some((_, member)) = new.find(|(node, _)| !has_caught_up(formed, &view, **node)) {
+        return Err(refused(
+            format!("{} does not answer, or is too far behind", member.name),
+            "wait until it has caught up, or remove it: see quartet status",
+        ));
+    }
+    let mut members = view.members.clone();
+    promote(&mut members, site);
+    set_members(formed, &view, members).await
+}
+
+/// Names the site in which the leader should be, or none.
+pub(crate) async fn prefer(formed: &Formed, site: Option<&str>) -> Result<(), Error> {
+    let _alone = formed.changes.lock().await;
+    let view = MembershipView::settled(formed).await?;
+    site.map_or(Ok(()), |site| check_site(formed, &view, site))?;
+    let mut members = view.members.clone();
+    members
+        .values_mut()
+        .for_each(|member| member.placement.is_preferred = Some(&*member.placement.site) == site);
+    set_members(formed, &view, members).await
+}
+
+async fn set_members(formed: &Formed, view: &MembershipView, members: Members) -> Result<(), Error> {
+    let preferred = || members.values().filter(|member| member.placement.is_preferred);
+    if let Some(first) = preferred().next()
+        && preferred().all(|member| member.stays_learner || member.placement.is_witness)
+    {
+        return Err(refused(
+            format!("the site {} has no voter that serves clients", first.placement.site),
+            "name another site; a standby site gets its votes with quartet site promote",
+        ));
+    }
+    if members == view.members {
+        Ok(())
+    } else {
+        commit(formed, ChangeMembers::SetNodes(members), view.base).await
+    }
+}
+
+fn check_site(formed: &Formed, view: &MembershipView, site: &str) -> Result<(), Error> {
+    check_cluster_version(formed)?;
+    let exists = !site.is_empty() && view.members.values().any(|member| member.placement.site == site);
+    exists.then_some(()).ok_or_else(|| {
+        refused(format!("no member is in the site {site:?}"), "quartet status lists the sites")
+    })
+}
+
+pub(crate) fn check_cluster_version(formed: &Formed) -> Result<(), Error> {
+    Capability::Sites.is_in(formed.view.roster.read().cluster_version()).then_some(()).ok_or_else(|| {
+        refused(
+            format!("sites wait for behaviour {}", Capability::Sites.since()),
+            "upgrade every member, then run quartet cluster upgrade",
+        )
+    })
+}
+
+/// Takes a step, unless it would leave the cluster without a majority.
+pub(super) async fn take(formed: &Formed, view: &MembershipView, step: SwitchStep) -> Result<(), Error> {
+    match step {
+        SwitchStep::Vote(new) if new.iter().all(|node| has_caught_up(formed, view, *node)) => {
+            commit(formed, ChangeMembers::AddVoterIds(new), view.base).await
+        }
+        SwitchStep::Lead(node) if has_caught_up(formed, view, node) => formed
+            .raft
+            .trigger()
+            .transfer_leader(node)
+            .await
+            .map_err(|fatal| Error::Raft { why: fatal.to_string() }),
+        SwitchStep::Retire(old) if view.quorum(&(&view.voters - &old)).holds() => {
+            commit_keeping(formed, ChangeMembers::RemoveVoters(old), view.base, true).await
+        }
+        SwitchStep::Vote(_) | SwitchStep::Lead(_) | SwitchStep::Retire(_) => Ok(()),
+    }
+}
