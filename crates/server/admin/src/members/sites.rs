@@ -1,0 +1,121 @@
+//! The sites of a cluster: which of them may be lost, and how far a standby is behind.
+
+use std::fmt;
+
+use super::{Member, roster};
+use crate::operations::alarms::{Alarm, AlarmKind};
+use crate::operations::nodes::{KnownMember, Node};
+use crate::operations::sites::Site;
+
+/// A standby site that is further behind degrades the cluster, in milliseconds. An election or a restart takes less.
+const BEHIND: u64 = 10_000;
+
+/// All sites by name. There are none if no node names one.
+pub fn sites(members: &[Member]) -> Vec<Site> {
+    let mut known = Vec::from_iter(roster(members));
+    if known.iter().all(|member| member.site.is_empty()) {
+        return Vec::new();
+    }
+    known.sort_by_key(|member| (&member.site, &member.name));
+    let voters = || members.iter().filter(|member| member.voter);
+    let site = |own: &[&KnownMember]| {
+        let nodes = Vec::from_iter(own.iter().map(|member| member.name.clone()));
+        let left = voters().filter(|voter| {
+            !nodes.contains(&voter.name) && voter.status.as_ref().is_ok_and(Node::is_dependable)
+        });
+        Site {
+            name: own[0].site.clone(),
+            voters: own.iter().filter(|member| member.voter).count(),
+            standby: own.iter().all(|member| member.standby && !member.witness),
+            preferred: own[0].preferred,
+            may_be_lost: left.count() > voters().count() / 2,
+            lag_milliseconds: own.iter().filter_map(|member| member.standby_lag_milliseconds).min(),
+            nodes,
+        }
+    };
+    known.chunk_by(|one, other| one.site == other.site).map(site).collect()
+}
+
+pub(super) fn behind(site: &Site) -> Option<Alarm> {
+    let seconds = site.lag_milliseconds.filter(|lag| *lag > BEHIND)? / 1000;
+    let cause = format!(
+        "the standby site {} lacks the last {seconds} s, and they would be lost with the main site",
+        site.name
+    );
+    Some(Alarm::new(
+        AlarmKind::StandbyBehind,
+        &site.name,
+        cause,
+        "check its nodes, their disks and the line to it",
+    ))
+}
+
+/// A site without which there is no majority. The main site of a standby is meant to be one.
+pub(super) fn with_majority(sites: &[Site]) -> Option<Alarm> {
+    let (all, largest) =
+        (sites.iter().map(|site| site.voters).sum::<usize>(), sites.iter().max_by_key(|site| site.voters)?);
+    let is_meant = largest.voters == all && (all == 1 || sites.iter().any(|site| site.standby));
+    let cause =
+        format!("{} has {} of {all} votes, so the cluster stops without it", largest.title(), largest.voters);
+    (2 * largest.voters >= all && !is_meant).then(|| {
+        Alarm::new(
+            AlarmKind::SiteHasMajority,
+            &largest.name,
+            cause,
+            "spread the voters over three sites; one may be a witness",
+        )
+    })
+}
+
+impl Site {
+    fn title(&self) -> String {
+        if self.name.is_empty() { "the unnamed site".to_owned() } else { format!("site {}", self.name) }
+    }
+}
+
+impl fmt::Display for Site {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "{} ({}): {}",
+            self.title(),
+            self.nodes.join(", "),
+            if self.preferred { "preferred; " } else { "" }
+        )?;
+        match (self.standby, self.lag_milliseconds) {
+            (true, Some(lag)) => write!(f, "standby, {}.{} s behind", lag / 1000, lag % 1000 / 100),
+            (true, None) => f.write_str("standby"),
+            (false, _) if self.may_be_lost => f.write_str("may be lost"),
+            (false, _) => f.write_str("the cluster stops without it"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::members::tests::{down, three};
+
+    fn placed(names: [&str; 3]) -> [Member; 3] {
+        three(|node| node.members.iter_mut().zip(names).for_each(|(member, site)| member.site = site.into()))
+    }
+
+    #[test]
+    fn a_site_may_be_lost_if_the_others_are_a_majority_now() {
+        let may_be_lost =
+            |members: &[Member]| Vec::from_iter(sites(members).iter().map(|site| site.may_be_lost));
+        assert!(sites(&placed([""; 3])).is_empty());
+        assert_eq!(may_be_lost(&placed(["a", "b", "a"])), [false, true]);
+        let mut members = placed(["a", "b", "c"]);
+        assert_eq!(may_be_lost(&members), [true; 3]);
+        members[2] = down(3);
+        assert_eq!(may_be_lost(&members), [false, false, true]);
+    }
+
+    #[test]
+    fn a_majority_in_one_site_is_noticed() {
+        let noticed = [["a", "b", "c"], ["a", "b", "b"], ["a"; 3]]
+            .map(|names| with_majority(&sites(&placed(names))).map(|notice| notice.subject));
+        assert_eq!(noticed, [None, Some("b".to_owned()), Some("a".to_owned())]);
+    }
+}

@@ -1,0 +1,98 @@
+//! Sites: switch-over, promotion, and the messages of a lost site.
+
+use super::membership::MembersChanged;
+use super::prelude::*;
+
+operations! {
+    PromoteSite => MembersChanged: route(POST, "/sites/{name}/promote", Writer).at_leader()
+        .gives(202, "The switch-over has begun").refuses(409)
+        .audited(|it| Some(("site promote", it.name.clone())));
+    PreferSite => MembersChanged: route(PUT, "/preferred-site", Writer).at_leader().refuses(409)
+        .audited(|it| Some(("site prefer", it.name.clone())));
+    TakeOver => MembersChanged: between_nodes("takeOver").within(ALL_TIMEOUT).logged(true);
+    PublishSaved => SavedPublished: between_nodes("publishSaved").within(WITHDRAWAL_TIMEOUT)
+        .audited(|it| it.file.clone().map(|file| ("site publish", file)));
+}
+
+/// Make a standby site the main site while both live. Nothing is lost
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct PromoteSite {
+    pub name: String,
+}
+
+/// Keep the leader in a site while that is healthy
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct PreferSite {
+    /// Empty: in any site
+    #[serde(default)]
+    pub name: String,
+}
+
+/// Become a new cluster with the log of this node, since the main site is lost
+#[derive(Debug, Serialize, Deserialize)]
+pub struct TakeOver {
+    pub site: String,
+}
+
+/// Publish messages in order, each once
+#[derive(Debug, Serialize, Deserialize)]
+pub struct PublishSaved {
+    /// For the audit trail; only in the first request of a file
+    pub file: Option<String>,
+    pub keeps_retain: bool,
+    pub messages: Vec<SavedMessage>,
+}
+
+/// A line of the file that `quartet site rejoin` writes
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SavedMessage {
+    /// The message's idempotency key
+    pub key: String,
+    /// The time of the message, in UTC
+    pub time: String,
+    pub client_id: Option<String>,
+    /// The message is published under the ACL of this user
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub http_user: Option<String>,
+    /// The message, in the format of `POST /api/v1/publish`
+    pub message: serde_json::Value,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct SavedPublished {
+    pub published: u64,
+    pub repeated: u64,
+    pub denied: u64,
+}
+
+/// A cluster that this one has replaced, and the last entry that both have
+#[derive(Clone, PartialEq, Message)]
+pub struct ReplacedCluster {
+    #[prost(string, tag = 1)]
+    pub cluster_id: String,
+    #[prost(uint64, tag = 2)]
+    pub term: u64,
+    #[prost(uint64, tag = 3)]
+    pub index: u64,
+    /// The date of the last entry that both clusters have, in milliseconds since 1970
+    #[prost(uint64, tag = 4)]
+    pub date: u64,
+    #[prost(string, tag = 5)]
+    pub promoted_site: String,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct Site {
+    /// Empty for the nodes that name none
+    pub name: String,
+    pub nodes: Vec<String>,
+    pub voters: usize,
+    pub standby: bool,
+    /// The leader stays here while the site is healthy
+    pub preferred: bool,
+    /// Whether the cluster would go on by itself without this site, as the nodes are now
+    pub may_be_lost: bool,
+    /// For a standby site: the age of the oldest entry that none of its nodes has. Null without a leader
+    pub lag_milliseconds: Option<u64>,
+}

@@ -1,0 +1,398 @@
+//! Sessions outlive their site: a witness, a switch-over, a promotion, the fence and the way back.
+
+use std::fs;
+use std::process::Command;
+
+use anyhow::{Context, Result, ensure};
+use quartet_tests::{
+    Client, Cluster, ClusterOptions, Connect, Expected, Finished, History, LIMIT, Publisher, SOON,
+    Subscriber, Traffic, Version, http, numbered, package, quartet, quartet_binary, story, unique, until,
+};
+
+const EAST: (&str, &str) = ("east", "broker");
+const WEST: (&str, &str) = ("west", "standby");
+
+/// A cluster with the site and role of each node. Sites talk over other people's lines, so it has certificates.
+async fn start(places: &[(&str, &str)]) -> Result<Cluster> {
+    let mut cluster = Cluster::prepare(&ClusterOptions {
+        nodes: places.len(),
+        certificates: true,
+        ..ClusterOptions::default()
+    })?;
+    for (node, (site, role)) in places.iter().enumerate() {
+        let file = cluster.node_directory(node).join("quartet.toml");
+        let mut text = fs::read_to_string(&file)?
+            .replace("[node]", &format!("[node]\nsite = {site:?}\nrole = {role:?}"));
+        if *role == "witness" {
+            text.replace_range(
+                text.find("[[listener]]").context("listeners")?..text.find("[http]").context("http")?,
+                "",
+            );
+        }
+        fs::write(file, text)?;
+        cluster.restart(node)?;
+    }
+    cluster.healthy().await?;
+    Ok(cluster)
+}
+
+async fn on_machine(cluster: &Cluster, node: usize, words: &[&str]) -> Result<Finished> {
+    quartet(
+        [words, &["--config", &cluster.node_directory(node).join("quartet.toml").to_string_lossy()]].concat(),
+    )
+    .await
+}
+
+async fn status_says(cluster: &Cluster, node: usize, words: &[&str]) -> Result<()> {
+    until("the status says so", || async { cluster.run(node, &["status"]).await?.says(words).map(|()| true) })
+        .await
+}
+
+async fn has_caught_up(cluster: &Cluster, node: usize) -> Result<()> {
+    let applied = cluster.metric(0, "quartet_raft_applied_index").await?;
+    until("the standby has all", || async {
+        Ok(cluster.metric(node, "quartet_raft_applied_index").await? >= applied)
+    })
+    .await
+}
+
+async fn promote_with_loss(cluster: &Cluster, node: usize) -> Result<()> {
+    status_says(cluster, node, &["quartet site promote"]).await?;
+    cluster.metric_becomes(node, "quartet_raft_has_leader", 0).await?;
+    cluster
+        .run(node, &["site", "promote", "west"])
+        .await?
+        .expect_code(1)?
+        .says(&["Nothing was changed", "--accept-loss"])?;
+    cluster
+        .run(node, &["site", "promote", "west", "--accept-loss"])
+        .await?
+        .expect_code(0)?
+        .says(&["has everything up to", "west is the main site"])
+}
+
+/// A publisher and its subscriber, with the topic between them.
+struct Pair(Publisher, String, Subscriber);
+
+/// The packets that the two clients of a message read and write after its PUBLISH.
+const STEPS: usize = 7;
+
+impl Pair {
+    /// Publishes a message, and takes so many steps of its two handshakes.
+    async fn begin(cluster: &Cluster, node: usize, version: Version, steps: usize) -> Result<Self> {
+        let (mut publisher, topic, mut subscriber) = (
+            Publisher::new(Connect::kept(version, unique("p"))),
+            unique("t"),
+            Subscriber::new(Connect::kept(version, unique("s"))),
+        );
+        subscriber.join(cluster.address(node)).await?;
+        subscriber.subscribe(&topic, 2).await?;
+        publisher.join(cluster.address(node)).await?;
+        let (sent, mut received) = (publisher.publish(&topic, numbered("p", 1, 0), 2).await?, 0);
+        for step in 0..steps {
+            match step {
+                0 | 2 => drop(publisher.read().await?),
+                1 => publisher.answer(sent).await?,
+                3 | 5 => received = subscriber.read().await?,
+                _ => subscriber.answer(received).await?,
+            }
+        }
+        Ok(Self(publisher, topic, subscriber))
+    }
+
+    /// Finishes the handshakes, and those of a second message.
+    async fn finish(self, cluster: &Cluster, node: usize, expected: Expected) -> Result<()> {
+        let Self(mut publisher, topic, mut subscriber) = self;
+        publisher.join_within(cluster.address(node), SOON).await?;
+        publisher.publish(&topic, numbered("p", 2, 0), 2).await?;
+        publisher.finish_down_to(0).await?;
+        subscriber.join(cluster.address(node)).await?;
+        subscriber.drain_to(&numbered("p", 2, 0)).await?;
+        History::of(subscriber.delivered()).judge("p", expected)
+    }
+}
+
+async fn pairs_at_each_step(cluster: &Cluster, node: usize, version: Version) -> Result<Vec<Pair>> {
+    let mut pairs = Vec::new();
+    for steps in 0..=STEPS {
+        pairs.push(Pair::begin(cluster, node, version, steps).await?);
+    }
+    Ok(pairs)
+}
+
+#[test]
+fn a_switch_over_finishes_handshakes_from_each_step_in_both_directions() -> Result<()> {
+    story(LIMIT, async {
+        let cluster = start(&[EAST, EAST, EAST, WEST]).await?;
+        status_says(&cluster, 3, &["site west (node-4): standby, 0."]).await?;
+        ensure!(
+            Client::connect_once(cluster.address(3), &Connect::clean(Version::V5, "early")).await.is_err(),
+            "a standby serves"
+        );
+        cluster
+            .run(0, &["site", "promote", "north"])
+            .await?
+            .expect_code(1)?
+            .says(&["no member is in the site"])?;
+        for (from, site, to, version) in [(0, "west", 3, Version::V5), (3, "east", 1, Version::V311)] {
+            let pairs = pairs_at_each_step(&cluster, from, version).await?;
+            // The flag loses nothing while the main site lives.
+            cluster
+                .run(from, &["site", "promote", site, "--accept-loss"])
+                .await?
+                .expect_code(0)?
+                .says(&["loses nothing"])?;
+            for pair in pairs {
+                pair.finish(&cluster, to, Expected::ExactlyOnce(2)).await?;
+            }
+            cluster.metric_becomes(from, "quartet_serving", 0).await?;
+            ensure!(http::get(cluster.http_address(from), "/readyz").await?.status == 503);
+            cluster.healthy().await?;
+        }
+        Ok(())
+    })
+}
+
+#[test]
+fn a_promotion_takes_the_newest_log_and_finishes_handshakes_from_each_step() -> Result<()> {
+    story(LIMIT, async {
+        let mut cluster = start(&[EAST, WEST, WEST, WEST]).await?;
+        cluster.kill(1)?;
+        cluster.kill(3)?;
+        let pairs = pairs_at_each_step(&cluster, 0, Version::V5).await?;
+        has_caught_up(&cluster, 2).await?;
+        cluster.kill(0)?;
+        cluster
+            .run(2, &["site", "promote", "west", "--accept-loss"])
+            .await?
+            .expect_code(1)?
+            .says(&["--without node-2"])?;
+        for node in [1, 3] {
+            cluster.restart(node)?;
+            cluster.metric_becomes(node, "quartet_raft_members", 4).await?;
+        }
+        promote_with_loss(&cluster, 2).await?;
+        cluster.run(1, &["site", "promote", "west", "--accept-loss"]).await?.expect_code(0)?;
+        // The other two have the state and their votes.
+        cluster.kill(2)?;
+        for (steps, pair) in pairs.into_iter().enumerate() {
+            // A PUBLISH that is sent again could be a new one.
+            pair.finish(
+                &cluster,
+                1,
+                if steps == 0 { Expected::AtLeastOnce(2) } else { Expected::ExactlyOnce(2) },
+            )
+            .await?;
+        }
+        Ok(())
+    })
+}
+
+#[test]
+fn the_old_site_is_fenced_and_returns_with_its_messages() -> Result<()> {
+    story(LIMIT, async {
+        let mut cluster = start(&[EAST, EAST, EAST, WEST]).await?;
+        let Pair(mut publisher, topic, mut subscriber) = Pair::begin(&cluster, 0, Version::V5, STEPS).await?;
+        has_caught_up(&cluster, 3).await?;
+        cluster.kill(3)?;
+        on_machine(&cluster, 3, &["site", "rejoin"]).await?.expect_code(1)?.says(&["nothing was changed"])?;
+        for number in 2..=5 {
+            publisher.publish(&topic, numbered("p", number, 0), 2).await?;
+        }
+        publisher.finish_down_to(0).await?;
+        // The subscriber holds an identifier of which the standby knows nothing.
+        let held = subscriber.read().await?;
+        subscriber.answer(held).await?;
+        status_says(&cluster, 0, &["a standby site is behind"]).await?;
+
+        // Two nodes are only out of reach, and will go on as a majority.
+        cluster.kill(2)?;
+        cluster.pause(0).await?;
+        cluster.pause(1).await?;
+        cluster.restart(3)?;
+        promote_with_loss(&cluster, 3).await?;
+        publisher.join(cluster.address(3)).await?;
+        publisher.publish(&topic, "new", 2).await?;
+        publisher.finish_down_to(0).await?;
+        subscriber.join(cluster.address(3)).await?;
+        subscriber.drain_to(b"new").await?;
+        cluster.go_on(0)?;
+        cluster.go_on(1)?;
+        for node in [0, 1] {
+            ensure!(cluster.fails(node).await?.contains("is fenced"));
+        }
+
+        // The fence holds without the new site.
+        cluster.kill(3)?;
+        cluster.restart(0)?;
+        ensure!(cluster.fails(0).await?.contains("is fenced"));
+        cluster.restart(3)?;
+        cluster.node_serves(3).await?;
+
+        for node in 0..3 {
+            let said = on_machine(&cluster, node, &["site", "rejoin"]).await?.expect_code(0)?;
+            said.says(&["saved 4 messages"])?;
+            let file = said
+                .stdout
+                .split_whitespace()
+                .find(|word| word.ends_with(".jsonl"))
+                .context("it names the file")?;
+            cluster.run(3, &["site", "publish", file]).await?.expect_code(0)?.says(&[if node == 0 {
+                "4 published, 0"
+            } else {
+                "0 published, 4"
+            }])?;
+            on_machine(&cluster, node, &["site", "rejoin"]).await?.expect_code(0)?;
+            cluster.restart(node)?;
+        }
+        cluster.healthy().await?;
+        cluster.run(0, &["site", "promote", "east"]).await?.expect_code(0)?;
+        subscriber.join(cluster.address(0)).await?;
+        subscriber.drain_to(&numbered("p", 5, 0)).await?;
+        History::of(subscriber.delivered()).judge("p", Expected::AtLeastOnce(5))
+    })
+}
+
+#[test]
+fn a_backup_that_is_restored_for_a_drill_fences_nobody() -> Result<()> {
+    story(LIMIT, async {
+        let mut cluster = start(&[EAST, EAST, EAST, WEST]).await?;
+        let backup = cluster.directory().join("backup").display().to_string();
+        cluster.run(0, &["backup", "create", &backup]).await?.expect_code(0)?;
+        // The worst place for a drill: the machine of a member, with its configuration.
+        cluster.kill(0)?;
+        fs::remove_dir_all(cluster.data_directory(0))?;
+        cluster.pause(1).await?;
+        cluster.pause(2).await?;
+        cluster.pause(3).await?;
+        on_machine(&cluster, 0, &["backup", "restore", &backup]).await?.expect_code(0)?;
+        cluster.restart(0)?;
+        cluster.node_serves(0).await?;
+        (1..4).try_for_each(|node| cluster.go_on(node))?;
+        status_says(&cluster, 1, &["degraded: node-1 belongs to another cluster"]).await?;
+        Pair::begin(&cluster, 1, Version::V5, 1).await?.finish(&cluster, 2, Expected::ExactlyOnce(2)).await
+    })
+}
+
+#[test]
+fn either_room_may_be_lost_and_the_witness_hands_the_leadership_on() -> Result<()> {
+    story(LIMIT, async {
+        let mut cluster = start(&[("a", "broker"), ("b", "broker"), ("c", "witness")]).await?;
+        status_says(&cluster, 2, &["site a (node-1): may be lost", "site b (node-2): may be lost"]).await?;
+        let rooms = vec![cluster.address(0), cluster.address(1)];
+        let mut traffic = Traffic::start(rooms.clone()).await?;
+        traffic.load(rooms, Publisher::new(Connect::kept(Version::V5, unique("p"))), 2);
+        cluster.kill(1)?;
+        traffic.goes_on(50).await?;
+        // Only the witness has the newest log now, so it has to win.
+        cluster.kill(0)?;
+        cluster.restart(1)?;
+        cluster.metric_becomes(1, "quartet_raft_is_leader", 1).await?;
+        traffic.goes_on(50).await?;
+        traffic.end(cluster.address(1)).await?;
+        cluster.restart(0)?;
+        cluster.run(1, &["site", "prefer", "c"]).await?.expect_code(1)?;
+        cluster.run(1, &["site", "prefer", "a"]).await?.expect_code(0)?;
+        cluster.metric_becomes(0, "quartet_raft_is_leader", 1).await
+    })
+}
+
+#[test]
+fn a_standby_with_a_full_disk_holds_up_nobody_and_is_not_switched_to() -> Result<()> {
+    story(LIMIT, async {
+        let mut cluster = start(&[EAST, WEST]).await?;
+        let room = cluster.directory().join("room");
+        fs::write(&room, "1")?;
+        cluster.kill(1)?;
+        cluster.node(1).set_environment(vec![("QUARTET_TEST_DISK_ROOM".into(), room.display().to_string())]);
+        cluster.restart(1)?;
+        status_says(&cluster, 0, &["node-2 does not serve (short of disk"]).await?;
+        cluster
+            .run(0, &["site", "promote", "west"])
+            .await?
+            .expect_code(1)?
+            .says(&["node-2 could not serve"])?;
+        Pair::begin(&cluster, 0, Version::V5, 1).await?.finish(&cluster, 0, Expected::ExactlyOnce(2)).await
+    })
+}
+
+#[test]
+fn a_running_cluster_gets_sites_and_a_standby() -> Result<()> {
+    story(LIMIT, async {
+        let mut cluster = Cluster::start_with(ClusterOptions {
+            nodes: 1,
+            joining: 1,
+            environment: vec![("QUARTET__NODE__SITE".into(), String::new())],
+            ..ClusterOptions::default()
+        })
+        .await?;
+        cluster.kill(0)?;
+        for (node, (site, role)) in [EAST, WEST].into_iter().enumerate() {
+            cluster.node(node).set_environment(vec![
+                ("QUARTET__NODE__SITE".into(), site.into()),
+                ("QUARTET__NODE__ROLE".into(), role.into()),
+            ]);
+            cluster.restart(node)?;
+        }
+        cluster.add(1).await?.says(&["node-2 stands by"])?;
+        status_says(
+            &cluster,
+            0,
+            &["site east (node-1): the cluster stops without it", "site west (node-2): standby", "healthy"],
+        )
+        .await
+    })
+}
+
+#[test]
+fn init_writes_both_layouts_and_refuses_those_that_protect_nothing() -> Result<()> {
+    story(LIMIT, async {
+        let root = tempfile::tempdir()?;
+        let init = async |into: &str, flags: &str| {
+            quartet(
+                format!(
+                    "init --host mqtt.example.org --into {}/{into} --node a=10.0.0.1@one {flags}",
+                    root.path().display()
+                )
+                .split(' '),
+            )
+            .await
+        };
+        let read = |path: &str| fs::read_to_string(root.path().join(path));
+        init("rooms", "--node b=10.0.0.2@two --witness w=10.0.0.3@three").await?.expect_code(0)?;
+        ensure!(
+            read("rooms/w/quartet.toml")?.contains("role = \"witness\"")
+                && !read("rooms/balancer/haproxy.cfg")?.contains("10.0.0.3")
+        );
+        init("far", "--standby s=10.1.0.1@two --balancer 10.0.0.9 --balancer 10.1.0.9")
+            .await?
+            .expect_code(0)?;
+        ensure!(
+            read("far/s/quartet.toml")?.contains("10.1.0.9")
+                && read("far/balancer+1/haproxy.cfg")?.contains("server s 10.1.0.1")
+        );
+        for (flags, said) in [
+            ("--node b=10.0.0.2@two --witness w=10.0.0.3@two", "stop without two"),
+            ("--standby s=10.1.0.1@one", "of its own"),
+            ("--standby s=10.1.0.1", "has no site"),
+        ] {
+            init("wrong", flags).await?.expect_code(2)?.says(&[said])?;
+        }
+        Ok(())
+    })
+}
+
+#[test]
+fn behind_a_balancer_no_message_is_missing_when_a_site_that_was_cut_off_has_returned() -> Result<()> {
+    let root = tempfile::tempdir()?;
+    let mut command = Command::new("unshare");
+    command.args(["--map-root-user", "--net", "--mount", "--pid", "--fork", "--mount-proc", "--kill-child"]);
+    command.arg(package().join("deploy/two-sites.sh")).arg(quartet_binary()?).current_dir(root.path());
+    let run = Finished::from(command.output()?);
+    run.says(&["site2 is the main site", "site1 is the main site"])?;
+    for found in run.json()?["verdict"]["violations"].as_array().context("a verdict")? {
+        let is_allowed = found["property"] == "duplicated" || found["property"] == "out_of_order";
+        ensure!(is_allowed || found["count"] == 0, "{found}\n{}", run.stderr);
+    }
+    Ok(())
+}
