@@ -40,7 +40,7 @@ use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
-use quartet_admin::troubles::LoginFile;
+use quartet_admin::alarms::LoginFile;
 use quartet_broker::Principal;
 use quartet_connection::{AuthenticationResult, ClientCredentials, ClientIdentity};
 use quartet_packet::{ReasonCode, Utf8String};
@@ -116,6 +116,22 @@ pub(crate) struct Authentication {
     replica: OnceLock<Replica>,
     guard: Arc<Guard>,
     counters: AuthenticationMetrics,
+}
+
+/// The names of operators begin with this in the ACL.
+pub(crate) const OPERATOR_PREFIX: &str = "console:";
+
+/// No certificate, token or server may give a client the rights of an operator.
+fn unless_operator(identity: ClientIdentity) -> Result<ClientIdentity, ReasonCode> {
+    let user = identity.principal.0.as_str();
+    if user.starts_with(OPERATOR_PREFIX) {
+        tracing::warn!(
+            user,
+            "a client is refused: names that begin with {OPERATOR_PREFIX} are those of operators"
+        );
+        return Err(ReasonCode::NotAuthorized);
+    }
+    Ok(identity)
 }
 
 /// The authentication methods that a node may offer.
@@ -288,6 +304,7 @@ impl Authentication {
     /// Identifies a client without an authentication method.
     pub(crate) async fn identify(&self, login: LoginRequest) -> AuthenticationResult {
         let (by, answer) = self.found(&login).await;
+        let answer = answer.and_then(unless_operator);
         self.counters.answered(by, Outcome::of(&answer));
         match answer {
             Ok(identity) => AuthenticationResult::Success { identity, data: None },

@@ -17,7 +17,7 @@ pub(super) struct Lookup {
     pub(super) secrets: Vec<SecretHash>,
     /// The secret of another user, whose check takes as long.
     stand_in: Option<SecretHash>,
-    /// The same on all nodes, and unknown to clients.
+    /// A seed that is the same on all nodes and unknown to clients.
     pub(super) seed: u64,
 }
 

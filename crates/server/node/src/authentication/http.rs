@@ -1,8 +1,8 @@
-//! Asks an HTTP server who a client is: one POST for each client. The status is the answer.
+//! Asks an HTTP server who a client is: one POST for each client.
 //!
 //! ```text
 //!   POST {client_id, user_name, password, address}
-//!     200, 204   accepted; a body may add {user, publish, subscribe, lifetime}
+//!     200, 204   accepted unless the body refuses; it may add {user, publish, subscribe, lifetime}
 //!     401, 403   refused
 //!     404        unknown: the next check decides
 //!     others, or no answer in time: the server is down, and `when_down` decides
@@ -48,7 +48,7 @@ pub(crate) struct Config {
 /// What happens to clients while the server is down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WhenDown {
-    /// They are refused with 0x88, server unavailable.
+    /// Clients are refused with 0x88, server unavailable.
     Deny,
     /// The next check decides. Clients that no check knows are refused with 0x88.
     Next,
@@ -97,10 +97,10 @@ impl HttpCheck {
 
     async fn request(&self, login: &LoginRequest) -> Result<HttpAnswer, String> {
         let _place = self.places.acquire().await.map_err(|error| error.to_string())?;
-        let response = self.client.ask(&self.config.url.0, Some(body(login))).await?;
+        let response = self.client.ask(&self.config.url.0, Some(body(login)), None).await?;
         let status = response.status();
         match status {
-            StatusCode::OK | StatusCode::NO_CONTENT => answer::yes(login, response.body()),
+            StatusCode::OK | StatusCode::NO_CONTENT => answer::read(login, response.body()),
             StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Ok(HttpAnswer::No),
             StatusCode::NOT_FOUND => Ok(HttpAnswer::Unknown),
             status => Err(format!("it answers {status}")),

@@ -14,6 +14,7 @@
 //! cannot be guessed, so clients never have to wait. It ends a connection with 0xA0 (maximum connect time): the client may connect again
 //! with a new one.
 
+pub(crate) mod claims;
 pub(crate) mod key_server;
 mod keys;
 
@@ -23,8 +24,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use jsonwebtoken::errors::{Error, ErrorKind};
 use jsonwebtoken::{Algorithm, Header, Validation, decode, decode_header};
-use quartet_access::AccessList;
-use quartet_admin::troubles::LoginFile;
+use quartet_acl::AccessList;
+use quartet_admin::alarms::LoginFile;
 use quartet_broker::Principal;
 use quartet_connection::ClientIdentity;
 use quartet_packet::{ReasonCode, Utf8String};
@@ -45,8 +46,9 @@ pub(crate) struct Config {
     pub(crate) key: KeySource,
     pub(crate) algorithms: Vec<Algorithm>,
     pub(crate) issuer: Option<String>,
-    /// The required audience in `aud`. Without it tokens that have an `aud` are refused.
-    pub(crate) audience: Option<String>,
+    /// `aud` has to name one of these. Without any, tokens that have an `aud` are refused.
+    pub(crate) audiences: Vec<String>,
+    pub(crate) required_claims: Vec<claims::RequiredClaim>,
     /// The claim with the user name.
     pub(crate) user_claim: String,
     /// The claims with the topics to which the client may publish and subscribe.
@@ -96,13 +98,13 @@ enum TokenFault {
 }
 
 /// Whether a password has the form of a token.
-pub(super) fn is_token(password: &[u8]) -> bool {
+pub(crate) fn is_token(password: &[u8]) -> bool {
     decode_header(password).is_ok()
 }
 
 pub(super) struct JwtCheck {
     config: Config,
-    /// Those of a file.
+    /// The keys that were read from a file.
     keys: Vec<TokenKey>,
     pub(super) version: Option<LoginFile>,
     pub(super) server: Option<Arc<KeyServer>>,
@@ -179,7 +181,7 @@ impl JwtCheck {
             .take(MOST_TRIED)
         {
             match decode::<Value>(token, &key.key, validation) {
-                Ok(token) => return self.read(&token.claims).map_err(TokenFault::Other),
+                Ok(token) => return self.read(&token.claims, key).map_err(TokenFault::Other),
                 Err(error) if *error.kind() == ErrorKind::InvalidSignature => {
                     "its signature is wrong: it was signed with another key than that of [authentication.jwt]"
                         .clone_into(&mut why);
@@ -210,15 +212,19 @@ impl JwtCheck {
             ),
             ErrorKind::InvalidAudience => format!(
                 "its claim aud does not name {:?}, which is authentication.jwt.audience: it is for another recipient",
-                self.config.audience.as_deref().unwrap_or_default()
+                self.config.audiences.join(" or ")
             ),
             _ => error.to_string(),
         }
     }
 
     /// Reads the claims of a valid token.
-    fn read(&self, claims: &Value) -> Result<ClientIdentity, String> {
-        if self.config.audience.is_none()
+    fn read(&self, claims: &Value, key: &TokenKey) -> Result<ClientIdentity, String> {
+        if let (None, Some(issuer)) = (&self.config.issuer, &key.issuer) {
+            claims::check_issuer(claims, issuer)?;
+        }
+        claims::check_required(claims, &self.config.required_claims)?;
+        if self.config.audiences.is_empty()
             && let Some(audience) = claims.get("aud").filter(|audience| !audience.is_null())
         {
             return Err(format!(
@@ -227,7 +233,7 @@ impl JwtCheck {
             ));
         }
         let claim = &self.config.user_claim;
-        let user = claims.get(claim).and_then(Value::as_str).filter(|user| !user.is_empty());
+        let user = claims::find(claims, claim).and_then(Value::as_str).filter(|user| !user.is_empty());
         let user = user.and_then(|user| Utf8String::try_from(user).ok());
         let user = user.ok_or_else(|| format!("its claim {claim:?} names no user"))?;
         let expires = claims.get("exp").and_then(Value::as_f64).ok_or("it never expires")?;
@@ -251,7 +257,7 @@ impl JwtCheck {
 
 /// The topic filters in a claim; none if it is missing or of another type.
 fn filters<'a>(claims: &'a Value, claim: &str) -> Vec<&'a str> {
-    match claims.get(claim) {
+    match claims::find(claims, claim) {
         Some(Value::String(filter)) => vec![filter],
         Some(Value::Array(filters)) => filters.iter().filter_map(Value::as_str).collect(),
         Some(_) | None => Vec::new(),
@@ -263,14 +269,14 @@ fn validation(config: &Config, algorithm: Algorithm) -> Validation {
     validation.leeway = config.leeway.as_secs();
     validation.validate_nbf = true;
     // Without a configured audience `read` checks the claim itself, and can say which audience it names.
-    validation.validate_aud = config.audience.is_some();
+    validation.validate_aud = !config.audiences.is_empty();
     let mut required = vec!["exp"];
     if let Some(issuer) = &config.issuer {
         validation.set_issuer(&[issuer]);
         required.push("iss");
     }
-    if let Some(audience) = &config.audience {
-        validation.set_audience(&[audience]);
+    if validation.validate_aud {
+        validation.set_audience(&config.audiences);
         required.push("aud");
     }
     validation.set_required_spec_claims(&required);

@@ -2,7 +2,7 @@
 
 use aws_lc_rs::hmac::{Context, HMAC_SHA256, Key};
 
-/// In bytes.
+/// The length of a digest, in bytes.
 const LENGTH: usize = 32;
 
 pub(super) type Digest = [u8; LENGTH];

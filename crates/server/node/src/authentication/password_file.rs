@@ -11,8 +11,8 @@ use std::sync::Arc;
 
 use aws_lc_rs::digest::{Context, SHA256};
 use bytes::Bytes;
-use quartet_access::Lookalike;
-use quartet_admin::troubles::LoginFile;
+use quartet_acl::Lookalike;
+use quartet_admin::alarms::LoginFile;
 use quartet_broker::Principal;
 use quartet_packet::{ReasonCode, Utf8String};
 
@@ -78,7 +78,7 @@ struct UserLine {
 /// All users of one file.
 pub(super) struct PasswordFile {
     users: HashMap<Box<str>, Arc<UserLine>>,
-    /// The same users, for `pretend`.
+    /// All users as a list, for `pretend`.
     all: Vec<Arc<UserLine>>,
     nobody: PasswordHash,
     hasher: RandomState,
@@ -131,7 +131,7 @@ impl PasswordFile {
         self.users.iter().map(|(name, known)| (&**name, &known.hash, &*known.text))
     }
 
-    /// Its version, by which nodes are compared. Comments and the order of the lines do not count.
+    /// The file's version, by which nodes are compared. Comments and the order of the lines do not count.
     pub(super) fn version(&self, setting: &str) -> LoginFile {
         let mut users: Vec<_> = self.users().map(|(name, _, hash)| (name, hash)).collect();
         users.sort_unstable();

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use quartet_admin::troubles::LoginFile;
+use quartet_admin::alarms::LoginFile;
 use quartet_connection::ClientIdentity;
 use quartet_packet::ReasonCode;
 use quartet_replica::Replica;
@@ -25,7 +25,7 @@ pub(crate) struct AuthenticationRules {
     pub(super) config: Config,
     /// The state of the files when they were read.
     pub(super) stamps: FileStamps,
-    /// Their contents, by which nodes are compared.
+    /// The versions of the files' contents, by which nodes are compared.
     pub(super) versions: Vec<LoginFile>,
     checks: Vec<Check>,
     pub(super) scram: Option<Arc<ScramFile>>,

@@ -21,7 +21,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use quartet_admin::troubles::LoginFile;
+use quartet_admin::alarms::LoginFile;
 use quartet_broker::Principal;
 use quartet_connection::{AuthenticationResult, ClientIdentity};
 use quartet_packet::{ReasonCode, Utf8String};

@@ -45,7 +45,7 @@ impl ScramKeys {
         Self::derive(password, &rand::random::<[u8; SALT]>(), ITERATIONS)
     }
 
-    /// The same with the salt of other keys. The node names the salt before it knows which of two passwords the client has.
+    /// Derives keys with the salt of `other`. The node sends the salt before it knows which of two passwords the client has.
     pub(crate) fn beside(other: Option<&Self>, password: &[u8]) -> Self {
         other.map_or_else(
             || Self::make(password),

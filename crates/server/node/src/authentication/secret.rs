@@ -70,13 +70,19 @@ pub(super) fn of_password(hash: &SecretHash) -> Option<&str> {
     }
 }
 
-/// Its keys for SCRAM, if it has any.
+/// The SCRAM keys of a secret, if it has any.
 pub(crate) fn scram_keys(hash: &SecretHash) -> Option<ScramKeys> {
     let SecretHash::Text(text) = hash else { return None };
     match PasswordHash::read(text.split(' ').next()?) {
         Ok(PasswordHash::Scram(keys)) => Some(keys),
         _ => None,
     }
+}
+
+/// Whether this is the hash of a secret or password. For a password that takes as long as hashing it.
+pub(crate) fn is_hash_of(hash: &SecretHash, given: &[u8]) -> bool {
+    is_generated(hash, given).or_else(|| Some(PasswordHash::read(of_password(hash)?).ok()?.is_of(given)))
+        == Some(true)
 }
 
 #[cfg(test)]

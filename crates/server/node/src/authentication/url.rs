@@ -10,7 +10,7 @@ use quartet_egress::web_client::WebClient;
 
 use super::file_error::{self, AuthFileError};
 
-/// The largest file of authorities, in bytes: all that a system trusts take a quarter of it.
+/// The largest file of CAs, in bytes: all that a system trusts take a quarter of it.
 const LARGEST: u64 = 1 << 20;
 
 /// `http://host:port/path`, or the same with `https`.
@@ -31,6 +31,10 @@ impl Url {
         }
     }
 
+    pub(crate) fn whole(&self) -> String {
+        self.0.to_string()
+    }
+
     pub(crate) fn is_https(&self) -> bool {
         self.0.scheme_str() == Some("https")
     }
@@ -43,7 +47,7 @@ impl Url {
             && !host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
     }
 
-    /// A client for it, which trusts the authorities in the file that `setting` names, or else those of the machine.
+    /// A client for it, which trusts the CAs in the file that `setting` names, or else those of the machine.
     pub(super) fn client(
         &self,
         setting: &'static str,
@@ -62,8 +66,14 @@ impl Url {
     }
 }
 
+/// Shows only the server, because the path and the query may hold a secret.
 impl fmt::Display for Url {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
+        write!(
+            f,
+            "{}://{}",
+            self.0.scheme_str().unwrap_or_default(),
+            self.0.authority().map_or("", |authority| authority.as_str())
+        )
     }
 }

@@ -87,8 +87,24 @@ async fn answers_of_the_server() {
         ("401 Unauthorized", "", Err(Some(0x86))),
         ("403 Forbidden", "no", Err(Some(0x86))),
         ("404 Not Found", "", Err(None)),
-        // A positive answer that is invalid accepts nobody.
-        ("200 OK", "yes", Err(Some(0x88))),
+        ("200 OK", "OK\n", Ok("ann".to_owned())),
+        ("200 OK", r#"{"result":"allow","is_superuser":false,"acl":[]}"#, Ok("ann".to_owned())),
+        ("200 OK", r#"{"Ok":true,"Error":""}"#, Ok("ann".to_owned())),
+        ("200 OK", r#"{"user":null,"publish":null,"lifetime":null}"#, Ok("ann".to_owned())),
+        ("200 OK", r#"{"result":"deny","user":"ann"}"#, Err(Some(0x86))),
+        ("200 OK", r#"{"result":{"error":"no"}}"#, Err(Some(0x86))),
+        ("200 OK", r#"{"result":null}"#, Err(Some(0x86))),
+        ("200 OK", r#"{"Ok":false}"#, Err(Some(0x86))),
+        ("200 OK", r#"{"error":"locked"}"#, Err(Some(0x86))),
+        ("200 OK", "wrong password", Err(Some(0x86))),
+        ("200 OK", "null", Err(Some(0x86))),
+        ("200 OK", r#"{"result":"next"}"#, Err(None)),
+        ("200 OK", "ignore", Err(None)),
+        // An answer that is not understood accepts nobody.
+        ("200 OK", "<html>Sign in</html>", Err(Some(0x88))),
+        ("200 OK", r#"{"code":401}"#, Err(Some(0x88))),
+        ("200 OK", r#"{"user":null}"#, Err(Some(0x88))),
+        ("200 OK", r#"{"result":"allow","acl":[{"permission":"deny"}]}"#, Err(Some(0x88))),
         ("200 OK", r#"{"user":""}"#, Err(Some(0x88))),
         ("200 OK", r#"{"publish":"t"}"#, Err(Some(0x88))),
         ("500 Internal Server Error", "{}", Err(Some(0x88))),
@@ -142,6 +158,7 @@ async fn a_yes_is_remembered_and_a_server_may_be_down() {
 
 #[test]
 fn urls() {
+    assert_eq!(Url::read("https://a/secret?key=secret").expect("a url").to_string(), "https://a");
     for url in ["http://127.0.0.1:8080/who", "http://[::1]/", "http://auth.svc:80", "https://a/"] {
         assert_eq!(Url::read(url).map(|read| read.0.to_string().starts_with(url)), Ok(true), "{url}");
     }

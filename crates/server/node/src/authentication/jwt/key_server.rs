@@ -18,6 +18,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::keys::{self, TokenKey};
 use crate::authentication::{AuthFileError, Url};
+use crate::text_file;
 
 /// The least time between two fetches. Anybody can send tokens with unknown keys.
 const PAUSE: Duration = Duration::from_secs(2);
@@ -31,6 +32,9 @@ const AFTER_FAILURE: Duration = Duration::from_secs(10);
 /// Most addresses on the way to the keys: redirections, and an OpenID configuration.
 const MOST_HOPS: usize = 4;
 
+/// The maximum length of a bearer token, in bytes. Servers accept no longer header.
+const LONGEST_TOKEN: u64 = 64 << 10;
+
 /// Where the keys are.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Config {
@@ -39,6 +43,8 @@ pub(crate) struct Config {
     pub(crate) authority: Option<PathBuf>,
     /// A key that the server has withdrawn counts for at most this long.
     pub(crate) refresh: Duration,
+    /// The file with a bearer token for the server. Kubernetes renews it, so it is read for each fetch.
+    pub(crate) token: Option<PathBuf>,
 }
 
 pub(in crate::authentication) struct KeyServer {
@@ -75,8 +81,11 @@ impl KeyServer {
 
     /// What is wrong, while the server cannot be used.
     pub(in crate::authentication) fn failure(&self) -> Option<String> {
-        let keys =
-            if self.keys().is_some() { "the last good keys still count" } else { "no token can be checked" };
+        let keys = if self.keys().is_some_and(|keys| !keys.is_empty()) {
+            "the last good keys still count"
+        } else {
+            "no token can be checked"
+        };
         self.failure.load_full().map(|why| format!("{} gives no keys ({why}); {keys}", self.config.url))
     }
 
@@ -119,12 +128,16 @@ impl KeyServer {
 
     async fn fetch(&self, replica: Option<&Replica>) -> Result<(), String> {
         let set = self.document().await?;
-        self.keys.store(Some(Arc::new(self.read(&set)?)));
+        let keys = self.read(&set)?;
+        // A set without keys withdraws all of them.
+        let outcome = keys::require_one(&keys);
+        self.keys.store(Some(Arc::new(keys)));
         self.unstored.store(Some(Arc::new(
-            json!({ "url": self.config.url.to_string(), "keys": set["keys"] }).to_string(),
+            json!({ "url": self.config.url.whole(), "keys": set["keys"], "issuer": set["issuer"] })
+                .to_string(),
         )));
         self.use_disk(replica).await;
-        Ok(())
+        outcome
     }
 
     /// Stores a new set, or takes the stored one while there is no other.
@@ -141,8 +154,13 @@ impl KeyServer {
     }
 
     fn stored(&self, replica: &Replica) -> Option<Vec<TokenKey>> {
-        let set: Value = serde_json::from_slice(&replica.stored_token_keys()?).ok()?;
-        self.read(&set).ok().filter(|_| set["url"] == self.config.url.to_string())
+        let mut set: Value = serde_json::from_slice(&replica.stored_token_keys()?).ok()?;
+        // 0.4.0 has stored no issuer. The address of an OpenID configuration begins with it.
+        let url = self.config.url.whole();
+        set.as_object_mut()?
+            .entry("issuer")
+            .or_insert(url.split_once("/.well-known/openid-configuration").map(|(issuer, _)| issuer).into());
+        self.read(&set).ok().filter(|_| set["url"] == url)
     }
 
     fn read(&self, set: &Value) -> Result<Vec<TokenKey>, String> {
@@ -151,10 +169,25 @@ impl KeyServer {
         keys::of_set(set, &self.algorithms.iter().copied().filter(is_public).collect::<Vec<_>>())
     }
 
+    async fn token(&self) -> Result<Option<String>, String> {
+        let Some(path) = self.config.token.clone() else { return Ok(None) };
+        let read = move || {
+            text_file::read(&path, LONGEST_TOKEN)
+                .map_err(|fault| format!("authentication.jwt.jwks_token {}", fault.at(&path)))
+        };
+        Ok(Some(
+            tokio::task::spawn_blocking(read).await.map_err(|error| error.to_string())??.trim().to_owned(),
+        ))
+    }
+
+    /// The keys, and the issuer if an OpenID configuration has led to them.
     async fn document(&self) -> Result<Value, String> {
-        let mut url = self.config.url.clone();
+        let (mut url, mut issuer, token) = (self.config.url.clone(), Value::Null, self.token().await?);
         for _ in 0..MOST_HOPS {
-            let answer = self.client.ask(&url.0, None).await?;
+            // Another host gets the token only if the configured CA vouches for it. Kubernetes names its keys by an IP address.
+            let is_trusted =
+                self.config.authority.is_some() || url.0.authority() == self.config.url.0.authority();
+            let answer = self.client.ask(&url.0, None, token.as_deref().filter(|_| is_trusted)).await?;
             let next = match (answer.status(), answer.headers().get(LOCATION)) {
                 (status, Some(location)) if status.is_redirection() => {
                     location.to_str().unwrap_or_default().to_owned()
@@ -163,7 +196,10 @@ impl KeyServer {
                 _ => {
                     let json: Value = serde_json::from_slice(answer.body())
                         .map_err(|error| format!("its answer is no JSON: {error}"))?;
-                    let Some(next) = json["jwks_uri"].as_str() else { return Ok(json) };
+                    let Some(next) = json["jwks_uri"].as_str() else {
+                        return Ok(json!({ "keys": json["keys"], "issuer": issuer }));
+                    };
+                    issuer = json["issuer"].clone();
                     next.to_owned()
                 }
             };
@@ -199,7 +235,7 @@ mod tests {
             ("https://a.test/x", "file:///keys", None),
         ] {
             let found = follow(&Url::read(from).expect("a url"), next);
-            assert_eq!(found.map(|url| url.to_string()).as_deref(), expected, "{from} {next}");
+            assert_eq!(found.map(|url| url.whole()).as_deref(), expected, "{from} {next}");
         }
     }
 }

@@ -6,7 +6,7 @@ use aws_lc_rs::digest::{SHA256, digest};
 use bytes::Bytes;
 use jsonwebtoken::jwk::{Jwk, PublicKeyUse};
 use jsonwebtoken::{Algorithm, DecodingKey};
-use quartet_admin::troubles::LoginFile;
+use quartet_admin::alarms::LoginFile;
 use rustls::pki_types::SubjectPublicKeyInfoDer;
 use rustls::pki_types::pem::PemObject;
 use serde_json::Value;
@@ -29,6 +29,8 @@ const SHORTEST_SECRET: usize = 32;
 /// One key, and what it may be used for.
 pub(super) struct TokenKey {
     pub(super) key: DecodingKey,
+    /// The one issuer whose tokens it checks, if its set says so. Tenants may share their keys.
+    pub(super) issuer: Option<String>,
     id: Option<String>,
     algorithm: Option<Algorithm>,
 }
@@ -52,7 +54,7 @@ pub(super) fn load(file: &KeyFile, algorithms: &[Algorithm]) -> Result<Vec<Token
         KeyFile::One(path) => {
             let bytes = file_error::read(KEY, path, LARGEST)?;
             let key = one(&bytes).map_err(|wrong| AuthFileError::of_file(KEY, path, wrong))?;
-            let key = TokenKey { key, id: None, algorithm: None };
+            let key = TokenKey { key, id: None, issuer: None, algorithm: None };
             match algorithms.iter().find(|algorithm| !key.fits(**algorithm, None)) {
                 Some(algorithm) => Err(AuthFileError::of_file(KEY, path, other_kind(&key, *algorithm))),
                 None => Ok(vec![key]),
@@ -117,26 +119,35 @@ fn one(bytes: &[u8]) -> Result<DecodingKey, String> {
 fn set(path: &Path, algorithms: &[Algorithm]) -> Result<Vec<TokenKey>, AuthFileError> {
     let text = file_error::read_text(KEY_SET, path, LARGEST)?;
     let set = serde_json::from_str(&text).map_err(|error| format!("it is no JSON Web Key Set: {error}"));
-    set.and_then(|set| of_set(&set, algorithms)).map_err(|wrong| AuthFileError::of_file(KEY_SET, path, wrong))
+    set.and_then(|set| of_set(&set, algorithms))
+        .and_then(|keys| require_one(&keys).map(|()| keys))
+        .map_err(|wrong| AuthFileError::of_file(KEY_SET, path, wrong))
 }
 
-/// The keys of a set that can be used with these algorithms, at least one.
+/// The keys of a set that can be used with these algorithms.
 pub(super) fn of_set(set: &Value, algorithms: &[Algorithm]) -> Result<Vec<TokenKey>, String> {
     let all = set["keys"].as_array().ok_or("it is no JSON Web Key Set: it has no list \"keys\"")?;
     // Sets may contain keys for other purposes and of unknown kinds; these are ignored.
-    let keys = all.iter().filter_map(|key| of_jwk(&serde_json::from_value(key.clone()).ok()?));
+    let verifies =
+        |key: &&Value| key["key_ops"].as_array().is_none_or(|uses| uses.contains(&"verify".into()));
+    let keys = all.iter().filter(verifies).filter_map(|key| {
+        of_jwk(&serde_json::from_value(key.clone()).ok()?, set["issuer"].as_str().or(key["issuer"].as_str()))
+    });
     let usable = |key: &TokenKey| algorithms.iter().any(|algorithm| key.fits(*algorithm, None));
-    let keys: Vec<TokenKey> = keys.filter(usable).collect();
+    Ok(keys.filter(usable).collect())
+}
+
+pub(super) fn require_one(keys: &[TokenKey]) -> Result<(), String> {
     match keys.is_empty() {
         true => {
             Err("none of its keys is for one of authentication.jwt.algorithms; is it the right one?"
                 .to_owned())
         }
-        false => Ok(keys),
+        false => Ok(()),
     }
 }
 
-fn of_jwk(jwk: &Jwk) -> Option<TokenKey> {
+fn of_jwk(jwk: &Jwk, issuer: Option<&str>) -> Option<TokenKey> {
     if matches!(jwk.common.public_key_use, Some(PublicKeyUse::Encryption)) {
         return None;
     }
@@ -145,5 +156,5 @@ fn of_jwk(jwk: &Jwk) -> Option<TokenKey> {
         Some(algorithm) => Some(Algorithm::try_from(algorithm).ok()?),
         None => None,
     };
-    Some(TokenKey { key, id: jwk.common.key_id.clone(), algorithm })
+    Some(TokenKey { key, issuer: issuer.map(str::to_owned), id: jwk.common.key_id.clone(), algorithm })
 }

@@ -18,7 +18,8 @@ fn config(path: &Path, algorithms: &[Algorithm]) -> Config {
         key: KeySource::File(KeyFile::One(path.to_owned())),
         algorithms: algorithms.to_vec(),
         issuer: None,
-        audience: None,
+        audiences: Vec::new(),
+        required_claims: Vec::new(),
         user_claim: "sub".to_owned(),
         topic_claims: None,
         leeway: Duration::from_secs(30),
@@ -58,7 +59,7 @@ fn every_claim_is_checked() {
     let path = file(directory.path(), "secret", &format!("{SECRET}\n"));
     let config = Config {
         issuer: Some("here".to_owned()),
-        audience: Some("mqtt".to_owned()),
+        audiences: vec!["broker".to_owned(), "mqtt".to_owned()],
         ..config(&path, &[Algorithm::HS256])
     };
     let jwt = JwtCheck::load(&config).expect("a good key");
@@ -102,7 +103,7 @@ fn without_a_configured_audience_tokens_for_one_are_refused() {
     let path = file(directory.path(), "secret", SECRET);
     let key = EncodingKey::from_secret(SECRET.as_bytes());
     let nameless = JwtCheck::load(&config(&path, &[Algorithm::HS256])).expect("a good key");
-    let named = Config { audience: Some("mqtt".to_owned()), ..config(&path, &[Algorithm::HS256]) };
+    let named = Config { audiences: vec!["mqtt".to_owned()], ..config(&path, &[Algorithm::HS256]) };
     let named = JwtCheck::load(&named).expect("a good key");
     let exp = get_current_timestamp() + 60;
     let token =
@@ -129,7 +130,7 @@ fn a_refusal_names_the_claim() {
     let path = file(directory.path(), "secret", SECRET);
     let config = Config {
         issuer: Some("here".to_owned()),
-        audience: Some("mqtt".to_owned()),
+        audiences: vec!["mqtt".to_owned()],
         ..config(&path, &[Algorithm::HS256])
     };
     let jwt = JwtCheck::load(&config).expect("a good key");
@@ -214,10 +215,10 @@ fn topics_in_claims() {
     let exp = get_current_timestamp() + 60;
     let claims = json!({"sub": "ann", "exp": exp, "pub": ["up/%u", "all"], "sub_to": "down/#"});
     let grants = ask(&jwt, &signed(Algorithm::HS256, &key, &claims)).expect("let in").grants;
-    let ann = quartet_access::Subject::new("ann", "c");
+    let ann = quartet_acl::Subject::new("ann", "c");
     let may =
         |action, topic: &str| grants.decide(ann, action, &Topic::try_from(topic).expect("a topic")).allowed;
-    use quartet_access::Action::{Publish, Receive};
+    use quartet_acl::Action::{Publish, Receive};
     assert!(may(Publish, "up/ann") && may(Publish, "all") && may(Receive, "down/x"));
     assert!(!may(Publish, "up/bob") && !may(Receive, "all"));
     let bare = json!({"sub": "ann", "exp": exp});
@@ -248,5 +249,37 @@ fn keys_that_cannot_be_used() {
     ] {
         let said = said(text, algorithm);
         assert!(said.starts_with("authentication.jwt.key = ") && said.contains(wrong), "{said}");
+    }
+}
+
+#[test]
+fn a_key_counts_only_for_its_issuer_and_its_uses() {
+    use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
+    let directory = tempfile::tempdir().expect("a directory");
+    let key = |id: &str, uses: &str| json!({"kty": "oct", "kid": id, "key_ops": [uses], "k": BASE64_URL_SAFE_NO_PAD.encode(SECRET)});
+    let path = file(
+        directory.path(),
+        "set",
+        &json!({"issuer": "ours", "keys": [key("a", "verify"), key("b", "encrypt")]}).to_string(),
+    );
+    let jwt = JwtCheck::load(&Config {
+        key: KeySource::File(KeyFile::Set(path.clone())),
+        ..config(&path, &[Algorithm::HS256])
+    })
+    .expect("keys");
+    for (id, issuer, user, gets_in) in [
+        ("a", "ours", "ann", true),
+        ("a", "theirs", "ann", false),
+        ("b", "ours", "ann", false),
+        ("a", "ours", "console:admin", false),
+    ] {
+        let header = Header { kid: Some(id.to_owned()), ..Header::default() };
+        let claims = json!({"sub": user, "iss": issuer, "exp": get_current_timestamp() + 60});
+        let token = encode(&header, &claims, &EncodingKey::from_secret(SECRET.as_bytes())).expect("signed");
+        assert_eq!(
+            ask(&jwt, &token).is_ok_and(|identity| crate::authentication::unless_operator(identity).is_ok()),
+            gets_in,
+            "{id} {claims}"
+        );
     }
 }

@@ -1,0 +1,126 @@
+//! Backends publish over HTTP as users, and changes over HTTP are understood whole or refused.
+
+use std::fs;
+
+use anyhow::{Result, ensure};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use quartet_tests::{Connect, LIMIT, Version, http, story};
+use serde_json::{Value, json};
+
+use super::Plant;
+
+/// The status and the body of the answer.
+async fn publish(plant: &Plant, node: usize, login: &str, key: &str, message: Value) -> Result<String> {
+    let headers = [
+        format!("Authorization: Basic {}", BASE64_STANDARD.encode(login)),
+        format!("Idempotency-Key: {key}"),
+    ];
+    let told = http::request(
+        plant.cluster.http_address(node),
+        "POST",
+        "/api/v1/publish",
+        &[&headers[0], &headers[1]],
+        &message.to_string(),
+    )
+    .await?;
+    Ok(format!("{} {}", told.status, told.body.trim()))
+}
+
+#[test]
+fn a_user_publishes_once_and_only_where_it_may() -> Result<()> {
+    story(LIMIT, async {
+        let mut plant = Plant::start().await?;
+        let rules = plant.cluster.directory().join("rules");
+        for text in ["default deny", "allow everyone publish %u/#\nallow anonymous receive #\n"] {
+            fs::write(&rules, text)?;
+            plant.run(&format!("acl load {}", rules.display())).await?;
+        }
+        plant.run("settings set maximum_user_retained_messages=1").await?;
+        let (shop, erp) = (
+            format!("shop:{}", plant.run("user add shop").await?),
+            format!("erp:{}", plant.run("user add erp").await?),
+        );
+        plant.run("token remove ops").await?;
+        let mut reader = plant.connect(0, &Connect::clean(Version::V5, "reader")).await?;
+        reader.subscribe(1, &[("#", 2)]).await?;
+        let to = |topic: &str| json!({"topic": topic, "payload": "x", "retain": topic.starts_with("erp")});
+        for (node, login, key, topic, answer) in [
+            (1, shop.as_str(), "1", "shop/1", r#"200 {"repeated":false}"#),
+            (2, &shop, "1", "shop/1", r#"200 {"repeated":true}"#),
+            (2, &shop, "1", "shop/2", "422"),
+            (1, &shop, "2", "erp/1", "403"),
+            (1, &shop, "2", "$delayed/1/erp/1", "403"),
+            (1, "shop:guess", "2", "shop/2", "401"),
+            (1, ":", "2", "shop/2", "401"),
+            (1, &erp, "1", "erp/1", "200"),
+            (1, &erp, "2", "erp/2", "429"),
+            (1, &shop, "2", "$delayed/1/shop/later", "200"),
+        ] {
+            let told = publish(&plant, node, login, key, to(topic)).await?;
+            ensure!(told.starts_with(answer), "{topic}: {told}");
+        }
+        for topic in ["shop/1", "erp/1", "shop/later"] {
+            ensure!(reader.take().await?.topic == topic);
+        }
+
+        // A stop writes a checkpoint, from which the keys and the earlier lists come back.
+        plant.run("drain node-2").await?;
+        plant.cluster.kill(1).ok();
+        plant.cluster.restart(1)?;
+        plant.cluster.node_serves(1).await?;
+        ensure!(publish(&plant, 1, &shop, "1", to("shop/1")).await?.contains("true"));
+        plant.run("user disable shop").await?;
+        ensure!(publish(&plant, 1, &shop, "3", to("shop/3")).await?.starts_with("403"));
+        Ok(())
+    })
+}
+
+#[test]
+fn a_change_that_is_not_understood_is_not_made() -> Result<()> {
+    story(LIMIT, async {
+        let plant = Plant::start().await?;
+        let (list, token) =
+            (json!({"text": "default deny"}), format!("Authorization: Bearer {}", plant.token));
+        for (request, body, words) in [
+            ("PUT access?dry-run=true", list.clone(), "did you mean dry_run"),
+            ("PUT access?dry_run=true&dry_run=false", list, "two values"),
+            ("DELETE retained?filter=a&dry_run=true", Value::Null, "it has filter"),
+            ("DELETE retained?filter=a", json!({"dry_run": true}), "no body"),
+        ] {
+            let told = plant.ask_as(&token, 0, request, body).await?;
+            ensure!(told.status == 400 && told.body.contains(words), "{request}: {told:?}");
+        }
+        ensure!(plant.ask(0, "GET access?cache=1", Value::Null, 200).await?["loaded"] == 0);
+        Ok(())
+    })
+}
+
+#[test]
+fn a_token_for_a_group_reaches_no_other_user() -> Result<()> {
+    story(LIMIT, async {
+        let plant = Plant::start().await?;
+        plant.run("user add erp --group services").await?;
+        plant.ask(0, "PUT access", json!({"text": "allow user boss all #"}), 200).await?;
+        let token = format!(
+            "Authorization: Bearer {}",
+            plant.run("token add line --role users --group presses").await?
+        );
+        let user = |name: &str, groups: &[&str]| json!({"name": name, "groups": groups});
+        for (request, body, status) in [
+            ("POST users", user("press-1", &["presses"]), 201),
+            ("POST users/press-1/secret", json!({}), 200),
+            ("POST users/erp/secret", json!({}), 403),
+            ("DELETE users/erp", Value::Null, 403),
+            ("PUT users", json!({"users": [user("erp", &["presses"])]}), 403),
+            ("PATCH users/press-1", user("press-1", &["presses", "services"]), 403),
+            ("POST users", user("boss", &["presses"]), 403),
+            ("POST users", json!({"name": "x"}), 403),
+        ] {
+            let told = plant.ask_as(&token, 1, request, body).await?;
+            ensure!(told.status == status, "{request}: {told:?}");
+        }
+        let trail = plant.run("audit --json").await?;
+        ensure!(trail.matches("forbidden").count() == 1 && trail.contains("users/erp/secret"), "{trail}");
+        Ok(())
+    })
+}
