@@ -16,22 +16,27 @@ mod answer;
 pub(crate) mod api;
 mod console;
 mod exposition;
+mod routes;
 
 use std::convert::Infallible;
 use std::future::pending;
 use std::net::{SocketAddr, TcpListener};
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, LazyLock, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::thread;
 use std::time::Duration;
 
+use axum::Router;
+use axum::body::Body;
 use futures::future::select_all;
-use hyper::body::Incoming;
+use http_body_util::BodyExt as _;
+use hyper::Request;
+use hyper::body::{Body as _, Incoming};
 use hyper::server::conn::http1;
-use hyper::service::service_fn;
-use hyper::{Request, StatusCode};
+use hyper::service::{Service as _, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::service::TowerToHyperService;
 use quartet_admin::exchanges::BACKUP;
 use tokio::net::TcpStream;
 use tokio::sync::{Notify, Semaphore, oneshot};
@@ -45,10 +50,10 @@ use crate::edge::limits::half_open::{HalfOpenSocket, HalfOpenSockets};
 use crate::edge::limits::open_files;
 use crate::edge::listener::tcp::{self, ListenError};
 use crate::edge::tls::TlsIdentity;
-use crate::operation::admin::{Service, TABLE};
+use crate::operation::admin::Service;
 use crate::operation::handle::Handle;
 use crate::operation::probes::Probes;
-use answer::Answer;
+
 use api::{Api, HttpPeer};
 
 /// Most connections at once: enough for a few probes and scrapers. Further ones wait until one ends, which is soon.
@@ -80,9 +85,6 @@ const TLS_HANDSHAKE: u8 = 0x16;
 
 /// The name of the address in errors.
 const NAME: &str = "HTTP address";
-
-/// The description of the API for programs.
-static OPENAPI: LazyLock<String> = LazyLock::new(|| format!("{:#}\n", TABLE.openapi()));
 
 /// The sources of the answers.
 pub(crate) struct Sources {
@@ -197,6 +199,7 @@ async fn accept(
     let mut listeners =
         listeners.into_iter().map(tokio::net::TcpListener::from_std).collect::<Result<Vec<_>, _>>()?;
     let connections = Arc::new(Semaphore::new(open_files::sockets(MAXIMUM_CONNECTIONS)));
+    let routes = TowerToHyperService::new(routes::router(Arc::clone(&sources)));
     let silent = Arc::new(HalfOpenSockets::new(MAXIMUM_SILENT, Default::default()));
     loop {
         let Ok(permit) = Arc::clone(&connections).acquire_owned().await else { return Ok(()) };
@@ -214,10 +217,10 @@ async fn accept(
         };
         match accepted {
             Ok((socket, peer)) => {
-                let sources = Arc::clone(&sources);
+                let (sources, routes) = (Arc::clone(&sources), routes.clone());
                 let place = silent.enter(peer.ip());
                 tokio::spawn(async move {
-                    serve(socket, peer, place, sources).await;
+                    serve(socket, peer, place, sources, routes).await;
                     drop(permit);
                 });
             }
@@ -230,12 +233,18 @@ async fn accept(
 }
 
 /// Serves one connection. Connections without a request are not logged, since some probes only connect.
-async fn serve(socket: TcpStream, peer: SocketAddr, place: HalfOpenSocket, sources: Arc<Sources>) {
+async fn serve(
+    socket: TcpStream,
+    peer: SocketAddr,
+    place: HalfOpenSocket,
+    sources: Arc<Sources>,
+    routes: TowerToHyperService<Router>,
+) {
     let (progress, requested) = (Arc::new(AtomicBool::new(false)), Notify::new());
     let connection = async {
         let stream = tokio::time::timeout(HEADER_TIMEOUT, plain_or_tls(socket, &sources)).await??;
         let peer = HttpPeer { address: peer, tls: matches!(stream, Either::Right(_)) };
-        let service = service_fn(|request: Request<Incoming>| {
+        let service = service_fn(|mut request: Request<Incoming>| {
             // These answers are long and need no token. A client that does not read them could hold its place like a silent one.
             if !["/metrics", "/openapi.json", console::PATH]
                 .iter()
@@ -243,13 +252,10 @@ async fn serve(socket: TcpStream, peer: SocketAddr, place: HalfOpenSocket, sourc
             {
                 requested.notify_one();
             }
-            let (sources, made) = (Arc::clone(&sources), Arc::clone(&progress));
-            async move {
-                made.store(request.uri().path() == BACKUP, Ordering::Relaxed);
-                let answer = answer(&sources, peer, request).await;
-                made.store(answer.is_stream(), Ordering::Relaxed);
-                Ok::<_, Infallible>(answer.into_response(made))
-            }
+            progress.store(request.uri().path() == BACKUP, Ordering::Relaxed);
+            request.extensions_mut().insert(peer);
+            let (response, progress) = (routes.call(request), Arc::clone(&progress));
+            async move { Ok::<_, Infallible>(response.await?.map(|body| watched(body, progress))) }
         });
         let connection = http1::Builder::new()
             .timer(TokioTimer::new())
@@ -272,6 +278,19 @@ async fn serve(socket: TcpStream, peer: SocketAddr, place: HalfOpenSocket, sourc
         Some(Err(error)) => tracing::debug!("{NAME}: {error}"),
         None => tracing::debug!("{NAME}: a connection took too long"),
     }
+}
+
+/// Sets `progress` with each part of a stream that the client reads. Other bodies get no more time.
+fn watched(body: Body, progress: Arc<AtomicBool>) -> Body {
+    let is_stream = body.size_hint().exact().is_none();
+    progress.store(is_stream, Ordering::Relaxed);
+    if !is_stream {
+        return body;
+    }
+    Body::new(body.map_frame(move |part| {
+        progress.store(true, Ordering::Relaxed);
+        part
+    }))
 }
 
 /// One port speaks both, so that probes and scrapers work unchanged when it gets a certificate.
@@ -323,39 +342,6 @@ async fn while_it_progresses<T>(
             return None;
         }
         most = part;
-    }
-}
-
-async fn answer(sources: &Sources, peer: HttpPeer, request: Request<Incoming>) -> Answer {
-    let asks = |flag| request.uri().query().is_some_and(|query| query.split('&').any(|word| word == flag));
-    let verbose = asks("verbose");
-    match request.uri().path() {
-        path @ ("/livez" | "/startupz" | "/readyz" | "/metrics" | "/openapi.json")
-            if !answer::reads(request.method()) =>
-        {
-            Answer::only_reads(path)
-        }
-        "/livez" => Answer::probe(&sources.probes.live().await, verbose),
-        "/startupz" => Answer::probe(&sources.probes.started(), verbose),
-        "/readyz" => Answer::readiness(&sources.probes.ready(), verbose, asks("full=404")),
-        "/metrics" => match sources.node.get() {
-            Some(node) => exposition::answer(request.headers(), node.metrics_text(&node.replica.status())),
-            None => Answer::not_yet(),
-        },
-        "/openapi.json" => Answer::description(&OPENAPI),
-        path if path.starts_with("/api/") => match sources.api() {
-            Some(api) => api.answer(peer, request).await,
-            None if sources.node.get().is_none() => {
-                Answer::error(StatusCode::SERVICE_UNAVAILABLE, "the state is being read from the disk")
-            }
-            None => Answer::error(
-                StatusCode::NOT_FOUND,
-                "there is no API here: the cluster has no token (quartet token add), and http.api.tokens is not set",
-            ),
-        },
-        path => {
-            sources.api().and_then(|_| console::answer(&request)).unwrap_or_else(|| Answer::unknown(path))
-        }
     }
 }
 

@@ -1,14 +1,11 @@
 //! Answers over HTTP: a status, a content type, and a text or the parts of a file.
 
-use std::fmt;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use axum::response::IntoResponse;
+
+use axum::body::Body;
 
 use bytes::Bytes;
 use futures::stream::{BoxStream, StreamExt};
-use http_body_util::combinators::UnsyncBoxBody;
-use http_body_util::{BodyExt, Full, StreamBody};
-use hyper::body::Frame;
 use hyper::header::{
     ALLOW, CACHE_CONTROL, CONNECTION, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderName, HeaderValue,
     REFERRER_POLICY, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS,
@@ -37,20 +34,6 @@ pub(super) struct Answer {
 /// Parts of a file. After an error the connection ends without the end mark of HTTP, so that the client knows that the file is incomplete.
 pub(super) type Parts = BoxStream<'static, Result<Bytes, tonic::Status>>;
 
-enum Body {
-    Text(String),
-    Parts(Parts),
-}
-
-impl fmt::Debug for Body {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Text(text) => text.fmt(f),
-            Self::Parts(_) => f.write_str("parts"),
-        }
-    }
-}
-
 /// Whether a method changes nothing.
 pub(super) fn reads(method: &Method) -> bool {
     matches!(*method, Method::GET | Method::HEAD | Method::OPTIONS)
@@ -59,12 +42,12 @@ pub(super) fn reads(method: &Method) -> bool {
 impl Answer {
     /// An answer without content.
     pub(super) fn empty(status: StatusCode) -> Self {
-        Self { status, headers: Vec::new(), body: Body::Text(String::new()) }
+        Self { status, headers: Vec::new(), body: Body::empty() }
     }
 
     /// A text of this content type.
     pub(super) fn new(status: StatusCode, content: &str, body: String) -> Self {
-        Self { body: Body::Text(body), ..Self::empty(status) }.with(CONTENT_TYPE, content)
+        Self { body: body.into(), ..Self::empty(status) }.with(CONTENT_TYPE, content)
     }
 
     /// Adds a header, unless its value has control characters.
@@ -79,15 +62,16 @@ impl Answer {
 
     /// Content that is made while it is sent. Proxies must not collect it first, or compress it, which holds it back too.
     pub(super) fn stream(content: &str, parts: Parts) -> Self {
-        Self { body: Body::Parts(parts), ..Self::empty(StatusCode::OK) }
+        Self { body: Body::from_stream(parts), ..Self::empty(StatusCode::OK) }
             .with(CONTENT_TYPE, content)
             .with(HeaderName::from_static("x-accel-buffering"), "no")
             .with(CACHE_CONTROL, "no-store, no-transform")
     }
 
-    /// Whether it is a stream, which may take long.
-    pub(super) fn is_stream(&self) -> bool {
-        matches!(self.body, Body::Parts(_))
+    /// The answer to HEAD for a stream. It has no `Content-Length`.
+    pub(super) fn head_of_stream() -> Self {
+        let parts: Parts = futures::stream::empty().boxed();
+        Self { body: Body::from_stream(parts), ..Self::empty(StatusCode::OK) }
     }
 
     /// 200 if all checks are good, else 503. The checks are listed if one has a fault, or with `verbose`.
@@ -104,7 +88,8 @@ impl Answer {
         Self::text(status, body)
     }
 
-    /// The same, or on request 404 for a node that is only full. At 404 HAProxy sends no new clients, and does not close the others.
+    /// The answer to a readiness probe. On request it is 404 for a node that is only full: HAProxy then sends no new clients, and keeps the
+    /// existing connections.
     pub(super) fn readiness(checks: &[Check], verbose: bool, full_is_404: bool) -> Self {
         let answer = Self::probe(checks, verbose);
         if full_is_404 && is_only_full(checks) {
@@ -133,6 +118,12 @@ impl Answer {
         .with(WWW_AUTHENTICATE, "Bearer")
     }
 
+    /// The login of a user is wrong.
+    pub(super) fn wrong_login() -> Self {
+        Self::error(StatusCode::UNAUTHORIZED, "the user name, the password or the JWT is wrong")
+            .with(WWW_AUTHENTICATE, "Basic realm=\"quartet\"")
+    }
+
     /// The description of the API.
     pub(super) fn description(text: &str) -> Self {
         Self::new(StatusCode::OK, JSON, text.to_owned())
@@ -154,23 +145,11 @@ impl Answer {
         let known = "there are /livez, /startupz, /readyz (each with ?verbose) and /metrics; with a token (quartet token add) also /console/";
         Self::text(StatusCode::NOT_FOUND, format!("there is no {}; {known}\n", path.escape_debug()))
     }
+}
 
-    /// The response for hyper. `progress` is set with each part of a file that the client reads.
-    pub(super) fn into_response(
-        self,
-        progress: Arc<AtomicBool>,
-    ) -> Response<UnsyncBoxBody<Bytes, tonic::Status>> {
-        let body = match self.body {
-            Body::Text(text) => Full::new(Bytes::from(text)).map_err(|never| match never {}).boxed_unsync(),
-            Body::Parts(parts) => {
-                let parts = parts.map(move |part| {
-                    progress.store(true, Ordering::Relaxed);
-                    part.map(Frame::data)
-                });
-                StreamBody::new(parts).boxed_unsync()
-            }
-        };
-        let mut response = Response::new(body);
+impl IntoResponse for Answer {
+    fn into_response(self) -> Response<Body> {
+        let mut response = Response::new(self.body);
         *response.status_mut() = self.status;
         let headers = response.headers_mut();
         let always = [

@@ -8,28 +8,34 @@
 //! there is no CORS, no browser sends the `Authorization` header by itself, and their cookies do not count (`own_page.rs`).
 
 mod body;
+mod forbidden;
 mod link_keys;
+mod misunderstood;
 mod own_page;
 mod publish;
 mod sign_in;
 mod streams;
+mod user_login;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use hyper::body::Incoming;
+use axum::body::Body;
 use hyper::header::ALLOW;
+use hyper::http::request::Parts;
 use hyper::{Method, Request, StatusCode};
 use quartet_admin::exchanges::Exchange;
 use quartet_admin::routing::{Miss, Parameters};
 use quartet_admin::{About, Entry, Who, Work};
 use quartet_broker::TokenRole;
+use quartet_connection::ClientCredentials;
 use tonic::{Code, Status};
 
 use super::answer::Answer;
 use crate::configuration::for_node::ApiConfig;
 use crate::configuration::tokens::{Operator, SETTING};
 use crate::operation::admin::actor::Actor;
+use crate::operation::admin::publish::HttpPublisher;
 use crate::operation::admin::{Service, TABLE};
 use sign_in::{Credential, SignIns};
 use streams::Streams;
@@ -45,6 +51,9 @@ pub(super) struct Api {
     config: ApiConfig,
     sign_ins: Arc<SignIns>,
     streams: Streams,
+    forbidden: forbidden::ForbiddenRequests,
+    /// Held while a message with many receivers is published.
+    wide_turn: tokio::sync::Mutex<()>,
     admin: Arc<Service>,
 }
 
@@ -63,10 +72,17 @@ struct Requester {
 }
 
 impl Api {
-    /// It must be called on the runtime of the clients.
+    /// Creates the API. Call this on the clients' runtime.
     pub(super) fn new(config: ApiConfig, admin: Arc<Service>) -> Self {
         let sign_ins = Arc::new(SignIns::new(config.tokens.clone(), Arc::clone(&admin)));
-        Self { streams: Streams::new(Arc::clone(&admin), Arc::clone(&sign_ins)), sign_ins, config, admin }
+        Self {
+            streams: Streams::new(Arc::clone(&admin), Arc::clone(&sign_ins)),
+            sign_ins,
+            config,
+            admin,
+            wide_turn: Default::default(),
+            forbidden: Default::default(),
+        }
     }
 
     /// Whether there is an API: there are tokens for it.
@@ -75,17 +91,31 @@ impl Api {
     }
 
     /// Answers a request that came from `peer`.
-    pub(super) async fn answer(&self, peer: HttpPeer, request: Request<Incoming>) -> Answer {
+    pub(super) async fn answer(&self, peer: HttpPeer, request: Request<Body>) -> Answer {
         self.checked(peer, request).await.unwrap_or_else(|refusal| refusal)
     }
 
-    async fn checked(&self, peer: HttpPeer, mut request: Request<Incoming>) -> Result<Answer, Answer> {
-        let requester = self.requester(peer, &request).await?;
+    async fn checked(&self, peer: HttpPeer, request: Request<Body>) -> Result<Answer, Answer> {
+        let (head, body) = request.into_parts();
+        let requester = self.requester(peer, &head).await;
+        let mut request = Request::from_parts(head, body);
+        let requester = match requester {
+            Err(_) if let Some(credentials) = Self::user_of(&request) => {
+                return self.publish_as_user(peer, credentials, request).await;
+            }
+            requester => requester?,
+        };
         let overriding = overriding(&request);
         let method = overriding.clone().unwrap_or_else(|| request.method().clone());
         let (Entry { about, work }, mut parameters) = TABLE.route(&method, request.uri()).map_err(missed)?;
-        if let Some(why) = lacks(requester.operator.role, about) {
-            return Err(Answer::error(StatusCode::FORBIDDEN, why));
+        let (Operator { name, role, groups }, asked) =
+            (requester.operator.clone(), format!("{method} {}", request.uri().path()));
+        let actor = Actor {
+            groups,
+            ..Actor::new(&name, "token", peer.address, own_page::text(request.headers(), "x-forwarded-for"))
+        };
+        if let Some(why) = lacks(role, about) {
+            return Err(self.forbid(actor, asked, why).await);
         }
         let mut target = request.uri().to_string();
         if overriding.is_some() {
@@ -93,23 +123,56 @@ impl Api {
             parameters.add_query(&query).map_err(missed)?;
             target.extend(['?'].into_iter().chain(query.chars().take(LOGGED_QUERY)));
         }
+        if !method.is_safe() {
+            if overriding.is_none() && !parameters.takes_body() {
+                parameters.body = body::text(&mut request).await.map_err(failed)?;
+            }
+            misunderstood::check(&parameters).map_err(failed)?;
+        }
         if about.logged {
             tracing::info!(who = requester.operator.name, "{method} {}", target.escape_debug());
         }
-        let actor = Actor::new(
-            &requester.operator.name,
-            "token",
-            peer.address,
-            own_page::text(request.headers(), "x-forwarded-for"),
-        );
-        Actor::run(Some(actor), self.perform(work, parameters, requester, request)).await.map_err(failed)
+        let answer =
+            Actor::run(Some(actor.clone()), self.perform(work, parameters, requester, request)).await;
+        match answer {
+            Err(status) if status.code() == Code::PermissionDenied => {
+                Err(self.forbid(actor, asked, status.message()).await)
+            }
+            answer => answer.map_err(failed),
+        }
+    }
+
+    async fn forbid(&self, actor: Actor, request: String, why: &str) -> Answer {
+        Actor::run(Some(actor.clone()), self.forbidden.record(&self.admin, &actor.who, request)).await;
+        Answer::error(StatusCode::FORBIDDEN, why)
+    }
+
+    /// The login of a user, if the request publishes. That needs no token.
+    pub(super) fn user_of(request: &Request<Body>) -> Option<ClientCredentials> {
+        user_login::credentials(request.headers())
+            .filter(|_| request.method() == Method::POST && request.uri().path() == "/api/v1/publish")
+    }
+
+    async fn publish_as_user(
+        &self,
+        peer: HttpPeer,
+        credentials: ClientCredentials,
+        request: Request<Body>,
+    ) -> Result<Answer, Answer> {
+        if let Some(why) = refusal(&self.config, peer, false) {
+            return Err(Answer::error(StatusCode::FORBIDDEN, why));
+        }
+        let user = user_login::identify(&self.admin.handle, credentials, peer.address).await?;
+        misunderstood::check(&TABLE.route(request.method(), request.uri()).map_err(missed)?.1)
+            .map_err(failed)?;
+        publish::answer(&self.admin, &self.wide_turn, &user, request).await.map_err(failed)
     }
 
     /// The operator of the first credential that is known. Others may be a proxy's, or those of another cluster.
-    async fn requester(&self, peer: HttpPeer, request: &Request<Incoming>) -> Result<Requester, Answer> {
-        let is_sign_in = request.uri().path() == "/api/v1/sign-in";
-        let headers = request.headers();
-        let (cookies, token) = match is_sign_in && request.method() == Method::POST {
+    async fn requester(&self, peer: HttpPeer, head: &Parts) -> Result<Requester, Answer> {
+        let is_sign_in = head.uri.path() == "/api/v1/sign-in";
+        let headers = &head.headers;
+        let (cookies, token) = match is_sign_in && head.method == Method::POST {
             true => (Vec::new(), Credential::for_sign_in(headers)),
             false => (Credential::cookies(headers), Credential::bearer(headers)),
         };
@@ -120,7 +183,7 @@ impl Api {
         let cookies_count = refusal(&self.config, peer, true).is_none();
         for credential in cookies.into_iter().filter(|_| cookies_count).chain(token) {
             let operator = self.sign_ins.operator(&credential).await.map_err(|error| {
-                tracing::error!("{SETTING} {error}; no operator can use the API until this is mended");
+                tracing::error!("{SETTING} {error}; no operator can use the API until this is fixed");
                 Answer::error(StatusCode::SERVICE_UNAVAILABLE, "the tokens cannot be read")
             })?;
             if let Some(operator) = operator {
@@ -135,7 +198,7 @@ impl Api {
         work: &Work<Service>,
         mut parameters: Parameters,
         requester: Requester,
-        mut http: Request<Incoming>,
+        mut http: Request<Body>,
     ) -> Result<Answer, Status> {
         match work {
             Work::Handler { http: perform, .. } => {
@@ -149,13 +212,19 @@ impl Api {
                 Ok(Answer::json(status, &answer))
             }
             Work::Exchange(Exchange::Backup | Exchange::Trace) if http.method() == Method::HEAD => {
-                Ok(Answer::empty(StatusCode::OK))
+                Ok(Answer::head_of_stream())
             }
             Work::Exchange(Exchange::Backup) => self.streams.backup().await,
             Work::Exchange(Exchange::Trace) => self.streams.trace(requester, parameters.request()?).await,
             Work::Exchange(Exchange::Mqtt) => self.streams.mqtt(requester, http),
             Work::Exchange(Exchange::Publish) => {
-                publish::answer(&self.admin, &requester.operator.name, http).await
+                publish::answer(
+                    &self.admin,
+                    &self.wide_turn,
+                    &HttpPublisher::Operator(requester.operator.name),
+                    http,
+                )
+                .await
             }
             Work::Exchange(Exchange::Operator) => Ok(sign_in::describe(&requester.operator)),
             Work::Exchange(Exchange::SignIn) => Ok(self.sign_ins.begin(&requester, http.headers())),
@@ -178,7 +247,7 @@ fn lacks(role: TokenRole, about: &About) -> Option<&'static str> {
 }
 
 /// The method that a POST with its query in the body stands for. Only these two have no body of their own.
-fn overriding(request: &Request<Incoming>) -> Option<Method> {
+fn overriding(request: &Request<Body>) -> Option<Method> {
     let named = request.headers().get(METHOD_OVERRIDE).filter(|_| request.method() == Method::POST)?;
     [Method::GET, Method::DELETE].into_iter().find(|method| named == method.as_str())
 }

@@ -1,4 +1,4 @@
-//! Serves the files of the console (`crates/node/console`), which are part of the binary. They hold no data and need no token.
+//! Serves the files of the console (`crates/server/node/console`), which are part of the binary. They hold no data and need no token.
 
 use hyper::header::{ACCEPT, LOCATION};
 use hyper::{Request, StatusCode};
@@ -15,7 +15,7 @@ macro_rules! files {
 
 const FILES: &[(&str, &str)] = files! {
     "api.js" "console.css" "dom.js" "icon.svg" "index.html" "live.js" "main.js" "message.js" "mqtt.js"
-    "parts.js" "views/access.js" "views/audit.js" "views/backlog.js" "views/bans.js" "views/client.js"
+    "parts.js" "sparkplug.js" "views/access.js" "views/audit.js" "views/backlog.js" "views/bans.js" "views/client.js"
     "views/clients.js" "views/lagging.js" "views/links.js" "views/members.js" "views/overview.js"
     "views/jobs.js" "views/plot.js" "views/queues.js" "views/receivers.js" "views/retained.js" "views/settings.js"
     "views/streams.js" "views/tokens.js" "views/topics.js" "views/link_form.js" "views/why.js" "views/trace.js"

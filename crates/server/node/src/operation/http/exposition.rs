@@ -42,12 +42,12 @@ fn plain(open_metrics: &str) -> String {
             help = rest.split_once(' ').map_or("", |(_, help)| help);
         } else if let Some((name, kind)) = line.strip_prefix("# TYPE ").and_then(|rest| rest.split_once(' '))
         {
-            let (ending, kind) = match kind {
+            let (suffix, kind) = match kind {
                 "counter" => ("_total", kind),
                 "info" => ("_info", "gauge"),
                 _ => ("", kind),
             };
-            text += &format!("# HELP {name}{ending} {help}\n# TYPE {name}{ending} {kind}\n");
+            text += &format!("# HELP {name}{suffix} {help}\n# TYPE {name}{suffix} {kind}\n");
         } else if !line.starts_with('#') {
             text.extend([line, "\n"]);
         }

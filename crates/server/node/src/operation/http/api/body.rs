@@ -1,14 +1,14 @@
 //! Reads the body of a request.
 
+use axum::body::Body;
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use hyper::Request;
-use hyper::body::Incoming;
 
 /// Most bytes of a request's body. Each connection may hold one, and it becomes a part of one log entry.
 const MAXIMUM_BODY: usize = 1 << 20;
 
 /// The body of a request.
-pub(super) async fn text(request: &mut Request<Incoming>) -> Result<String, tonic::Status> {
+pub(super) async fn text(request: &mut Request<Body>) -> Result<String, tonic::Status> {
     let body =
         Limited::new(request.body_mut(), MAXIMUM_BODY).collect().await.map_err(|error| match error
             .is::<LengthLimitError>(

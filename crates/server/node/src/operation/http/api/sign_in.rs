@@ -16,7 +16,7 @@ use hyper::header::{AUTHORIZATION, COOKIE, ORIGIN, SET_COOKIE};
 use hyper::{HeaderMap, StatusCode};
 use parking_lot::Mutex;
 use quartet_admin::exchanges;
-use quartet_broker::{ApiToken, CookieId, REGISTRY_SINCE, TokenDigest};
+use quartet_broker::{ApiToken, Capability, CookieId, TokenDigest};
 use serde_json::json;
 
 use super::Requester;
@@ -100,7 +100,11 @@ impl SignIns {
                 .filter(|token| is_signed(cookie, &token.digest.0, now())),
         };
         let Some(file) = self.file.as_ref().filter(|_| of_cluster.is_none()) else {
-            return Ok(of_cluster.map(|token| Operator { name: token.name.into(), role: token.role }));
+            return Ok(of_cluster.map(|token| Operator {
+                name: token.name.into(),
+                role: token.role,
+                groups: token.groups,
+            }));
         };
         let lines = file.operators().await?;
         Ok(match credential {
@@ -157,8 +161,8 @@ impl SignIns {
                 ended.push_front(id_of(cookie));
                 ended.truncate(MAXIMUM_ENDED);
             }
-            // Before that behaviour a sign-out holds on its node alone.
-            if self.admin.handle.replica.behaviour() >= REGISTRY_SINCE
+            // Before that cluster version a sign-out holds on its node alone.
+            if Capability::Registry.is_in(self.admin.handle.replica.cluster_version())
                 && let Err(status) = self.admin.sign_out(id_of(cookie), LIFETIME).await
             {
                 answer = Answer::error(
@@ -192,7 +196,7 @@ fn cookie(key: &[u8], origin: &str, part: Option<[u8; 32]>, now: u64) -> String 
     )
 }
 
-/// Its signed text names a cookie.
+/// The id of a cookie, derived from its signed text.
 fn id_of(cookie: &str) -> CookieId {
     let hash = api_token::digest(cookie.rsplit_once('.').map_or(cookie, |(signed, _)| signed).as_bytes());
     CookieId(std::array::from_fn(|place| hash.0[place]))

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::body::Body;
 use bytes::Bytes;
 use futures::stream::{self, StreamExt};
-use hyper::body::Incoming;
 use hyper::{Request, StatusCode};
 use hyper_util::rt::TokioIo;
 use quartet_admin::Perform;
@@ -71,7 +71,7 @@ impl Streams {
     }
 
     /// Upgrades to a WebSocket, and passes its bytes to and from a connection task.
-    pub(super) fn mqtt(&self, requester: Requester, mut http: Request<Incoming>) -> Result<Answer, Status> {
+    pub(super) fn mqtt(&self, requester: Requester, mut http: Request<Body>) -> Result<Answer, Status> {
         let upgraded = hyper::upgrade::on(&mut http);
         // The origin was checked with the cookie.
         let rules = UpgradeRules { path: None, origins: &Origins::Any, local_port: None, forwarded: false };
