@@ -1,4 +1,4 @@
-//! The groups of users in the access list.
+//! The groups of users in the ACL.
 
 use std::fs;
 

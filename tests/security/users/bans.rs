@@ -5,7 +5,7 @@ use quartet_tests::{Connect, LIMIT, Version, story, until};
 use serde_json::{Value, json};
 
 use super::{Plant, is_thrown_out, login};
-use crate::credentials::answer;
+use crate::security::credentials::answer;
 
 const BANNED: u8 = 0x8a;
 

@@ -12,7 +12,7 @@ use serde_json::Value;
 use tokio::process::Command;
 
 use super::{Plant, WRONG_PASSWORD, has_registry, is_thrown_out, login};
-use crate::credentials::{answer, passwd};
+use crate::security::credentials::{answer, passwd};
 
 #[test]
 fn an_import_takes_a_whole_file_or_nothing_and_can_be_repeated() -> Result<()> {

@@ -1,5 +1,5 @@
 // An OpenID Connect server (oidc-provider) and a check of passwords, over TLS: ADDRESS PORT CERTIFICATE KEY CA.
-// Each line of input is a command, and gets a line: `keys NAME…` (the first one signs), `token`, `down`.
+// Each line of input is a command, and gets a line: `keys NAME…` (the first one signs), `token`, `withdraw`, `down`.
 
 const { generateKeyPairSync } = require("node:crypto");
 const { once } = require("node:events");
@@ -45,6 +45,10 @@ const commands = {
     const request = https.request(`${issuer}/token`, { method: "POST", ca, auth: "press-7:secret", headers, agent: false });
     const [response] = await once(request.end("grant_type=client_credentials"), "response");
     return (await json(response)).access_token;
+  },
+
+  withdraw() {
+    provider = (_, response) => response.end('{"keys": []}');
   },
 
   down() {

@@ -1,6 +1,8 @@
-//! The users, bans and tokens of a cluster, and the audit trail. The rules are in `crates/broker/tests/registry.rs`.
+//! The users, bans and tokens of a cluster, and the audit trail. The rules are in `crates/core/broker/tests/registry.rs`.
 
 mod access;
+mod again;
+mod backends;
 mod bans;
 mod files;
 mod operators;
@@ -12,8 +14,8 @@ use anyhow::{Result, ensure};
 use quartet_tests::{Client, Cluster, ClusterOptions, Connect, Finished, SOON, Version, http, until};
 use serde_json::Value;
 
-use crate::answers::description::Description;
-use crate::credentials::answer;
+use crate::admin::answers::description::Description;
+use crate::security::credentials::answer;
 
 const WRONG_PASSWORD: u8 = 0x86;
 const NOT_AUTHORIZED: u8 = 0x87;

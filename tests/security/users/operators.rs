@@ -7,7 +7,7 @@ use quartet_tests::{ClusterOptions, Connect, LIMIT, Version, quartet, story};
 use serde_json::{Value, json};
 
 use super::{Plant, login};
-use crate::answers::description::Description;
+use crate::admin::answers::description::Description;
 
 const HOSTILE: [&str; 11] =
     ["-", "..", "a/b", "%2F", "a+b #?&=", "<script>", "=cmd|' /C'!A0", "\"a\",b", "Zoë", "$SYS", "a:b"];
@@ -57,8 +57,9 @@ fn both_limited_roles_against_every_route() -> Result<()> {
                     == 401
             );
         }
+        let trail = plant.ask(0, "GET audit", Value::Null, 200).await?;
         ensure!(
-            plant.ask(0, "GET audit", Value::Null, 200).await?["records"][0]["action"] == "token add",
+            [0, 1, 2].map(|at| &trail["records"][at]["action"]) == ["forbidden", "forbidden", "token add"],
             "something was changed"
         );
         Ok(())
@@ -184,7 +185,7 @@ fn hostile_names_stay_names_or_are_refused() -> Result<()> {
         let (exported, file) = (plant.run("user export").await?, plant.cluster.directory().join("users"));
         fs::write(&file, &exported)?;
         let other = Plant::start_with(ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await?;
-        other.run(&format!("user import {}", file.display())).await?;
+        other.run(&format!("user import {} --secrets -", file.display())).await?;
         ensure!(exported.lines().count() == HOSTILE.len() && other.run("user export").await? == exported);
         Ok(())
     })

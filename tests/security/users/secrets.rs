@@ -7,7 +7,7 @@ use quartet_tests::{Client, Cluster, ClusterOptions, Connect, LIMIT, Version, qu
 use serde_json::{Value, json};
 
 use super::{NOT_AUTHORIZED, Plant, WRONG_PASSWORD, is_thrown_out, login};
-use crate::credentials::{answer, scram};
+use crate::security::credentials::{answer, scram};
 
 const PASSWORD: &str = "correct horse battery";
 

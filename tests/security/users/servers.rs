@@ -11,8 +11,8 @@ use tokio::process::{Child, ChildStdout, Command};
 use tokio::time::timeout;
 
 use super::{NOT_AUTHORIZED, WRONG_PASSWORD, has_registry, is_thrown_out, login};
-use crate::browser::modules;
-use crate::credentials::{answer, answer_or_close};
+use crate::clients::browser::modules;
+use crate::security::credentials::{answer, answer_or_close};
 
 /// `identity_server.cjs`, at the address of a cluster.
 struct IdentityServer {
@@ -29,7 +29,7 @@ impl IdentityServer {
         let issued = authority.issue("server", "/CN=issuer", &format!("IP:{}", address.ip())).await?;
         let mut command = Command::new("node");
         command
-            .arg(package().join("users/identity_server.cjs"))
+            .arg(package().join("security/users/identity_server.cjs"))
             .args([address.ip().to_string(), address.port().to_string()]);
         command
             .args([issued.certificate, issued.key, authority.certificate()])
@@ -103,6 +103,12 @@ fn tokens_count_through_a_rotation_and_an_outage() -> Result<()> {
         }
         is_thrown_out(client).await?;
         ensure!(answer(address, &with(&fourth)).await? == NOT_AUTHORIZED);
+
+        // The unknown key makes the node ask, and then no key is left.
+        issuer.tell("withdraw").await?;
+        for token in [&first, &fourth] {
+            ensure!(answer_or_close(address, &with(token)).await?.is_none());
+        }
         Ok(())
     })
 }

@@ -5,6 +5,10 @@ mod file;
 mod flags;
 mod import;
 mod list;
+mod local_date;
+mod records;
+mod secrets_file;
+mod table;
 
 use std::process::ExitCode;
 
@@ -18,15 +22,15 @@ pub(crate) enum Command {
     Show(list::Show),
     Change(change::Change),
     Passwd(change::Passwd),
-    /// Refuse a user on all nodes, and close its connections; its sessions stay
+    /// Disable a user on all nodes, and close its connections; its sessions are kept
     ///
-    /// Once this has answered, no node accepts anything more from the user, whatever proves its name.
+    /// Once the command returns, no node accepts anything more from the user, however it authenticates.
     ///
     /// Examples:
     ///   quartet user disable press-7
     #[command(verbatim_doc_comment)]
     Disable(change::One),
-    /// Let a disabled user in again
+    /// Enable a disabled user again
     Enable(change::One),
     /// Remove a user, and close its connections; its sessions stay
     ///

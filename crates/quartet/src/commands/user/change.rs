@@ -7,7 +7,7 @@ use clap::Args;
 use quartet_admin::Operation;
 use quartet_admin::users::{
     AddUser, ChangeUser, ChangedUser, DisableUser, EnableUser, EndSecret, NewSecret, RemoveUser, SetSecret,
-    UserFields,
+    UserFields, WhichSecret,
 };
 
 use super::flags::{PasswordFlags, UserFlags};
@@ -50,17 +50,20 @@ pub(crate) struct Add {
     #[command(flatten)]
     password: PasswordFlags,
 
-    /// Give it no secret: it connects with a certificate or a JWT
+    /// Create the user without a secret, for login with a certificate or a JWT
     #[arg(long, conflicts_with_all = ["stdin", "ask", "scram"])]
     no_secret: bool,
+    /// Let the user take over the sessions left by a removed user of the same name
+    #[arg(long)]
+    keep_sessions: bool,
 
     #[command(flatten)]
     flags: UserFlags,
 }
 
-/// Change the groups, client ids, end or note of a user
+/// Change the groups, client ids, expiry or note of a user
 ///
-/// What is not named stays. --group and --client-id replace the whole list.
+/// Fields that you do not name are unchanged. --group and --client-id replace the whole list.
 ///
 /// Examples:
 ///   quartet user change press-7 --group presses --group hall-2
@@ -77,8 +80,8 @@ pub(crate) struct Change {
 
 /// Give a user a new secret, and print it once
 ///
-/// The old secret ends, and connections that have used it are closed. With --keep-old both count, so
-/// that a fleet can change over.
+/// The old secret is revoked, and connections that used it are closed. With --keep-old both secrets are
+/// valid, so that a fleet can switch gradually.
 ///
 /// Examples:
 ///   quartet user passwd press-7 --keep-old 7d
@@ -93,11 +96,14 @@ pub(crate) struct Passwd {
     #[command(flatten)]
     password: PasswordFlags,
 
-    /// The present secret still counts until then: a span such as 7d, a date, or never
+    /// Keep the current secret valid until this time: a duration such as 7d, a date, or never
     #[arg(long, value_name = "WHEN", num_args = 0..=1, default_missing_value = "never")]
     keep_old: Option<String>,
 
-    /// Make no new secret, but end the older of two now
+    /// Which secret to revoke if the user already has two
+    #[arg(long, value_name = "WHICH", value_parser = ["older", "newer"], requires = "keep_old")]
+    replace: Option<String>,
+    /// Revoke the older of the user's two secrets now, without creating a new one
     #[arg(long, conflicts_with_all = ["stdin", "ask", "scram", "keep_old"])]
     end_old: bool,
 }
@@ -110,6 +116,7 @@ impl Add {
             password,
             scram: self.password.scram,
             no_secret: self.no_secret,
+            keep_sessions: self.keep_sessions,
             ..self.flags.fields()
         };
         self.user.ask(AddUser { body }, "is added").await
@@ -143,6 +150,9 @@ impl Passwd {
             secret: None,
             scram: self.password.scram,
             keep_old_until: self.keep_old,
+            replace: self
+                .replace
+                .map(|which| if which == "older" { WhichSecret::Older } else { WhichSecret::Newer }),
         };
         self.user.ask(SetSecret { name, body }, done).await
     }

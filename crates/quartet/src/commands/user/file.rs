@@ -1,95 +1,187 @@
 //! Reads the users of an import: lines of JSON, a table with headings, or the lines of a password file.
 
+use super::table::{COLUMNS, UserTable, column};
+
 use std::collections::HashMap;
 
 use quartet_admin::users::UserFields;
 use quartet_node::authentication::password_hash;
 use quartet_node::operation::admin::user_fields;
+use quartet_units::grouped;
+use serde_json::value::RawValue;
 
 /// Most faults that are reported at once.
 const MOST_FAULTS: usize = 20;
 
-const COLUMNS: &str =
-    "name, password, secret, hash, groups, client_ids, only_own_client_ids, until, note, disabled";
-
 /// A line's number, with its user or what is wrong.
-type Line = (usize, Result<UserFields, String>);
+pub(super) type Line = (usize, Result<UserFields, String>);
 
-/// All users of a text. With `are_generated` its passwords are random secrets.
-///
-/// # Errors
-/// The first faults, each with its line. None repeats a secret.
-pub(super) fn read(text: &str, are_generated: bool) -> Result<Vec<UserFields>, Vec<(usize, String)>> {
-    let (mut users, mut faults) = (Vec::new(), Vec::new());
-    let (mut names, mut client_ids) = (HashMap::new(), HashMap::new());
-    for (number, line) in lines(text) {
-        let checked = line.and_then(|mut user| {
-            if are_generated && user.secret.is_none() {
-                user.secret = user.password.take();
-            }
+/// A line's number, and what is wrong there. It repeats no secret.
+pub(super) type Fault = (usize, String);
+
+/// The most users of a file. Checking so many takes about 300 MB.
+const MOST_USERS: usize = 2_000_000;
+
+/// A file whose form is known. It is read twice, to check and to send, so that its users are never all in memory.
+pub(super) struct UserFile<'a> {
+    text: &'a str,
+    table: Option<UserTable<'a>>,
+    /// Whether the file's passwords are random secrets.
+    are_generated: bool,
+}
+
+/// The lines that are neither empty nor comments, with their numbers.
+fn filled_lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
+    (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty() && !line.trim_start().starts_with('#'))
+}
+
+fn first_letter(text: &str) -> Option<char> {
+    filled_lines(text).next()?.1.trim_start().chars().next()
+}
+
+impl<'a> UserFile<'a> {
+    pub(super) fn open(
+        text: &'a str,
+        are_generated: bool,
+        ignored_columns: &[String],
+    ) -> Result<Self, Fault> {
+        let is_one_list = first_letter(text) == Some('[') && text.matches(['{', ',']).count() > MOST_USERS;
+        if let Some(line) =
+            filled_lines(text).nth(MOST_USERS + 1).map(|(line, _)| line).or(is_one_list.then_some(1))
+        {
+            return Err((
+                line,
+                format!(
+                    "a file has at most {} lines, or values in a list; import it in parts",
+                    grouped(MOST_USERS as u64)
+                ),
+            ));
+        }
+        let table = if matches!(first_letter(text), Some('{' | '[')) {
+            None
+        } else {
+            UserTable::open(text, ignored_columns)?
+        };
+        Ok(Self { text, table, are_generated })
+    }
+
+    /// The headings of the columns that are not read.
+    pub(super) fn passed_over(&self) -> &[String] {
+        self.table.as_ref().map_or(&[], |table| &table.passed_over)
+    }
+
+    /// The names of all users, sorted; or the first faults.
+    pub(super) fn check(&self) -> Result<Vec<String>, Vec<Fault>> {
+        let (mut names, mut client_ids) = (HashMap::new(), HashMap::new());
+        let mut check = |number, user: UserFields| {
             user_fields::check(&user)?;
             if let Some(first) = names.insert(user.name.clone(), number) {
                 return Err(format!("{:?} is in line {first} too; remove one", user.name));
             }
-            for id in user.client_ids.iter().flatten() {
-                if let Some(first) = client_ids.insert(id.clone(), number) {
-                    return Err(format!(
-                        "the client id {id:?} is in line {first} too; only one user can have it"
-                    ));
-                }
-            }
-            Ok(user)
-        });
-        match checked {
-            Ok(user) => users.push(user),
-            Err(fault) => faults.push((number, fault)),
-        }
-        if faults.len() >= MOST_FAULTS {
-            break;
-        }
+            let taken = user
+                .client_ids
+                .iter()
+                .flatten()
+                .find_map(|id| Some((id, client_ids.insert(id.clone(), number)?)));
+            taken.map_or(Ok(()), |(id, first)| {
+                Err(format!("the client id {id:?} is in line {first} too; only one user can have it"))
+            })
+        };
+        let faults = self
+            .lines()
+            .filter_map(|(number, user)| Some((number, user.and_then(|user| check(number, user)).err()?)));
+        let faults = Vec::from_iter(faults.take(MOST_FAULTS));
+        let mut names = Vec::from_iter(names.into_keys());
+        names.sort_unstable();
+        if faults.is_empty() { Ok(names) } else { Err(faults) }
     }
-    if faults.is_empty() { Ok(users) } else { Err(faults) }
+
+    /// The users of a file that has passed [`check`](Self::check).
+    pub(super) fn users(&self) -> impl Iterator<Item = UserFields> {
+        self.lines().filter_map(|(_, user)| user.ok())
+    }
+
+    fn lines(&self) -> impl Iterator<Item = Line> {
+        let lines: Box<dyn Iterator<Item = Line>> = match (&self.table, first_letter(self.text)) {
+            (Some(table), _) => Box::new(table.lines()),
+            (None, Some('[')) => of_json_list(self.text),
+            (None, Some('{')) => {
+                Box::new(filled_lines(self.text).map(|(number, line)| (number, of_json(line))))
+            }
+            (None, _) => Box::new(filled_lines(self.text).map(|(number, line)| (number, of_line(line)))),
+        };
+        lines.map(|(number, mut line)| {
+            if let Ok(user) = &mut line
+                && self.are_generated
+                && user.secret.is_none()
+            {
+                user.secret = user.password.take();
+            }
+            (number, line)
+        })
+    }
 }
 
-fn lines(text: &str) -> Box<dyn Iterator<Item = Line> + '_> {
-    let all = (1..)
-        .zip(text.lines())
-        .filter(|(_, line)| !line.trim().is_empty() && !line.trim_start().starts_with('#'));
-    let Some((number, first)) = all.clone().next() else { return Box::new(std::iter::empty()) };
-    if first.trim_start().starts_with('{') {
-        return Box::new(all.map(|(number, line)| (number, of_json(line))));
-    }
-    // Excel may put a line before the headings that names the separator.
-    let (number, first) = all.clone().find(|(_, line)| !line.starts_with("sep=")).unwrap_or((number, first));
-    let separator = [b',', b';', b'\t']
-        .into_iter()
-        .find(|separator| first.as_bytes().contains(separator))
-        .unwrap_or(b',');
-    if first.split(char::from(separator)).any(|heading| column(heading) == "name") {
-        let before: usize = text.split_inclusive('\n').take(number - 1).map(str::len).sum();
-        return table(&text[before..], number - 1, separator);
-    }
-    Box::new(all.map(|(number, line)| (number, of_line(line))))
+fn of_json_list(text: &str) -> Box<dyn Iterator<Item = Line> + '_> {
+    let items: Vec<&RawValue> = match serde_json::from_str(text) {
+        Ok(items) => items,
+        Err(error) => {
+            return Box::new(std::iter::once((
+                error.line(),
+                Err(format!("it is no list in JSON, at column {}", error.column())),
+            )));
+        }
+    };
+    let (mut counted, mut number) = (0, 1);
+    Box::new(items.into_iter().map(move |item| {
+        let start = item.get().as_ptr().addr() - text.as_ptr().addr();
+        number += text[std::mem::replace(&mut counted, start)..start].matches('\n').count();
+        (number, of_json(item.get()))
+    }))
 }
 
 fn of_json(line: &str) -> Result<UserFields, String> {
-    serde_json::from_str(line).map_err(|error| match error.to_string() {
-        text if text.starts_with("unknown field") => text,
-        // The library's text may quote a value.
-        _ => format!(
+    // The library would take a list for the fields in their order.
+    if !line.trim_start().starts_with('{') {
+        return Err("it is no user in JSON; `quartet user export` shows the form".to_owned());
+    }
+    serde_json::from_str(line).map_err(|error| match unknown_field(line) {
+        Some(name) => {
+            format!("unknown field `{}`; `quartet user export` shows the form", name.escape_debug())
+        }
+        // The library's text may quote a password.
+        None => format!(
             "it is no user in JSON, at column {}; `quartet user export` shows the form",
             error.column()
         ),
     })
 }
 
+fn unknown_field(line: &str) -> Option<String> {
+    let fields: serde_json::Map<_, _> = serde_json::from_str(line).ok()?;
+    fields.into_iter().map(|(name, _)| name).find(|name| !UserFields::has(name))
+}
+
 /// `name`, `name:password` or `name:hash`.
 fn of_line(line: &str) -> Result<UserFields, String> {
     let (name, secret) = line.split_once(':').map_or((line, None), |(name, secret)| (name, Some(secret)));
-    if name.contains([',', ';', '\t']) || name.starts_with('"') {
+    if name.contains([',', ';', '\t']) || name.starts_with(['"', '<', '{', '[', '|']) {
         return Err(format!(
-            "it has the columns of a table; put a line of headings first, out of: {COLUMNS}"
+            "it has the columns of a table; put a line of headings first, out of: {}",
+            COLUMNS.join(", ")
         ));
+    }
+    if column(name) == Some("name") && name != "user" {
+        return Err(
+            "it may be a heading or a user; put the headings into the first line, between commas".to_owned()
+        );
+    }
+    let mut parts = line.split([' ', ',', ';', '\t']).next().unwrap_or_default().split(':');
+    if (0..6)
+        .all(|_| parts.next().is_some_and(|part| part.len() == 2 && u8::from_str_radix(part, 16).is_ok()))
+        || name == "urn"
+    {
+        return Err("it may be one name, such as a MAC address, or NAME:PASSWORD; for names, put the heading `name` into the first line".to_owned());
     }
     let is_hash =
         |secret: &&str| password_hash::kind(secret.trim()).is_some() || secret.starts_with("PBKDF2$");
@@ -101,78 +193,14 @@ fn of_line(line: &str) -> Result<UserFields, String> {
     })
 }
 
-fn column(heading: &str) -> String {
-    let name = heading.trim().trim_matches('"').to_lowercase().replace([' ', '-'], "_");
-    match name.as_str() {
-        "user" | "username" | "user_name" => "name".to_owned(),
-        "group" | "client_id" => name + "s",
-        _ => name,
-    }
-}
-
-fn table(text: &str, lines_before: usize, separator: u8) -> Box<dyn Iterator<Item = Line> + '_> {
-    let mut records = csv::ReaderBuilder::new()
-        .delimiter(separator)
-        .has_headers(false)
-        .flexible(true)
-        .from_reader(text.as_bytes())
-        .into_records();
-    let columns: Vec<String> = records.next().and_then(Result::ok).iter().flatten().map(column).collect();
-    if let Some(unknown) =
-        columns.iter().find(|name| !name.is_empty() && !COLUMNS.split(", ").any(|known| known == *name))
-    {
-        return Box::new(std::iter::once((
-            lines_before + 1,
-            Err(format!("there is no column {unknown:?}; there are: {COLUMNS}")),
-        )));
-    }
-    // The library's count of lines is one short after CR LF.
-    let (mut counted, mut number) = (0, lines_before + 1);
-    Box::new(records.flatten().filter(|record| record.iter().any(|cell| !cell.trim().is_empty())).map(
-        move |record| {
-            let from = record.position().map_or(counted, |position| position.byte() as usize);
-            let start = from + text[from..].find(|character| !matches!(character, '\r' | '\n')).unwrap_or(0);
-            number += text[counted..start].matches('\n').count();
-            counted = start;
-            let mut user = UserFields::default();
-            let set = record.iter().enumerate().try_for_each(|(place, cell)| {
-                set(&mut user, columns.get(place).map_or("", String::as_str), cell)
-            });
-            (number, set.map(|()| user))
-        },
-    ))
-}
-
-/// An empty cell is an empty value, except for secrets and flags, which stay as they are.
-fn set(user: &mut UserFields, column: &str, cell: &str) -> Result<(), String> {
-    let (trimmed, filled) = (cell.trim(), |text: &str| (!text.is_empty()).then(|| text.to_owned()));
-    let list = || Some(cell.split([',', ';']).map(str::trim).filter_map(filled).collect());
-    let flag = || match trimmed.to_lowercase().as_str() {
-        "" => Ok(None),
-        "true" | "yes" | "1" => Ok(Some(true)),
-        "false" | "no" | "0" => Ok(Some(false)),
-        _ => Err(format!("{column} is true or false")),
-    };
-    match column {
-        "name" => trimmed.clone_into(&mut user.name),
-        "password" => user.password = filled(cell),
-        "secret" => user.secret = filled(trimmed),
-        "hash" => user.hash = filled(trimmed),
-        "groups" => user.groups = list(),
-        "client_ids" => user.client_ids = list(),
-        "only_own_client_ids" => user.only_own_client_ids = flag()?,
-        "until" => user.until = filled(trimmed).or_else(|| Some("never".to_owned())),
-        "note" => user.note = Some(trimmed.to_owned()),
-        "disabled" => user.disabled = flag()?,
-        _ if trimmed.is_empty() => {}
-        _ => return Err("it has more cells than there are headings; put quotation marks around a cell that has the separator".to_owned()),
-    }
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn read(text: &str, are_generated: bool) -> Result<Vec<UserFields>, Vec<Fault>> {
+        let file = UserFile::open(text, are_generated, &[]).map_err(|fault| vec![fault])?;
+        file.check().map(|_| file.users().collect())
+    }
 
     fn json(text: &str) -> String {
         serde_json::to_string(&read(text, false).unwrap_or_else(|faults| panic!("{faults:?}"))).expect("JSON")
@@ -183,6 +211,9 @@ mod tests {
         let expected = r#"[{"name":"ann","password":"a:b, c"},{"name":"press-7"}]"#;
         for text in [
             "# users\nann:a:b, c\n\n press-7 \n",
+            "[{\"name\":\"ann\",\n\"password\":\"a:b, c\"}, {\"name\":\"press-7\"}]",
+            "Devices of hall 2;;\n\nSite;User Name;Password\nx;ann;a:b, c\n# gone\ny;press-7\n",
+            "name,password\nann,\"a:b, c\"\n#bob,x\npress-7",
             "{\"name\":\"ann\",\"password\":\"a:b, c\"}\n{\"name\":\"press-7\"}",
             "Username,Password\r\nann,\"a:b, c\"\r\npress-7,\r\n,\r\n",
             "sep=;\n\"name\";\"password\";\nann;a:b, c;\npress-7\n",
@@ -200,6 +231,16 @@ mod tests {
     fn faults_have_their_line_and_no_secret() {
         for (text, line, said) in [
             ("ann,hunter2\n", 1, "headings"),
+            ("name,password,note\na,x,\"Hall 2\nb,hunter2,Hall 3\n", 2, "quotation mark"),
+            ("name,password,note\na,x,\"Hall 2\nb,hunter2,12\"\n", 2, "looks like a row"),
+            ("name,password\na,x\nname,password\n", 3, "second table"),
+            ("name,note\na,b\n(1 row)\n", 3, "a remark"),
+            ("name,username\na,b\n", 1, "second column"),
+            ("name,Is active\na,no\n", 1, "--ignore-column"),
+            ("AA:BB:CC:00:11:22\n", 1, "MAC address"),
+            ("name,until\na,01/02/2031\n", 2, "2031-02-01 or 2031-01-02"),
+            ("name,until\na,47849\n", 2, "a number"),
+            ("[\n[\"a\",\"hunter2\"]]", 2, "no user in JSON"),
             ("ann:hunter2\nbob\nann:x\n", 3, "in line 1 too"),
             ("ann:$2y$hunter2\n", 1, "the hash"),
             ("name,pasword\nann,hunter2\n", 1, "no column"),
@@ -214,5 +255,27 @@ mod tests {
                 "{text}: {faults:?}"
             );
         }
+    }
+
+    #[test]
+    fn local_dates_are_read_where_the_column_leaves_no_doubt() {
+        for cells in [
+            "01.02.2031",
+            "2031/02/01",
+            "1 Feb 2031",
+            "February 1, 2031",
+            "01/02/2031\nb;13/02/2031",
+            "2/1/2031 12:00 AM\nb;2/13/2031",
+        ] {
+            assert!(
+                json(&format!("name;until\na;{cells}")).starts_with(r#"[{"name":"a","until":"2031-02-01"}"#),
+                "{cells}"
+            );
+        }
+    }
+
+    #[test]
+    fn too_many_lines_are_refused_unread() {
+        assert!(UserFile::open(&"a\n".repeat(MOST_USERS + 2), false, &[]).is_err());
     }
 }

@@ -31,7 +31,7 @@ pub(super) struct PasswordFlags {
 /// What a user has besides its secrets.
 #[derive(Args, Debug)]
 pub(super) struct UserFlags {
-    /// A group of the user in the access list. Repeat it for more; '' is none
+    /// A group of the user in the ACL. Repeat it for more; '' is none
     #[arg(long = "group", value_name = "NAME")]
     groups: Vec<String>,
 
@@ -43,7 +43,7 @@ pub(super) struct UserFlags {
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     only_own_client_ids: Option<bool>,
 
-    /// When the user ends: 2027-03-31, 2027-03-31T18:00:00Z, 30d, or never
+    /// When the user expires: 2027-03-31, 2027-03-31T18:00:00Z, 30d, or never
     #[arg(long, value_name = "WHEN")]
     until: Option<String>,
 

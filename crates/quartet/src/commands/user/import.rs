@@ -1,26 +1,29 @@
 //! `quartet user import`.
 
 use std::collections::HashSet;
-use std::fs::File;
-use std::io::{IsTerminal, Write};
+use std::iter::Peekable;
+
+use std::io::Write;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, anyhow, ensure};
 use clap::Args;
+use indicatif::ProgressBar;
 use quartet_admin::Error;
 use quartet_admin::members::Member;
-use quartet_admin::users::{ImportUsers, ImportedUsers, UserBatch, UserFields};
+use quartet_admin::users::{ImportUsers, ImportedUsers, ListUsers, UserBatch, UserFields};
 use quartet_broker::MAXIMUM_EDITS;
-use quartet_node::authentication::secret;
+
 use quartet_node::operation::admin::{MAXIMUM_SLOW, user_fields};
 use quartet_node::{text_file, words};
 use quartet_units::grouped;
 
+use super::file::{Fault, UserFile};
+use super::secrets_file::SecretsFile;
 use crate::commands::style::WARNING;
 use crate::commands::target::Target;
-use crate::new_file;
 
 /// The largest file in bytes: two million users with long notes. It is checked whole before anything is sent.
 const LARGEST: u64 = 1 << 30;
@@ -33,14 +36,16 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Add or change many users from a file
 ///
-/// The whole file is checked first. What it does not say about a user stays as it is. It is one of:
-///   a table (CSV)     with headings out of: name, password, secret, hash, groups, client_ids, only_own_client_ids, until, note, disabled
-///   lines of JSON     as `quartet user export` prints them
+/// The whole file is checked first. Fields that it omits are unchanged. The file has one of these formats:
+///   a table (CSV)     with headings out of: name, password, secret, hash, groups, client_ids, only_own_client_ids, until, note, disabled,
+///                     no_secret. A title above them and further columns are ignored
+///   lines of JSON     as `quartet user export` prints them; or one JSON array
 ///   plain lines       NAME, NAME:PASSWORD or NAME:HASH, as in a password file
 ///
-/// A password costs 20 ms to hash. A secret is random text of 128 bits or more, and costs nothing.
+/// Hashing a password takes 20 ms. A secret is random text of 128 bits or more, and needs no slow hash.
+/// Importing a user's current password changes nothing. A file may have at most 2,000,000 users and 1 GiB.
 ///
-/// Exit codes: 0 all users are imported; 1 the file has faults, or the import stopped. Run it again then.
+/// Exit codes: 0 all users are imported; 1 the file has errors, or the import stopped. In that case, run it again.
 ///
 /// Examples:
 ///   quartet user import presses.csv --secrets secrets.txt
@@ -64,10 +69,16 @@ pub(crate) struct Arguments {
     #[arg(long)]
     scram: bool,
 
-    /// The group of the users for which the file names none. Repeat it for more
+    /// Group for users that have none in the file; may be repeated
     #[arg(long = "group", value_name = "NAME")]
     groups: Vec<String>,
 
+    /// Ignore this CSV column; may be repeated
+    #[arg(long = "ignore-column", value_name = "HEADING")]
+    ignored_columns: Vec<String>,
+    /// Let new users take over the sessions left by removed users of the same names
+    #[arg(long)]
+    keep_sessions: bool,
     /// Only check the file
     #[arg(long)]
     dry_run: bool,
@@ -77,50 +88,99 @@ pub(crate) struct Arguments {
 }
 
 pub(super) async fn run(arguments: Arguments) -> anyhow::Result<()> {
-    let mut users = read(&arguments)?;
-    let all = words::count(users.len() as u64, "user");
-    if arguments.dry_run {
-        return Ok(writeln!(anstream::stdout(), "{all} without a fault; nothing is imported")?);
+    let (path, text) = (arguments.file.display(), read(&arguments.file)?);
+    let refused = |faults: Vec<Fault>| {
+        anyhow!(
+            "{}nothing is imported",
+            String::from_iter(faults.iter().map(|(line, fault)| format!("{path}:{line}: {fault}\n")))
+        )
+    };
+    let file = UserFile::open(&text, arguments.generated, &arguments.ignored_columns)
+        .map_err(|fault| refused(vec![fault]))?;
+    let names = file.check().map_err(refused)?;
+    ensure!(!names.is_empty(), "{path}: there is no user in it");
+    if !file.passed_over().is_empty() {
+        warn(&format!("these columns are not read: {:?}", file.passed_over()))?;
     }
-    let mut member = arguments.target.serving().await?;
-    let mut secrets = arguments.secrets.as_deref().map(SecretsFile::create).transpose()?;
-    let (mut progress, mut added, mut without_secret) = (Progress::new(users.len()), 0, 0);
-    let mut rest = users.as_mut_slice();
-    while !rest.is_empty() {
-        let size = batch_size(rest, arguments.scram);
-        let mut batch: Vec<_> =
-            rest.split_off_mut(..size).into_iter().flatten().map(std::mem::take).collect();
-        prepare(&mut batch, secrets.is_some(), arguments.scram)?;
-        let batch = UserBatch { users: batch };
-        let answer = send(&arguments.target, &mut member, &batch).await;
-        let answer = answer
-            .map_err(|error| anyhow!("{error}; {} of {all} are imported", grouped(progress.done as u64)))?;
-        secrets.iter_mut().try_for_each(|file| file.add(&batch, &answer))?;
-        answer
-            .warnings
-            .iter()
-            .try_for_each(|warning| writeln!(anstream::stderr(), "{WARNING}{warning}{WARNING:#}"))?;
-        (added, without_secret) = (added + answer.added, without_secret + answer.without_secret);
-        progress.add(size);
-    }
-    drop(progress);
-    if without_secret > 0 {
-        let hint = "they need a certificate or a JWT, or another import with --secrets FILE";
-        writeln!(
-            anstream::stderr(),
-            "{WARNING}{} without a secret: {hint}{WARNING:#}",
-            words::count(without_secret, "user")
-        )?;
-    }
-    let summary = format!("{all} imported, {} of them new", grouped(added));
-    match secrets {
-        Some(SecretsFile(None)) => Ok(writeln!(anstream::stderr(), "{summary}")?),
-        Some(SecretsFile(Some(_))) | None => Ok(writeln!(anstream::stdout(), "{summary}")?),
+    let all = words::count(names.len() as u64, "user");
+    let summary = match arguments.dry_run {
+        true => format!("{all} without a fault; nothing is imported"),
+        false => format!("{all} imported, {} of them new", grouped(import(&arguments, &file, names).await?)),
+    };
+    match arguments.secrets.as_deref() == Some(Path::new("-")) && !arguments.dry_run {
+        true => Ok(writeln!(anstream::stderr(), "{summary}")?),
+        false => Ok(writeln!(anstream::stdout(), "{summary}")?),
     }
 }
 
-fn read(arguments: &Arguments) -> anyhow::Result<Vec<UserFields>> {
-    let path = arguments.file.as_path();
+/// Returns the number of new users.
+async fn import(arguments: &Arguments, file: &UserFile<'_>, names: Vec<String>) -> anyhow::Result<u64> {
+    let mut member = arguments.target.serving().await?;
+    let mut secrets = arguments.secrets.as_deref().map(SecretsFile::open).transpose()?;
+    let (mut progress, mut added, mut without_secret) = (Progress::new(names.len()), 0, 0);
+    let with_secret = with_secret(&member, names).await?;
+    let mut users = file.users().map(|user| with_flags(user, arguments)).peekable();
+    while users.peek().is_some() {
+        let mut batch = UserBatch { users: next_batch(&mut users) };
+        let generated = prepare(&mut batch.users, &with_secret, secrets.as_mut())?;
+        let answer = send(&arguments.target, &mut member, &batch).await;
+        let answer = answer.map_err(|error| {
+            anyhow!(
+                "{error}; {} of {} are imported",
+                grouped(progress.done as u64),
+                words::count(progress.all as u64, "user")
+            )
+        })?;
+        for name in answer.kept.iter().filter(|name| generated.contains(*name)) {
+            warn(&format!(
+                "{name:?} has got a secret from another command meanwhile; the one written for it does not count"
+            ))?;
+        }
+        answer.warnings.iter().try_for_each(|warning| warn(warning))?;
+        (added, without_secret) = (added + answer.added, without_secret + answer.without_secret);
+        progress.add(batch.users.len());
+    }
+    drop(progress);
+    secrets.map(SecretsFile::finish).transpose()?;
+    if without_secret > 0 {
+        let hint = "they need a certificate or a JWT, or another import with --secrets FILE";
+        warn(&format!("{} without a secret: {hint}", words::count(without_secret, "user")))?;
+    }
+    Ok(added)
+}
+
+fn warn(text: &str) -> std::io::Result<()> {
+    writeln!(anstream::stderr(), "{WARNING}{text}{WARNING:#}")
+}
+
+/// The users among the sorted `names` that have a secret in the cluster. Pages without any of them are skipped.
+async fn with_secret(member: &Member, names: Vec<String>) -> anyhow::Result<HashSet<String>> {
+    let (mut found, mut from) = (HashSet::new(), String::new());
+    while let Some(mut before) = names.get(names.partition_point(|name| *name <= from)).cloned() {
+        before.pop();
+        let page = member.ask(ListUsers { from: from.max(before), ..ListUsers::default() }).await?;
+        found.extend(
+            page.users
+                .into_iter()
+                .filter(|user| !user.secrets.is_empty() && names.binary_search(&user.name).is_ok())
+                .map(|user| user.name),
+        );
+        let Some(next) = page.next else { break };
+        from = next;
+    }
+    Ok(found)
+}
+
+fn with_flags(mut user: UserFields, arguments: &Arguments) -> UserFields {
+    if !arguments.groups.is_empty() && user.groups.as_ref().is_none_or(Vec::is_empty) {
+        user.groups = Some(arguments.groups.clone());
+    }
+    user.scram |= arguments.scram;
+    user.keep_sessions |= arguments.keep_sessions;
+    user
+}
+
+fn read(path: &Path) -> anyhow::Result<String> {
     let text = match path == Path::new("-") {
         true => {
             let mut bytes = Vec::new();
@@ -135,46 +195,50 @@ fn read(arguments: &Arguments) -> anyhow::Result<Vec<UserFields>> {
         }
         false => text_file::read(path, LARGEST),
     };
-    let text = text.map_err(|fault| anyhow!(fault.at(path)))?;
-    let mut users = super::file::read(&text, arguments.generated).map_err(|faults| {
-        let lines: Vec<_> =
-            faults.iter().map(|(line, fault)| format!("{}:{line}: {fault}", path.display())).collect();
-        anyhow!("{}\nnothing is imported", lines.join("\n"))
-    })?;
-    ensure!(!users.is_empty(), "{}: there is no user in it", path.display());
-    for user in users
-        .iter_mut()
-        .filter(|user| !arguments.groups.is_empty() && user.groups.as_ref().is_none_or(Vec::is_empty))
-    {
-        user.groups = Some(arguments.groups.clone());
-    }
-    Ok(users)
+    text.map_err(|fault| anyhow!(fault.at(path)))
 }
 
-fn batch_size(users: &[UserFields], scram: bool) -> usize {
+fn next_batch(users: &mut Peekable<impl Iterator<Item = UserFields>>) -> Vec<UserFields> {
     let (mut bytes, mut slow) = (0, 0);
-    let fits = |user: &&UserFields| {
+    // One user alone always fits.
+    let mut fits = |user: &UserFields| {
         let lists = user.groups.iter().chain(&user.client_ids).flatten();
         bytes += user.name.len()
             + lists.chain(&user.note).chain(&user.hash).chain(&user.secret).map(String::len).sum::<usize>();
-        slow += usize::from(scram || user_fields::is_slow(user));
+        slow += usize::from(user.scram || user_fields::is_slow(user));
         bytes <= BATCH_BYTES && slow <= MAXIMUM_SLOW
     };
-    users.iter().take(MAXIMUM_EDITS).take_while(fits).count().max(1)
+    std::iter::from_fn(|| users.next_if(&mut fits)).take(MAXIMUM_EDITS).collect()
 }
 
-/// Generates the missing secrets, and hashes passwords on all cores of this machine, so that the node has none to hash.
-fn prepare(batch: &mut [UserFields], generates: bool, scram: bool) -> anyhow::Result<()> {
-    for user in batch.iter_mut() {
-        if generates
-            && [&user.password, &user.secret, &user.hash].iter().all(|given| given.is_none())
-            && !user.no_secret
-        {
-            (user.secret, user.keep_secret) = (Some(secret::generate()), true);
+/// Gives the users that have no secret yet what the node stores. Returns those whose secret is generated. The others keep their passwords,
+/// which only the node can compare with the present ones.
+fn prepare(
+    batch: &mut [UserFields],
+    with_secret: &HashSet<String>,
+    mut secrets: Option<&mut SecretsFile>,
+) -> anyhow::Result<HashSet<String>> {
+    let (mut generated, mut slow) = (HashSet::new(), Vec::new());
+    for user in batch {
+        let says_nothing = user.secret.is_none() && user.hash.is_none() && !user.no_secret;
+        // A node of 0.4.0 would end a secret that is to be kept.
+        user.no_secret &= !user.keep_secret;
+        if with_secret.contains(&user.name) {
+            continue;
         }
-        user.scram |= scram;
+        if user.password.is_some() {
+            slow.push(user);
+        } else if says_nothing && let Some(secrets) = &mut secrets {
+            (user.secret, user.keep_secret) = (Some(secrets.secret_for(&user.name)), true);
+            generated.insert(user.name.clone());
+        }
     }
-    let mut slow: Vec<_> = batch.iter_mut().filter(|user| user.password.is_some()).collect();
+    secrets.map(SecretsFile::sync).transpose()?;
+    hash_passwords(slow).map(|()| generated)
+}
+
+/// On all cores of this machine, so that the node has less to do.
+fn hash_passwords(mut slow: Vec<&mut UserFields>) -> anyhow::Result<()> {
     let share = slow.len().div_ceil(std::thread::available_parallelism().map_or(1, NonZeroUsize::get)).max(1);
     let hash = |user: &mut &mut UserFields| {
         user.hash =
@@ -210,41 +274,13 @@ async fn send(target: &Target, member: &mut Member, batch: &UserBatch) -> anyhow
     }
 }
 
-/// Where generated secrets go; `None` is standard output.
-struct SecretsFile(Option<File>);
-
-impl SecretsFile {
-    fn create(path: &Path) -> anyhow::Result<Self> {
-        let file = (path != Path::new("-")).then(|| new_file::create(path, new_file::PRIVATE)).transpose();
-        file.map(Self).with_context(|| format!("{}: it cannot be made; name a new file", path.display()))
-    }
-
-    /// Writes those that are in force.
-    fn add(&mut self, batch: &UserBatch, answer: &ImportedUsers) -> anyhow::Result<()> {
-        let kept: HashSet<_> = answer.kept.iter().collect();
-        let new = batch.users.iter().filter(|user| user.keep_secret && !kept.contains(&user.name));
-        let text: String =
-            new.filter_map(|user| Some(format!("{}:{}\n", user.name, user.secret.as_ref()?))).collect();
-        let written = match &mut self.0 {
-            Some(file) => file.write_all(text.as_bytes()).and_then(|()| file.sync_data()),
-            None => std::io::stdout().write_all(text.as_bytes()),
-        };
-        written.with_context(|| {
-            format!(
-                "the secrets from {:?} on are not written; quartet user passwd makes new ones",
-                batch.users[0].name
-            )
-        })
-    }
-}
-
 /// One line on a terminal that is overwritten; elsewhere a line now and then.
 struct Progress {
     done: usize,
     all: usize,
     begun: Instant,
     shown: Instant,
-    is_terminal: bool,
+    spinner: ProgressBar,
 }
 
 impl Progress {
@@ -254,32 +290,25 @@ impl Progress {
             all,
             begun: Instant::now(),
             shown: Instant::now(),
-            is_terminal: std::io::stderr().is_terminal(),
+            spinner: ProgressBar::new_spinner(),
         }
     }
 
     fn add(&mut self, users: usize) {
         self.done += users;
-        let (pause, before, after) = if self.is_terminal { (200, "\r", "\x1b[K") } else { (2000, "", "\n") };
+        let pause = if self.spinner.is_hidden() { 2000 } else { 200 };
         if self.shown.elapsed() >= Duration::from_millis(pause) {
             self.shown = Instant::now();
             let left = self.begun.elapsed().as_secs_f64() * (self.all - self.done) as f64 / self.done as f64;
             let [done, all] = [self.done, self.all].map(|count| grouped(count as u64));
-            // It does not matter whether this can be written.
-            write!(
-                std::io::stderr(),
-                "{before}{done} of {all} users, about {} left{after}",
-                words::span(left.ceil() as u64 * 1000)
-            )
-            .ok();
-        }
-    }
-}
-
-impl Drop for Progress {
-    fn drop(&mut self) {
-        if self.is_terminal {
-            write!(std::io::stderr(), "\r\x1b[K").ok();
+            let line =
+                format!("{done} of {all} users, about {} left", words::span(left.ceil() as u64 * 1000));
+            if self.spinner.is_hidden() {
+                // A closed standard error needs no progress.
+                writeln!(std::io::stderr(), "{line}").ok();
+            } else {
+                self.spinner.set_message(line);
+            }
         }
     }
 }

@@ -11,7 +11,7 @@ use crate::commands::style::{BAD, GOOD};
 use crate::commands::table::{Align, Cell, Table, escaped, escaped_name};
 use crate::commands::target::Target;
 
-/// Which users.
+/// The flags that select users.
 #[derive(Args, Debug)]
 struct Selection {
     /// Only users with this text in their name, their note or a client id
@@ -73,6 +73,9 @@ pub(crate) struct Show {
 #[derive(Args, Debug)]
 #[command(verbatim_doc_comment)]
 pub(crate) struct Export {
+    /// Print CSV instead
+    #[arg(long)]
+    csv: bool,
     #[command(flatten)]
     selection: Selection,
 }
@@ -106,6 +109,9 @@ impl Show {
 
 impl Export {
     pub(super) async fn run(self) -> anyhow::Result<()> {
+        if self.csv {
+            return self.print_table().await;
+        }
         let mut out = BufWriter::new(std::io::stdout());
         let write = |page: Users, _: &_| {
             for user in page.users {
@@ -116,10 +122,56 @@ impl Export {
         pages::each(self.selection.pages().await?, write).await?;
         Ok(out.flush()?)
     }
+
+    async fn print_table(self) -> anyhow::Result<()> {
+        let (pages, mut out) = (self.selection.pages().await?, csv::Writer::from_writer(std::io::stdout()));
+        // Without the byte order mark, Excel does not read UTF-8.
+        out.write_record([
+            "\u{feff}name",
+            "groups",
+            "client_ids",
+            "only_own_client_ids",
+            "until",
+            "note",
+            "disabled",
+            "no_secret",
+        ])?;
+        pages::each(pages, |page: Users, _: &_| {
+            page.users.into_iter().try_for_each(|user| Ok(out.write_record(cells(user)?)?))
+        })
+        .await?;
+        Ok(out.flush()?)
+    }
+}
+
+fn cells(user: User) -> anyhow::Result<[String; 8]> {
+    let is_plain = !user.name.starts_with('#')
+        && user.groups.iter().chain(&user.client_ids).all(|name| !name.contains([',', ';']));
+    anyhow::ensure!(
+        is_plain,
+        "a table cannot hold {:?}: # begins a comment, and , and ; divide lists; leave --csv out",
+        user.name
+    );
+    let [only_own, disabled, no_secret] =
+        [user.only_own_client_ids, user.disabled, user.secrets.is_empty()].map(|flag| flag.to_string());
+    Ok([
+        user.name,
+        user.groups.join(";"),
+        user.client_ids.join(";"),
+        only_own,
+        user.until.unwrap_or_default(),
+        user.note,
+        disabled,
+        no_secret,
+    ]
+    .map(super::records::guarded))
 }
 
 fn fields(user: User) -> UserFields {
     UserFields {
+        // An import neither generates a secret for it, nor ends one that it has got since.
+        no_secret: user.secrets.is_empty(),
+        keep_secret: user.secrets.is_empty(),
         name: user.name,
         groups: Some(user.groups),
         client_ids: Some(user.client_ids),

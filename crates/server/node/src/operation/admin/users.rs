@@ -1,15 +1,18 @@
 //! Adds, changes and removes users. Secrets are hashed here, before anything is proposed.
 
+mod heirs;
 mod import;
 mod list;
+mod scope;
 
 use quartet_admin::Perform;
 use quartet_admin::users::{
     AddUser, ChangeUser, ChangedUser, DisableUser, EnableUser, EndSecret, NewSecret, RemoveUser, SetSecret,
-    UserFields,
+    UserFields, WhichSecret,
 };
 use quartet_broker::{
-    Changed, Expects, Obstacle, RegistryChange, SecretEdit, SecretHash, Unchanged, UserEdit,
+    Broker, Changed, Expects, Obstacle, RegistryChange, SecretEdit, SecretHash, Timestamp, Unchanged,
+    UserEdit,
 };
 use tonic::Status;
 
@@ -26,6 +29,7 @@ impl Perform<AddUser> for Service {
     async fn perform(&self, AddUser { body: mut fields }: AddUser) -> Result<ChangedUser, Status> {
         user_fields::check(&fields).map_err(Status::invalid_argument)?;
         self.clock().read_future_end(fields.until.as_deref()).map_err(Status::invalid_argument)?;
+        self.check_heirs(std::slice::from_ref(&fields)).await?;
         let (subject, secret, first) =
             (user_fields::in_words(&fields), generate(&mut fields), self.first_user_warning());
         let edit = UserEdit { expects: Expects::Absent, ..self.edit_of(&fields).await? };
@@ -87,24 +91,46 @@ impl Perform<EnableUser> for Service {
 
 impl Perform<SetSecret> for Service {
     async fn perform(&self, SetSecret { name, body }: SetSecret) -> Result<ChangedUser, Status> {
-        let NewSecret { password, secret, scram, keep_old_until } = body;
-        let mut fields = UserFields { password, secret, scram, ..UserFields::default() };
+        let NewSecret { password, secret, scram, keep_old_until, replace } = body;
+        let mut fields = UserFields { name: name.clone(), password, secret, scram, ..UserFields::default() };
         user_fields::check_values(&fields).map_err(Status::invalid_argument)?;
         let old_until = keep_old_until.as_deref().map(|until| self.clock().read_future_end(Some(until)));
         let old_until = old_until.transpose().map_err(Status::invalid_argument)?;
-        let present = self.replica().read(|broker| broker.registry().users().get(&name)?.secret.clone());
-        let beside = present.as_ref().filter(|_| old_until.is_some()).and_then(secret::scram_keys);
+        let present = self.replica().read(|broker| secrets_of(broker, &name));
+        let beside = present.first().filter(|_| old_until.is_some()).and_then(secret::scram_keys);
         let secret = generate(&mut fields);
-        let change = self.hash(&fields, beside).await?.map(|hash| match old_until {
-            Some(until) => SecretEdit::Rotate(hash, until),
-            None => SecretEdit::Replace(hash),
-        });
+        let hash = self.hash(&fields, beside).await?.ok_or_else(|| Status::internal("no secret was made"))?;
+        let changes = match old_until {
+            Some(until) => rotation(hash, until, &present, replace)?,
+            None => vec![SecretEdit::Replace(hash)],
+        };
         let subject =
             keep_old_until.map_or_else(|| name.clone(), |until| format!("{name}; the old one until {until}"));
-        let changed = self
-            .edit_user(("user passwd", &subject), UserEdit { secret: change, ..of(&name) }, Reach::Withdraws)
-            .await?;
-        Ok(ChangedUser { secret, ..changed })
+        let edits = changes.into_iter().map(|change| UserEdit {
+            secret: Some(change),
+            expects: Expects::Present,
+            ..of(&name)
+        });
+        self.edit_users(("user passwd", &subject), edits.collect(), Reach::Withdraws).await?;
+        Ok(ChangedUser { user: self.user(&name), secret, warnings: Vec::new() })
+    }
+}
+
+/// The edits that put a new secret beside a present one. Of two present ones, only the operator knows which the devices use.
+fn rotation(
+    new: SecretHash,
+    until: Option<Timestamp>,
+    present: &[SecretHash],
+    replace: Option<WhichSecret>,
+) -> Result<Vec<SecretEdit>, Status> {
+    match (present, replace) {
+        ([newer, _], None) if *newer != new => Err(refused(
+            "it has two secrets already, and one would end; add --replace older if no device uses that one any more, or --replace newer if that one was lost",
+        )),
+        ([newer, older], Some(WhichSecret::Newer)) if *newer != new => {
+            Ok(vec![SecretEdit::Replace(older.clone()), SecretEdit::Rotate(new, until)])
+        }
+        _ => Ok(vec![SecretEdit::Rotate(new, until)]),
     }
 }
 
@@ -117,6 +143,7 @@ impl Perform<EndSecret> for Service {
 
 impl Perform<RemoveUser> for Service {
     async fn perform(&self, RemoveUser { name }: RemoveUser) -> Result<ChangedUser, Status> {
+        self.check_scope(&[of(&name)])?;
         let has_other_source = self.user(&name).is_some_and(|user| user.secrets.is_empty())
             || self.handle.context.authentication.has_file_user(&name);
         let change = (RegistryChange::RemoveUser(name.as_str().into()), Reach::Withdraws);
@@ -125,7 +152,7 @@ impl Perform<RemoveUser> for Service {
         let warnings = [
             has_other_source.then(|| "a certificate, a JWT or a file may still prove this name; quartet ban add --user keeps it out".to_owned()),
             (sessions > 0).then(|| {
-                format!("it has {}, which a new user of this name would get; quartet session delete ends one", words::count(sessions, "session"))
+                format!("it has {}, for which messages are still kept; quartet session delete ends one", words::count(sessions, "session"))
             }),
         ];
         Ok(ChangedUser { user: None, secret: None, warnings: warnings.into_iter().flatten().collect() })
@@ -146,12 +173,18 @@ impl Service {
         if !user_fields::is_slow(fields) {
             return user_fields::hash(fields, None).map_err(Status::internal);
         }
-        let fields = fields.clone();
+        let (fields, present) =
+            (fields.clone(), self.replica().read(|broker| secrets_of(broker, &fields.name)));
         let hash = self
             .handle
             .context
             .authentication
-            .hash(move || user_fields::hash(&fields, beside.as_ref()))
+            .hash(move || {
+                user_fields::same_secret(&fields, &present).map_or_else(
+                    || user_fields::hash(&fields, beside.as_ref()),
+                    |same| Ok(Some(same.clone())),
+                )
+            })
             .await;
         hash.map_err(|_| Status::resource_exhausted("too many passwords wait for their hash; try again"))?
             .map_err(Status::internal)
@@ -174,6 +207,7 @@ impl Service {
         edits: Vec<UserEdit>,
         reach: Reach,
     ) -> Result<Changed, Status> {
+        self.check_scope(&edits)?;
         let names: Vec<_> = edits.iter().map(|edit| edit.name.clone()).collect();
         let explain = |Unchanged { why, edit }| {
             let name = names.get(edit as usize).map_or("", |name| name);
@@ -202,6 +236,11 @@ impl Service {
         (is_first && !self.handle.context.authentication.has_other_sources())
             .then(|| "this is the first user: from now on every user name is checked, also where anonymous clients are allowed".to_owned())
     }
+}
+
+/// The secrets of a user that count, the newer one first.
+fn secrets_of(broker: &Broker, name: &str) -> Vec<SecretHash> {
+    broker.registry().users().get(name).iter().flat_map(|user| user.secrets(broker.date())).cloned().collect()
 }
 
 fn of(name: &str) -> UserEdit {

@@ -4,10 +4,12 @@ use std::collections::HashSet;
 
 use quartet_admin::Perform;
 use quartet_admin::users::{ImportUsers, ImportedUsers, UserFields};
-use quartet_broker::{Broker, MAXIMUM_EDITS, SecretEdit, User, UserEdit};
+use quartet_broker::{Broker, MAXIMUM_EDITS, SecretEdit, SecretHash, User, UserEdit};
 use tonic::Status;
 
+use super::secrets_of;
 use crate::authentication::secret;
+use crate::operation::admin::actor::LONGEST_SUBJECT;
 use crate::operation::admin::registry::Reach;
 use crate::operation::admin::scan::in_turn;
 use crate::operation::admin::service::Service;
@@ -26,14 +28,20 @@ impl Perform<ImportUsers> for Service {
                 "one request takes {MAXIMUM_EDITS} users, and {MAXIMUM_SLOW} of them with a password or scram; send the rest in another"
             )));
         }
+        let present = self
+            .replica()
+            .read(|broker| Vec::from_iter(users.iter().map(|fields| secrets_of(broker, &fields.name))));
+        self.check_heirs(&users).await?;
         let prepare = move || {
             let mut names = HashSet::new();
-            let edit = |fields: &UserFields| {
+            let edit = |fields: &UserFields, present: &[SecretHash]| {
                 user_fields::check(fields)?;
-                user_fields::edit(fields, user_fields::hash(fields, None)?, clock)
+                // During a change of secrets, a table with either of them changes nothing.
+                let is_new = user_fields::same_secret(fields, present).is_none();
+                user_fields::edit(fields, if is_new { user_fields::hash(fields, None)? } else { None }, clock)
             };
             let edits = users.iter().enumerate().map(|(place, fields)| match names.insert(&fields.name) {
-                true => edit(fields).map_err(|fault| format!("users[{place}]: {fault}")),
+                true => edit(fields, &present[place]).map_err(|fault| format!("users[{place}]: {fault}")),
                 false => Err(format!("users[{place}]: {:?} comes twice; remove one", fields.name)),
             });
             edits.collect::<Result<Vec<_>, _>>().map(|edits| (users, edits))
@@ -49,7 +57,7 @@ impl Perform<ImportUsers> for Service {
                 });
             }
             [one] => user_fields::in_words(one),
-            [first, .., last] => format!("{} users: {} … {}", users.len(), first.name, last.name),
+            many => self.batch_in_words(many.len(), &edits),
         };
         let (warnings, all_new) = (
             self.first_user_warning(),
@@ -76,6 +84,23 @@ impl Perform<ImportUsers> for Service {
             without_secret: all().filter(|(.., user)| user.secret.is_none()).count() as u64,
             warnings: warnings.into_iter().collect(),
         })
+    }
+}
+
+impl Service {
+    /// Names the users that change. The audit trail has room for some hundred, so the log gets all of them.
+    fn batch_in_words(&self, count: usize, edits: &[UserEdit]) -> String {
+        let changes = |broker: &Broker, edit: &UserEdit| {
+            broker.registry().users().get(&edit.name).is_none_or(|user| edit.changes(user, broker.date()))
+        };
+        let names = self.replica().read(|broker| {
+            Vec::from_iter(edits.iter().filter(|edit| changes(broker, edit)).map(|edit| &*edit.name))
+        });
+        let words = format!("{count} users, {} of them new or changed: {}", names.len(), names.join(", "));
+        if words.len() > LONGEST_SUBJECT {
+            tracing::info!("user import of {words}");
+        }
+        words
     }
 }
 

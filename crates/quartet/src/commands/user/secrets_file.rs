@@ -1,0 +1,101 @@
+//! The file of `quartet user import --secrets`. A secret is on disk before the cluster gets it, so an interruption loses none.
+//!
+//! `FILE.unfinished` stands beside it until the import is complete. Then the same command goes on, with the secrets that are there.
+
+use std::collections::HashMap;
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+
+use anyhow::Context;
+use quartet_node::authentication::secret;
+
+use crate::new_file::{self, PRIVATE};
+
+#[derive(Default)]
+pub(super) struct SecretsFile {
+    /// With its mark. `None` is standard output.
+    file: Option<(File, PathBuf)>,
+    /// The secrets that an interrupted import has written.
+    earlier: HashMap<String, String>,
+    unwritten: String,
+}
+
+impl SecretsFile {
+    pub(super) fn open(path: &Path) -> anyhow::Result<Self> {
+        if path == Path::new("-") {
+            return Ok(Self::default());
+        }
+        Self::of_file(path).with_context(|| format!("{}: it cannot be made; name a new file", path.display()))
+    }
+
+    fn of_file(path: &Path) -> io::Result<Self> {
+        let mut mark = path.to_owned();
+        mark.as_mut_os_string().push(".unfinished");
+        let (file, mut text) = if mark.exists() && path.symlink_metadata().is_ok_and(|about| about.is_file())
+        {
+            (File::options().append(true).open(path)?, fs::read_to_string(path)?)
+        } else {
+            let file = new_file::create(path, PRIVATE)?;
+            if !mark.exists() {
+                new_file::write(&mark, "", PRIVATE)?;
+            }
+            (file, String::new())
+        };
+        // The secret of a line without its end was never sent.
+        text.truncate(text.rfind('\n').map_or(0, |end| end + 1));
+        file.set_len(text.len() as u64)?;
+        let earlier = text
+            .lines()
+            .filter_map(|line| line.rsplit_once(':'))
+            .map(|(name, secret)| (name.to_owned(), secret.to_owned()));
+        Ok(Self { file: Some((file, mark)), earlier: earlier.collect(), unwritten: String::new() })
+    }
+
+    /// The secret for a user that has none. Call [`sync`](Self::sync) before it is sent.
+    pub(super) fn secret_for(&mut self, name: &str) -> String {
+        self.earlier.remove(name).unwrap_or_else(|| {
+            let secret = secret::generate();
+            self.unwritten.extend([name, ":", &secret, "\n"]);
+            secret
+        })
+    }
+
+    pub(super) fn sync(&mut self) -> anyhow::Result<()> {
+        let text = std::mem::take(&mut self.unwritten);
+        let written = match &mut self.file {
+            Some((file, _)) => file.write_all(text.as_bytes()).and_then(|()| file.sync_data()),
+            None => io::stdout().write_all(text.as_bytes()),
+        };
+        // Not as a cause: `main` would take a closed pipe for success.
+        written.map_err(|error| {
+            anyhow::anyhow!("the secrets cannot be written: {error}; fix that, and run the import again")
+        })
+    }
+
+    pub(super) fn finish(self) -> io::Result<()> {
+        self.file.map_or(Ok(()), |(_, mark)| fs::remove_file(mark))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_unfinished_file_is_continued() -> anyhow::Result<()> {
+        let directory = tempfile::tempdir()?;
+        let path = directory.path().join("secrets");
+        let mut first = SecretsFile::open(&path)?;
+        let secret = first.secret_for("a:b");
+        first.unwritten += "torn:li";
+        first.sync()?;
+        let mut second = SecretsFile::open(&path)?;
+        let (same, new) = (second.secret_for("a:b"), second.secret_for("torn"));
+        second.sync()?;
+        second.finish()?;
+        assert_eq!((&same, fs::read_to_string(&path)?), (&secret, format!("a:b:{secret}\ntorn:{new}\n")));
+        assert!(SecretsFile::open(&path).is_err());
+        Ok(())
+    }
+}

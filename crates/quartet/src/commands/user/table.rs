@@ -1,0 +1,227 @@
+//! Reads users from a table with headings. What could be read in two ways is a fault.
+
+use quartet_admin::users::UserFields;
+
+use super::file::{Fault, Line};
+use super::local_date::DateOrder;
+use super::records::{Records, unguarded};
+
+pub(super) const COLUMNS: [&str; 11] = [
+    "name",
+    "password",
+    "secret",
+    "hash",
+    "groups",
+    "client_ids",
+    "only_own_client_ids",
+    "until",
+    "note",
+    "disabled",
+    "no_secret",
+];
+
+/// A further column with a word that begins so may say who gets in. It is not passed over unasked.
+const OF_ACCESS: [&str; 18] = [
+    "pass", "pw", "secret", "hash", "salt", "token", "group", "role", "enabl", "disabl", "activ", "inactiv",
+    "status", "lock", "block", "expir", "valid", "until",
+];
+
+/// The headings are among so many lines that are neither empty nor comments.
+const FIRST_LINES: usize = 10;
+
+pub(super) struct UserTable<'a> {
+    /// `None` for those that are passed over.
+    columns: Vec<Option<&'static str>>,
+    /// The headings of those.
+    pub(super) passed_over: Vec<String>,
+    separator: char,
+    rows: Records<'a>,
+    dates: DateOrder,
+}
+
+fn plain(heading: &str) -> String {
+    heading.to_lowercase().chars().filter(|letter| letter.is_alphanumeric()).collect()
+}
+
+/// The column of a heading, however its words are joined.
+pub(super) fn column(heading: &str) -> Option<&'static str> {
+    match heading.trim().to_lowercase().replace([' ', '\u{a0}', '-', '_'], "").as_str() {
+        "user" | "username" => Some("name"),
+        "group" => Some("groups"),
+        "clientid" => Some("client_ids"),
+        "notes" => Some("note"),
+        word => COLUMNS.into_iter().find(|known| known.bytes().filter(|byte| *byte != b'_').eq(word.bytes())),
+    }
+}
+
+fn may_decide_access(heading: &str) -> bool {
+    let is_misspelt =
+        |known: &&str| strsim::osa_distance(&plain(heading), &plain(known)) <= 1 + known.len() / 8;
+    let mut words = heading.split(|letter: char| !letter.is_alphanumeric()).map(plain);
+    COLUMNS.iter().any(is_misspelt)
+        || words.any(|word| OF_ACCESS.iter().any(|start| word.trim_start_matches("is").starts_with(start)))
+}
+
+fn filled(cells: &[String]) -> usize {
+    cells.iter().filter(|cell| !cell.trim().is_empty()).count()
+}
+
+/// The number of cells that are headings; 0 without that of the names.
+fn headings(cells: &[String]) -> usize {
+    let known = Vec::from_iter(cells.iter().filter_map(|cell| column(cell)));
+    if known.contains(&"name") { known.len() } else { 0 }
+}
+
+/// The line of the headings, their separator, and the headings.
+fn find_headings(text: &str) -> Result<Option<(usize, char, Vec<String>)>, Fault> {
+    let is_comment =
+        |line: &str| line.strip_prefix('#').is_some_and(|rest| !rest.starts_with([',', ';', '\t']));
+    // Excel may put a line before the headings that names the separator.
+    let lines = (1..)
+        .zip(text.lines())
+        .filter(|(_, line)| !line.trim().is_empty() && !is_comment(line.trim()) && !line.starts_with("sep="));
+    let lines = Vec::from_iter(lines.take(FIRST_LINES));
+    let cells = |line, separator| {
+        Records::new(line, 0, separator).find_map(|(_, cells)| cells.ok()).unwrap_or_default()
+    };
+    for (place, (number, line)) in lines.iter().enumerate() {
+        let readings = ['|', '\t', ';', ','].map(|separator| (separator, cells(line, separator)));
+        let Some((separator, found)) = readings.into_iter().max_by_key(|(_, cells)| headings(cells)) else {
+            continue;
+        };
+        // Further down, that is a line of a list or of a password file.
+        if headings(&found) == 0 || place > 0 && (found.len() == 1 || line.contains(':')) {
+            continue;
+        }
+        return match lines[..place]
+            .iter()
+            .find(|(_, title)| filled(&cells(title, separator)) >= filled(&found).max(2))
+        {
+            Some((title, _)) => Err((
+                *title,
+                format!(
+                    "it may be a title or a user, and the headings are in line {number}; remove it, or move it down"
+                ),
+            )),
+            None => Ok(Some((*number, separator, found))),
+        };
+    }
+    Ok(None)
+}
+
+impl<'a> UserTable<'a> {
+    /// `None` if the text has no headings. The columns in `ignored` are passed over, whatever their names.
+    pub(super) fn open(text: &'a str, ignored: &[String]) -> Result<Option<Self>, Fault> {
+        let Some((line, separator, mut found)) = find_headings(text)? else { return Ok(None) };
+        while found.pop_if(|heading| heading.trim().is_empty()).is_some() {}
+        let (mut columns, mut passed_over) = (Vec::new(), Vec::new());
+        for heading in found {
+            let is_wanted = ignored.iter().all(|other| plain(other) != plain(&heading));
+            let (known, remedy) = (
+                column(&heading).filter(|_| is_wanted),
+                format!("rename it, or add --ignore-column {heading:?}"),
+            );
+            match known {
+                Some(name) if columns.contains(&known) => {
+                    return Err((line, format!("{heading:?} is a second column for {name}; {remedy}")));
+                }
+                None if is_wanted && may_decide_access(&heading) => {
+                    return Err((
+                        line,
+                        format!("there is no column {heading:?}, only {}; {remedy}", COLUMNS.join(", ")),
+                    ));
+                }
+                None if is_wanted => passed_over.push(heading),
+                Some(_) | None => {}
+            }
+            columns.push(known);
+        }
+        let before: usize = text.split_inclusive('\n').take(line).map(str::len).sum();
+        let (rows, mut dates) = (Records::new(&text[before..], line + 1, separator), DateOrder::default());
+        if let Some(place) = columns.iter().position(|column| *column == Some("until")) {
+            rows.clone()
+                .filter_map(|(_, cells)| cells.ok()?.into_iter().nth(place))
+                .for_each(|cell| dates.see(cell.trim()));
+        }
+        Ok(Some(Self { columns, passed_over, separator, rows, dates }))
+    }
+
+    pub(super) fn lines(&self) -> impl Iterator<Item = Line> {
+        let mut follows_gap = false;
+        self.rows.clone().filter_map(move |(line, cells)| {
+            let follows_gap =
+                std::mem::replace(&mut follows_gap, cells.as_ref().is_ok_and(|cells| filled(cells) == 0));
+            Some((line, cells.and_then(|cells| self.user(&cells, follows_gap)).transpose()?))
+        })
+    }
+
+    /// `None` for an empty row and a comment.
+    fn user(&self, cells: &[String], follows_gap: bool) -> Result<Option<UserFields>, String> {
+        let is_row = |line: &str| line.matches(self.separator).count() + 1 >= self.columns.len();
+        if cells.iter().any(|cell| cell.lines().skip(1).any(is_row)) {
+            return Err("a cell goes on in the next line, which looks like a row; close its quotation mark"
+                .to_owned());
+        }
+        let is_comment =
+            cells[0].trim_start().starts_with('#') && (self.columns[0] == Some("name") || filled(cells) == 1);
+        if filled(cells) == 0 || is_comment {
+            return Ok(None);
+        }
+        if cells[0].starts_with('#') && self.columns[0] != Some("password") {
+            return Err("it may be a comment or a user; remove the row, or its #".to_owned());
+        }
+        let has_heading =
+            || cells.iter().any(|cell| cell.split([',', ';', '\t']).any(|part| column(part).is_some()));
+        if headings(cells) > 1
+            || cells.iter().any(|cell| cell.eq_ignore_ascii_case("name"))
+            || follows_gap && has_heading()
+        {
+            return Err(
+                "it looks like the headings of a second table; import each table from a file of its own"
+                    .to_owned(),
+            );
+        }
+        if filled(cells.get(self.columns.len()..).unwrap_or_default()) > 0 {
+            return Err("it has more cells than there are headings; put quotation marks around a cell that has the separator".to_owned());
+        }
+        let first = cells[0].trim();
+        let is_prose = first.contains(' ')
+            || plain(first).is_empty()
+            || ["total", "sum"].contains(&plain(first).as_str());
+        if is_prose && self.columns.len() > 1 && (cells.len() == 1 || follows_gap) {
+            return Err("it may be a user or a remark below the table; remove it, or give it all its cells and remove the empty line before it".to_owned());
+        }
+        let mut user = UserFields::default();
+        let mut known = self.columns.iter().zip(cells).filter_map(|(column, cell)| Some(((*column)?, cell)));
+        known.try_for_each(|(column, cell)| set(&mut user, column, cell, self.dates)).map(|()| Some(user))
+    }
+}
+
+/// An empty cell is an empty value, except for secrets and flags, which stay as they are.
+fn set(user: &mut UserFields, column: &str, raw: &str, dates: DateOrder) -> Result<(), String> {
+    let cell = unguarded(raw);
+    let (trimmed, filled) = (cell.trim(), |text: &str| (!text.is_empty()).then(|| text.to_owned()));
+    let list = || Some(cell.split([',', ';']).map(str::trim).filter_map(filled).collect());
+    let flag = || match trimmed.to_lowercase().as_str() {
+        "" => Ok(None),
+        "true" | "yes" | "1" | "y" | "wahr" => Ok(Some(true)),
+        "false" | "no" | "0" | "n" | "falsch" => Ok(Some(false)),
+        _ => Err(format!("{column} is true or false")),
+    };
+    match column {
+        "name" => trimmed.clone_into(&mut user.name),
+        "password" => user.password = filled(raw),
+        "secret" => user.secret = filled(raw.trim()),
+        "hash" => user.hash = filled(trimmed),
+        "groups" => user.groups = list(),
+        "client_ids" => user.client_ids = list(),
+        "only_own_client_ids" => user.only_own_client_ids = flag()?,
+        "until" if matches!(trimmed, "" | "never") => user.until = Some("never".to_owned()),
+        "until" => user.until = Some(dates.read(trimmed)?),
+        "note" => user.note = Some(trimmed.to_owned()),
+        "disabled" => user.disabled = flag()?,
+        "no_secret" if flag()? == Some(true) => (user.no_secret, user.keep_secret) = (true, true),
+        _ => {}
+    }
+    Ok(())
+}
