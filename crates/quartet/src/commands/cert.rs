@@ -1,9 +1,10 @@
-//! `quartet cert …`: a small certificate authority, for clusters without another one.
+//! `quartet cert …`: a small CA, for clusters without another one.
 
 mod authority;
 mod issue;
 mod renew;
 mod revoke;
+mod rotate;
 mod show;
 
 use std::path::PathBuf;
@@ -13,7 +14,7 @@ pub(super) use issue::host;
 
 use clap::{Args, Subcommand};
 
-/// Make, renew, revoke and show certificates, with a small authority of your own.
+/// Create, renew, revoke and show certificates, with a small CA of your own.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     Authority(authority::Arguments),
@@ -22,18 +23,19 @@ pub(crate) enum Command {
     Client(issue::ClientArguments),
     Renew(renew::Arguments),
     Revoke(revoke::Arguments),
+    Rotate(rotate::Arguments),
     Show(show::Arguments),
 }
 
-/// The directory of the authority.
+/// The directory of the CA.
 #[derive(Args, Debug)]
 struct AuthorityDir {
-    /// Directory of the authority and of the files it makes
+    /// Directory of the CA and of the files it makes
     #[arg(long, value_name = "DIR", default_value = "certs")]
     dir: PathBuf,
 }
 
-/// What all commands need that make certificates.
+/// The flags shared by all commands that issue certificates.
 #[derive(Args, Debug)]
 struct Issuance {
     #[command(flatten)]
@@ -52,6 +54,7 @@ pub(crate) fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Client(arguments) => issue::client(arguments),
         Command::Renew(arguments) => renew::run(&arguments),
         Command::Revoke(arguments) => revoke::run(&arguments),
+        Command::Rotate(arguments) => rotate::run(&arguments),
         Command::Show(arguments) => show::run(&arguments),
     }
 }

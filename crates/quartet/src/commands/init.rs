@@ -4,8 +4,14 @@ mod directory;
 mod kubernetes;
 mod next_steps;
 mod plan;
+mod public_certificate;
 mod questions;
 mod texts;
+pub(super) mod written;
+
+use quartet_node::configuration::node::NodeRole;
+
+use public_certificate::PublicCertificate;
 
 use std::io::Write;
 use std::net::IpAddr;
@@ -15,7 +21,7 @@ use std::process::ExitCode;
 use anyhow::ensure;
 use clap::Args;
 
-use super::import::check_unused;
+use super::new_directory::{self, check_unused};
 use super::shell::quoted;
 use crate::new_file::PRIVATE;
 use plan::{InitPlan, PlannedNode, Platform};
@@ -25,36 +31,50 @@ const USUAL_DIRECTORY: &str = "quartet-cluster";
 
 /// Write the files of a new cluster for production
 ///
-/// Each node gets its configuration and certificate, TLS for clients, an access list (ACL) that keeps each
-/// device to its own topics, and the console. The load balancer passes TLS through to the nodes. The
-/// command starts nothing: it prints the next commands, and the ports for the firewall.
+/// Each node gets its configuration and certificate, TLS for clients, an ACL that restricts each device to
+/// its own topics, and the console. The load balancer passes TLS through to the nodes. The command starts
+/// nothing: it prints the next commands, and the ports for the firewall.
 ///
-/// At a terminal it asks for what the flags leave out.
+/// In a terminal, the command prompts for values that the flags do not give.
 ///
 /// Examples:
 ///   quartet init
 ///   quartet init --node a=10.0.0.1 --node b=10.0.0.2 --node c=10.0.0.3 --balancer 10.0.0.10 --host mqtt.example.org
+///   quartet init --node a=10.0.1.1@room-a --node b=10.0.2.1@room-b --witness w=10.0.3.1@office --host mqtt.example.org
 ///   quartet init --compose --host mqtt.example.org
 ///   quartet init --kubernetes --host mqtt.example.org --image registry.example.org/quartet:0.5.0
 #[derive(Args, Debug)]
 #[command(verbatim_doc_comment)]
 pub(crate) struct Arguments {
-    /// A node, and the IP address or host name at which the others reach its machine; repeat it for each node
+    /// A node, and the IP address or host name at which the others reach its machine; repeat it for each node. With several sites,
+    /// write NAME=ADDRESS@SITE
     #[arg(long = "node", value_name = "NAME=ADDRESS", value_parser = PlannedNode::read, conflicts_with = "containers")]
     nodes: Vec<PlannedNode>,
 
-    /// The host name or IP address that clients connect to
-    #[arg(long, value_name = "HOST", value_parser = plan::read_host)]
-    host: Option<String>,
+    /// A node in a third site that only stores and votes, so that either of two server rooms may be lost
+    #[arg(long, value_name = "NAME=ADDRESS@SITE", value_parser = PlannedNode::read, requires = "nodes")]
+    witness: Option<PlannedNode>,
+    /// A node of a standby site, which follows the log until it is promoted; repeat it for three
+    #[arg(long, value_name = "NAME=ADDRESS@SITE", value_parser = PlannedNode::read, requires = "nodes")]
+    standby: Vec<PlannedNode>,
+    /// The host name or IP address that clients connect to; repeat it for further names
+    #[arg(long = "host", value_name = "HOST", value_parser = plan::read_host)]
+    hosts: Vec<String>,
+    /// Certificate chain (PEM) from a public CA, presented to clients. Connections between nodes still use the cluster's own CA
+    #[arg(long, value_name = "FILE", requires = "key")]
+    certificate: Option<PathBuf>,
+    /// The key of that certificate (PEM)
+    #[arg(long, value_name = "FILE", requires = "certificate")]
+    key: Option<PathBuf>,
 
     /// A new directory for the files [default: quartet-cluster]
     #[arg(long, value_name = "DIR")]
     into: Option<PathBuf>,
 
-    /// The IP address of the balancer's machine, which may be that of a node. The nodes then learn each client's address from it, and accept
-    /// clients only through it
+    /// The IP address of the balancer's machine, which may be that of a node. The nodes then learn each client's address from it, and
+    /// accept clients only through it. Repeat it for a balancer in each site
     #[arg(long, value_name = "IP", conflicts_with = "containers")]
-    balancer: Option<IpAddr>,
+    balancer: Vec<IpAddr>,
 
     /// Quartet's Debian package, to be installed with each node
     #[arg(long, value_name = "FILE", conflicts_with = "containers")]
@@ -74,8 +94,24 @@ pub(crate) struct Arguments {
 }
 
 pub(crate) fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
-    let Arguments { nodes, host, into, balancer, package, compose, kubernetes, image } = arguments;
-    let is_dialogue = host.is_none();
+    let Arguments {
+        mut nodes,
+        witness,
+        standby,
+        mut hosts,
+        certificate,
+        key,
+        into,
+        balancer,
+        package,
+        compose,
+        kubernetes,
+        image,
+    } = arguments;
+    nodes.extend(witness.map(|node| PlannedNode { role: NodeRole::Witness, ..node }));
+    nodes.extend(standby.into_iter().map(|node| PlannedNode { role: NodeRole::Standby, ..node }));
+    let (balancer, further_balancers) = (balancer.first().copied(), balancer.into_iter().skip(1).collect());
+    let is_dialogue = hosts.is_empty();
     let (platform, nodes) = if compose {
         (Platform::Compose, (1..=3).map(|number| PlannedNode::named(format!("node-{number}"))).collect())
     } else if kubernetes {
@@ -89,8 +125,13 @@ pub(crate) fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
             .map_err(|why| clap::Error::raw(clap::error::ErrorKind::ValueValidation, why + "\n"))?;
         (Platform::Machines(balancer), nodes)
     };
-    let host =
-        host.map_or_else(|| ask("--host", "Host name that clients connect to", plan::read_host), Ok)?;
+    if is_dialogue {
+        hosts.push(ask("--host", "Host name that clients connect to", plan::read_host)?);
+    }
+    let public = certificate
+        .zip(key)
+        .map(|(certificate, key)| PublicCertificate::read(&certificate, &key, &hosts))
+        .transpose()?;
     let into = match into {
         Some(into) => into,
         None if is_dialogue => {
@@ -107,8 +148,16 @@ pub(crate) fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
         );
     }
     let image = image.unwrap_or_else(|| format!("quartet:{}", env!("CARGO_PKG_VERSION")));
-    let plan = InitPlan { platform, nodes, host, image };
-    directory::write(&plan, &into, package.as_deref())?;
+    let plan = InitPlan {
+        platform,
+        nodes,
+        host: hosts.remove(0),
+        further_hosts: hosts,
+        further_balancers,
+        public,
+        image,
+    };
+    new_directory::fill(&into, || directory::write(&plan, &into, package.as_deref()))?;
     let (steps, kept) = (next_steps::text(&plan, &into, package.is_some())?, into.join("README.txt"));
     directory::write_file(&kept, &steps, PRIVATE)?;
     writeln!(

@@ -9,7 +9,7 @@ use super::AuthorityDir;
 use crate::certificate::authority::Authority;
 use crate::certificate::description;
 
-/// Make a private certificate authority, which signs the certificates of nodes, operators and clients
+/// Make a private CA, which signs the certificates of nodes, operators and clients
 ///
 /// Its key (authority.key) stays on this machine. Anybody who has it can join every cluster that trusts
 /// authority.pem. The key is not encrypted: protect it like a password.
@@ -24,7 +24,7 @@ pub(crate) struct Arguments {
     #[command(flatten)]
     dir: AuthorityDir,
 
-    /// Number of days that the authority is valid, and with it all certificates that it signs
+    /// Number of days that the CA is valid; the certificates that it signs stop working when it expires
     #[arg(long, value_name = "DAYS", default_value_t = 3650, value_parser = clap::value_parser!(u32).range(1..=36_500))]
     days: u32,
 }
@@ -35,7 +35,7 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<ExitCode> {
     let (certificate, key) = (pair.certificate.display(), pair.key.display());
     writeln!(
         anstream::stdout(),
-        "made {certificate}, an authority until {}, and its key\n\
+        "made {certificate}, a CA until {}, and its key\n\
          copy {certificate} to every node and operator; keep {key} here, and private\n\
          next, for each node and each operator:\n  quartet cert node NAME --dir {dir}\n  quartet cert operator NAME \
          --dir {dir}",

@@ -14,8 +14,8 @@ use crate::certificate::description;
 
 /// Make the certificate of a node, by which the other nodes recognise it
 ///
-/// Addresses do not matter between nodes. Name hosts only if a TLS listener uses the certificate as
-/// well: MQTT clients check the host name.
+/// Nodes do not check each other's host names. Give hosts only if a TLS listener uses the certificate as
+/// well, since MQTT clients do check the host name.
 ///
 /// Examples:
 ///   quartet cert node node-1
@@ -109,7 +109,7 @@ fn make(holder: &Holder, issuance: &Issuance) -> anyhow::Result<ExitCode> {
         )?,
         HolderRole::Client => writeln!(
             out,
-            "it is for listeners with client_authority = \"{trusted}\"; the client needs both files, and the authority of \
+            "it is for listeners with client_authority = \"{trusted}\"; the client needs both files, and the CA of \
              the listener's certificate"
         )?,
     }

@@ -1,5 +1,7 @@
 //! `quartet cert renew`.
 
+use clap::builder::ArgPredicate;
+
 use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -9,34 +11,53 @@ use clap::Args;
 use super::Issuance;
 use crate::certificate::authority::Authority;
 use crate::certificate::description;
+use crate::commands::init::written::{WrittenCluster, update_install};
 
 /// Extend the validity of certificates; holders and keys stay the same
 ///
 /// A running node notices the new certificate by itself. Open connections stay open.
 ///
 /// Examples:
+///   quartet cert renew --cluster quartet-cluster
 ///   quartet cert renew certs/node-1.pem
 ///   quartet cert renew certs/*.pem --days 90
 #[derive(Args, Debug)]
-#[command(verbatim_doc_comment)]
+#[command(verbatim_doc_comment, mut_arg("days", |days| days.default_value_if("cluster", ArgPredicate::IsPresent, "820")))]
 pub(crate) struct Arguments {
-    /// Certificates that this authority made, with their keys beside them
-    #[arg(value_name = "FILE", required = true)]
+    /// Certificates that this CA made, with their keys beside them
+    #[arg(value_name = "FILE", required_unless_present = "cluster")]
     files: Vec<PathBuf>,
+    /// Renew all node and operator certificates in this directory from `quartet init`, for 820 days unless --days is given
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["files", "dir"])]
+    cluster: Option<PathBuf>,
+    /// Host name or IP address to add to node certificates; may be repeated
+    #[arg(long = "host", value_name = "HOST", value_parser = super::host)]
+    hosts: Vec<String>,
 
     #[command(flatten)]
     issuance: Issuance,
 }
 
 pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<ExitCode> {
-    let authority = Authority::open(&arguments.issuance.dir.dir)?;
+    let Some(root) = &arguments.cluster else {
+        return renew(&Authority::open(&arguments.issuance.dir.dir)?, &arguments.files, arguments);
+    };
+    let cluster = WrittenCluster::open(root)?;
+    renew(&cluster.authority()?, &cluster.certificates()?, arguments)?;
+    cluster.hand_out()?;
+    writeln!(anstream::stdout(), "{}", cluster.next_step())?;
+    Ok(ExitCode::SUCCESS)
+}
+
+fn renew(authority: &Authority, files: &[PathBuf], arguments: &Arguments) -> anyhow::Result<ExitCode> {
     let mut out = anstream::stdout();
-    for file in &arguments.files {
+    for file in files {
         if file == authority.certificate() {
-            writeln!(out, "{} is the authority itself, and is not changed", file.display())?;
+            writeln!(out, "{} is the CA itself, and is not changed", file.display())?;
             continue;
         }
-        authority.renew(file, arguments.issuance.days)?;
+        authority.renew(file, arguments.issuance.days, &arguments.hosts)?;
+        update_install(&file.with_file_name("install"))?;
         writeln!(out, "{} is valid until {}", file.display(), description::end(file)?)?;
     }
     Ok(ExitCode::SUCCESS)

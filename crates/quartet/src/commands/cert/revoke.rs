@@ -9,7 +9,7 @@ use clap::Args;
 use super::AuthorityDir;
 use crate::certificate::authority::Authority;
 
-/// Revoke certificates before they end: listeners with this authority's revocation list refuse them
+/// Revoke certificates before they expire: listeners with this CA's revocation list refuse them
 ///
 /// The list is authority.crl beside authority.pem. Copy it to each node and set client_revocation_list
 /// there; a running node notices a new list by itself. Without a NAME the list is written unchanged;
@@ -21,7 +21,7 @@ use crate::certificate::authority::Authority;
 #[derive(Args, Debug)]
 #[command(verbatim_doc_comment)]
 pub(crate) struct Arguments {
-    /// Holders or files of certificates that this authority made
+    /// Certificates of this CA to revoke, by holder name or by file
     #[arg(value_name = "NAME")]
     names: Vec<String>,
 

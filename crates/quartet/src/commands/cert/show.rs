@@ -10,7 +10,7 @@ use quartet_node::text_file;
 
 use crate::certificate::description;
 
-/// Show certificates: the holder, what they can be used for here, and until when they are valid
+/// Show certificates: their holder, what Quartet can use them for, and when they expire
 #[derive(Args, Debug)]
 pub(crate) struct Arguments {
     /// Certificates in PEM
@@ -18,7 +18,7 @@ pub(crate) struct Arguments {
     files: Vec<PathBuf>,
 }
 
-/// Largest file that is read, in bytes: four times the size of all authorities that browsers trust.
+/// Largest file that is read, in bytes: four times the size of all CAs that browsers trust.
 const LARGEST: u64 = 1 << 20;
 
 pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<ExitCode> {

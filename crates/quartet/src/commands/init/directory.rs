@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   DIR/certs/      the CA with its key, and an operator's certificate
-//!   DIR/NODE/       quartet.toml, access-list, the node's certificate; for a machine also install and the package
+//!   DIR/NODE/       quartet.toml, access-list, link-secrets/, the node's certificate; for a machine also install and the package
 //!   DIR/balancer/   haproxy.cfg; for a machine also install
 //! ```
 //! Only its owner may enter DIR. For containers the files in it are readable, since the nodes run as another user.
@@ -22,7 +22,7 @@ use crate::commands::import::unwritable;
 use crate::new_file;
 
 /// Devices keep the CA for their whole life.
-const AUTHORITY_DAYS: u32 = 30 * 365;
+pub(super) const AUTHORITY_DAYS: u32 = 30 * 365;
 
 /// Apple's systems refuse a server's certificate that is valid for more than 825 days.
 pub(super) const NODE_DAYS: u32 = 820;
@@ -45,6 +45,10 @@ pub(super) fn write(plan: &InitPlan, into: &Path, package: Option<&Path>) -> any
         make_directory(&own, if is_compose { OPEN } else { CLOSED })?;
         let issued = authority.issue(&own, &holder(plan, node), NODE_DAYS)?;
         write_file(&own.join("authority.pem"), &fs::read_to_string(authority.certificate())?, READABLE)?;
+        make_directory(&own.join("link-secrets"), OPEN)?;
+        plan.public.iter().try_for_each(|public| {
+            public.write(&own, if is_compose { READABLE } else { new_file::PRIVATE })
+        })?;
         write_file(&own.join("access-list"), texts::ACCESS_LIST, READABLE)?;
         write_file(&own.join("quartet.toml"), &texts::node(plan, node), READABLE)?;
         Config::load(&own.join("quartet.toml"), Overrides::default())?.check_files()?;
@@ -58,21 +62,26 @@ pub(super) fn write(plan: &InitPlan, into: &Path, package: Option<&Path>) -> any
                 .with_context(|| format!("{} cannot be copied", package.display()))?;
         }
     }
-    let balancer = into.join("balancer");
-    make_directory(&balancer, OPEN)?;
-    write_file(&balancer.join("haproxy.cfg"), &texts::haproxy(plan), READABLE)?;
+    for (name, address) in plan.balancers() {
+        let balancer = into.join(name);
+        make_directory(&balancer, OPEN)?;
+        write_file(&balancer.join("haproxy.cfg"), &texts::haproxy(plan, address), READABLE)?;
+    }
     if is_compose {
         return write_file(&into.join("compose.yaml"), &texts::compose(plan), READABLE);
     }
     let operator = Holder { role: HolderRole::Operator, name: "admin".to_owned(), hosts: Vec::new() };
     authority.issue(&certs, &operator, NODE_DAYS)?;
-    write_file(&balancer.join("install"), texts::INSTALL_BALANCER, OPEN)
+    super::written::WrittenCluster::open(into)?.hand_out()?;
+    plan.balancers()
+        .try_for_each(|(name, _)| write_file(&into.join(name).join("install"), texts::INSTALL_BALANCER, OPEN))
 }
 
 fn write_kubernetes(plan: &InitPlan, into: &Path, authority: &Authority) -> anyhow::Result<()> {
     for node in &plan.nodes {
         authority.issue(&into.join("certs"), &holder(plan, node), NODE_DAYS)?;
     }
+    plan.public.iter().try_for_each(|public| public.write(&into.join("certs"), new_file::PRIVATE))?;
     for (name, text) in kubernetes::MANIFESTS {
         let path = into.join("manifests").join(name);
         make_directory(path.parent().unwrap_or(into), OPEN)?;
@@ -87,6 +96,7 @@ fn write_kubernetes(plan: &InitPlan, into: &Path, authority: &Authority) -> anyh
 /// Clients use the common name. Browsers reach the console by the node's own, or through a forwarded port.
 fn holder(plan: &InitPlan, node: &PlannedNode) -> Holder {
     let mut hosts = vec![plan.host.clone(), node.host.clone(), "localhost".to_owned()];
+    hosts.extend_from_slice(&plan.further_hosts);
     hosts.sort_unstable();
     hosts.dedup();
     Holder { role: HolderRole::Node, name: node.name.clone(), hosts }

@@ -10,7 +10,7 @@ macro_rules! manifests {
     };
 }
 
-/// Each with its path under `manifests/`.
+/// The manifests, each with its path under `manifests/`.
 pub(super) const MANIFESTS: &[(&str, &str)] = manifests! {
     "base/disruption-budget.yaml" "base/kustomization.yaml" "base/network-policy.yaml" "base/services.yaml" "base/statefulset.yaml"
     "own-authority/kustomization.yaml"
@@ -18,11 +18,14 @@ pub(super) const MANIFESTS: &[(&str, &str)] = manifests! {
     "production/statefulset.yaml"
 };
 
-/// That of `production`, with an access list and the cluster's own users in place of a password file.
+/// The configuration of `production`, with an ACL and the cluster's own users in place of a password file.
 pub(super) fn configuration() -> String {
     let production = include_str!("../../../../../deploy/kubernetes/production/quartet.toml");
     let sections = production.split("\n\n").filter(|section| !section.starts_with("[authentication"));
-    format!("{}\n[access]\nfile = \"access-list\"\n", Vec::from_iter(sections).join("\n\n"))
+    format!(
+        "{}\n[access]\nfile = \"access-list\"\n\n# The secret quartet-links, if there is one.\n[links]\nsecrets = \"/etc/quartet/links\"\n",
+        Vec::from_iter(sections).join("\n\n")
+    )
 }
 
 pub(super) fn namespace() -> String {
@@ -34,6 +37,7 @@ pub(super) fn kustomization(plan: &InitPlan) -> String {
         .nodes
         .iter()
         .flat_map(|node| ["pem", "key"].map(|ending| format!("      - certs/{}.{ending}\n", node.name)));
+    let for_clients = if plan.public.is_some() { "public" } else { "quartet-0" };
     let (files, image) = (String::from_iter(files), &plan.image);
     format!(
         r#"# Written by `quartet init`. The secrets keep their names, so a renewed certificate restarts no pod.
@@ -54,7 +58,7 @@ secretGenerator:
 {files}  - name: quartet-clients
     options: {{disableNameSuffixHash: true}}
     type: kubernetes.io/tls
-    files: [tls.crt=certs/quartet-0.pem, tls.key=certs/quartet-0.key]
+    files: [tls.crt=certs/{for_clients}.pem, tls.key=certs/{for_clients}.key]
 patches:
   # The users are the cluster's own, so there is no password file.
   - patch: |
@@ -70,8 +74,10 @@ patches:
                 image: "{image}"
                 volumeMounts:
                   - {{mountPath: /etc/quartet/passwords, $patch: delete}}
+                  - {{mountPath: /etc/quartet/links, name: links, readOnly: true}}
             volumes:
               - {{name: passwords, $patch: delete}}
+              - {{name: links, secret: {{secretName: quartet-links, optional: true, defaultMode: 288}}}}
 "#
     )
 }

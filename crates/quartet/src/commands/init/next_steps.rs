@@ -51,21 +51,26 @@ pub(super) fn text(plan: &InitPlan, into: &Path, has_package: bool) -> Result<St
         }
     };
     let (host, authority) = (&plan.host, path("certs/authority.pem"));
+    let (trust, who) = match plan.public {
+        Some(_) => ("--tls-use-os-certs".to_owned(), "Browsers at the console"),
+        None => (format!("--cafile {authority}"), "Devices and browsers"),
+    };
     writeln!(out, "\nAdd a device, and let it publish:\n  SECRET=$({on_a_node} user add press-7)")?;
     writeln!(
         out,
-        "  quartet pub -h {host} -p {} --cafile {authority} -u press-7 -P \"$SECRET\" -q 1 -t devices/press-7/state -m on",
+        "  quartet pub -h {host} -p {} {trust} -u press-7 -P \"$SECRET\" -q 1 -t devices/press-7/state -m on",
         CLIENT_PORTS[0]
     )?;
     writeln!(
         out,
         "\nMake a token for the console at {console}:\n  {on_a_node} token add admin --role write"
     )?;
-    writeln!(out, "\nDevices and browsers need the CA, {authority}.")?;
+    writeln!(out, "\n{who} need the CA, {authority}.")?;
     writeln!(out, "Keep {} safe: whoever has it can join the cluster.", path("certs/authority.key"))?;
     writeln!(
         out,
-        "The certificates of the nodes end in {NODE_DAYS} days; `quartet cert renew` renews them."
+        "The certificates of the nodes end in {NODE_DAYS} days; `quartet cert renew --cluster {}` renews them.",
+        quoted(into)
     )?;
     Ok(out)
 }
@@ -105,5 +110,7 @@ fn machines(out: &mut String, plan: &InitPlan, into: &Path, has_package: bool) -
             plan.host
         )?,
     }
-    install(out, "balancer", &balancer.map_or_else(|| plan.host.clone(), |ip| ip.to_string()))
+    plan.balancers().try_for_each(|(name, address)| {
+        install(out, &name, &address.map_or_else(|| plan.host.clone(), |ip| ip.to_string()))
+    })
 }

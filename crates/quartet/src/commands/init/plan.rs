@@ -3,29 +3,34 @@
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
-use quartet_node::configuration::node::valid_name;
+use quartet_node::configuration::node::{NodeRole, valid_name};
 
+use super::public_certificate::PublicCertificate;
 use crate::commands::cert;
 
 /// Ports for clients, at the balancer and at nodes that get no PROXY header: MQTT and WebSocket, both with TLS.
 pub(super) const CLIENT_PORTS: [u16; 2] = [8883, 8083];
-/// The same at nodes that get a PROXY header. They differ, so that the balancer may share a machine with a node.
+/// Ports for clients at nodes that get a PROXY header. They differ from `CLIENT_PORTS`, so that the balancer may share a machine with a
+/// node.
 pub(super) const PROXIED_PORTS: [u16; 2] = [8884, 8084];
 pub(super) const CLUSTER_PORT: u16 = 2883;
 pub(super) const HTTP_PORT: u16 = 9884;
 
 /// Names of the other directories and files beside those of nodes.
-const RESERVED: [&str; 5] = ["authority", "balancer", "certs", "compose.yaml", "README.txt"];
+const RESERVED: [&str; 7] =
+    ["admin", "public", "authority", "balancer", "certs", "compose.yaml", "README.txt"];
 
 /// A node, and the IP address or host name of its machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PlannedNode {
     pub(super) name: String,
     pub(super) host: String,
+    pub(super) site: Option<String>,
+    pub(super) role: NodeRole,
 }
 
 impl PlannedNode {
-    /// Reads `NAME=ADDRESS`.
+    /// Reads `NAME=ADDRESS`, or `NAME=ADDRESS@SITE`.
     pub(super) fn read(text: &str) -> Result<Self, String> {
         let (name, host) = text.split_once('=').ok_or("write NAME=ADDRESS, as node-1=10.0.0.1")?;
         if !valid_name(name) || name.starts_with(['.', '-']) {
@@ -34,15 +39,20 @@ impl PlannedNode {
                     .to_owned(),
             );
         }
+        let (host, site) =
+            host.split_once('@').map_or((host, None), |(host, site)| (host, Some(site.to_owned())));
+        if !site.as_deref().is_none_or(valid_name) {
+            return Err("a site has 1 to 64 letters, digits, '-', '_' or '.'".to_owned());
+        }
         if RESERVED.contains(&name) {
             return Err(format!("{name} is the name of another file of the cluster; choose another"));
         }
-        Ok(Self { name: name.to_owned(), host: read_host(host)? })
+        Ok(Self { name: name.to_owned(), host: read_host(host)?, site, role: NodeRole::Broker })
     }
 
     /// A node that is reached by its own name.
     pub(super) fn named(name: String) -> Self {
-        Self { host: name.clone(), name }
+        Self { host: name.clone(), name, site: None, role: NodeRole::Broker }
     }
 
     /// Where others reach this port.
@@ -53,7 +63,7 @@ impl PlannedNode {
         }
     }
 
-    /// Where it listens for that. With a host name, it listens on all addresses.
+    /// Where the node listens on this port. With a host name, it listens on all addresses.
     pub(super) fn bound(&self, port: u16) -> SocketAddr {
         SocketAddr::new(self.host.parse().unwrap_or(Ipv4Addr::UNSPECIFIED.into()), port)
     }
@@ -83,12 +93,15 @@ pub(super) enum Platform {
 }
 
 /// The cluster to write.
-#[derive(Clone, Debug)]
 pub(super) struct InitPlan {
     pub(super) platform: Platform,
     pub(super) nodes: Vec<PlannedNode>,
     /// The name that clients use.
     pub(super) host: String,
+    pub(super) further_hosts: Vec<String>,
+    /// The balancers of further sites.
+    pub(super) further_balancers: Vec<IpAddr>,
+    pub(super) public: Option<PublicCertificate>,
     pub(super) image: String,
 }
 
@@ -96,13 +109,25 @@ impl InitPlan {
     /// The networks that may send a PROXY header, if the balancer sends one.
     pub(super) fn trusted_proxies(&self) -> Option<Vec<String>> {
         match self.platform {
-            Platform::Machines(balancer) => balancer.map(|ip| vec![ip.to_string()]),
+            Platform::Machines(balancer) => balancer
+                .map(|ip| [&ip].into_iter().chain(&self.further_balancers).map(IpAddr::to_string).collect()),
             // Only the project's own network reaches these ports.
             Platform::Compose => {
                 Some(["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16"].map(str::to_owned).into())
             }
             Platform::Kubernetes => None,
         }
+    }
+
+    /// The directory of each balancer, and its address if that is known. No node's name has a `+`.
+    pub(super) fn balancers(&self) -> impl Iterator<Item = (String, Option<IpAddr>)> {
+        let first = match self.platform {
+            Platform::Machines(ip) => ip,
+            Platform::Compose | Platform::Kubernetes => None,
+        };
+        [("balancer".to_owned(), first)].into_iter().chain(
+            (1..).zip(&self.further_balancers).map(|(number, ip)| (format!("balancer+{number}"), Some(*ip))),
+        )
     }
 
     /// The ports of the nodes' listeners.
@@ -122,12 +147,26 @@ pub(super) fn check_nodes(nodes: &[PlannedNode]) -> Result<(), String> {
             ));
         }
     }
-    match nodes.len() {
+    check_sites(nodes)?;
+    match nodes.iter().filter(|node| node.role != NodeRole::Standby).count() {
         1 | 3 | 5 | 7 => Ok(()),
         count => Err(format!(
             "{count} nodes: name 3, or 1, 5 or 7. An even number tolerates no more failures than one node less"
         )),
     }
+}
+
+/// Refuses a witness or a standby that would not outlive the site that it is for.
+fn check_sites(nodes: &[PlannedNode]) -> Result<(), String> {
+    let voters = || nodes.iter().filter(|node| node.role != NodeRole::Standby);
+    let votes_beside = |node: &PlannedNode| voters().filter(|voter| voter.site == node.site).count();
+    let has_sites = nodes.iter().any(|node| node.site.is_some() || node.role != NodeRole::Broker);
+    let has_witness = voters().any(|node| node.role == NodeRole::Witness);
+    nodes.iter().filter(|_| has_sites).try_for_each(|node| match (&node.site, node.role) {
+(None, _) => Err(format!("{node} has no site; write {node}@SITE")),
+(Some(site), NodeRole::Standby) if votes_beside(node) > 0 => Err(format!("{node}: {site} has voters; a standby needs a site of its own")),
+(Some(site), _) if has_witness && 2 * votes_beside(node) >= voters().count() => Err(format!("the cluster would stop without {site}; put as many nodes into each of two sites, and the witness into a third")),
+(Some(_), _) => Ok(()) })
 }
 
 impl fmt::Display for PlannedNode {

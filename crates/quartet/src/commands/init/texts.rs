@@ -1,5 +1,9 @@
 //! The configuration files of a planned cluster.
 
+use std::net::IpAddr;
+
+use quartet_node::configuration::node::NodeRole;
+
 use super::plan::{CLIENT_PORTS, CLUSTER_PORT, HTTP_PORT, InitPlan, PlannedNode, Platform};
 
 pub(super) const ACCESS_LIST: &str = include_str!("templates/access-list");
@@ -10,6 +14,8 @@ pub(super) const INSTALL_BALANCER: &str = include_str!("templates/install-balanc
 pub(super) fn node(plan: &InitPlan, node: &PlannedNode) -> String {
     let name = &node.name;
     let identity = format!("certificate = \"{name}.pem\"\nkey = \"{name}.key\"");
+    let for_clients =
+        if plan.public.is_some() { "certificate = \"public.pem\"\nkey = \"public.key\"" } else { &identity };
     let proxies = plan
         .trusted_proxies()
         .map(|networks| format!("proxy_protocol = \"required\"\ntrusted_proxies = {networks:?}\n"));
@@ -18,29 +24,38 @@ pub(super) fn node(plan: &InitPlan, node: &PlannedNode) -> String {
     let (cluster, http) = (node.bound(CLUSTER_PORT), node.bound(HTTP_PORT));
     let seeds =
         Vec::from_iter(plan.nodes.iter().map(|seed| format!("{}={}", seed.name, seed.at(CLUSTER_PORT))));
-    format!(
-        r#"# Written by `quartet init`. Paths start at this file's directory. `quartet config print` shows all keys.
-
-[node]
-name = "{name}"
-data_dir = "/var/lib/quartet"
-# Until the balancer has noticed that this node stops.
-drain_wait = "5s"
-
-# MQTT
+    let site = node.site.as_ref().map(|site| format!("site = \"{site}\"\n")).unwrap_or_default();
+    let listeners = format!(
+        r#"# MQTT
 [[listener]]
 address = "{mqtt}"
 tls = true
-{identity}
+{for_clients}
 {proxies}
 # MQTT over WebSocket. Web pages of other hosts need allowed_origins.
 [[listener]]
 address = "{websocket}"
 protocol = "websocket"
 tls = true
-{identity}
+{for_clients}
 {proxies}
-# Raft and commands, with mutual TLS
+"#
+    );
+    let (role, listeners) = match node.role {
+        NodeRole::Broker => ("", &*listeners),
+        NodeRole::Witness => ("role = \"witness\"\n", ""),
+        NodeRole::Standby => ("role = \"standby\"\n", &*listeners),
+    };
+    format!(
+        r#"# Written by `quartet init`. Paths start at this file's directory. `quartet config print` shows all keys.
+
+[node]
+name = "{name}"
+{site}{role}data_dir = "/var/lib/quartet"
+# Until the balancer has noticed that this node stops.
+drain_wait = "5s"
+
+{listeners}# Raft and commands, with mutual TLS
 [cluster]
 address = "{cluster}"
 {identity}
@@ -49,6 +64,10 @@ seeds = {seeds:?}
 
 [access]
 file = "access-list"
+
+# A file for each password or token that a link names. A new file needs no restart.
+[links]
+secrets = "link-secrets"
 
 # Health checks and metrics. The console and the API need TLS and a token.
 [http]
@@ -62,7 +81,7 @@ from = "anywhere"
 }
 
 /// `haproxy.cfg`. It passes TLS through, so it has no key and sees no password.
-pub(super) fn haproxy(plan: &InitPlan) -> String {
+pub(super) fn haproxy(plan: &InitPlan, address: Option<IpAddr>) -> String {
     let (global, resolvers, lookup) = match plan.platform {
         Platform::Compose => (
             "log stdout format raw local0",
@@ -75,12 +94,12 @@ pub(super) fn haproxy(plan: &InitPlan) -> String {
     };
     let header = if plan.trusted_proxies().is_some() { " send-proxy-v2" } else { "" };
     // The nodes accept a PROXY header from this address only.
-    let source = match plan.platform {
-        Platform::Machines(Some(balancer)) if balancer.is_ipv4() => format!("    source {balancer}\n"),
+    let source = match address {
+        Some(balancer) if balancer.is_ipv4() => format!("    source {balancer}\n"),
         _ => String::new(),
     };
-    let any = match plan.platform {
-        Platform::Machines(Some(balancer)) if balancer.is_ipv6() => "[::]",
+    let any = match address {
+        Some(balancer) if balancer.is_ipv6() => "[::]",
         _ => "",
     };
     let mut text = format!(
@@ -108,8 +127,11 @@ defaults
     for ((name, port), node_port) in
         ["mqtt", "websocket"].into_iter().zip(CLIENT_PORTS).zip(plan.node_ports())
     {
-        let servers =
-            plan.nodes.iter().map(|node| format!("    server {} {}\n", node.name, node.at(node_port)));
+        let servers = plan
+            .nodes
+            .iter()
+            .filter(|node| node.role != NodeRole::Witness)
+            .map(|node| format!("    server {} {}\n", node.name, node.at(node_port)));
         text += &format!(
             "
 frontend {name}

@@ -8,7 +8,7 @@
 //!             after a change, and on reload
 //! ```
 //! A TLS socket takes the configuration from its [`TlsIdentity`] at each handshake; open connections stay. The whole configuration is
-//! replaced, with authorities and session tickets: nobody can resume a session under an authority that is no longer trusted.
+//! replaced, with CAs and session tickets: nobody can resume a session under a CA that is no longer trusted.
 //!
 //! All cryptography is done by aws-lc-rs: TLS, certificates, tokens, digests. So there is one library to follow for advisories. Every TLS
 //! configuration names it, so a dependency cannot replace it. Only Argon2 comes from another crate.
@@ -19,6 +19,7 @@ mod client_name;
 mod cluster_files;
 mod credentials;
 pub mod defect;
+pub mod ends;
 mod file_error;
 pub mod holder;
 mod identity;
@@ -52,9 +53,9 @@ pub struct Config {
     pub chain: Option<PemFile>,
     /// The key of the certificate; it may be in the same file.
     pub key: PemFile,
-    /// The authorities that peers' certificates must come from. Without it no certificate is trusted.
+    /// The CAs that peers' certificates must come from. Without it no certificate is trusted.
     pub authority: Option<PemFile>,
-    /// Revocation lists of these authorities. Without it no certificate is revoked.
+    /// Revocation lists of these CAs. Without it no certificate is revoked.
     pub revocation_list: Option<PemFile>,
     /// Whether connecting clients show a certificate.
     pub client_certificate: ClientCertificate,
@@ -87,7 +88,7 @@ pub struct PemFile {
 /// Whether connecting clients show a certificate. A certificate that is shown is always verified.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClientCertificate {
-    /// It is not requested.
+    /// No client certificate is requested.
     None,
     /// Clients without one are accepted.
     Optional,

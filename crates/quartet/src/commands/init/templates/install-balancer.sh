@@ -14,7 +14,12 @@ elif grep -Eqs '^[[:space:]]*(frontend|listen)[[:space:]]' $installed && ! grep 
   fail "HAProxy has other work here, and nothing is changed. Add the frontends and backends of haproxy.cfg to $installed"
 fi
 haproxy -c -q -f haproxy.cfg
-install -D -m 0644 haproxy.cfg $installed
+if grep -qs 'quartet init' $installed && ! cmp -s haproxy.cfg $installed && ! cmp -s $installed.installed $installed; then
+  echo "$installed is edited, and stays as it is"
+else
+  install -D -m 0644 haproxy.cfg $installed
+  cp haproxy.cfg $installed.installed
+fi
 systemctl enable haproxy
 systemctl reload-or-restart haproxy
 echo "The balancer runs."

@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use quartet_admin::troubles::LoginFile;
+use quartet_admin::alarms::LoginFile;
 use x509_parser::time::ASN1Time;
 
+use super::ends::{self, CertificateEnd};
 use super::file_error::TlsFileError;
 use super::identity::{TlsConfigs, TlsIdentity};
 use super::{Config, PemFile};
@@ -22,6 +23,8 @@ const REMINDER: i64 = 86_400;
 pub struct Certificates {
     all: Mutex<Vec<Arc<TlsIdentity>>>,
     metrics: Arc<Metrics>,
+    /// The upcoming expiries that the last check found.
+    pub(crate) ends: Mutex<Vec<CertificateEnd>>,
 }
 
 /// A replaced certificate or revocation list.
@@ -36,7 +39,7 @@ pub(crate) struct Renewal {
 
 impl Certificates {
     pub(crate) fn new(metrics: Arc<Metrics>) -> Self {
-        Self { all: Mutex::default(), metrics }
+        Self { all: Mutex::default(), ends: Mutex::default(), metrics }
     }
 
     /// Reads the files of an identity, and follows them from now on.
@@ -47,6 +50,7 @@ impl Certificates {
         let identity = Arc::new(TlsIdentity::load(config)?);
         self.report_end(&identity, ASN1Time::now());
         self.all.lock().push(Arc::clone(&identity));
+        self.find_ends(ASN1Time::now());
         Ok(identity)
     }
 
@@ -121,6 +125,16 @@ impl Certificates {
             }
             self.report_end(&identity, now);
         }
+        self.find_ends(now);
+    }
+
+    fn find_ends(&self, now: ASN1Time) {
+        let all = self.all.lock().clone();
+        let found = all
+            .iter()
+            .flat_map(|identity| ends::of(&identity.config, identity.in_force().validity, now))
+            .collect();
+        *self.ends.lock() = found;
     }
 
     /// Puts new configurations in force, and returns the replaced files.
@@ -173,7 +187,7 @@ impl Certificates {
         }
     }
 
-    /// The same for revocation lists. An overdue list stays in force.
+    /// Warns about revocation lists that are due for renewal. An overdue list stays in force.
     fn report_list_end(&self, identity: &TlsIdentity, now: ASN1Time) {
         let in_force = identity.in_force();
         let (Some(revocation), Some(file)) = (&in_force.revocation, &identity.config.revocation_list) else {

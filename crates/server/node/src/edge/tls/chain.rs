@@ -3,7 +3,7 @@
 use rustls::pki_types::CertificateDer;
 use x509_parser::parse_x509_certificate;
 
-/// Most certificates of a chain. Real ones have three, and authorities may sign each other in a circle.
+/// Most certificates of a chain. Real ones have three, and CAs may sign each other in a circle.
 const LONGEST: usize = 8;
 
 /// Adds those of `others` that lead from the last certificate to its root. The root is left out: clients have it.

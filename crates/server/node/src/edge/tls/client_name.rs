@@ -28,10 +28,10 @@ pub(crate) enum ClientNameError {
     /// The certificate or the encoding of the name is invalid.
     #[error("it cannot be decoded")]
     Malformed,
-    /// It has no name of the kind.
+    /// The certificate has no name of the kind.
     #[error("it has no such name")]
     None,
-    /// It has several names of the kind.
+    /// The certificate has several names of the kind.
     #[error("it has several such names, and only one is allowed")]
     Several,
     /// The name is empty, too long, or has control characters.

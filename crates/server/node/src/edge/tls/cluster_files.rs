@@ -11,7 +11,7 @@ pub struct ClusterFiles {
     pub(crate) certificate: PathBuf,
     /// The key of the certificate.
     pub(crate) key: PathBuf,
-    /// The authorities for certificates of nodes and operators.
+    /// The CAs for certificates of nodes and operators.
     pub(crate) authority: PathBuf,
 }
 

@@ -1,4 +1,4 @@
-//! Reads a certificate, its key and its authorities, and checks that they match.
+//! Reads a certificate, its key and its CAs, and checks that they match.
 
 use std::sync::Arc;
 
@@ -96,7 +96,7 @@ impl KeyMaterial {
             ClientCertificate::Optional => clients.allow_unauthenticated(),
             ClientCertificate::Required => clients,
         };
-        // Each authority in the chain needs a list. Overdue lists stay in force, see `revocation.rs`.
+        // Each CA in the chain needs a list. Overdue lists stay in force, see `revocation.rs`.
         let lists = self.revocation.iter().flat_map(|revocation| revocation.lists.iter().cloned());
         match (clients.with_crls(lists).build(), &config.revocation_list) {
             (Ok(clients), _) => Ok(Arc::new(RecordingVerifier(clients))),
@@ -118,8 +118,8 @@ impl KeyMaterial {
             .with_client_cert_verifier(clients)
             .with_cert_resolver(Arc::new(SingleCertAndKey::from(Arc::clone(&self.key))));
         if config.purpose == Purpose::Hosts {
-            // A resumed session needs no signature on either side. The ticket keys end with this value, so no client can resume under an
-            // authority that is no longer trusted.
+            // A resumed session needs no signature on either side. The ticket keys end with this value, so no client can resume under a CA
+            // that is no longer trusted.
             server.ticketer = Ticketer::new().map_err(unusable)?;
             // Devices use one connection at a time.
             server.send_tls13_tickets = 1;

@@ -15,11 +15,11 @@ const WEAK: [&str; 3] = ["1.2.840.113549.1.1.4", "1.2.840.113549.1.1.5", "1.2.84
 /// A defect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CertificateDefect {
-    /// It has no extensions, and so no purpose.
+    /// The certificate has no extensions, and so no purpose.
     Version1,
-    /// It is signed with a hash for which collisions can be made.
+    /// The certificate is signed with a hash for which collisions can be made.
     Hash,
-    /// Its RSA key is too short: the length in bits.
+    /// The certificate's RSA key is too short. The value is its length in bits.
     Key(usize),
 }
 
@@ -41,7 +41,7 @@ impl CertificateDefect {
             return Some(Self::Version1);
         }
         let algorithm = certificate.signature_algorithm.algorithm.to_id_string();
-        // The signature of a trusted authority is never checked.
+        // The signature of a trusted CA is never checked.
         if !certificate.is_ca() && WEAK.contains(&algorithm.as_str()) {
             return Some(Self::Hash);
         }

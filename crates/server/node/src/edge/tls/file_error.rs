@@ -1,4 +1,4 @@
-//! Errors in certificates, keys and authorities, in one line: setting, file, problem, remedy.
+//! Errors in certificates, keys and CAs, in one line: setting, file, problem, remedy.
 
 use std::path::{Path, PathBuf};
 
@@ -57,9 +57,7 @@ pub(super) enum FileProblem {
     NoList,
     #[error("a revocation list in it cannot be decoded; copy it again, or have it made again")]
     MalformedList,
-    #[error(
-        "a revocation list in it cannot be used: {0}; have it made again, as a whole list of one authority"
-    )]
+    #[error("a revocation list in it cannot be used: {0}; have it made again, as a whole list of one CA")]
     UnusableList(String),
     #[error(
         "a revocation list in it has version 1, and TLS takes version 2 only; write `crlnumber = FILE` or `crl_extensions = \
@@ -71,13 +69,13 @@ pub(super) enum FileProblem {
     )]
     ListWithoutEnd,
     #[error(
-        "it has no revocation list of the authority {0:?}, so its clients could not be checked; add that list to the \
-         file: `openssl ca -gencrl` makes one, and `quartet cert revoke` that of an authority of `quartet cert`"
+        "it has no revocation list of the CA {0:?}, so its clients could not be checked; add that list to the \
+         file: `openssl ca -gencrl` makes one, and `quartet cert revoke` that of a CA of `quartet cert`"
     )]
     NoListOf(String),
     #[error(
-        "its revocation list of {0:?} is signed with another key than that authority's in client_authority; put the list and \
-         the certificate of the same authority there"
+        "its revocation list of {0:?} is signed with another key than that CA's in client_authority; put the list and \
+         the certificate of the same CA there"
     )]
     ListOfOtherKey(String),
 }

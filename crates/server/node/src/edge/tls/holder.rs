@@ -2,7 +2,7 @@
 //!
 //! A name is a URI among the alternative names: `quartet:node:NAME` allows the holder to be the member NAME among peers and to use the
 //! admin service, `quartet:operator:NAME` only the latter. Host names and addresses are not compared: members are known by name, and their
-//! addresses change. No ordinary certificate contains such a URI by accident, while an authority may issue DNS names and common names to
+//! addresses change. No ordinary certificate contains such a URI by accident, while a CA may issue DNS names and common names to
 //! anybody. Every tool can write a URI, and one certificate may hold several.
 
 use std::net::IpAddr;
@@ -89,7 +89,7 @@ pub fn alternative_names<'a>(
 }
 
 /// The host names and addresses in a certificate in DER. An invalid one has none.
-pub(crate) fn hosts(certificate: &[u8]) -> Vec<String> {
+pub fn hosts(certificate: &[u8]) -> Vec<String> {
     match X509Certificate::from_der(certificate) {
         Ok((_, certificate)) => alternative_names(&certificate).filter_map(host).collect(),
         Err(_) => Vec::new(),

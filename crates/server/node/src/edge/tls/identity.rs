@@ -21,7 +21,7 @@ use super::{Config, PemFile};
 pub struct TlsConfigs {
     /// For incoming connections.
     pub(crate) server: Arc<ServerConfig>,
-    /// For outgoing connections. Servers need a certificate of one of the authorities.
+    /// For outgoing connections. Servers need a certificate of one of the CAs.
     pub(crate) client: Arc<ClientConfig>,
     /// The validity of the certificate.
     pub validity: Validity,
@@ -52,7 +52,7 @@ impl TlsConfigs {
     }
 }
 
-/// A certificate, its key and its authorities.
+/// A certificate, its key and its CAs.
 pub struct TlsIdentity {
     pub(super) config: Config,
     in_force: ArcSwap<TlsConfigs>,
@@ -67,11 +67,11 @@ pub(super) struct Watch {
     seen: Marks,
     /// The time of the last warning that the certificate expires.
     pub(super) warned: Option<ASN1Time>,
-    /// The same for its revocation lists.
+    /// The time of the last warning about the revocation lists.
     pub(super) warned_of_list: Option<ASN1Time>,
 }
 
-/// The marks of certificate, key, chain, authorities and revocation lists; `None` for a missing file.
+/// The marks of certificate, key, chain, CAs and revocation lists; `None` for a missing file.
 type Marks = [Option<Mark>; 5];
 
 /// Device, inode, length, and time of the last change in seconds and nanoseconds. Links are followed, so a link to a new target counts as a
@@ -101,7 +101,7 @@ impl TlsIdentity {
         Arc::clone(&self.in_force.load().client)
     }
 
-    /// Whether it has revocation lists.
+    /// Whether the identity has revocation lists.
     pub(crate) fn can_revoke(&self) -> bool {
         self.config.revocation_list.is_some()
     }

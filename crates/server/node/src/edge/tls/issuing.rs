@@ -1,4 +1,4 @@
-//! A certificate authority for tests, in a temporary directory.
+//! A CA for tests, in a temporary directory.
 
 use std::fs;
 use std::path::Path;
@@ -12,7 +12,7 @@ use super::holder::HolderRole;
 use super::{ClientCertificate, Config, PemFile};
 use crate::edge::tls::ClusterFiles;
 
-/// The authority; its certificate is `ca.pem` in its directory.
+/// The CA; its certificate is `ca.pem` in its directory.
 pub(crate) struct Authority {
     directory: tempfile::TempDir,
     issuer: Issuer<'static, KeyPair>,
@@ -58,7 +58,7 @@ impl Authority {
         params.subject_alt_names = uri.into_iter().collect();
         let key = KeyPair::generate().expect("a key");
         let certificate = params.signed_by(&key, &self.issuer).expect("signed").pem();
-        let file = |ending| self.path().join(format!("{name}.{ending}"));
+        let file = |extension| self.path().join(format!("{name}.{extension}"));
         fs::write(file("crt"), certificate).expect("written");
         fs::write(file("key"), key.serialize_pem()).expect("written");
         ClusterFiles { certificate: file("crt"), key: file("key"), authority: self.path().join("ca.pem") }

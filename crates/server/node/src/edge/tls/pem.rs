@@ -7,7 +7,7 @@ use super::PemFile;
 use super::file_error::{FileProblem, TlsFileError};
 use crate::text_file;
 
-/// The largest file: all authorities that browsers trust take a quarter of it.
+/// The largest file: all CAs that browsers trust take a quarter of it.
 const LARGEST: u64 = 1 << 20;
 
 /// All certificates of a file, at least one.

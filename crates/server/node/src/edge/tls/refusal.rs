@@ -72,7 +72,7 @@ impl TlsIdentity {
             false => tracing::warn!(
                 %client,
                 "a client broke off its TLS handshake without a reason; if this is repeated, it does not accept {certificate}: \
-                 give it the certificate of the authority, and connect to a host in the certificate ({})",
+                 give it the certificate of the CA, and connect to a host in the certificate ({})",
                 self.hosts()
             ),
         }
@@ -107,7 +107,7 @@ impl TlsIdentity {
             ),
             Error::InvalidCertificate(error) => self.certificate(error, shown),
             Error::InvalidCertRevocationList(error) => format!(
-                "the revocation list of its authority in {} cannot be used ({error:?}); have it made again",
+                "the revocation list of its CA in {} cannot be used ({error:?}); have it made again",
                 self.key("client_revocation_list")
             ),
             Error::AlertReceived(alert) => self.alert(*alert),
@@ -127,8 +127,8 @@ impl TlsIdentity {
 
     fn authority(&self) -> String {
         match &self.config.authority {
-            Some(PemFile { setting, path }) => format!("an authority in {setting} = {path:?}"),
-            None => "an authority that is trusted here".to_owned(),
+            Some(PemFile { setting, path }) => format!("a CA in {setting} = {path:?}"),
+            None => "a CA that is trusted here".to_owned(),
         }
     }
 
@@ -148,10 +148,8 @@ impl TlsIdentity {
                     Some(end) => {
                         format!("its certificate has expired on {end}; give it a renewed one ({anew})")
                     }
-                    None => {
-                        "a certificate between its own and its authority has expired; give it a renewed chain"
-                            .to_owned()
-                    }
+                    None => "a certificate between its own and its CA has expired; give it a renewed chain"
+                        .to_owned(),
                 }
             }
             CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
@@ -166,7 +164,7 @@ impl TlsIdentity {
                 self.key("client_revocation_list")
             ),
             CertificateError::UnknownRevocationStatus => format!(
-                "{} has no list of the authority that signed its certificate, so its revocation cannot be checked; add that list \
+                "{} has no list of the CA that signed its certificate, so its revocation cannot be checked; add that list \
                  to the file",
                 self.key("client_revocation_list")
             ),
@@ -176,7 +174,7 @@ impl TlsIdentity {
                 self.authority()
             ),
             CertificateError::BadSignature => format!(
-                "a signature of its certificate or of its key is wrong: it comes from another authority of the same name than {}, \
+                "a signature of its certificate or of its key is wrong: it comes from another CA of the same name than {}, \
                  or certificate and key do not belong together; give it a new pair ({anew})",
                 self.authority()
             ),
@@ -190,7 +188,7 @@ impl TlsIdentity {
                  {anew})"
             ),
             CertificateError::Other(_) if shown.is_some_and(|shown| shown.is_ca()) => format!(
-                "its certificate is an authority's (CA:TRUE), as `openssl req -x509` makes it, and a client needs one of its own; \
+                "its certificate is a CA's (CA:TRUE), as `openssl req -x509` makes it, and a client needs one of its own; \
                  {anew}"
             ),
             error => format!("its certificate cannot be used ({error}); have it issued again ({anew})"),
@@ -202,7 +200,7 @@ impl TlsIdentity {
         let certificate = &self.config.certificate.setting;
         match alert {
             AlertDescription::UnknownCA => format!(
-                "the client does not trust the authority of {certificate}; give it that authority's certificate \
+                "the client does not trust the CA of {certificate}; give it that CA's certificate \
                  (mosquitto_pub --cafile FILE)"
             ),
             AlertDescription::CertificateExpired => {
@@ -215,7 +213,7 @@ impl TlsIdentity {
             | AlertDescription::UnsupportedCertificate
             | AlertDescription::AccessDenied
             | AlertDescription::DecryptError => format!(
-                "the client does not accept {certificate} ({alert:?}); it has to trust its authority, and to connect to a host in \
+                "the client does not accept {certificate} ({alert:?}); it has to trust its CA, and to connect to a host in \
                  the certificate ({})",
                 self.hosts()
             ),

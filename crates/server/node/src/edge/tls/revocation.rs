@@ -42,15 +42,15 @@ impl SerialId {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Revocation {
     pub(super) lists: Vec<CertificateRevocationListDer<'static>>,
-    /// Of the list whose successor is due first.
+    /// The validity of the list whose successor is due first.
     pub(super) validity: Validity,
     pub(super) revoked: HashSet<SerialId>,
-    /// Of the lists, whatever their encoding in the file.
+    /// The digest of the lists, independent of their encoding in the file.
     pub(super) digest: Bytes,
 }
 
 impl Revocation {
-    /// Reads the file, which needs a list of each authority.
+    /// Reads the file, which needs a list of each CA.
     ///
     /// # Errors
     /// What is wrong with the file.
@@ -130,7 +130,7 @@ fn parse<'a>(
     Ok((list, validity))
 }
 
-/// Checks that one of the lists belongs to this authority and is signed by it.
+/// Checks that one of the lists belongs to this CA and is signed by it.
 fn covers(
     lists: &[(CertificateRevocationList<'_>, Validity)],
     authority: &CertificateDer<'_>,

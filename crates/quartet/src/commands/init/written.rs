@@ -1,0 +1,186 @@
+//! The directory of `quartet init`, years later: its certificates are renewed, and its CA is replaced.
+//!
+//! ```text
+//!   add      certs/next/ gets the new CA; authority.pem has both
+//!   switch   certs/previous/ gets the old CA's files; the new CA signs
+//!   finish   authority.pem has only the new CA
+//! ```
+//! Each step can be interrupted and run again.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, ensure};
+use aws_lc_rs::digest::{SHA256, digest};
+use quartet_node::edge::tls::ends::OPERATOR_FILE;
+use quartet_node::edge::tls::holder::HolderRole;
+
+use super::directory::{AUTHORITY_DAYS, NODE_DAYS};
+use super::texts::INSTALL_NODE;
+use crate::certificate::authority::Authority;
+use crate::certificate::files::{replace, rewrite};
+use crate::commands::shell::quoted;
+
+const AUTHORITY: &str = "authority.pem";
+const AUTHORITY_KEY: &str = "authority.key";
+
+/// The start of the SHA-256 of the `install` that 0.4.0 has written. It overwrites an edited ACL.
+const OLD_INSTALL: [u8; 8] = 0x92b1_680a_3b74_f24e_u64.to_be_bytes();
+
+pub(crate) struct WrittenCluster {
+    root: PathBuf,
+    certs: PathBuf,
+    /// The directories of the nodes. There are none for Kubernetes.
+    nodes: Vec<PathBuf>,
+}
+
+fn read(path: &Path) -> anyhow::Result<String> {
+    fs::read_to_string(path).with_context(|| path.display().to_string())
+}
+
+fn entries(directory: &Path) -> anyhow::Result<Vec<PathBuf>> {
+    let all = fs::read_dir(directory).with_context(|| directory.display().to_string())?;
+    let mut all = all.map(|entry| Ok(entry?.path())).collect::<anyhow::Result<Vec<_>>>()?;
+    all.sort();
+    Ok(all)
+}
+
+/// Replaces the script of 0.4.0, if it is at this path and not edited.
+pub(crate) fn update_install(path: &Path) -> anyhow::Result<()> {
+    let is_old =
+        fs::read(path).is_ok_and(|script| digest(&SHA256, &script).as_ref().starts_with(&OLD_INSTALL));
+    if is_old { rewrite(path, INSTALL_NODE) } else { Ok(()) }
+}
+
+impl WrittenCluster {
+    pub(crate) fn open(root: &Path) -> anyhow::Result<Self> {
+        let certs = root.join("certs");
+        ensure!(
+            certs.join(AUTHORITY).is_file(),
+            "{} has no certs/{AUTHORITY}; name the directory that quartet init has written",
+            root.display()
+        );
+        let nodes = entries(root)?
+            .into_iter()
+            .filter(|node| ["quartet.toml", AUTHORITY].iter().all(|name| node.join(name).is_file()))
+            .collect();
+        Ok(Self { root: root.to_owned(), certs, nodes })
+    }
+
+    pub(crate) fn authority(&self) -> anyhow::Result<Authority> {
+        Authority::open(&self.certs)
+    }
+
+    /// The certificates of nodes and operators whose keys are here. Those of devices and a public one are not among them.
+    pub(crate) fn certificates(&self) -> anyhow::Result<Vec<PathBuf>> {
+        let (authority, mut found) = (self.authority()?, Vec::new());
+        for directory in self.nodes.iter().chain([&self.certs]) {
+            for file in entries(directory)? {
+                if file.extension().is_some_and(|ending| ending == "pem")
+                    && file.with_extension("key").is_file()
+                    && authority.examine(&file)?.0.role != HolderRole::Client
+                {
+                    found.push(file);
+                }
+            }
+        }
+        Ok(found)
+    }
+
+    /// Gives each node's directory the operator's certificate to watch, and today's `install`.
+    pub(crate) fn hand_out(&self) -> anyhow::Result<()> {
+        let operator = read(&self.certs.join(OPERATOR_FILE)).ok();
+        for node in &self.nodes {
+            update_install(&node.join("install"))?;
+            // With a key, it is the certificate of a node of that name.
+            let copy = node.join(OPERATOR_FILE);
+            operator
+                .iter()
+                .filter(|_| !copy.with_extension("key").exists())
+                .try_for_each(|text| replace(&copy, text))?;
+        }
+        Ok(())
+    }
+
+    /// Changes the list of trusted CAs everywhere. Those that an operator has added stay.
+    fn change_trust(&self, change: impl Fn(String) -> String) -> anyhow::Result<()> {
+        self.nodes
+            .iter()
+            .chain([&self.certs])
+            .map(|directory| directory.join(AUTHORITY))
+            .try_for_each(|file| rewrite(&file, &change(read(&file)?)))
+    }
+
+    pub(crate) fn add_authority(&self) -> anyhow::Result<()> {
+        let (next, old) = (self.certs.join("next"), self.authority()?.pem());
+        if !next.exists() {
+            let unfinished = self.certs.join("next.unfinished");
+            fs::remove_dir_all(&unfinished).ok();
+            Authority::make(&unfinished, AUTHORITY_DAYS)?;
+            replace(&unfinished.join("old.pem"), &old)?;
+            fs::rename(unfinished, &next)?;
+        }
+        let new = read(&next.join(AUTHORITY))?;
+        self.change_trust(|trusted| trusted.replace(&new, "") + &new)
+    }
+
+    pub(crate) fn switch_authority(&self) -> anyhow::Result<()> {
+        let (next, key, trusted) =
+            (self.certs.join("next"), self.certs.join(AUTHORITY_KEY), read(&self.certs.join(AUTHORITY))?);
+        ensure!(
+            read(&next.join(AUTHORITY)).is_ok_and(|new| trusted.contains(&new)),
+            "there is no new CA; begin with the step add"
+        );
+        let new_key = read(&next.join(AUTHORITY_KEY))?;
+        if read(&key)? != new_key {
+            // It may still have to revoke certificates of devices.
+            let previous = self.certs.join("previous");
+            fs::create_dir_all(&previous)?;
+            fs::copy(next.join("old.pem"), previous.join(AUTHORITY))?;
+            fs::copy(&key, previous.join(AUTHORITY_KEY))?;
+            for list in ["authority.crl", "authority.replaced"]
+                .into_iter()
+                .filter(|list| self.certs.join(list).exists())
+            {
+                fs::rename(self.certs.join(list), previous.join(list))?;
+            }
+            rewrite(&key, &new_key)?;
+        }
+        let authority = self.authority()?;
+        self.certificates()?.iter().try_for_each(|file| authority.take_over(file, NODE_DAYS))
+    }
+
+    pub(crate) fn drop_old_authority(&self) -> anyhow::Result<()> {
+        let (next, gone) = (self.certs.join("next"), self.certs.join("next.unfinished"));
+        if !next.exists() {
+            ensure!(self.certs.join("previous").exists(), "there is no new CA; begin with the step add");
+            return Ok(());
+        }
+        let (new, old) = (Authority::open(&next)?, read(&next.join("old.pem"))?);
+        for file in self.certificates()? {
+            ensure!(
+                new.examine(&file)?.1,
+                "{} is still of the old CA; run the step switch first",
+                file.display()
+            );
+        }
+        self.change_trust(|trusted| trusted.replace("\r\n", "\n").replace(&old, ""))?;
+        fs::rename(next, &gone)?;
+        Ok(fs::remove_dir_all(gone)?)
+    }
+
+    /// How the changed files reach the nodes.
+    pub(crate) fn next_step(&self) -> String {
+        if self.root.join("kustomization.yaml").exists() {
+            format!(
+                "Now run: kubectl apply -k {}. The pods have the files within two minutes.",
+                quoted(&self.root)
+            )
+        } else if self.root.join("compose.yaml").exists() {
+            "The nodes take the files up within ten seconds.".to_owned()
+        } else {
+            "Now copy each node's directory to its machine, and run its install there. No node restarts."
+                .to_owned()
+        }
+    }
+}
