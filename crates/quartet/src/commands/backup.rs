@@ -4,6 +4,7 @@ mod create;
 mod describe;
 mod progress;
 mod restore;
+mod series;
 mod show;
 
 use std::process::ExitCode;

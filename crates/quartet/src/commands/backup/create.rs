@@ -15,7 +15,8 @@ use quartet_admin::nodes::{Backup, Role};
 use quartet_replica::{BackupContents, BackupExaminer};
 use tokio::signal::unix::{SignalKind, signal};
 
-use super::progress::ProgressBar;
+use super::progress::{expect_bytes, progress_bar};
+use super::series::BackupSeries;
 use super::{STANDARD, describe};
 use crate::commands::target::Target;
 use crate::new_file;
@@ -26,16 +27,16 @@ const PART_TIMEOUT: Duration = Duration::from_secs(300);
 /// Back up a running cluster into one file
 ///
 /// The backup contains all sessions, queues, open handshakes, retained messages, settings, the
-/// access list, users, bans and tokens, and everything that was acknowledged to a client before the command began. Clients are
+/// ACL, users, bans and tokens, and everything that was acknowledged to a client before the command began. Clients are
 /// served meanwhile.
 /// The file appears when it is complete. Only you can read it, since it contains what clients have
 /// published, and the hashes of passwords.
 ///
-/// Exit codes: 0 the backup is complete; 1 there is none.
+/// Exit codes: 0 the backup is complete; 1 no backup was made.
 ///
 /// Examples:
 ///   quartet backup create monday.backup
-///   quartet backup create /backups/$(date +%F).backup --address 10.0.0.1:2884
+///   quartet backup create /backups --keep 7 --address 10.0.0.1:2884
 ///   kubectl exec quartet-0 -- quartet backup create - > monday.backup
 #[derive(Args, Debug)]
 #[command(verbatim_doc_comment)]
@@ -44,6 +45,9 @@ pub(crate) struct Arguments {
     #[arg(value_name = "FILE")]
     file: PathBuf,
 
+    /// Treat FILE as a directory: write a timestamped backup there, then delete all but the newest COUNT timestamped backups
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..))]
+    keep: Option<u16>,
     #[command(flatten)]
     target: Target,
 
@@ -53,7 +57,9 @@ pub(crate) struct Arguments {
 }
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
-    let Arguments { file, target, json } = arguments;
+    let Arguments { file, keep, target, json } = arguments;
+    let series = keep.map(|keep| BackupSeries::open(&file, keep)).transpose()?;
+    let file = series.as_ref().map_or(file, BackupSeries::next_file);
     let members = target.members().await?;
     let node = choose_node(&members)?;
     if file.as_os_str() == STANDARD {
@@ -76,6 +82,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
         }
     };
     part.finish(&file)?;
+    series.iter().try_for_each(|series| series.prune(&file))?;
     write!(anstream::stdout(), "{}", describe::summary(&contents, json))?;
     Ok(ExitCode::SUCCESS)
 }
@@ -97,19 +104,17 @@ fn choose_node(members: &[Member]) -> anyhow::Result<&Member> {
 async fn fetch(node: &Member, mut to: impl Write) -> anyhow::Result<BackupContents> {
     let name = &node.name;
     let mut parts = node.ask(Backup {}).await?;
-    let (mut examiner, mut progress) = (BackupExaminer::default(), ProgressBar::new("backing up", 0));
+    let (mut examiner, progress) = (BackupExaminer::default(), progress_bar("backing up"));
     loop {
         let part = tokio::time::timeout(PART_TIMEOUT, parts.try_next()).await;
         let part = part.with_context(|| format!("{name} has stopped sending the backup"))?;
         let part =
             part.map_err(|status| anyhow::anyhow!("{name} has given up the backup: {}", status.message()))?;
         let Some(part) = part else { break };
-        if part.about_bytes > 0 {
-            progress.set_all(part.about_bytes);
-        }
+        expect_bytes(&progress, part.about_bytes);
         examiner.push(&part.content)?;
         to.write_all(&part.content).map_err(write_failed)?;
-        progress.add(part.content.len());
+        progress.inc(part.content.len() as u64);
     }
     Ok(examiner.finish()?)
 }

@@ -20,7 +20,7 @@ pub(super) fn text(contents: &BackupContents) -> String {
         cluster_id,
         last: (term, index),
         members,
-        behaviour: _,
+        cluster_version: _,
         sessions,
         subscriptions,
         queued_messages,
@@ -67,7 +67,7 @@ pub(crate) fn to_json(contents: &BackupContents) -> Value {
     json!({
         "release": contents.release, "made_milliseconds": contents.made, "bytes": contents.bytes,
         "cluster_id": format!("{:032x}", contents.cluster_id),
-        "term": contents.last.0, "index": contents.last.1.0, "behaviour": contents.behaviour,
+        "term": contents.last.0, "index": contents.last.1.0, "behaviour": contents.cluster_version,
         "members": contents.members.iter().map(|(node, name)| json!({ "node_id": node.0, "name": name }))
             .collect::<Vec<_>>(),
         "sessions": contents.sessions, "subscriptions": contents.subscriptions,

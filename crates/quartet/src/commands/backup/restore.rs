@@ -11,7 +11,7 @@ use quartet_replica::RestoredCluster;
 use super::{describe, show};
 use crate::commands::ownership;
 
-/// Begin a new cluster from a backup, on a stopped node with an empty data directory
+/// Create a new cluster from a backup, on a stopped node with an empty data directory
 ///
 /// The other nodes in cluster.seeds are members too: start them with empty data directories, and they
 /// copy the state. The cluster that was backed up may still run elsewhere: the two are separate
@@ -28,7 +28,7 @@ pub(crate) struct Arguments {
     #[arg(value_name = "FILE")]
     file: PathBuf,
 
-    /// Configuration file of the node that begins the new cluster
+    /// Configuration file of the first node of the new cluster
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
 }

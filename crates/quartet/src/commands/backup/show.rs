@@ -9,12 +9,12 @@ use anyhow::Context;
 use clap::Args;
 use quartet_replica::{BackupContents, BackupExaminer};
 
-use super::progress::{ProgressBar, ProgressReader};
+use super::progress::{expect_bytes, progress_bar};
 use super::{STANDARD, describe};
 
 /// Check a backup, and print what is in it
 ///
-/// Exit codes: 0 the backup is complete; 1 it is damaged, or no backup.
+/// Exit codes: 0 the backup is complete; 1 the file is damaged or is not a backup.
 ///
 /// Examples:
 ///   quartet backup show monday.backup
@@ -53,11 +53,12 @@ pub(crate) fn examine(file: &Path) -> anyhow::Result<BackupContents> {
 }
 
 /// Opens a backup to be read once, with a progress bar.
-pub(super) fn open(file: &Path) -> anyhow::Result<ProgressReader<Box<dyn Read + Send>>> {
+pub(super) fn open(file: &Path) -> anyhow::Result<Box<dyn Read + Send>> {
+    let progress = progress_bar("reading");
     if file.as_os_str() == STANDARD {
-        return Ok(ProgressReader { from: Box::new(io::stdin()), progress: ProgressBar::new("reading", 0) });
+        return Ok(Box::new(progress.wrap_read(io::stdin())));
     }
     let from = File::open(file).with_context(|| format!("opening {}", file.display()))?;
-    let length = from.metadata().map_or(0, |metadata| metadata.len());
-    Ok(ProgressReader { from: Box::new(from), progress: ProgressBar::new("reading", length) })
+    expect_bytes(&progress, from.metadata().map_or(0, |metadata| metadata.len()));
+    Ok(Box::new(progress.wrap_read(from)))
 }

@@ -1,0 +1,85 @@
+//! Regular backups in one directory, named by their time. No other file there is touched.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::Context;
+use jiff::Timestamp;
+use jiff::civil::DateTime;
+
+const NAME: &str = "quartet-%Y-%m-%dT%H%M%SZ.backup";
+
+/// A partial file that has not grown for so long is of a command that was killed.
+const ABANDONED: Duration = Duration::from_secs(3600);
+
+pub(super) struct BackupSeries {
+    directory: PathBuf,
+    keep: u16,
+}
+
+impl BackupSeries {
+    pub(super) fn open(directory: &Path, keep: u16) -> anyhow::Result<Self> {
+        let series = Self { directory: directory.to_owned(), keep };
+        let is_abandoned = |part: &PathBuf| {
+            part.metadata()
+                .and_then(|about| about.modified())
+                .is_ok_and(|at| at.elapsed().is_ok_and(|age| age > ABANDONED))
+        };
+        let parts = series.files(|name| Some(name.strip_suffix(".part")?.rsplit_once('.')?.0))?;
+        parts.into_iter().filter(is_abandoned).try_for_each(remove).map(|()| series)
+    }
+
+    pub(super) fn next_file(&self) -> PathBuf {
+        self.directory.join(Timestamp::now().strftime(NAME).to_string())
+    }
+
+    /// The backup that was just made stays, even if the clock was wrong.
+    pub(super) fn prune(&self, new: &Path) -> anyhow::Result<()> {
+        self.files(|name| Some(name))?
+            .into_iter()
+            .rev()
+            .filter(|file| file != new)
+            .skip(usize::from(self.keep) - 1)
+            .try_for_each(remove)
+    }
+
+    /// The files whose `stem` is the name of a backup, the oldest first.
+    fn files(&self, stem: fn(&str) -> Option<&str>) -> anyhow::Result<Vec<PathBuf>> {
+        let all = fs::read_dir(&self.directory)
+            .with_context(|| format!("{}: with --keep it has to be a directory", self.directory.display()))?;
+        let is_ours = |entry: &fs::DirEntry| {
+            entry
+                .file_name()
+                .to_str()
+                .and_then(stem)
+                .is_some_and(|name| DateTime::strptime(NAME, name).is_ok())
+        };
+        let mut files = Vec::from_iter(all.flatten().filter(is_ours).map(|entry| entry.path()));
+        files.sort();
+        Ok(files)
+    }
+}
+
+fn remove(file: PathBuf) -> anyhow::Result<()> {
+    fs::remove_file(&file).with_context(|| format!("removing {}", file.display()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_oldest_of_the_series_are_removed() -> anyhow::Result<()> {
+        let directory = tempfile::tempdir()?;
+        let series = BackupSeries::open(directory.path(), 2)?;
+        let [old, newer, other] =
+            ["quartet-2020-01-01T030000Z.backup", "quartet-2020-01-02T030000Z.backup", "quartet-1.backup"]
+                .map(|name| directory.path().join(name));
+        let all = [old, newer, other, series.next_file()];
+        all.iter().try_for_each(|file| fs::write(file, ""))?;
+        series.prune(&all[3])?;
+        assert_eq!(all.map(|file| file.exists()), [false, true, true, true]);
+        Ok(())
+    }
+}
