@@ -16,7 +16,7 @@ const VIEWS = {
   queues: "Queues",
   trace: "Trace",
   users: "Users",
-  access: "Access list",
+  access: "ACL",
   bans: "Bans",
   settings: "Settings",
   links: "Links",

@@ -2,6 +2,7 @@
 
 import { h, update } from "./dom.js";
 import { button, choice, dialog, download, facts, scrolling } from "./parts.js";
+import { metricLines } from "./sparkplug.js";
 import { bytes, escapedLines, excerpt, name, span } from "./words.js";
 
 /** Bytes that are shown as text or hex. More would stall the page. */
@@ -56,13 +57,14 @@ function hexLines(payload) {
 export const preview = (payload) => excerpt(textOf(payload, 400) ?? hex(payload.subarray(0, 40)), 100);
 
 /** `payload` is bytes; `size` is larger than it if the node has cut it. */
-export function showMessage({ topic, payload, size, qos, retain, properties }) {
+export function showMessage({ topic, payload, size, qos, retain, properties, metrics }) {
   const text = textOf(payload, SHOWN);
   const json = indented(text);
   const picture = Object.keys(PICTURES).find((type) => PICTURES[type].test(binary(payload.subarray(0, 12))));
   const cut = size > SHOWN && h("small", `The first ${bytes(SHOWN)}.`);
   const asText = (lines) => [scrolling("Payload", escapedLines(lines)), cut];
   const forms = {
+    Metrics: metrics && (() => asText(metricLines(metrics).join("\n").slice(0, SHOWN))),
     Picture: picture && (() => h("p", h("img", { alt: "The payload", src: `data:image/${picture};base64,${btoa(binary(payload))}` }))),
     JSON: json && (() => asText(json)),
     Text: text != null && (() => asText(text)),

@@ -12,7 +12,7 @@ const RETAIN_AS_PUBLISHED = 8;
 
 /** A browser does not say why. */
 const NOT_OPENED =
-  "No WebSocket opens. If the other views work: a proxy must pass WebSockets, a node has at most 16 watches and traces, " +
+  "The WebSocket failed. If the other views work: a proxy must pass WebSockets, a node has at most 16 watches and traces, " +
   "and a sign-in at another port may have to be repeated here.";
 
 const REASONS = {

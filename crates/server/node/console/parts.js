@@ -27,7 +27,7 @@ export function nodeIsDown() {
     const url = host && URL.parse(`${location.protocol}//${host}/console/${location.hash}`);
     return url && url.host !== location.host ? [" ", h("a.button", { href: url.href }, name)] : [];
   });
-  return ["This node does not answer, so nothing is known of the cluster. ", consoles.length ? ["Go on at", consoles] : "Try another node."];
+  return ["This node does not answer, so the cluster state is unknown. ", consoles.length ? ["Go on at", consoles] : "Try another node."];
 }
 
 /** A list of names and values. Those without a value are left out. */

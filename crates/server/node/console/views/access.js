@@ -35,7 +35,7 @@ export default function access(_, signal) {
       .map((line, place) => `${String(place + 1).padStart(3)}  ${line}`);
     return card(
       list.text ? `In force: ${count(list.rules, "rule")}` : "In force",
-      list.text ? scrolling("The list in force", lines.join("\n")) : empty("There is no list, so every client may do everything."),
+      list.text ? scrolling("The ACL in force", lines.join("\n")) : empty("There is no ACL, so every client may do everything."),
       operator.mayChange &&
         h(
           "p",

@@ -19,7 +19,7 @@ const COLUMNS = {
   Change: (record) => [record.action, " ", excerpt(record.subject, 300), record.failed && [" ", state("bad", "failed")]],
   Time: (record) => date(record.time),
   Who: (record) => [name(record.who), h("small", PROOFS[record.proof])],
-  From: (record) => [excerpt(record.from, 100), h("small", "at ", record.node)],
+  From: (record) => [h("span.address", excerpt(record.from, 100)), h("small", "at ", record.node)],
 };
 
 /**

@@ -50,11 +50,11 @@ function add() {
   ];
   const act = (/** @type {Record<string, string>} */ values) =>
     change("POST", "bans", { body: { ...values, until: values.until || null } });
-  ask({ title: "Add a ban", about: "All nodes close the connections that it fits, and refuse new ones.", fields, verb: "Ban", act });
+  ask({ title: "Add a ban", about: "All nodes close the connections that match the ban, and refuse new ones.", fields, verb: "Ban", act });
 }
 
 /** @param {Ban} ban */
 function lift({ kind, value }) {
   const act = () => change("DELETE", `bans/${kind}/-`, { query: { value } });
-  ask({ title: ["Lift the ban of ", name(value)], about: "It can connect again at once.", fields: null, verb: "Lift", act });
+  ask({ title: ["Lift the ban of ", name(value)], about: "Matching clients can reconnect at once.", fields: null, verb: "Lift", act });
 }

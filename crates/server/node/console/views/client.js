@@ -88,8 +88,8 @@ function actions({ client_id: id, connection }, query) {
   return h(
     "div.row.pager",
     h("a.button", { href: `#trace${queryText({ id })}` }, "Trace this client"),
-    connection && remove("Close the connection", "clients/-", "Its session stays, and it may connect again."),
-    remove("End the session", "sessions/-", "Its subscriptions, queued messages and open handshakes are removed for good."),
+    connection && remove("Close the connection", "clients/-", "The session is kept, and the client may reconnect."),
+    remove("End the session", "sessions/-", "Its subscriptions, queued messages and open handshakes are deleted permanently."),
   );
 }
 
@@ -118,5 +118,5 @@ function subscriptionTable(subscriptions) {
     QoS: ({ qos }) => qos,
     Options: (subscription) => options(subscription).filter(Boolean).join(", ") || "–",
   };
-  return table(subscriptions, ({ filter }) => filter, columns, "It has not subscribed to anything.");
+  return table(subscriptions, ({ filter }) => filter, columns, "The client has no subscriptions.");
 }

@@ -14,7 +14,8 @@ export default function clients(query, signal) {
   const sessions = paged(
     signal,
     (page, request) => read(query.connected ? "clients" : "sessions", { ...page, search: query.search }, request),
-    (page) => sessionTable(page.sessions, nothingOn(page, none())),
+    // Links, streams and work queues have their own views.
+    (page) => sessionTable(page.sessions.filter((session) => query.search || !session.kind), nothingOn(page, none())),
   );
   const connections = paged(
     signal,

@@ -12,8 +12,8 @@ import { bytes, count, name, number, span } from "../words.js";
  */
 
 const ACTIONS = {
-  retry: { verb: "Repeat", about: "A worker gets it again. At QoS 2, a worker that was lost may have done it already." },
-  purge: { verb: "Delete", about: "No worker will get it." },
+  retry: { verb: "Repeat", about: "The job is delivered again. At QoS 2, a worker that was lost may have done it already." },
+  purge: { verb: "Delete", about: "No worker will get the job." },
 };
 
 /**

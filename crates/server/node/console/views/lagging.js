@@ -3,6 +3,7 @@
 import { read } from "../api.js";
 import { PAGE, live, paged, searchForm } from "../live.js";
 import { card, choice } from "../parts.js";
+import backlogCard from "./backlog.js";
 import { connectionTable, sessionTable } from "./clients.js";
 
 const ORDERS = { queued: "Queued messages", bytes: "Queued bytes", dropped: "Dropped messages" };
@@ -26,6 +27,8 @@ export default function lagging(query, signal) {
   );
   return [
     card("Sessions that are furthest behind", searchForm(query, ranking.refresh, choice("Sort by", "sort", ORDERS, query.sort)), ranking),
+    // It also has shared subscriptions and work queues.
+    live(signal, async (request) => backlogCard(await read("backlog", {}, request))),
     card("Slow readers", readers),
   ];
 }

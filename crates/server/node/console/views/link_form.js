@@ -26,7 +26,7 @@ async function test(values) {
   const message = values.topic ? { topic: values.topic, payload: values.payload } : undefined;
   const found = await change("POST", `${path(values)}/test`, { body: { definition: definition(values), message } });
   const outputs = found.outputs.map((/** @type {unknown} */ output) => JSON.stringify(output)).join("\n");
-  const fate = found.refused ? `would be set aside: ${found.refused}` : outputs ? `would become ${outputs}` : "would be left out";
+  const fate = found.refused ? `would be a dead letter: ${found.refused}` : outputs ? `would become ${outputs}` : "would be filtered out";
   return [
     found.target_works ? state("good", "The target works:") : state("bad", "The target fails:"),
     ` ${escaped(found.target)}`,

@@ -20,7 +20,7 @@ export default function links(_, signal) {
 }
 
 function describe(link) {
-  const { to, filters, remote_filters } = link.definition;
+  const { to, from, filters, remote_filters } = link.definition;
   const ago = span(link.last_error_milliseconds_ago);
   return h(
     "section",
@@ -28,6 +28,7 @@ function describe(link) {
     h("h2", link.name, " ", state(LEVELS[link.state] ?? "warning", link.state)),
     h("p", filters && [name(filters.join(", ")), " goes to ", name(to)]),
     h("p", remote_filters && [name(remote_filters.join(", ")), " comes from ", name(to)]),
+    h("p", from && ["Records come from ", name(from)]),
     facts({
       Node: link.node ?? "–",
       Position: number(link.position),
@@ -37,17 +38,20 @@ function describe(link) {
       Lag: span(link.oldest_milliseconds),
       "Messages a second": number(link.messages_per_second),
       "Dropped, refused": `${number(link.dropped)}, ${number(link.refused)}`,
-      "Set aside": link.set_aside && count(link.set_aside, "message"),
+      "Dead letters": link.set_aside && count(link.set_aside, "message"),
+      Lost: link.lost && count(link.lost, "message"),
     }),
+    h("p.bad", link.last_loss && `Last loss: ${escaped(link.last_loss)}`),
     h(link.state === "failing" ? "p.bad" : "p.faint", link.last_error && `Last error, ${ago} ago: ${escaped(link.last_error)}`),
     operator.mayChange && actions(link),
   );
 }
 
 function actions(link) {
+  const title = (verb) => `${verb}${verb === "Dismiss" ? " the losses of" : ""} the link ${link.name}`;
   const action = (verb, method, path, about) => {
     const act = () => change(method, `links/${link.name}${path}`, { query: { force: method === "DELETE" } });
-    return button(verb, () => ask({ title: `${verb} the link ${link.name}`, about, verb, act }), {
+    return button(verb, () => ask({ title: title(verb), about, verb, act }), {
       class: method === "DELETE" && "danger",
     });
   };
@@ -57,6 +61,7 @@ function actions(link) {
     link.state === "paused"
       ? action("Resume", "POST", "/resume", `It continues with ${waiting}.`)
       : action("Pause", "POST", "/pause", "Its messages wait, within the limits of its queue."),
+    link.last_loss && action("Dismiss", "POST", "/dismiss", "The link's losses are cleared from the status. Nothing is sent again."),
     action("Remove", "DELETE", "", `This drops ${waiting}. Nothing at its target is changed.`),
   );
 }

@@ -28,7 +28,7 @@ export default function members(_, signal) {
       h("p", "One file with all sessions, messages and settings. ", h("code", "quartet backup restore"), " makes a new cluster of it."),
       operator.mayChange
         ? h("a.button", { href: address("backup"), download: file }, "Download a backup")
-        : h("p.faint", "Your token only reads."),
+        : h("p.faint", "Your token is read-only."),
     ),
   ];
 }
@@ -45,7 +45,7 @@ function actions(node, cluster) {
       action("Drain", "POST", "/drain", "Its clients move to other nodes, and its process ends. This page cannot start it again."),
     node.role === "follower" && action("Make leader", "POST", "/lead", "Clients stay connected."),
     node.role === "forming" && action("Replace", "POST", "/replace", "It has an empty disk, and gets the state from the others."),
-    node.role !== "leader" && action("Remove", "DELETE", "", "It leaves the cluster for good, and can come back only with an empty disk."),
+    node.role !== "leader" && action("Remove", "DELETE", "", "The node leaves the cluster, and can rejoin only with an empty disk."),
   );
 }
 

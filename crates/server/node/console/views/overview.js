@@ -34,7 +34,7 @@ export default function overview(_, signal) {
       failing.length > 0 && card("Failing links", failingLinks(failing)),
       totals(cluster.nodes),
       card("Messages a second", h("div.beside", chart(samples, at), averages(cluster, now))),
-      card("Nodes", nodeTable(cluster.nodes), h("small", "Lag: committed log entries that a node has not applied yet.")),
+      card("Nodes", nodesBySite(cluster), h("small", "Lag: committed log entries that a node has not applied yet.")),
       cluster.backlog && backlogCard(cluster.backlog),
     ];
   });
@@ -103,8 +103,25 @@ function averages(cluster, now) {
 
 export function nodeState(node) {
   if (!node.answers) return [state("bad", "down"), h("small", node.error)];
-  if (node.serving && node.full) return [state("warning", "full"), h("small", "It accepts no new clients.")];
+  if (node.standing_by) return state("good", "stands by");
+  if (node.serving && node.witness) return state("good", "witness");
+  if (node.serving && node.full) return [state("warning", "full"), h("small", "The node accepts no new clients.")];
   return node.serving ? state("good", "serves") : [state("warning", "does not serve"), h("small", node.not_serving_reason)];
+}
+
+function nodesBySite({ nodes, sites }) {
+  if (!sites) return nodeTable(nodes);
+  const siteOf = (node) => sites.find((site) => site.nodes.includes(node.name));
+  return [...sites, undefined].map((site) => {
+    const own = nodes.filter((node) => siteOf(node) === site);
+    return own.length > 0 && h("div", h("h3", site ? siteTitle(site) : "No members"), nodeTable(own));
+  });
+}
+
+function siteTitle({ name, standby, preferred, may_be_lost, lag_milliseconds: lag }) {
+  const title = name ? `Site ${name}` : "No site";
+  if (standby) return `${title}: standby${lag == null ? "" : `, ${(lag / 1000).toFixed(1)} s behind`}`;
+  return `${title}: ${preferred ? "preferred; " : ""}${may_be_lost ? "may be lost" : "the cluster stops without it"}`;
 }
 
 function nodeTable(nodes) {

@@ -1,4 +1,4 @@
-// Plots a number in the payloads of messages, with a line for each topic.
+// Plots a number in the payloads of messages, with a line for each topic. For Sparkplug it plots a metric, with a line for each device.
 
 import { h, update } from "../dom.js";
 import { name } from "../words.js";
@@ -10,13 +10,23 @@ const POINTS = 1024;
 /** Larger payloads are not parsed. */
 const LONGEST = 16_384;
 
+/** Most metrics to choose from. Any other can be typed as the field. */
+const CHOICES = 500;
+/** The last millisecond that has a date. */
+const LATEST = 8.64e15;
+
+/** Fields that are seldom what somebody wants to see. */
+const NO_MEASUREMENT = /^(ts|tst|time|timestamp|epoch|id|seq|bdSeq|Node Control\/.*|sequence|.*_(at|ts|id))$/i;
+
 const MOMENT = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium", timeStyle: "medium" });
 
 /** @typedef {{ at: number, value: number }} Point */
 /** @typedef {{ points: Point[], group: Point[], groupSize: number }} Line */
+/** @typedef {import("../sparkplug.js").Metric} Metric */
+/** @typedef {{ topic: string, payload: Uint8Array, at: number, source?: string, metrics?: Metric[], isCommand?: boolean }} Shown */
 
 /**
- * The payload as a number, or the field of JSON with this path. Without a path it is the first field that is a number.
+ * The payload as a number, or the field of JSON with this path. Without a path it is the first number that is no time or id.
  * @param {Uint8Array} payload
  * @param {string} path
  * @returns {number | undefined}
@@ -28,7 +38,9 @@ function numberIn(payload, path) {
       .split(".")
       .filter(Boolean)
       .reduce((value, key) => value[key], whole);
-    return (named instanceof Object && !path ? Object.values(named) : [named]).find(Number.isFinite);
+    const fields = named instanceof Object && !path ? Object.entries(named) : [["", named]];
+    const numbers = fields.filter(([, value]) => Number.isFinite(value));
+    return (numbers.find(([key]) => !NO_MEASUREMENT.test(key)) ?? numbers[0])?.[1];
   } catch {
     return undefined;
   }
@@ -80,25 +92,51 @@ function drawn(lines) {
 
 /** A region that plots what is added to it. It is empty while there are no numbers. */
 export function plot() {
-  const region = h("div");
+  const [chart, chooser] = [h("div"), h("select")];
+  const [picker, region] = [h("label", "Metric to plot", chooser), h("div", chart)];
+  /** @type {Set<string>} */
+  const offered = new Set();
+  let metric = "";
   /** @type {Map<string, Line>} */
   const lines = new Map();
   let [path, isDue] = ["", false];
+  const hasRoom = (/** @type {string} */ topic) => lines.has(topic) || lines.size < LINES;
   const draw = () => {
     isDue = false;
-    update(region, drawn(lines));
+    update(chart, drawn(lines));
   };
-  const add = (/** @type {{ topic: string, payload: Uint8Array, at: number }} */ { topic, payload, at }) => {
-    const value = lines.has(topic) || lines.size < LINES ? numberIn(payload, path) : undefined;
-    if (value === undefined) return;
+  const put = (/** @type {string} */ topic, /** @type {number} */ at, /** @type {number | undefined} */ value) => {
+    if (value === undefined || !hasRoom(topic)) return;
     const line = lines.get(topic) ?? { points: [], group: [], groupSize: 1 };
     lines.set(topic, line);
     extend(line, { at, value });
     if (!isDue) setTimeout(draw, 250);
     isDue = true;
   };
+  const offer = (/** @type {string} */ found) => {
+    if (offered.has(found) || offered.size >= CHOICES) return;
+    if (!metric && !NO_MEASUREMENT.test(found)) metric = found;
+    if (offered.add(found).size === 1) region.prepend(picker);
+    chooser.append(new Option(found, found, false, found === metric));
+  };
+  const add = (/** @type {Shown} */ { topic, payload, at, source = topic, metrics, isCommand }) => {
+    if (!metrics) return put(topic, at, hasRoom(topic) ? numberIn(payload, path) : undefined);
+    for (const found of metrics) {
+      if (isCommand || found.value === null || !Number.isFinite(Number(found.value))) continue;
+      offer(found.name);
+      if (found.name === metric) put(source, found.time && found.time < LATEST ? found.time : at, Number(found.value));
+    }
+  };
+  chooser.onchange = (/** @type {any} */ event) => {
+    metric = event.target.value;
+    lines.clear();
+    draw();
+  };
   const begin = (/** @type {string} */ field) => {
-    path = field;
+    path = metric = field;
+    offered.clear();
+    chooser.replaceChildren();
+    picker.remove();
     lines.clear();
     draw();
   };

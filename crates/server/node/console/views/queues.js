@@ -81,7 +81,7 @@ function edit(queue) {
     !queue && field("Name", "name", { required: true }),
     field("Topic filter", "filter", { required: true, value: queue?.filter }),
     field("Key (publisher, topic, topic.2, all)", "key", usual("none")),
-    field("Most jobs at a worker", "window", usual("20")),
+    field("Most jobs per worker", "window", usual("20")),
     field("Attempts", "attempts", usual("5 with dead letters")),
     field("Pause", "pause", usual("1s")),
     field("Timeout", "timeout", usual("5min")),
@@ -89,7 +89,7 @@ function edit(queue) {
   ];
   const act = (/** @type {Record<string, string>} */ { name, dead_letters, ...rules }) =>
     change(queue ? "PATCH" : "PUT", `queues/${encodeURIComponent(queue?.name ?? name)}`, { body: { ...filledIn(rules), dead_letters } });
-  const about = queue ? "Its jobs stay." : "It collects all matching messages from now on, with or without workers.";
+  const about = queue ? "Its jobs stay." : "The queue collects all matching messages from now on, with or without workers.";
   ask({ title: queue ? `Change the queue ${queue.name}` : "Add a work queue", about, fields, verb: queue ? "Change" : "Add", act });
 }
 

@@ -3,7 +3,7 @@
 import { change, operator, read } from "../api.js";
 import { h } from "../dom.js";
 import { paged, searchForm } from "../live.js";
-import { fromBase64, showMessage } from "../message.js";
+import { fromBase64, preview, showMessage } from "../message.js";
 import { ask, button, card, field, link, nothingOn, table, tell } from "../parts.js";
 import { bytes, count, escapedName, name, span } from "../words.js";
 
@@ -12,6 +12,7 @@ export default function retained(query, signal) {
   const action = (text, topic, onclick) => button(text, onclick, { "aria-label": `${text} ${escapedName(topic.slice(0, 1000))}` });
   const columns = {
     Topic: ({ topic }) => name(topic),
+    Value: ({ start_base64: start }) => (start ? preview(fromBase64(start)) : "–"),
     "#QoS": ({ qos }) => qos,
     "#Size": (message) => bytes(message.bytes),
     "#Expires in": (message) => span(message.expires_in_milliseconds),
@@ -25,7 +26,7 @@ export default function retained(query, signal) {
   const none = () => ["No retained message matches. End the filter with /# to look below it, or ", link("watch", {}, "publish one"), "."];
   const list = paged(
     signal,
-    (page, request) => read("retained", { ...page, filter: filter() }, request),
+    (page, request) => read("retained", { ...page, filter: filter(), values: true }, request),
     (page) => table(page.messages, ({ topic }) => topic, columns, nothingOn(page, none())),
   );
   const search = searchForm(

@@ -25,7 +25,7 @@ export default function settings(query, signal) {
   const list = live(signal, async (request) => {
     const matches = ({ key, text }) => `${key} ${text}`.toLowerCase().includes(query.search?.toLowerCase() ?? "");
     const found = (await read("settings", {}, request)).settings.filter(matches);
-    return table(found, ({ key }) => key, columns, "No setting of the cluster has this text. Those of one node are in its quartet.toml.");
+    return table(found, ({ key }) => key, columns, "No setting of the cluster has this text. Node settings are in its quartet.toml.");
   });
   return card(
     null,
@@ -40,7 +40,7 @@ function edit(setting) {
     about: meaning(setting.text),
     fields: [
       field(`New value (empty: ${setting.default ?? "never"})`, "value", { value: setting.value }),
-      OF_BUDGET.includes(setting.key) && checkbox("Force: also if a lower budget deletes messages", "force"),
+      OF_BUDGET.includes(setting.key) && checkbox("Force: even if a lower budget deletes messages", "force"),
     ],
     verb: "Change for the cluster",
     act: ({ value, force }) =>

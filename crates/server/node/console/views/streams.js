@@ -20,7 +20,7 @@ export default function streams(_, signal) {
     const { streams } = await read("streams", {}, request);
     return streams.length
       ? streams.map(describe)
-      : card(null, empty("There are no streams. A stream keeps messages for readers of the past."));
+      : card(null, empty("There are no streams. A stream keeps messages for clients to replay."));
   });
   return [
     operator.mayChange &&
@@ -69,7 +69,7 @@ function edit(stream) {
     const body = { filters: filters.split(/\r?\n/).filter(Boolean), ...filledIn(limits) };
     return change(stream ? "PATCH" : "PUT", `streams/${encodeURIComponent(stream?.name ?? name)}`, { body });
   };
-  const about = stream ? "What is beyond new limits is deleted at once." : "It keeps all matching messages from now on.";
+  const about = stream ? "Messages beyond the new limits are deleted at once." : "The stream keeps all matching messages from now on.";
   ask({ title: stream ? `Change the stream ${stream.name}` : "Add a stream", about, fields, verb: stream ? "Change" : "Add", act });
 }
 

@@ -6,7 +6,7 @@ import { live } from "../live.js";
 import { ask, button, card, choice, field, shownOnce, table } from "../parts.js";
 import { date, escapedName, name } from "../words.js";
 
-/** @typedef {{ name: string, role: string, since: string, until: string | null }} Token */
+/** @typedef {{ name: string, role: string, since: string, until: string | null, groups?: string[] }} Token */
 
 /** @type {Record<string, string>} */
 const ROLES = { read: "reads only", users: "manages users", write: "may do everything" };
@@ -21,7 +21,7 @@ export default function tokens(_, signal) {
   /** @type {Record<string, false | ((token: Token) => unknown)>} */
   const columns = {
     Operator: (token) => name(token.name),
-    Role: (token) => ROLES[token.role],
+    Role: (token) => [ROLES[token.role], token.groups && [" of ", name(token.groups.join(", "))]],
     Since: (token) => date(token.since),
     Ends: (token) => date(token.until, "never"),
     Actions: operator.mayChange && ((token) => h("div.row", removal(token))),
@@ -29,7 +29,7 @@ export default function tokens(_, signal) {
   /** @param {AbortSignal} request */
   const render = async (request) =>
     table((await read("tokens", {}, request)).tokens, (/** @type {Token} */ token) => token.name, columns, "The cluster has no tokens.");
-  const files = h("p.faint", "Tokens in the file that ", h("code", "http.api.tokens"), " names count too, and are not listed here.");
+  const files = h("p.faint", "Tokens in the file that ", h("code", "http.api.tokens"), " names are valid too, and are not listed here.");
   return card(null, operator.mayChange && h("p", button("Make a token", add)), live(signal, render), files);
 }
 
@@ -37,12 +37,15 @@ function add() {
   const fields = [
     field("Operator", "name", { required: true }),
     choice("Role", "role", ROLES),
+    field("Only the users of this group (empty: all)", "group"),
     field("End (2027-03-31, 90d; empty: never)", "until"),
   ];
   /** @param {Record<string, string>} values */
-  const act = async (values) =>
-    shownOnce("token", (await change("POST", "tokens", { body: { ...values, until: values.until || null } })).secret);
-  ask({ title: "Make a token", about: "It works at every node. The audit trail names its operator.", fields, verb: "Make", act });
+  const act = async ({ group, ...values }) => {
+    const body = { ...values, until: values.until || null, groups: group ? [group] : [] };
+    return shownOnce("token", (await change("POST", "tokens", { body })).secret);
+  };
+  ask({ title: "Make a token", about: "The token works on every node. The audit trail names its operator.", fields, verb: "Make", act });
 }
 
 /** @param {Token} token */

@@ -32,7 +32,7 @@ export default function trace(query, signal) {
     stop();
     lines.clear();
     tracing = new AbortController();
-    update(status, state("faint", "Starting… If this lasts, a proxy holds the answer back."));
+    update(status, state("faint", "Starting… If this lasts, a proxy is buffering the response."));
     follow(query.id, AbortSignal.any([signal, tracing.signal]), lines, status);
   }
   const controls = form(start, field("Client id", "id", { value: query.id, required: true }), submit("Trace"), button("Stop", stop));

@@ -59,7 +59,7 @@ function cards(user) {
     ),
     card(
       "Secrets",
-      table(user.secrets, key, columns, "It has none, and connects with a certificate or a JWT."),
+      table(user.secrets, key, columns, "The user has no secret, and connects with a certificate or a JWT."),
       actions(
         button("New secret", () => renew(user)),
         user.secrets.length > 1 && button("End the older secret", () => endOlder(user), { class: "danger" }),
@@ -91,7 +91,7 @@ function edit(user) {
     Object.fromEntries(
       Object.entries(fieldsOf(values)).filter(([key, value]) => JSON.stringify(value) !== JSON.stringify(before.get(key))),
     );
-  askFor(user, { verb: "Change", about: "It applies at once, to its open connections too.", fields: inputsOf(user) }, "PATCH", "", changed);
+  askFor(user, { verb: "Change", about: "Changes apply at once, also to open connections.", fields: inputsOf(user) }, "PATCH", "", changed);
 }
 
 /** @param {User} user */
@@ -99,16 +99,16 @@ const disable = (user) =>
   askFor(user, { verb: "Disable", about: "All nodes close its connections. Its sessions stay." }, "POST", "/disable");
 
 /** @param {User} user */
-const enable = (user) => askFor(user, { verb: "Enable", about: "It can connect again, and finds its sessions." }, "POST", "/enable");
+const enable = (user) => askFor(user, { verb: "Enable", about: "The user can reconnect and resume its sessions." }, "POST", "/enable");
 
 /** @param {User} user */
-const remove = (user) => askFor(user, { verb: "Remove", about: "Its secrets are gone for good. Its sessions stay." }, "DELETE", "");
+const remove = (user) => askFor(user, { verb: "Remove", about: "The user's secrets are deleted. Its sessions stay." }, "DELETE", "");
 
 /** @param {User} user */
 function renew(user) {
-  const fields = [passwordInput(), user.secrets.length > 0 && field("Keep the old one until (7d; empty: it ends now)", "keep")];
+  const fields = [passwordInput(), user.secrets.length > 0 && field("Keep the old one until (7d; empty: it expires now)", "keep")];
   const scram = user.secrets.some((secret) => secret.scram && !secret.generated);
-  const question = { title: "A new secret for", verb: "Set", about: "Connections that have used a secret that ends are closed.", fields };
+  const question = { title: "A new secret for", verb: "Set", about: "Connections are closed when their secret expires.", fields };
   askFor(user, question, "POST", "/secret", ({ password, keep }) => ({ password: password || null, scram, keep_old_until: keep || null }));
 }
 

@@ -28,10 +28,10 @@ export const passwordInput = () =>
 /** Names stand on lines of their own, since they may have commas and spaces. */
 export const inputsOf = (user = OF_A_NEW_USER) => [
   textArea("Groups, one on each line", "groups", 2, user.groups.join("\n")),
-  textArea("Client ids that only it may use, one on each line", "client_ids", 2, user.client_ids.join("\n")),
+  textArea("Client ids reserved for this user, one on each line", "client_ids", 2, user.client_ids.join("\n")),
   field("Note", "note", { value: user.note }),
   field("End (2027-03-31, 30d; empty: never)", "until", { value: user.until }),
-  checkbox("It may use no other client ids", "only_own_client_ids", user.only_own_client_ids),
+  checkbox("The user may use no other client ids", "only_own_client_ids", user.only_own_client_ids),
 ];
 
 /** @param {string} text */

@@ -26,7 +26,7 @@ const COLUMNS = {
 export default function users(query, signal) {
   /** @param {Page} page */
   function render(page) {
-    const none = page.total ? "No user matches." : "The cluster has no users. Those of password files are not listed here.";
+    const none = page.total ? "No user matches." : "The cluster has no users. Users from password files are not listed here.";
     const rows = table(page.users, (/** @type {User} */ user) => user.name, COLUMNS, nothingOn(page, none));
     return [rows, page.total > 0 && h("p.faint", `The cluster has ${count(page.total, "user")}.`)];
   }
@@ -51,5 +51,5 @@ function add() {
     return outcome(await change("POST", "users", { body }));
   }
   const fields = [field("Name", "name", { required: true }), passwordInput(), inputsOf()];
-  ask({ title: "Add a user", about: "It can connect to every node at once.", fields, verb: "Add", act });
+  ask({ title: "Add a user", about: "The user can connect to any node at once.", fields, verb: "Add", act });
 }

@@ -6,7 +6,8 @@ import { feed, remember, sleep } from "../live.js";
 import { preview, showMessage } from "../message.js";
 import { MqttConnection } from "../mqtt.js";
 import { button, card, checkbox, choice, field, form, state, submit, table, textArea } from "../parts.js";
-import { count, date, name, timeOfDay } from "../words.js";
+import { CERTIFICATES, certificatesOf, decoder, metricLines } from "../sparkplug.js";
+import { count, date, excerpt, name, timeOfDay } from "../words.js";
 import { plot } from "./plot.js";
 
 /** The newest messages that the page keeps, and their bytes. */
@@ -20,7 +21,7 @@ const PASSING = [0x88, 0x89, 0x97, 0x9f];
 
 const COLUMNS = {
   Topic: ({ topic }) => name(topic),
-  Payload: ({ payload }) => preview(payload),
+  Payload: ({ payload, metrics }) => (metrics ? excerpt(metricLines(metrics.slice(0, 20)).join(", "), 100) : preview(payload)),
   QoS: ({ qos, retain }) => [qos, retain && ", retained"],
   Time: ({ at }) => (Date.now() - at < DAY ? timeOfDay(at) : date(new Date(at).toISOString())),
   Actions: (message) =>
@@ -43,13 +44,14 @@ export default function watch(query, signal) {
     update(status, state("faint", "Stopped"));
   };
   function start({ filter, qos = 0, stream, since, plotted }, element) {
-    if (since && !stream) throw new Error("Only a stream has a past. Name one, or leave Since empty.");
+    if (since && !stream) throw new Error("Only streams keep history. Name one, or leave Since empty.");
     stop();
     remember(query, element);
     messages.clear();
     watching = new AbortController();
     numbers.begin(plotted);
-    const add = (message) => [messages, numbers].forEach((shown) => shown.add(message));
+    const { signal: stopped } = watching;
+    const add = decoding(filter, (message) => stopped.aborted || [messages, numbers].forEach((shown) => shown.add(message)));
     follow({ filter, qos: Number(qos), stream, since }, AbortSignal.any([signal, watching.signal]), add, status);
   }
   const fields = [
@@ -65,11 +67,30 @@ export default function watch(query, signal) {
   ];
 }
 
+/** Passes messages on in their order, with their metrics. A certificate that the filter has not asked for only gives names. */
+function decoding(filter, show) {
+  const decode = decoder();
+  let [turn, waiting] = [Promise.resolve(), 0];
+  return (message) => {
+    // Decompression takes time, and messages must not pile up behind it.
+    if (waiting > KEPT_BYTES && !message.topic.includes("BIRTH/")) return;
+    waiting += message.payload.length;
+    turn = turn.then(async () => {
+      const decoded = await decode(message);
+      waiting -= message.payload.length;
+      if (filter.startsWith("$") || !message.topic.startsWith(CERTIFICATES)) show({ ...message, ...decoded });
+    });
+  };
+}
+
+const isSparkplugAware = async (signal) =>
+  (await read("settings", {}, signal)).settings.some(({ key, value }) => key === "sparkplug_aware" && String(value) === "true");
+
 const user = () => `console:${operator.name}`;
 const rule = (action) => `allow user ${user()} ${action} #`;
 
 const explained = (error, action) =>
-  error.code === NOT_AUTHORIZED ? `The access list does not allow this. A line like this one would: ${rule(action)}` : error.message;
+  error.code === NOT_AUTHORIZED ? `The ACL does not allow this. A line like this one would: ${rule(action)}` : error.message;
 
 /** A filter is granted even if only a part of its topics may be received. The others are left out without a word. */
 async function accessHint(filter, signal) {
@@ -77,10 +98,10 @@ async function accessHint(filter, signal) {
   // No rule names this level, so the decision is that for most topics of the filter.
   const topic = filter.replace(/[+#]/g, "any-level-at-all");
   const { allowed } = await read("access/decision", { user: user(), client_id: "console-", action: "receive", topic }, signal);
-  if (allowed) return topic !== filter && h("small", `Topics that the access list denies to ${user()} are not shown.`);
+  if (allowed) return topic !== filter && h("small", `Topics that the ACL denies to ${user()} are not shown.`);
   return h(
     "small.warning",
-    `The access list hides topics of this filter from you. A line like this one would show them: ${rule("receive")}`,
+    `The ACL hides topics of this filter from you. A line like this one would show them: ${rule("receive")}`,
   );
 }
 
@@ -100,6 +121,9 @@ async function follow({ filter, qos, stream, since }, signal, add, status) {
     const error = await MqttConnection.use(signal, onMessage, async (connection) => {
       const hint = await accessHint(filter, signal).catch(() => null);
       const hasGap = !isFirst && (!stream || start === "latest");
+      // Without the right to certificates, aliases get their names at the next birth.
+      const certificates = !stream && certificatesOf(filter);
+      if (certificates && (await isSparkplugAware(signal))) await connection.subscribe(certificates, 0).catch(() => {});
       await connection.subscribe(stream ? `$stream/${stream}@${start}/${filter}` : filter, qos);
       if (!signal.aborted) update(status, state("good", "Watching"), hasGap && " again; messages in between are missing", hint);
       return connection.ended;

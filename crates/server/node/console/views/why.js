@@ -20,6 +20,6 @@ const line = ({ level, text }) => h("p.finding", state(LEVELS[level], level), h(
 export default function whyCard(query, signal) {
   const ask = (/** @type {AbortSignal} */ request) => read("why", { client_id: query.id ?? "", topic: query.topic }, request);
   const findings = live(signal, async (/** @type {AbortSignal} */ request) => (await ask(request)).findings.map(line));
-  const topic = field("A topic that it misses", "topic", { type: "search", value: query.topic });
+  const topic = field("A topic whose messages are missing", "topic", { type: "search", value: query.topic });
   return card("Where is my message?", searchForm(query, findings.refresh, topic), findings);
 }
