@@ -8,16 +8,16 @@
 //! ```
 
 pub(crate) mod accept;
+pub(crate) mod client_events;
 pub(crate) mod cluster_overrides;
 pub(crate) mod connection_task;
 pub(crate) mod context;
-pub(crate) mod endings;
+pub(crate) mod disconnects;
 mod finish;
 pub(crate) mod internal_connection;
 pub(crate) mod kept_out;
 pub(crate) mod mailbox;
 pub(crate) mod mailboxes;
-pub(crate) mod mishaps;
 pub(crate) mod places;
 pub(crate) mod qos0;
 mod qos0_backlog;

@@ -29,7 +29,7 @@ impl ClusterOverrides {
 
     /// Applies the decisions of the cluster to `config`, for a connection that is accepted now.
     pub(crate) fn of(&self, replica: &Replica, config: &Arc<Config>) -> Arc<Config> {
-        let maximum_packet_size = self.packet_size(config.maximum_packet_size, replica.behaviour());
+        let maximum_packet_size = self.packet_size(config.maximum_packet_size, replica.cluster_version());
         let control_characters_in_properties = replica.routes().read().control_characters_in_properties();
         let events = replica.has_events();
         let drops_reserved_wills = replica.drops_denied_wills();
@@ -49,8 +49,8 @@ impl ClusterOverrides {
         })
     }
 
-    fn packet_size(&self, configured: u32, behaviour: u16) -> u32 {
-        if behaviour >= ANY_ENTRY_SIZE { configured } else { configured.min(self.until_then) }
+    fn packet_size(&self, configured: u32, cluster_version: u16) -> u32 {
+        if cluster_version >= ANY_ENTRY_SIZE { configured } else { configured.min(self.until_then) }
     }
 }
 

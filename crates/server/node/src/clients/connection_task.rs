@@ -44,7 +44,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
 use crate::clients::context::ClientContext;
-use crate::clients::endings::RefusedRequest;
+use crate::clients::disconnects::RefusedRequest;
 use crate::clients::mailbox::{Mailbox, MailboxItem};
 use crate::clients::reloadable::ReloadableConfig;
 use crate::clients::topic_tree::TopicSampler;
@@ -172,7 +172,7 @@ struct Task {
     /// The slot among the connections of this address, where these are limited.
     place: Option<AddressSlot>,
     counted: CountedAs,
-    /// The client's permissions by the access list.
+    /// The client's permissions by the ACL.
     rights: Rights,
     /// The protocol of the listener.
     protocol: ProtocolLabel,
@@ -199,7 +199,8 @@ impl Drop for Task {
 }
 
 impl Task {
-    fn new(context: Arc<ClientContext>, entrance: Entrance<'_>, address: SocketAddr) -> Self {
+    /// In a box: each `async fn` that takes the task by value would keep room for a copy of it.
+    fn new(context: Arc<ClientContext>, entrance: Entrance<'_>, address: SocketAddr) -> Box<Self> {
         let id = context.next_id();
         let reloadable = context.reloadable();
         let (config, protocol, anonymous, operator) = match entrance {
@@ -258,11 +259,11 @@ impl Task {
             open_subscribes: OpenSubscribes::default(),
         };
         task.carry_out(None);
-        task
+        Box::new(task)
     }
 
     /// Runs until the socket is closed. Returns the connection if the answer to its CONNECT is still to come.
-    async fn run(mut self, mut transport: impl Transport) -> Option<UnansweredConnect> {
+    async fn run(mut self: Box<Self>, mut transport: impl Transport) -> Option<UnansweredConnect> {
         let mut permit: Option<BoxFuture<'static, ProposalPermit>> = None;
         let sleep = tokio::time::sleep_until(Instant::now());
         tokio::pin!(sleep);
@@ -272,7 +273,7 @@ impl Task {
             if self.connection.is_awaited() && permit.is_none() {
                 permit = self.finish_input(&mut transport);
             }
-            if self.connection.ending().is_some() {
+            if self.connection.disconnect_reason().is_some() {
                 break;
             }
             self.follow_upload(&transport);
@@ -299,6 +300,7 @@ impl Task {
                 Reading::Ahead => self.buffer.len() < MAX_PIPELINED && !self.connection.has_left(),
                 Reading::Buffered | Reading::Paused | Reading::Closed => false,
             };
+            self.spare_memory();
             let deadline = self.deadline();
             if let Some(deadline) = deadline
                 && sleep.deadline() != deadline
@@ -353,7 +355,7 @@ impl Task {
         if self.connection.is_over() {
             self.mailbox.finish.end();
         }
-        self.send_last_bytes(transport).await;
+        Box::pin(self.send_last_bytes(transport)).await;
         self.closed();
         if self.connection.is_over() { None } else { Some(UnansweredConnect { task: self }) }
     }
@@ -366,13 +368,13 @@ impl Task {
             CountedAs::Closed => return,
         }
         self.place = None;
-        self.context.metrics.closed(self.protocol, self.connection.ending());
-        self.context.kept_out.ended(self.connection.ending());
+        self.context.metrics.closed(self.protocol, self.connection.disconnect_reason());
+        self.context.kept_out.ended(self.connection.disconnect_reason());
         self.trace(|| {
-            let why = self
-                .connection
-                .ending()
-                .map_or_else(|| "its task was dropped".to_owned(), |ending| ending.to_string());
+            let why = self.connection.disconnect_reason().map_or_else(
+                || "its task was dropped".to_owned(),
+                |disconnect_reason| disconnect_reason.to_string(),
+            );
             format!("· connection {} ended: {why}", self.id.serial)
         });
         self.log_ended();
@@ -439,8 +441,10 @@ impl Task {
                     connect.address = self.peer.address.to_string().try_into().ok().map(Box::new)
                 }
                 Output::Propose(ConnectionCommand::Disconnect(disconnect)) => {
-                    disconnect.reason =
-                        self.connection.ending().and_then(|ending| ending.name().try_into().ok())
+                    disconnect.reason = self
+                        .connection
+                        .disconnect_reason()
+                        .and_then(|disconnect_reason| disconnect_reason.name().try_into().ok())
                 }
                 _ => {}
             }

@@ -13,11 +13,11 @@ use tokio::sync::{Semaphore, watch};
 use tokio_util::task::TaskTracker;
 
 use crate::authentication::Authentication;
+use crate::clients::client_events::ClientEventMemory;
 use crate::clients::cluster_overrides::ClusterOverrides;
 use crate::clients::finish::RecentConnections;
 use crate::clients::kept_out::KeptOut;
 use crate::clients::mailboxes::Mailboxes;
-use crate::clients::mishaps::MishapMemory;
 use crate::clients::places::Places;
 use crate::clients::qos0::Qos0Router;
 use crate::clients::refusal_events::RefusalEvents;
@@ -52,7 +52,7 @@ pub struct ClientContext {
     pub(super) refusal_events: RefusalEvents,
     pub(crate) kept_out: KeptOut,
     pub(crate) topics: Mutex<TopicTree>,
-    pub(crate) mishaps: Mutex<MishapMemory>,
+    pub(crate) client_events: Mutex<ClientEventMemory>,
     /// Permits for CONNECTs that cannot be accepted now.
     pub(crate) held: Arc<Semaphore>,
     pub(crate) memory: Arc<MemoryMark>,
@@ -104,7 +104,7 @@ impl ClientContext {
             refusal_events: RefusalEvents::default(),
             kept_out: KeptOut::default(),
             topics: Mutex::default(),
-            mishaps: Mutex::new(MishapMemory::new(std::time::Instant::now())),
+            client_events: Mutex::new(ClientEventMemory::new(std::time::Instant::now())),
             held: Arc::new(Semaphore::new(HELD)),
             memory,
             cluster_overrides: ClusterOverrides::new(&config.replica.limits),

@@ -17,7 +17,7 @@ use std::time::Instant;
 
 use parking_lot::Mutex;
 use quartet_broker::{CloseReason, ServerPacket};
-use quartet_connection::{ConnectRefusal, DropReason, Ending, Error, StopReason};
+use quartet_connection::{ConnectRefusal, DisconnectReason, DropReason, Error, StopReason};
 use quartet_packet::{ReasonCode, Utf8String, Version};
 
 use advice::advice;
@@ -26,7 +26,7 @@ use groups::{LogDecision, LogGroups, WHILE};
 /// Characters of an id or a name that a line shows: a client may choose one of 65,535 bytes.
 const SHOWN: usize = 100;
 
-/// One for the process, like the log.
+/// The groups of logged disconnects. They are global to the process, like the log.
 static LOGGED: LazyLock<(Mutex<LogGroups<Reason>>, RandomState)> =
     LazyLock::new(|| (Mutex::new(LogGroups::new()), RandomState::new()));
 
@@ -36,7 +36,7 @@ pub(crate) struct LoggedClient<'a> {
     pub(crate) address: SocketAddr,
     /// Known from CONNECT on.
     pub(crate) client_id: Option<&'a Utf8String>,
-    /// As sent in CONNECT.
+    /// The user name as sent in CONNECT.
     pub(crate) user_name: Option<&'a Utf8String>,
     /// Known from CONNECT on.
     pub(crate) version: Option<Version>,
@@ -47,7 +47,7 @@ pub(crate) struct LoggedClient<'a> {
 pub(crate) enum RefusedRequest {
     /// Some filters of a SUBSCRIBE.
     Filters(ReasonCode),
-    /// Its will, if the access list still denies it when it is due.
+    /// The client's will, if the ACL still denies it when it is due.
     Will,
     /// A message that it published.
     Message(ReasonCode),
@@ -73,29 +73,36 @@ enum Level {
     Warning,
 }
 
-/// Logs the end of a connection. `accepted`: the client had its CONNACK. `ending` is `None` if the task was dropped.
-pub(crate) fn log_ended(client: &LoggedClient<'_>, accepted: bool, ending: Option<Ending>) {
+/// Logs the end of a connection. `accepted`: the client had its CONNACK. `disconnect_reason` is `None` if the task was dropped.
+pub(crate) fn log_ended(
+    client: &LoggedClient<'_>,
+    accepted: bool,
+    disconnect_reason: Option<DisconnectReason>,
+) {
     let LoggedClient { serial, address, client_id, .. } = client;
-    let told = ending.and_then(|ending| Some((ending, classify(ending, client_id.is_some())?)));
-    let Some((ending, (reason, level))) = told else {
+    let told = disconnect_reason.and_then(|disconnect_reason| {
+        Some((disconnect_reason, classify(disconnect_reason, client_id.is_some())?))
+    });
+    let Some((disconnect_reason, (reason, level))) = told else {
         tracing::debug!(
             serial,
             client = %address,
             client_id = shown(*client_id),
             accepted,
             "connection ended: {}",
-            ending.map_or_else(|| "its task was dropped".to_owned(), |ending| ending.to_string()),
+            disconnect_reason.map_or_else(|| "its task was dropped".to_owned(), |disconnect_reason| disconnect_reason.to_string()),
         );
         return;
     };
     let what = if accepted { "connection ended" } else { "client refused" };
     let what = if reason == Reason::PeerClosed { "client gone" } else { what };
-    line(client, reason, level, || format!("{what}: {}", with_advice(ending)));
+    line(client, reason, level, || format!("{what}: {}", with_advice(disconnect_reason)));
 }
 
 /// Why a connection has ended, and what to do.
-pub(crate) fn with_advice(ending: Ending) -> String {
-    advice(ending).map_or_else(|| ending.to_string(), |advice| format!("{ending}; {advice}"))
+pub(crate) fn with_advice(disconnect_reason: DisconnectReason) -> String {
+    advice(disconnect_reason)
+        .map_or_else(|| disconnect_reason.to_string(), |advice| format!("{disconnect_reason}; {advice}"))
 }
 
 /// Logs a refused request of a connected client.
@@ -138,7 +145,7 @@ impl RefusedRequest {
             }
         };
         let advice = match code {
-            ReasonCode::NotAuthorized => "allow the topic in the access list; ",
+            ReasonCode::NotAuthorized => "allow the topic in the ACL; ",
             ReasonCode::QuotaExceeded => "`quartet settings` shows the limits; ",
             _ => "",
         };
@@ -185,19 +192,21 @@ fn line(client: &LoggedClient<'_>, reason: Reason, level: Level, why: impl FnOnc
     }
 }
 
-/// The group and the level of an ending; `None` if nothing is wrong.
-fn classify(ending: Ending, has_connected: bool) -> Option<(Reason, Level)> {
-    Some(match ending {
+/// The log group and level of a disconnect reason; `None` if nothing is wrong.
+fn classify(disconnect_reason: DisconnectReason, has_connected: bool) -> Option<(Reason, Level)> {
+    Some(match disconnect_reason {
         // The client reports an error in what it received.
-        Ending::Disconnected(reason) if reason.is_error() => (Reason::Complaint(reason), Level::Info),
-        Ending::Disconnected(_) => return None,
-        Ending::PeerClosed if !has_connected => return None,
-        Ending::PeerClosed => (Reason::PeerClosed, Level::Info),
-        Ending::Broken(error) => {
+        DisconnectReason::Disconnected(reason) if reason.is_error() => {
+            (Reason::Complaint(reason), Level::Info)
+        }
+        DisconnectReason::Disconnected(_) => return None,
+        DisconnectReason::PeerClosed if !has_connected => return None,
+        DisconnectReason::PeerClosed => (Reason::PeerClosed, Level::Info),
+        DisconnectReason::Broken(error) => {
             let usual = matches!(error, Error::KeepAliveTimeout | Error::ConnectTimeout | Error::Expired);
             (Reason::Broken(error.reason()), if usual { Level::Info } else { Level::Warning })
         }
-        Ending::Closed(reason) => {
+        DisconnectReason::Closed(reason) => {
             let usual = matches!(
                 reason,
                 CloseReason::SessionTakenOver | CloseReason::Superseded | CloseReason::AdministrativeAction
@@ -205,14 +214,14 @@ fn classify(ending: Ending, has_connected: bool) -> Option<(Reason, Level)> {
             (Reason::Closed(reason), if usual { Level::Info } else { Level::Warning })
         }
         // The node logs its own state elsewhere.
-        Ending::Refused(ConnectRefusal::NotServing) => {
+        DisconnectReason::Refused(ConnectRefusal::NotServing) => {
             (Reason::Refused(ConnectRefusal::NotServing), Level::Info)
         }
-        Ending::Refused(refusal) => (Reason::Refused(refusal), Level::Warning),
-        Ending::Stopped(stop @ (StopReason::SlowPeer | StopReason::HalfOpen)) => {
+        DisconnectReason::Refused(refusal) => (Reason::Refused(refusal), Level::Warning),
+        DisconnectReason::Stopped(stop @ (StopReason::SlowPeer | StopReason::HalfOpen)) => {
             (Reason::Stopped(stop), Level::Warning)
         }
-        Ending::Stopped(stop) => (Reason::Stopped(stop), Level::Info),
+        DisconnectReason::Stopped(stop) => (Reason::Stopped(stop), Level::Info),
     })
 }
 
@@ -237,10 +246,10 @@ mod tests {
 
     #[test]
     fn health_checks_and_goodbyes_are_in_order() {
-        assert_eq!(classify(Ending::PeerClosed, false), None);
-        assert_eq!(classify(Ending::Disconnected(ReasonCode::Success), true), None);
-        assert_eq!(classify(Ending::PeerClosed, true), Some((Reason::PeerClosed, Level::Info)));
-        let (_, level) = classify(Ending::Broken(Error::NoCredentials), true).expect("told");
+        assert_eq!(classify(DisconnectReason::PeerClosed, false), None);
+        assert_eq!(classify(DisconnectReason::Disconnected(ReasonCode::Success), true), None);
+        assert_eq!(classify(DisconnectReason::PeerClosed, true), Some((Reason::PeerClosed, Level::Info)));
+        let (_, level) = classify(DisconnectReason::Broken(Error::NoCredentials), true).expect("told");
         assert_eq!(level, Level::Warning);
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quartet_broker::{ClusterCommand, ConnectionId, ServerPacket};
-use quartet_packet::{PublishProperties, Topic};
+use quartet_packet::{PublishProperties, Topic, sparkplug};
 
 use crate::clients::context::ClientContext;
 use crate::clients::mailbox::{Mailbox, MailboxItem};
@@ -93,6 +93,9 @@ pub(crate) fn check_message(
     topic: &Topic,
     properties: &PublishProperties,
 ) -> Result<(), String> {
+    if sparkplug::is_of_broker(topic) && context.replica.read(|broker| broker.settings().sparkplug_aware) {
+        return Err("topics under $sparkplug/ belong to a cluster that is Sparkplug Aware".to_owned());
+    }
     let any_properties = || context.replica.routes().read().control_characters_in_properties();
     if let Some(character) = topic.disallowed().or(properties.disallowed().filter(|_| !any_properties())) {
         return Err(format!(

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
-use quartet_connection::{ConnectRefusal, Ending, Error, StopReason};
+use quartet_connection::{ConnectRefusal, DisconnectReason, Error, StopReason};
 use quartet_packet::ReasonCode;
 
 use crate::clients::context::ClientContext;
@@ -28,14 +28,16 @@ impl Obstacle {
         Self::LoginServerDown,
     ];
 
-    fn of(ending: Ending) -> Option<Self> {
-        Some(match ending {
-            Ending::Refused(ConnectRefusal::NodeRateExceeded) => Self::NodeRate,
-            Ending::Refused(ConnectRefusal::AddressRateExceeded) => Self::AddressRate,
-            Ending::Refused(ConnectRefusal::AddressFull) => Self::AddressFull,
-            Ending::Stopped(StopReason::SlowUpload) => Self::UnfinishedPackets,
-            Ending::Broken(Error::Authentication(ReasonCode::ServerBusy)) => Self::LoginsBusy,
-            Ending::Broken(Error::Authentication(ReasonCode::ServerUnavailable)) => Self::LoginServerDown,
+    fn of(disconnect_reason: DisconnectReason) -> Option<Self> {
+        Some(match disconnect_reason {
+            DisconnectReason::Refused(ConnectRefusal::NodeRateExceeded) => Self::NodeRate,
+            DisconnectReason::Refused(ConnectRefusal::AddressRateExceeded) => Self::AddressRate,
+            DisconnectReason::Refused(ConnectRefusal::AddressFull) => Self::AddressFull,
+            DisconnectReason::Stopped(StopReason::SlowUpload) => Self::UnfinishedPackets,
+            DisconnectReason::Broken(Error::Authentication(ReasonCode::ServerBusy)) => Self::LoginsBusy,
+            DisconnectReason::Broken(Error::Authentication(ReasonCode::ServerUnavailable)) => {
+                Self::LoginServerDown
+            }
             _ => return None,
         })
     }
@@ -58,8 +60,8 @@ pub(crate) struct KeptOut {
 
 impl KeptOut {
     /// Counts the end of a connection, if an obstacle has caused it.
-    pub(super) fn ended(&self, ending: Option<Ending>) {
-        if let Some(obstacle) = ending.and_then(Obstacle::of) {
+    pub(super) fn ended(&self, disconnect_reason: Option<DisconnectReason>) {
+        if let Some(obstacle) = disconnect_reason.and_then(Obstacle::of) {
             self.counts[obstacle as usize].fetch_add(1, Ordering::Relaxed);
         }
     }
@@ -97,14 +99,14 @@ mod tests {
     #[test]
     fn a_mistake_of_the_client_is_not_counted() {
         let kept_out = KeptOut::default();
-        for ending in [
-            Ending::Broken(Error::Authentication(ReasonCode::BadUserNameOrPassword)),
-            Ending::Broken(Error::Authentication(ReasonCode::ConnectionRateExceeded)),
-            Ending::Refused(ConnectRefusal::TakenOverTooOften),
-            Ending::Closed(CloseReason::NotAuthorized),
-            Ending::Broken(Error::Authentication(ReasonCode::ServerBusy)),
+        for disconnect_reason in [
+            DisconnectReason::Broken(Error::Authentication(ReasonCode::BadUserNameOrPassword)),
+            DisconnectReason::Broken(Error::Authentication(ReasonCode::ConnectionRateExceeded)),
+            DisconnectReason::Refused(ConnectRefusal::TakenOverTooOften),
+            DisconnectReason::Closed(CloseReason::NotAuthorized),
+            DisconnectReason::Broken(Error::Authentication(ReasonCode::ServerBusy)),
         ] {
-            kept_out.ended(Some(ending));
+            kept_out.ended(Some(disconnect_reason));
         }
         assert_eq!(
             Vec::from_iter(kept_out.counts().filter(|(_, count)| *count > 0)),

@@ -31,6 +31,9 @@ const BLOCKS: usize = 96;
 /// Items that an empty mailbox keeps room for.
 const ROOM: usize = 256;
 
+/// The capacity that a list gets with its first item. A quiet client never needs more, and gives even that back.
+pub(super) const FIRST_CAPACITY: usize = 4;
+
 /// The most PUBLISH packets of QoS 1 and 2 in flight to one connection: all packet identifiers, whatever the settings and the client allow.
 const WINDOW: usize = 65_535;
 
@@ -75,7 +78,7 @@ pub(crate) struct Mailbox {
     capacity: usize,
     /// For operators: the client's id, its address and the time of its CONNACK.
     pub(super) client: OnceLock<(Utf8String, SocketAddr, Instant)>,
-    /// It came before behaviour 4, so the log lacks its address.
+    /// The connection was made before cluster version 4, so the log lacks its address.
     pub(super) lacks_login: AtomicBool,
     /// For operators: the socket takes no more bytes.
     pub(super) blocked: AtomicBool,
@@ -127,7 +130,7 @@ impl Mailbox {
         }
     }
 
-    /// Its connection, if that is an accepted client.
+    /// The mailbox's connection, if that is an accepted client.
     pub(crate) fn view(&self) -> Option<ConnectionView<'_>> {
         let ((client_id, address, since), items) = (self.client.get()?, self.items.lock());
         Some(ConnectionView {
@@ -228,7 +231,8 @@ impl Mailbox {
         }
         // The ring begins at its first place again, which is still in the processor's cache.
         items.queue.clear();
-        items.queue.shrink_to(ROOM);
+        let kept = if items.queue.capacity() <= FIRST_CAPACITY { 0 } else { ROOM };
+        items.queue.shrink_to(kept);
     }
 
     /// Waits until there may be items.

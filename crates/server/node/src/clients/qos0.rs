@@ -15,7 +15,7 @@ use parking_lot::RwLock;
 use quartet_broker::{
     ConnectionId, Message, MessageHandle, NodeId, Origin, Routes, ServerPacket, SessionSlot,
 };
-use quartet_packet::QoS;
+use quartet_packet::{QoS, sparkplug};
 use quartet_replica::{ChosenConsumer, QoS0Message, QoS0Publisher, Replica};
 use tokio::sync::watch;
 
@@ -86,7 +86,8 @@ impl Qos0Router {
         (serial, mailbox): (u64, &Mailbox),
         message: Message,
     ) -> Option<Message> {
-        if self.drops() {
+        // Without a birth of Sparkplug, later data would get the names of an earlier one.
+        if !sparkplug::is_birth(&message.topic) && self.drops() {
             return None;
         }
         let RunningReplica { replica, routes, origin } = self.running.get()?;

@@ -7,7 +7,7 @@ use quartet_broker::{ClusterCommand, ReportRefusal};
 use quartet_packet::Utf8String;
 
 use crate::clients::context::ClientContext;
-use crate::clients::endings::{LoggedClient, shown};
+use crate::clients::disconnects::{LoggedClient, shown};
 
 /// Most reports of a node in a second. Anybody who reaches the port can be refused, and must not be able to fill the log.
 const EACH_SECOND: u32 = 100;

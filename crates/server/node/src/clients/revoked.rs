@@ -20,7 +20,7 @@ const AFTER_A_CHANGE: Duration = Duration::from_secs(60);
 /// What a connection has shown.
 #[derive(Default)]
 pub(super) struct Proofs {
-    /// Its listener, and the certificates of its chain.
+    /// The TLS identity of the client's listener, and the certificates of the client's chain.
     certificates: OnceLock<(Arc<TlsIdentity>, Box<[SerialId]>)>,
     /// The user that a source of this node has accepted, and when that check began.
     user: OnceLock<Box<(Utf8String, Instant)>>,

@@ -20,7 +20,7 @@ impl Signal {
         self.task.wake();
     }
 
-    /// Waits until it is raised, and lowers it. A wait that is given up loses nothing.
+    /// Waits until the signal is raised, and lowers it. A wait that is given up loses nothing.
     pub(super) fn wait(&self) -> impl Future<Output = ()> + Send {
         let take = || self.is_raised.load(Ordering::Acquire) && self.is_raised.swap(false, Ordering::AcqRel);
         std::future::poll_fn(move |context| {

@@ -87,7 +87,7 @@ struct TreeBranch {
 /// The tree of one node. Its clock begins with the node.
 #[derive(Debug, Default)]
 pub(crate) struct TopicTree {
-    /// By their paths.
+    /// The branches, by path.
     branches: HashMap<Box<str>, TreeBranch>,
     all: Traffic,
     pruned_at: u64,

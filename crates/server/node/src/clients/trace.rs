@@ -24,7 +24,7 @@ const MOST: usize = 16;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct TraceEvent {
-    /// In milliseconds since 1970, by this node's clock.
+    /// The time of the event, in milliseconds since 1970 by this node's clock.
     pub(crate) at: u64,
     pub(crate) text: String,
     /// Lines left out before this one.

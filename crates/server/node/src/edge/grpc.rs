@@ -72,7 +72,7 @@ impl GrpcPort {
         Ok(Self { listener, address })
     }
 
-    /// Serves the peers and `services` to holders of a certificate of the authority in `identity`, or to everybody without an identity.
+    /// Serves the peers and `services` to holders of a certificate of the CA in `identity`, or to everybody without an identity.
     ///
     /// # Errors
     /// [`ListenError`].

@@ -73,7 +73,7 @@ impl Listener {
 /// A listener that accepts connections.
 pub(crate) struct OpenListener {
     pub(crate) listener: Listener,
-    /// Its TLS identity, which follows the files.
+    /// The listener's TLS identity, which is reloaded when its files change.
     pub(crate) identity: Option<Arc<TlsIdentity>>,
 }
 

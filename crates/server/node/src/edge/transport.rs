@@ -17,7 +17,7 @@ use std::future::Future;
 use std::io;
 
 use bytes::BytesMut;
-use quartet_connection::Ending;
+use quartet_connection::DisconnectReason;
 
 use crate::edge::write_buffer::{WriteBuffer, WriteOutcome};
 pub(crate) use plain::Plain;
@@ -65,7 +65,7 @@ pub(crate) trait Transport: Send {
     fn write(&mut self, outgoing: &mut WriteBuffer) -> io::Result<WriteOutcome>;
 
     /// The connection has ended. After `outgoing`, only the transport's own closing message is written.
-    fn close(&mut self, ending: Option<Ending>);
+    fn close(&mut self, disconnect_reason: Option<DisconnectReason>);
 
     /// After the last write: closes the sending side, then discards input until the peer has closed too. `said`: the last packet came from
     /// the server, and a reset would destroy it.

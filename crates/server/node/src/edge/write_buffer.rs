@@ -50,9 +50,9 @@ impl Piece {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WriteOutcome {
-    /// So many bytes were written, and nothing is left.
+    /// This many bytes were written, and the buffer is empty.
     All(usize),
-    /// So many bytes were written, and the socket takes no more now.
+    /// This many bytes were written, and the socket accepts no more for now.
     Some(usize),
 }
 

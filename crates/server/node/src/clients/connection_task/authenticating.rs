@@ -28,9 +28,9 @@ pub(super) enum Authenticating {
 pub(super) enum AuthAnswer {
     /// The answer of the mechanism or check.
     Of(AuthenticationResult),
-    /// It was not called: the node could not accept clients for too long.
+    /// The check was not called: the node could not accept clients for too long.
     Refused(ConnectRefusal),
-    /// It was not called: the client is banned.
+    /// The check was not called: the client is banned.
     Banned,
 }
 

@@ -4,7 +4,7 @@
 //!   read ─► admitted now? ─► session owned? ─────────────────► proposed ─► CONNACK
 //!            │ no             │ by another connection: wait        │ superseded by another CONNECT, and a retry is harmless:
 //!            ▼                ▼ until all its input is proposed    ▼ proposed again
-//!          held for a while, then closed without an answer (`connection/ending.rs`)
+//!          held for a while, then closed without an answer (`connection/disconnect_reason.rs`)
 //! ```
 //! Nearly every CONNECT passes at once. Data that the client sends in the meantime is read ahead, and a close is noticed.
 //! `connection/presence.rs` says when it may still take over a session.
@@ -15,10 +15,8 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use quartet_broker::{
-    Broker, CloseReason, Connect, ConnectionCommand, ConnectionId, REGISTRY_SINCE, Withdrawal,
-};
-use quartet_connection::{CONNECT_PATIENCE, ConnectRefusal, Connection, Ending, Input};
+use quartet_broker::{Broker, Capability, CloseReason, Connect, ConnectionCommand, ConnectionId, Withdrawal};
+use quartet_connection::{CONNECT_PATIENCE, ConnectRefusal, Connection, DisconnectReason, Input};
 use quartet_packet::Utf8String;
 use quartet_replica::{ProposalPermit, Serving};
 use tokio::sync::OwnedSemaphorePermit;
@@ -104,7 +102,9 @@ impl ClientContext {
 
     /// Reserves a place among the held CONNECTs; `None` if there are too many, or if other nodes can serve at once.
     pub(super) fn hold(&self) -> Option<OwnedSemaphorePermit> {
-        if matches!(*self.replica.serving().borrow(), Serving::Sick(_)) {
+        if matches!(*self.replica.serving().borrow(), Serving::Sick(_))
+            || self.replica.stands_by() && !self.serves()
+        {
             return None;
         }
         let place = Arc::clone(&self.held).try_acquire_owned().ok();
@@ -164,7 +164,9 @@ impl Task {
     ) -> Option<Input<'static>> {
         // A ban of addresses must not lock operators out of the console.
         connect.login.address = self.operator.is_none().then(|| self.peer.address.ip().to_canonical());
-        self.mailbox.lacks_login.store(self.context.replica.behaviour() < REGISTRY_SINCE, Ordering::Relaxed);
+        self.mailbox
+            .lacks_login
+            .store(!Capability::Registry.is_in(self.context.replica.cluster_version()), Ordering::Relaxed);
         if let Some(why) = self.context.withdrawal(&connect) {
             return Some(Input::Closed(CloseReason::Withdrawn(why)));
         }
@@ -180,7 +182,7 @@ impl Task {
             Ok(place) => Some(place),
             Err(refusal) => match self.context.hold() {
                 Some(held) => {
-                    if let Some(limit) = limits_reached::limit(Ending::Refused(refusal)) {
+                    if let Some(limit) = limits_reached::limit(DisconnectReason::Refused(refusal)) {
                         self.context.metrics.limit_reached(limit);
                     }
                     let waiting = self.way(&connect, before.clone(), Err(held));

@@ -20,7 +20,8 @@ impl Task {
             return;
         }
         let now = self.context.instant(Instant::now());
-        while self.connection.ending().is_none() && !self.outgoing.is_backed_up() && !self.fetch() {
+        while self.connection.disconnect_reason().is_none() && !self.outgoing.is_backed_up() && !self.fetch()
+        {
             let Some(item) = self.items.pop_front() else { break };
             if let MailboxItem::Packet { packet: ServerPacket::ConnAck { .. }, .. } = &item
                 && self.connection.reading() == Reading::Ahead

@@ -17,7 +17,7 @@ use crate::clients::mailbox::MailboxItem;
 /// The most messages that are read at once for one client: they wait in memory. The replica also bounds their bytes.
 const MESSAGES: usize = 1024;
 
-/// The same above the memory mark, where many clients may come back for their queues at once.
+/// The most messages that are read at once above the memory mark, where many clients may reconnect for their queues together.
 const MESSAGES_ABOVE_MARK: usize = 32;
 
 /// The messages that are being read for the first items, in order.

@@ -1,9 +1,9 @@
-//! The log lines of one connection. `endings.rs` decides their level and limits their number.
+//! The log lines of one connection. `disconnects.rs` decides their level and limits their number.
 
-use quartet_connection::{Ending, reason_name};
+use quartet_connection::{DisconnectReason, reason_name};
 
 use super::Task;
-use crate::clients::endings::{self, LoggedClient, RefusedRequest};
+use crate::clients::disconnects::{self, LoggedClient, RefusedRequest};
 
 impl Task {
     fn client(&self) -> LoggedClient<'_> {
@@ -17,17 +17,24 @@ impl Task {
     }
 
     pub(super) fn log_ended(&self) {
-        endings::log_ended(&self.client(), self.connection.had_connack(), self.connection.ending());
-        if let Some(ending @ (Ending::Broken(_) | Ending::Closed(_) | Ending::Refused(_))) =
-            self.connection.ending()
+        disconnects::log_ended(
+            &self.client(),
+            self.connection.had_connack(),
+            self.connection.disconnect_reason(),
+        );
+        if let Some(
+            disconnect_reason @ (DisconnectReason::Broken(_)
+            | DisconnectReason::Closed(_)
+            | DisconnectReason::Refused(_)),
+        ) = self.connection.disconnect_reason()
             && !self.connection.had_connack()
         {
-            self.context.report_refusal(&self.client(), "connect", ending.name());
+            self.context.report_refusal(&self.client(), "connect", disconnect_reason.name());
         }
     }
 
     pub(super) fn log_refused(&self, refused: RefusedRequest) {
-        endings::log_refused(refused, &self.client());
+        disconnects::log_refused(refused, &self.client());
         let (action, code) = match refused {
             RefusedRequest::Filters(code) => ("subscribe", code),
             RefusedRequest::Message(code) => ("publish", code),

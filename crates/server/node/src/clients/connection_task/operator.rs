@@ -1,6 +1,6 @@
 //! The MQTT connection of an operator whom the HTTP API has authenticated.
 //!
-//! It is a client like any other, under the access list as the user `console:NAME`. But it takes nothing from other clients, and leaves
+//! It is a client like any other, under the ACL as the user `console:NAME`. But it takes nothing from other clients, and leaves
 //! nothing behind: it has an assigned client id, no shared subscription, no will, and a session that ends with it.
 
 use std::io;
@@ -15,6 +15,7 @@ use quartet_packet::{QoS, ReasonCode, TopicFilter, Utf8String};
 use tokio::net::TcpStream;
 
 use super::{Entrance, Task};
+use crate::authentication::OPERATOR_PREFIX;
 use crate::clients::context::ClientContext;
 use crate::configuration::tokens::Operator;
 use crate::edge::transport::WebSocket;
@@ -47,7 +48,7 @@ pub(crate) fn spawn(
     let string =
         |text: String| Utf8String::try_from(text).map_err(|problem| io::Error::other(problem.to_string()));
     let login = OperatorLogin {
-        principal: Principal(string(format!("console:{}", operator.name))?),
+        principal: Principal(string(format!("{OPERATOR_PREFIX}{}", operator.name))?),
         client_id: string(format!("console-{:016x}", rand::random::<u64>()))?,
         reads_only: operator.role != TokenRole::Write,
     };

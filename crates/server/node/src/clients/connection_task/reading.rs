@@ -4,19 +4,20 @@
 use bytes::BytesMut;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use quartet_broker::LogIndex;
+use quartet_broker::{Capability, LogIndex};
 use quartet_connection::{Connection, Input, MAX_PIPELINED, Reading};
 use quartet_replica::{ProposalPermit, Replica};
 use tokio::time::Instant;
 
 use super::Task;
+use crate::clients::mailbox::FIRST_CAPACITY;
 use crate::edge::transport::{ReadOutcome, Transport};
 
 /// Bytes of the first read, and of the reads of quiet clients. An idle connection keeps no buffer.
 pub(super) const SMALLEST_READ: usize = 4 << 10;
 
 /// Bytes of a read after full ones: what a busy client gets in one turn.
-const LARGEST_READ: usize = 32 << 10;
+pub(super) const LARGEST_READ: usize = 32 << 10;
 
 /// The size of a WebSocket ping with its header (RFC 6455 section 5.5). Anything larger is a part of a message.
 const LARGEST_CONTROL_FRAME: usize = 131;
@@ -30,9 +31,9 @@ const AWAITING_TURN: usize = 256 << 10;
 /// Which state of the socket a read sees.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ReadSource {
-    /// That of the runtime, which may be a little late.
+    /// The state that the async runtime knows, which may be slightly out of date.
     Runtime,
-    /// That of the system at this moment.
+    /// The current state in the operating system.
     System,
 }
 
@@ -80,7 +81,6 @@ impl Task {
                 if count > LARGEST_CONTROL_FRAME {
                     self.input(Input::Arriving { bytes: count });
                 }
-                self.spare_memory();
             }
             // The client has closed after its CONNECT. It was connected when it arrived, and may be connected elsewhere by now.
             ReadOutcome::Bytes(_) if !self.connection.is_connected() && self.peer_has_closed(transport) => {
@@ -103,7 +103,7 @@ impl Task {
     ) -> Option<BoxFuture<'static, ProposalPermit>> {
         for _ in 0..LOOKS {
             let is_open = self.connection.reading() == Reading::Open && !self.uploading.waits();
-            if self.connection.ending().is_some() || !is_open {
+            if self.connection.disconnect_reason().is_some() || !is_open {
                 return None;
             }
             let permit = match self.permit() {
@@ -133,12 +133,11 @@ impl Task {
         let now = self.context.instant(Instant::now());
         self.topic_sampler.set_time(now);
         self.connection.set_short_of_disk(self.context.disk.cluster_is_short());
-        self.connection.set_collects(self.context.replica.behaviour() >= quartet_broker::COLLECTORS_SINCE);
+        self.connection.set_collects(Capability::Collectors.is_in(self.context.replica.cluster_version()));
         self.connection.set_slowed(self.context.memory.slows_publishers());
         let input = Input::Bytes { buffer: &mut self.buffer, applied };
         self.connection.handle(now, input, &mut self.outputs);
         self.carry_out(Some(permit));
-        self.spare_memory();
     }
 
     /// Reads at most `most` bytes.
@@ -161,10 +160,16 @@ impl Task {
         self.context.metrics.bytes_read.inc_by(u64::try_from(count).unwrap_or(u64::MAX));
     }
 
-    /// Frees the buffer of an idle connection.
+    /// Frees the buffers of a quiet connection. A busy one has grown them, and would have to do so again and again.
     pub(super) fn spare_memory(&mut self) {
         if self.buffer.is_empty() && self.read == SMALLEST_READ {
             self.buffer = BytesMut::new();
+        }
+        if self.outputs.capacity() <= FIRST_CAPACITY {
+            self.outputs.shrink_to_fit();
+        }
+        if self.items.capacity() <= FIRST_CAPACITY {
+            self.items.shrink_to_fit();
         }
     }
 

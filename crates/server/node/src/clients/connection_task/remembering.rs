@@ -1,12 +1,12 @@
-//! Tells the node's memory of mishaps what happens to this client.
+//! Tells the node's memory of events what happens to this client.
 
 use quartet_broker::{ConnectionCommand, FilterRequest, PublishVerdict, ServerPacket};
-use quartet_connection::Ending;
+use quartet_connection::DisconnectReason;
 use quartet_packet::{PacketId, ReasonCode, TopicFilter};
 
 use super::Task;
-use crate::clients::endings::RefusedRequest;
-use crate::clients::mishaps::{Happened, RememberedMishap};
+use crate::clients::client_events::{Happened, RememberedEvent};
+use crate::clients::disconnects::RefusedRequest;
 
 /// Most filters that wait for their SUBACK. Further ones are remembered without their text if they are refused.
 const OPEN_FILTERS: usize = 64;
@@ -17,12 +17,15 @@ pub(super) struct OpenSubscribes(Vec<(PacketId, usize, TopicFilter)>);
 
 impl Task {
     pub(super) fn remember_end(&self) {
-        let happened = |ending: Ending| match self.connection.had_connack() {
-            true => Happened::Ended(ending),
-            false => Happened::NotAccepted(ending),
+        let happened = |disconnect_reason: DisconnectReason| match self.connection.had_connack() {
+            true => Happened::Ended(disconnect_reason),
+            false => Happened::NotAccepted(disconnect_reason),
         };
-        if let Some(ending) = self.connection.ending() {
-            self.remember(happened(ending), None);
+        if let Some(view) = self.mailbox.view().filter(|view| view.dropped > 0) {
+            self.remember_times(Happened::FellBehind, None, view.dropped);
+        }
+        if let Some(disconnect_reason) = self.connection.disconnect_reason() {
+            self.remember(happened(disconnect_reason), None);
         }
     }
 
@@ -70,10 +73,13 @@ impl Task {
     }
 
     fn remember(&self, happened: Happened, topic: Option<&str>) {
+        self.remember_times(happened, topic, 1);
+    }
+
+    fn remember_times(&self, happened: Happened, topic: Option<&str>, times: u64) {
         let Some(client_id) = self.connection.client_id() else { return };
         let user = self.rights.user().or(self.connection.user_name()).map_or("", |user| user.as_str());
-        let mishap =
-            RememberedMishap::new(happened, topic, user, self.peer.address, std::time::Instant::now());
-        self.context.mishaps.lock().add(client_id.as_str(), mishap);
+        let event = RememberedEvent::new(happened, topic, user, self.peer.address, std::time::Instant::now());
+        self.context.client_events.lock().add(client_id.as_str(), RememberedEvent { times, ..event });
     }
 }

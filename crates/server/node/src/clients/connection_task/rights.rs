@@ -1,4 +1,4 @@
-//! Applies the access list to what the log does not check, and counts what is denied.
+//! Applies the ACL to what the log does not check, and counts what is denied.
 //!
 //! The replicated state checks everything in the log (`broker/routing/access.rs`). This node's copy of the list is used for:
 //!
@@ -13,21 +13,21 @@
 
 use std::sync::Arc;
 
-use quartet_access::{AccessList, Decision, Subject};
+use quartet_acl::{AccessList, Decision, Subject};
 use quartet_broker::{
-    AccessState, Broker, Cleared, ClientRights, CloseReason, Connect, FilterRequest, Message, Principal,
-    Publish, PublishVerdict, QUEUE_PREFIX, ServerPacket, Subscribe, UserGroups, WORKER_RIGHTS_SINCE,
+    AccessState, Broker, Capability, Cleared, ClientRights, CloseReason, Connect, FilterRequest, Message,
+    Principal, Publish, PublishVerdict, QUEUE_PREFIX, ServerPacket, Subscribe, UserGroups,
 };
 use quartet_packet::{PublishProperties, ReasonCode, Topic, TopicFilter, Utf8String};
 use quartet_replica::Replica;
 use tokio::sync::watch;
 
 use super::Task;
-use crate::clients::endings::RefusedRequest;
+use crate::clients::disconnects::RefusedRequest;
 use crate::clients::trace::packet_text;
 use crate::metrics::DeniedAction;
 
-/// The access list in force on this node, and the client.
+/// The ACL in force on this node, and the client.
 pub(super) struct Rights {
     source: watch::Receiver<AccessState>,
     access: AccessState,
@@ -38,7 +38,7 @@ pub(super) struct Rights {
 
 #[derive(Default)]
 struct Client {
-    /// Its user and its client id, known from CONNECT on.
+    /// The client's user and client id, known from CONNECT on.
     names: Option<(Principal, Utf8String)>,
     /// The groups of its user, once they were needed.
     groups: Option<UserGroups>,
@@ -95,7 +95,7 @@ impl Rights {
         decide(ClientRights {
             list,
             subject: self.client.subject(list, replica),
-            behaviour: replica.behaviour(),
+            cluster_version: replica.cluster_version(),
         })
         .allowed
     }
@@ -156,11 +156,12 @@ impl Task {
         }
     }
 
-    /// The state never sees the topics of a token. It asks the list by itself only from [`WORKER_RIGHTS_SINCE`] on.
+    /// The state never sees the topics of a token. It asks the list by itself only from `Capability::WorkerRights` on.
     fn refuses_worker(&mut self, filter: &TopicFilter) -> bool {
         let replica = &self.context.replica;
         let may_be_queue = filter.is_shared() || filter.as_str().starts_with(QUEUE_PREFIX);
-        let asks_list = replica.behaviour() < WORKER_RIGHTS_SINCE && self.rights.now().list.is_loaded();
+        let asks_list =
+            !Capability::WorkerRights.is_in(replica.cluster_version()) && self.rights.now().list.is_loaded();
         // Reading the state waits for `apply`, so only clients that could be refused here pay for it.
         if !may_be_queue || !(asks_list || self.connection.has_grants()) {
             return false;

@@ -12,8 +12,8 @@ pub(super) struct SendWindow {
     open: usize,
     /// Finished messages whose acknowledgements may still be on this node.
     delayed: usize,
-    /// The client has got a job. The next one of that key waits for its acknowledgement.
-    is_worker: bool,
+    /// The client has got a job, or frees identifiers. A message then waits for each of its acknowledgements.
+    is_always_awaited: bool,
 }
 
 impl SendWindow {
@@ -26,8 +26,9 @@ impl SendWindow {
         match packet {
             ServerPacket::Publish { packet_id: Some(_), label, .. } => {
                 self.open += 1;
-                self.is_worker |= matches!(label, Label::Attempt(_));
+                self.is_always_awaited |= matches!(label, Label::Attempt(_));
             }
+            ServerPacket::FreeId(_) => self.is_always_awaited = true,
             ServerPacket::ConnAck { releases, .. } => self.open = *releases as usize,
             _ => {}
         }
@@ -45,8 +46,9 @@ impl SendWindow {
         // A client may acknowledge what it has not got.
         self.open = self.open.saturating_sub(finished);
         self.delayed += finished;
-        let is_awaited =
-            self.is_worker || finished < acknowledge.acks.len() || self.open + self.delayed >= self.size / 2;
+        let is_awaited = self.is_always_awaited
+            || finished < acknowledge.acks.len()
+            || self.open + self.delayed >= self.size / 2;
         if is_awaited {
             self.delayed = 0;
         }
@@ -72,7 +74,8 @@ mod tests {
     #[test]
     fn only_final_acknowledgements_in_a_window_with_room_may_wait() {
         let is_awaited = |size, open, kind| {
-            SendWindow { is_worker: Default::default(), size, open, delayed: 0 }.is_awaited(&command(kind))
+            SendWindow { is_always_awaited: Default::default(), size, open, delayed: 0 }
+                .is_awaited(&command(kind))
         };
         for kind in [AckKind::PubAck, AckKind::PubComp] {
             assert!(!is_awaited(20, 9, kind));

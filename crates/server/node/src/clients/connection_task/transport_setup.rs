@@ -34,31 +34,36 @@ pub(super) enum Interrupted {
 }
 
 impl Task {
-    /// Performs each step that the listener requires, then MQTT until the socket is closed.
+    /// Performs each step that the listener requires, then MQTT until the socket is closed. Steps are boxed, so that their memory ends
+    /// with them.
     pub(super) async fn enter(
-        mut self,
+        mut self: Box<Self>,
         mut socket: TcpStream,
         entrance: Arc<OpenListener>,
     ) -> Option<UnansweredConnect> {
         let listener = &entrance.listener;
-        if listener.proxies.is_some() && !self.read_proxy_header(&mut socket).await {
+        if listener.proxies.is_some() && !Box::pin(self.read_proxy_header(&mut socket)).await {
             return None;
         }
         match (&entrance.identity, &listener.tls) {
             (Some(identity), Some(secured)) => {
-                let tls = self.tls_handshake(socket, identity, secured).await?;
+                let tls = Box::pin(self.tls_handshake(socket, identity, secured)).await?;
                 self.speak(tls, listener).await
             }
             _ => self.speak(socket, listener).await,
         }
     }
 
-    async fn speak(mut self, mut stream: impl Stream, listener: &Listener) -> Option<UnansweredConnect> {
+    async fn speak(
+        mut self: Box<Self>,
+        mut stream: impl Stream,
+        listener: &Listener,
+    ) -> Option<UnansweredConnect> {
         // Boxed, so that a connection takes only the memory of its own transport.
         match &listener.protocol {
             Protocol::Mqtt => Box::pin(self.run(Plain::new(stream))).await,
             Protocol::WebSocket(door) => {
-                if !self.upgrade(&mut stream, door, listener).await {
+                if !Box::pin(self.upgrade(&mut stream, door, listener)).await {
                     return None;
                 }
                 let most = self.reloadable.connection(listener).maximum_packet_size;

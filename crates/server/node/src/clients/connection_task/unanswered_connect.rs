@@ -7,7 +7,7 @@ use crate::clients::context::ClientContext;
 
 /// A connection without a socket whose CONNECT is still in the log's way. Waits for its session and ends the connection.
 pub(super) struct UnansweredConnect {
-    pub(super) task: Task,
+    pub(super) task: Box<Task>,
 }
 
 impl UnansweredConnect {

@@ -6,18 +6,19 @@ use futures::future::BoxFuture;
 use quartet_packet::announced_size;
 
 use super::Task;
+use super::reading::LARGEST_READ;
 use crate::edge::limits::uploads::{SMALL, Upload};
 use crate::edge::transport::Transport;
 
 /// The state of the packet that is being read.
 #[derive(Default)]
 pub(super) enum Uploading {
-    /// It is small, or there is none.
+    /// The packet is small, or there is none.
     #[default]
     Small,
-    /// It waits for memory, and the socket is not read.
+    /// The packet waits for memory, and the socket is not read.
     Waits(BoxFuture<'static, Upload>),
-    /// Its memory is reserved.
+    /// The packet's memory is reserved.
     Flows(Upload),
 }
 
@@ -74,7 +75,8 @@ impl Task {
             Uploading::Flows(upload) => {
                 upload.has(here);
                 // In one step instead of by doubling. Pages are only used once data arrives.
-                self.buffer.reserve(size.saturating_sub(here));
+                // The last read also needs room for what follows the packet.
+                self.buffer.reserve(size.saturating_sub(here) + LARGEST_READ);
             }
         }
     }

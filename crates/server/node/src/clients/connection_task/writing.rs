@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
-use quartet_connection::{Ending, Input, StopReason};
+use quartet_connection::{DisconnectReason, Input, StopReason};
 use tokio::time::Instant;
 
 use super::{LAST_WRITE_TIMEOUT, LINGER, Task};
@@ -62,7 +62,7 @@ impl Task {
 
     /// Sends the last bytes and FIN, then discards what the client still sends until it closes too. Each step is bounded.
     pub(super) async fn send_last_bytes(&mut self, mut transport: impl Transport) {
-        transport.close(self.connection.ending());
+        transport.close(self.connection.disconnect_reason());
         let all_out = async {
             while transport.has_due(&self.outgoing) {
                 match transport.write(&mut self.outgoing) {
@@ -76,10 +76,15 @@ impl Task {
         if !tokio::time::timeout(LAST_WRITE_TIMEOUT, all_out).await.unwrap_or(false) {
             return;
         }
-        let said = match self.connection.ending() {
+        let said = match self.connection.disconnect_reason() {
             // The client has closed or is about to: closing at once loses nothing.
-            Some(Ending::PeerClosed | Ending::Disconnected(_)) | None => false,
-            Some(Ending::Broken(_) | Ending::Closed(_) | Ending::Refused(_) | Ending::Stopped(_)) => true,
+            Some(DisconnectReason::PeerClosed | DisconnectReason::Disconnected(_)) | None => false,
+            Some(
+                DisconnectReason::Broken(_)
+                | DisconnectReason::Closed(_)
+                | DisconnectReason::Refused(_)
+                | DisconnectReason::Stopped(_),
+            ) => true,
         };
         tokio::time::timeout(LINGER, transport.linger(said)).await.ok();
     }

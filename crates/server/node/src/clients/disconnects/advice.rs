@@ -1,37 +1,45 @@
 //! What to do about a client that was refused or disconnected, where the reason does not show it.
 
 use quartet_broker::{CloseReason, Limit, Withdrawal};
-use quartet_connection::{ConnectRefusal, Ending, Error, StopReason};
+use quartet_connection::{ConnectRefusal, DisconnectReason, Error, StopReason};
 use quartet_packet::ReasonCode;
 
 /// For the operator of the node or the owner of the client.
-pub(super) fn advice(ending: Ending) -> Option<&'static str> {
-    Some(match ending {
-        Ending::Broken(error) => return of_error(error),
-        Ending::Closed(CloseReason::NotAuthorized) => {
+pub(super) fn advice(disconnect_reason: DisconnectReason) -> Option<&'static str> {
+    Some(match disconnect_reason {
+        DisconnectReason::Broken(error) => return of_error(error),
+        DisconnectReason::Closed(CloseReason::NotAuthorized) => {
             "give the client another id, or end the old session with `quartet session delete`; with the setting \
              clean_start_across_users a Clean Start ends it"
         }
-        Ending::Closed(CloseReason::Withdrawn(Withdrawal::Banned)) => "`quartet ban list` shows the ban",
-        Ending::Closed(CloseReason::Withdrawn(_)) => {
+        DisconnectReason::Closed(CloseReason::Withdrawn(Withdrawal::Banned)) => {
+            "`quartet ban list` shows the ban"
+        }
+        DisconnectReason::Closed(CloseReason::Withdrawn(_)) => {
             "`quartet user show` shows the user, and `quartet audit` who has changed it"
         }
-        Ending::Closed(CloseReason::WillNotAuthorized) => {
-            "allow the topic of its will in the access list, or set when_will_denied=drop"
+        DisconnectReason::Closed(CloseReason::WillNotAuthorized) => {
+            "allow the topic of its will in the ACL, or set when_will_denied=drop"
         }
-        Ending::Closed(CloseReason::QuotaExceeded(Limit::DiskReserve)) => "free disk space on the nodes",
-        Ending::Closed(CloseReason::QuotaExceeded(_)) => "`quartet settings` shows the limit and changes it",
-        Ending::Closed(CloseReason::SessionTakenOver) => {
+        DisconnectReason::Closed(CloseReason::QuotaExceeded(Limit::DiskReserve)) => {
+            "free disk space on the nodes"
+        }
+        DisconnectReason::Closed(CloseReason::QuotaExceeded(_)) => {
+            "`quartet settings` shows the limit and changes it"
+        }
+        DisconnectReason::Closed(CloseReason::SessionTakenOver) => {
             "if this is repeated, two clients have the same id: give them different ones"
         }
-        Ending::Refused(ConnectRefusal::Memory) => "the mark is limits.memory_mark",
-        Ending::Refused(
+        DisconnectReason::Refused(ConnectRefusal::Memory) => "the mark is limits.memory_mark",
+        DisconnectReason::Refused(
             ConnectRefusal::ConnectionRateExceeded
             | ConnectRefusal::AddressRateExceeded
             | ConnectRefusal::NodeRateExceeded
             | ConnectRefusal::AddressFull,
         ) => "the limits are under [limits] in the configuration",
-        Ending::Stopped(StopReason::SlowPeer) => "its network is too slow for its subscriptions, or it hangs",
+        DisconnectReason::Stopped(StopReason::SlowPeer) => {
+            "its network is too slow for its subscriptions, or it hangs"
+        }
         _ => return None,
     })
 }
@@ -57,7 +65,7 @@ fn of_error(error: Error) -> Option<&'static str> {
         Error::WillNotGranted => "let its credentials allow the topic of its will",
         Error::DollarTopic => "have it publish to another topic",
         Error::KeepAliveTimeout => "its network is gone, or it hangs",
-        Error::Refused(ReasonCode::NotAuthorized) => "allow the topic in the access list",
+        Error::Refused(ReasonCode::NotAuthorized) => "allow the topic in the ACL",
         Error::Internal => "report it, with the lines around this one",
         _ => return None,
     })
@@ -70,9 +78,12 @@ mod tests {
     #[test]
     fn only_credentials_that_were_checked_are_called_wrong() {
         let blames = |reason| {
-            let ending = Ending::Broken(Error::Authentication(reason));
-            let advice = advice(ending).expect("advice");
-            [ending.to_string().contains("authentication failed"), advice.contains("check its user name")]
+            let disconnect_reason = DisconnectReason::Broken(Error::Authentication(reason));
+            let advice = advice(disconnect_reason).expect("advice");
+            [
+                disconnect_reason.to_string().contains("authentication failed"),
+                advice.contains("check its user name"),
+            ]
         };
         assert_eq!(blames(ReasonCode::BadUserNameOrPassword), [true; 2]);
         for reason in [

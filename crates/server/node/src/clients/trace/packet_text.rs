@@ -65,8 +65,9 @@ pub fn of_command(command: &ConnectionCommand) -> String {
     }
 }
 
-/// What a trace says after a PUBLISH that the access list denies.
-pub(crate) const DENIED: &str = "· denied by the access list: this message reaches nobody, even if its answer says success (MQTT 3 has no other)";
+/// What a trace says after a PUBLISH that the ACL denies.
+pub(crate) const DENIED: &str =
+    "· denied by the ACL: this message reaches nobody, even if its answer says success (MQTT 3 has no other)";
 
 fn of_publish(Publish { packet_id, message: sent, verdict, .. }: &Publish) -> String {
     let PublishVerdict::Refuse(reason) = verdict else {
@@ -84,7 +85,7 @@ pub(crate) fn of_dropped(reason: DropReason) -> String {
         DropReason::PayloadFormat => "its payload is not the UTF-8 that it announces",
         DropReason::PropertiesTooLarge => "its properties are too large",
         DropReason::SystemTopic => "this listener does not show $SYS and $events",
-        DropReason::NotAuthorized => "the access list or the client's token denies its topic",
+        DropReason::NotAuthorized => "the ACL or the client's token denies its topic",
         DropReason::Damaged => "a recovery could not read it",
         DropReason::DisallowedCharacter => "it has a character at which clients close their connection",
         DropReason::TooLargeForClient => "it is larger than the client's maximum packet size",
@@ -127,6 +128,9 @@ pub fn of_packet(packet: &ServerPacket, content: Option<&Message>) -> String {
         ServerPacket::Published(outcome) => format!("· the request over HTTP is answered: {outcome:?}"),
         ServerPacket::Routed => "· its QoS 0 message is routed".to_owned(),
         ServerPacket::Deferred { .. } => "· a PUBLISH waits for room in a full queue".to_owned(),
+        ServerPacket::FreeId(of) => {
+            format!("{}, in case the lost cluster has used it", answer("PUBREL", of, &ReasonCode::Success))
+        }
         ServerPacket::Replaying => "· a queued QoS 0 message is written".to_owned(),
     }
 }

@@ -5,7 +5,7 @@
 //!   plain TCP (loopback, or insecure)     yes        yes
 //!   a node's certificate                  yes        yes      as a peer only under that node's name (`replica`)
 //!   an operator's certificate             no         yes
-//!   any other of the same authority       no         no
+//!   any other of the same CA       no         no
 //! ```
 
 use std::net::SocketAddr;

@@ -33,7 +33,7 @@ type Connection = TokioIo<BufReader<TlsStream<TcpStream>>>;
 /// The TLS configuration of the client side.
 #[derive(Clone)]
 pub(crate) enum ClientTls {
-    /// That of a running node, which follows its files.
+    /// The TLS identity of a running node, which is reloaded when its files change.
     Followed(Arc<TlsIdentity>),
     /// Read once, for a command.
     Once(Arc<ClientConfig>),

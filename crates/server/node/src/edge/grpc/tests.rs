@@ -20,7 +20,7 @@ use crate::edge::tls::{Certificates, ClusterFiles, TlsConfigs};
 use crate::metrics::Metrics;
 use crate::metrics::cluster_port::ClusterRefusal;
 
-/// An authority, and a port that trusts it.
+/// A CA, and a port that trusts it.
 struct Port {
     authority: Authority,
     address: SocketAddr,
@@ -90,7 +90,7 @@ async fn callers_without_a_valid_certificate_are_refused() {
     let other = Authority::new();
     let mut foreign = other.issue_to(HolderRole::Operator, "mallory");
     foreign.authority = port.authority.path().join("ca.pem");
-    let error = port.show(client(&foreign)).await.expect_err("another authority");
+    let error = port.show(client(&foreign)).await.expect_err("another CA");
     assert!(error.contains("UnknownCA") || error.contains("DecryptError"), "{error}");
     assert_eq!(refused(&port), 1);
 

@@ -34,7 +34,10 @@ impl BudgetRise {
 fn higher_basis(replica: &Replica) -> Option<BudgetBasis> {
     let status = Some(replica.status()).filter(|status| status.role == Role::Leader)?;
     replica.read(|broker| {
-        let all_reported = status.members.iter().all(|member| broker.ledger().room_of(member.node).is_some());
+        let all_reported = status
+            .members
+            .iter()
+            .all(|member| member.stands_by() || broker.ledger().room_of(member.node).is_some());
         broker.ledger().higher_budget_basis().filter(|_| all_reported)
     })
 }

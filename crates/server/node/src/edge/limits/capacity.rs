@@ -3,7 +3,7 @@
 use super::open_files;
 
 /// Memory below the mark for each connection, in bytes: its task, TLS and session take less than half.
-const MEMORY_OF_A_CONNECTION: u64 = 64 << 10;
+const MEMORY_OF_A_CONNECTION: u64 = 32 << 10;
 
 /// CONNECTs a second for each core: about half of what one can take, so that connected clients are still served.
 const CONNECTS_OF_A_CORE: u32 = 5000;
@@ -19,7 +19,7 @@ pub struct Capacity {
     pub(crate) connect_burst: u32,
 }
 
-/// The same as far as a configuration says it.
+/// The parts of the capacity that the configuration sets.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct WrittenCapacity {
     pub(crate) connections: Option<u32>,
@@ -40,7 +40,7 @@ impl Capacity {
         Self { connections, connects_per_second, connect_burst: connections }
     }
 
-    /// The same, as far as this limit of open files has room.
+    /// Lowers the number of connections to fit this limit of open files.
     pub(crate) fn within(self, open_files: u64) -> Self {
         let connections = open_files::connections(open_files, self.connections.into());
         Self { connections: u32::try_from(connections).unwrap_or(u32::MAX), ..self }
@@ -66,7 +66,7 @@ mod tests {
     #[test]
     fn the_least_of_memory_and_open_files_counts_and_what_is_written_wins() {
         let connections = |mark, files| Capacity::of_machine(mark, 2).within(files).connections;
-        assert_eq!(connections(16 << 30, 1 << 20), 262_144);
+        assert_eq!(connections(16 << 30, 1 << 20), 524_288);
         assert_eq!(connections(16 << 30, 65_536), 64_512);
         assert_eq!(connections(256 << 20, 1 << 20), 10_000);
         let written = WrittenCapacity { connections: Some(5), ..WrittenCapacity::default() };

@@ -35,7 +35,7 @@ const UNKNOWN_ROOM: u64 = 1 << 52;
 #[derive(Debug)]
 pub(crate) struct DiskReserve {
     directory: PathBuf,
-    /// In bytes; 0 disables the check.
+    /// The disk space to keep free, in bytes; 0 disables the check.
     reserve: u64,
     /// For tests: a file with the free space in bytes, from [`TestSwitch::DiskRoom`].
     instead: Option<PathBuf>,
@@ -111,6 +111,8 @@ impl DiskReserve {
                 .saturating_add(replica.backlog_files().bytes)
                 .saturating_sub(self.reserve);
             self.for_backlogs.store(disk, Ordering::Relaxed);
+            // The disk of a standby never limits the main site. Its status says if it is too small.
+            let disk = if replica.stands_by() { UNKNOWN_ROOM } else { disk };
             reports.look(&replica, origin, &memory, NodeRoom { disk, short_of_memory: of_memory }).await;
             rise.look(&replica);
         }

@@ -25,7 +25,7 @@ use crate::metrics::CountGauge;
 #[derive(Debug)]
 pub(crate) struct HalfOpenSockets {
     maximum: usize,
-    /// Their number, for the metrics.
+    /// The number of half-open sockets, for the metrics.
     count: CountGauge,
     table: Mutex<Table>,
 }

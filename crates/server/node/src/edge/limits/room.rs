@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use quartet_broker::{BACKLOG_SINCE, Broker, ClusterCommand, NodeRoom, Origin, ReportRoom};
+use quartet_broker::{Broker, Capability, ClusterCommand, NodeRoom, Origin, ReportRoom};
 use quartet_replica::Replica;
 
 use crate::edge::limits::memory::MemoryMark;
@@ -14,7 +14,7 @@ const APART: Duration = Duration::from_millis(500);
 /// A change of the disk is reported beyond this part (one hundredth) of the room.
 const PART: u64 = 100;
 
-/// And beyond so many bytes: on a disk that is nearly full, a report would otherwise cause the next one.
+/// A reported change must also exceed this many bytes. On a nearly full disk, each report would otherwise cause the next one.
 const SMALLEST_CHANGE: u64 = 1 << 20;
 
 /// When this node last reported.
@@ -39,7 +39,7 @@ impl RoomReports {
             let report = ReportRoom { origin, disk, short_of_memory, measured };
             (
                 broker.ledger().is_short_of_memory(),
-                (is_news && broker.behaviour() >= BACKLOG_SINCE).then_some(report),
+                (is_news && Capability::Backlogs.is_in(broker.cluster_version())).then_some(report),
             )
         };
         let (cluster_is_short, news) = replica.inspect(look).await;

@@ -57,7 +57,7 @@ struct Flow {
 }
 
 impl Flow {
-    /// Its speed in bytes a second, if it is slow and old enough to be evicted.
+    /// The upload's speed in bytes a second, if it is slow and old enough to be evicted.
     fn slowness(&self, now: Instant) -> Option<u64> {
         let age = now.saturating_duration_since(self.since);
         let pace = u64::try_from(self.bytes).unwrap_or(u64::MAX) / age.as_secs().max(1);

@@ -60,7 +60,7 @@ pub fn bind(address: SocketAddr) -> io::Result<std::net::TcpListener> {
 #[derive(Debug)]
 pub(crate) struct TcpAcceptor {
     socket: TcpListener,
-    /// The same socket without the runtime, which may learn of new clients late.
+    /// A handle to `socket` that bypasses the runtime, because the runtime may learn of new clients late.
     direct: std::net::TcpListener,
     pub(crate) backlog_empty_at: LogIndex,
     /// Clients accepted since the last yield.

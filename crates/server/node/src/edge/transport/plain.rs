@@ -3,7 +3,7 @@
 use std::io::{self, ErrorKind, IoSlice};
 
 use bytes::BytesMut;
-use quartet_connection::Ending;
+use quartet_connection::DisconnectReason;
 
 use super::stream::shut_and_read_out;
 use super::{ReadOutcome, Stream, Transport};
@@ -66,7 +66,7 @@ impl<S: Stream> Transport for Plain<S> {
         Ok(WriteOutcome::All(written))
     }
 
-    fn close(&mut self, _: Option<Ending>) {}
+    fn close(&mut self, _: Option<DisconnectReason>) {}
 
     async fn linger(&mut self, said: bool) -> io::Result<()> {
         if !said {

@@ -35,7 +35,7 @@ const READS: usize = 8;
 #[derive(Debug)]
 pub(crate) struct TlsSocket {
     socket: TcpStream,
-    connection: ServerConnection,
+    connection: Box<ServerConnection>,
     /// Decrypted bytes that were not read yet.
     waiting: usize,
     /// No more data will come: the peer has closed or violated the protocol.
@@ -92,7 +92,7 @@ impl TlsSocket {
     /// # Errors
     /// rustls refuses the configuration.
     pub(crate) fn new(socket: TcpStream, config: Arc<ServerConfig>) -> Result<Self, rustls::Error> {
-        let mut connection = ServerConnection::new(config)?;
+        let mut connection = Box::new(ServerConnection::new(config)?);
         connection.set_buffer_limit(Some(AHEAD));
         let (first, refused) = (None, None);
         Ok(Self { socket, connection, waiting: 0, over: false, owed: 0, first, refused })
@@ -136,7 +136,7 @@ impl TlsSocket {
         self.connection.peer_certificates().and_then(<[_]>::first)
     }
 
-    /// The same with those that lead to an authority.
+    /// The peer's certificate, followed by the certificates that lead to a CA.
     pub(crate) fn chain(&self) -> &[CertificateDer<'static>] {
         self.connection.peer_certificates().unwrap_or_default()
     }

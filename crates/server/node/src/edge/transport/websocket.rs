@@ -13,7 +13,7 @@ mod closing;
 use std::io::{self, IoSlice, Read, Write};
 
 use bytes::BytesMut;
-use quartet_connection::Ending;
+use quartet_connection::DisconnectReason;
 use quartet_websocket::{CloseCode, Socket, SocketEnd};
 use tokio::task::coop::consume_budget;
 
@@ -143,7 +143,7 @@ impl<S: Stream> Transport for WebSocket<S> {
         Ok(if all { WriteOutcome::All(written) } else { WriteOutcome::Some(written) })
     }
 
-    fn close(&mut self, ending: Option<Ending>) {
+    fn close(&mut self, disconnect_reason: Option<DisconnectReason>) {
         self.close = match self.socket.end() {
             // The library answers with the client's own code (RFC 6455 section 5.5.1).
             Some(SocketEnd::Closed) | Some(SocketEnd::Gone) => None,
@@ -151,7 +151,7 @@ impl<S: Stream> Transport for WebSocket<S> {
                 tracing::debug!("a client violated the WebSocket protocol: {reason}");
                 Some((*code, reason.clone()))
             }
-            None => closing::words(ending),
+            None => closing::words(disconnect_reason),
         };
     }
 

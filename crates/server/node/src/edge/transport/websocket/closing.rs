@@ -4,25 +4,27 @@
 //! text, which browsers show.
 
 use quartet_broker::CloseReason;
-use quartet_connection::{ConnectRefusal, Ending, Error, StopReason};
+use quartet_connection::{ConnectRefusal, DisconnectReason, Error, StopReason};
 use quartet_packet::ReasonCode;
 use quartet_websocket::CloseCode;
 
 /// Code and reason of the close frame, if one is sent.
-pub(super) fn words(ending: Option<Ending>) -> Option<(CloseCode, String)> {
-    match ending {
+pub(super) fn words(disconnect_reason: Option<DisconnectReason>) -> Option<(CloseCode, String)> {
+    match disconnect_reason {
         // The socket has closed.
-        None | Some(Ending::PeerClosed) => None,
-        Some(ending @ Ending::Disconnected(_)) => Some((code(ending), String::new())),
-        Some(ending) => Some((code(ending), ending.to_string())),
+        None | Some(DisconnectReason::PeerClosed) => None,
+        Some(disconnect_reason @ DisconnectReason::Disconnected(_)) => {
+            Some((code(disconnect_reason), String::new()))
+        }
+        Some(disconnect_reason) => Some((code(disconnect_reason), disconnect_reason.to_string())),
     }
 }
 
-fn code(ending: Ending) -> CloseCode {
-    match ending {
-        Ending::Disconnected(_) | Ending::PeerClosed => CloseCode::Normal,
-        Ending::Broken(error) => of_error(error),
-        Ending::Closed(reason) => match reason {
+fn code(disconnect_reason: DisconnectReason) -> CloseCode {
+    match disconnect_reason {
+        DisconnectReason::Disconnected(_) | DisconnectReason::PeerClosed => CloseCode::Normal,
+        DisconnectReason::Broken(error) => of_error(error),
+        DisconnectReason::Closed(reason) => match reason {
             CloseReason::SessionTakenOver
             | CloseReason::AdministrativeAction
             | CloseReason::NotAuthorized
@@ -35,25 +37,27 @@ fn code(ending: Ending) -> CloseCode {
             CloseReason::Poisoned => CloseCode::Error,
             CloseReason::ProtocolError => CloseCode::Protocol,
         },
-        Ending::Refused(ConnectRefusal::AddressFull | ConnectRefusal::TakenOverTooOften) => CloseCode::Policy,
-        Ending::Refused(
+        DisconnectReason::Refused(ConnectRefusal::AddressFull | ConnectRefusal::TakenOverTooOften) => {
+            CloseCode::Policy
+        }
+        DisconnectReason::Refused(
             ConnectRefusal::NotServing
             | ConnectRefusal::ConnectionRateExceeded
             | ConnectRefusal::AddressRateExceeded
             | ConnectRefusal::NodeRateExceeded
             | ConnectRefusal::Memory,
         ) => CloseCode::Again,
-        Ending::Stopped(
+        DisconnectReason::Stopped(
             StopReason::SlowPeer | StopReason::HalfOpen | StopReason::Administrative | StopReason::Revoked,
         ) => CloseCode::Policy,
-        Ending::Stopped(
+        DisconnectReason::Stopped(
             StopReason::ServerStopping
             | StopReason::NotServing
             | StopReason::Sick
             | StopReason::BootEnded
             | StopReason::SnapshotInstalled,
         ) => CloseCode::Away,
-        Ending::Stopped(StopReason::SlowUpload) => CloseCode::Again,
+        DisconnectReason::Stopped(StopReason::SlowUpload) => CloseCode::Again,
     }
 }
 

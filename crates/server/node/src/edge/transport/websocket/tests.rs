@@ -136,7 +136,7 @@ async fn a_clients_close_is_answered_with_its_own_code_and_waits_for_nobody() {
         (b"ab".to_vec(), ReadOutcome::Closed),
         "what came before it counts"
     );
-    server.close(Some(Ending::PeerClosed));
+    server.close(Some(DisconnectReason::PeerClosed));
     write(&mut server, &mut outgoing).await;
     server.linger(false).await.expect("at once");
     drop(server);
@@ -151,7 +151,7 @@ async fn a_broken_rule_is_closed_with_its_code() {
         let (mut server, mut client) = pair().await;
         client.write_all(&frame).await.expect("sent");
         assert_eq!(read(&mut server, 1).await, (Vec::new(), ReadOutcome::Closed));
-        server.close(Some(Ending::PeerClosed));
+        server.close(Some(DisconnectReason::PeerClosed));
         write(&mut server, &mut WriteBuffer::default()).await;
         let lingering = tokio::spawn(async move { server.linger(false).await });
         let mut bytes = Vec::new();
@@ -169,7 +169,7 @@ async fn our_close_waits_for_the_clients() {
     let (mut server, mut client) = pair().await;
     let mut outgoing = WriteBuffer::default();
     outgoing.push(Bytes::from_static(b"bye"));
-    server.close(Some(Ending::Stopped(StopReason::ServerStopping)));
+    server.close(Some(DisconnectReason::Stopped(StopReason::ServerStopping)));
     write(&mut server, &mut outgoing).await;
     let bytes = received(&mut client, 9).await;
     assert_eq!((&bytes[..5], bytes[5]), (&b"\x82\x03bye"[..], 0x88), "data before the close frame");
@@ -185,22 +185,25 @@ async fn our_close_waits_for_the_clients() {
 
 #[test]
 fn every_end_has_its_code() {
-    let code = |ending| closing::words(Some(ending)).map(|(code, _)| u16::from(code));
-    for (ending, expected) in [
-        (Ending::Disconnected(ReasonCode::Success), Some(1000)),
-        (Ending::PeerClosed, None),
-        (Ending::Closed(CloseReason::SessionTakenOver), Some(1008)),
-        (Ending::Closed(CloseReason::AdministrativeAction), Some(1008)),
-        (Ending::Closed(CloseReason::Superseded), Some(1013)),
-        (Ending::Closed(CloseReason::Poisoned), Some(1011)),
-        (Ending::Closed(CloseReason::ProtocolError), Some(1002)),
-        (Ending::Refused(ConnectRefusal::NotServing), Some(1013)),
-        (Ending::Stopped(StopReason::ServerStopping), Some(1001)),
-        (Ending::Stopped(StopReason::SnapshotInstalled), Some(1001)),
-        (Ending::Broken(quartet_connection::Error::KeepAliveTimeout), Some(1008)),
-        (Ending::Broken(quartet_connection::Error::UnexpectedAuth), Some(1002)),
-        (Ending::Broken(quartet_connection::Error::AnswerTooLarge { size: 2, limit: 1 }), Some(1009)),
+    let code = |disconnect_reason| closing::words(Some(disconnect_reason)).map(|(code, _)| u16::from(code));
+    for (disconnect_reason, expected) in [
+        (DisconnectReason::Disconnected(ReasonCode::Success), Some(1000)),
+        (DisconnectReason::PeerClosed, None),
+        (DisconnectReason::Closed(CloseReason::SessionTakenOver), Some(1008)),
+        (DisconnectReason::Closed(CloseReason::AdministrativeAction), Some(1008)),
+        (DisconnectReason::Closed(CloseReason::Superseded), Some(1013)),
+        (DisconnectReason::Closed(CloseReason::Poisoned), Some(1011)),
+        (DisconnectReason::Closed(CloseReason::ProtocolError), Some(1002)),
+        (DisconnectReason::Refused(ConnectRefusal::NotServing), Some(1013)),
+        (DisconnectReason::Stopped(StopReason::ServerStopping), Some(1001)),
+        (DisconnectReason::Stopped(StopReason::SnapshotInstalled), Some(1001)),
+        (DisconnectReason::Broken(quartet_connection::Error::KeepAliveTimeout), Some(1008)),
+        (DisconnectReason::Broken(quartet_connection::Error::UnexpectedAuth), Some(1002)),
+        (
+            DisconnectReason::Broken(quartet_connection::Error::AnswerTooLarge { size: 2, limit: 1 }),
+            Some(1009),
+        ),
     ] {
-        assert_eq!(code(ending), expected, "{ending}");
+        assert_eq!(code(disconnect_reason), expected, "{disconnect_reason}");
     }
 }
