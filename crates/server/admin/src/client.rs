@@ -35,13 +35,13 @@ pub enum Error {
     /// Nothing listens there.
     #[error("does not answer on {0}: connection refused (is its process running?)")]
     Refused(String),
-    /// It listens and does not answer in time.
+    /// The node listens, but does not answer in time.
     #[error("does not answer on {0} within {1:?} (stopped, or too busy?)")]
     Silent(String, Duration),
     /// Something else listens there, or another version of us.
     #[error("does not answer on {0} as a quartet node does: {1}")]
     Foreign(String, String),
-    /// It speaks TLS, and the request came without.
+    /// The node requires TLS, and the request was sent without it.
     #[error(
         "speaks TLS on {0}: show it a certificate with --certificate, --key and --authority (quartet cert operator NAME \
          makes one), or take a node's with --config FILE"
@@ -50,31 +50,34 @@ pub enum Error {
     /// The request came with TLS, and it speaks none.
     #[error("speaks no TLS on {0}: ask it without --certificate, --key and --authority")]
     NoTls(String),
-    /// Its certificate was refused.
+    /// The node's certificate was refused.
     #[error(
         "has a certificate on {0} that is refused: {1}; is --authority the one that signed for this cluster's nodes?"
     )]
     Untrusted(String, String),
-    /// It refuses the certificate of the request.
+    /// The node refuses the caller's certificate.
     #[error(
         "refuses our certificate on {0}: {1}; quartet cert show FILE tells who signed it and until when it holds"
     )]
     CertificateRefused(String, String),
-    /// It answers, but does not lead.
+    /// The node answers, but is not the leader.
     #[error("does not lead")]
     NotLeader,
-    /// It finds no node at the address of a new member. The text says so.
+    /// No node was found at the address of a new member. The text has the details.
     #[error("{0}")]
     Absent(String),
-    /// It refuses. The text says why.
+    /// The node refuses. The text says why.
     #[error("refuses: {0}")]
     Declined(String),
-    /// It could not finish, and the result is unknown. The text says why.
+    /// The node could not finish, and the result is unknown. The text says why.
     #[error("cannot finish: {0}")]
     Unfinished(String),
-    /// Its release is older than the operation.
+    /// The node's release is older than the operation.
     #[error("does not know this command: it needs {} on that node; upgrade it first", env!("CARGO_PKG_VERSION"))]
     Older,
+    /// The node at a member's address belongs to another cluster.
+    #[error("belongs to another cluster, {0}: clients that reach both lose messages or get them twice")]
+    OtherCluster(String),
     /// The address is wrong.
     #[error("cannot be asked: {0:?} is no host:port")]
     Address(String),
@@ -104,12 +107,12 @@ impl Address {
         Self { at: at.into(), tls: None, cluster_id: String::new(), is_for_node: false }
     }
 
-    /// The same node with TLS.
+    /// Returns this address, to be dialled with TLS.
     pub fn with_tls(self, dial: impl Dial + 'static) -> Self {
         Self { tls: Some(Arc::new(dial)), ..self }
     }
 
-    /// The same node, as another node asks it. What that passes on is in the audit trail already.
+    /// Returns this address for requests from another node. A forwarded request is already in the audit trail.
     #[must_use]
     pub fn for_node(self) -> Self {
         Self { is_for_node: true, ..self }
@@ -120,7 +123,7 @@ impl Address {
         Self { at, ..self.clone() }
     }
 
-    /// The same node, which has to refuse requests unless it belongs to this cluster.
+    /// Returns this address with a cluster id. The node must refuse requests unless it belongs to that cluster.
     pub fn in_cluster(&self, cluster_id: &str) -> Self {
         Self { cluster_id: cluster_id.to_owned(), ..self.clone() }
     }
@@ -133,7 +136,7 @@ impl Address {
         self.ask_within(request, O::row().about.within).await
     }
 
-    /// The same with another time limit. For an answer in parts it ends where they begin.
+    /// Like `ask`, with a given timeout. For a streamed answer, the timeout applies only until the stream begins.
     ///
     /// # Errors
     /// Why there is no answer.

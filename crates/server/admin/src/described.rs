@@ -50,6 +50,8 @@ pub(crate) struct LinkDefinition {
     #[schemars(default)]
     header_secrets: Vec<String>,
     batch: Option<u16>,
+    linger: Option<String>,
+    decode: Option<String>,
     table: Option<String>,
     kafka_topic: Option<String>,
     kafka_key: Option<String>,
@@ -62,7 +64,7 @@ pub(crate) struct LinkDefinition {
     key_secret: Option<String>,
 }
 
-/// It has either `payload` or `payload_base64`
+/// A message. It has either `payload` or `payload_base64`
 #[derive(JsonSchema)]
 pub(crate) struct Message {
     topic: String,

@@ -3,10 +3,11 @@
 //! The command line does so, and a node that gets a request for all members over HTTP.
 
 mod advice;
+mod alarms;
 mod health;
 mod majority;
 mod overview;
-mod troubles;
+mod sites;
 
 use anyhow::{anyhow, bail};
 use futures::future::join_all;
@@ -19,22 +20,23 @@ pub use advice::advice;
 pub use health::Health;
 pub use majority::{check_stop, drain};
 pub use overview::{backlog, committed, overview, verdict};
+pub use sites::sites;
 
 /// A member and its status.
 #[derive(Clone, Debug)]
 pub struct Member {
-    /// Its name, or its address if the name is unknown.
+    /// The member's name, or its address if the name is unknown.
     pub name: String,
-    /// Its address for operators.
+    /// The member's address for operators.
     pub address: Address,
-    /// Whether it has a vote, as far as any node says.
+    /// Whether the member has a vote, as far as any node says.
     pub voter: bool,
-    /// Its status, or why there is none.
+    /// The member's status, or why there is none.
     pub status: Result<Node, Error>,
 }
 
 impl Member {
-    /// Has it carry out an operation.
+    /// Asks the member to perform an operation.
     ///
     /// # Errors
     /// Its name, and why there is no answer.
@@ -42,32 +44,34 @@ impl Member {
         self.address.ask(request).await.map_err(|error| anyhow!("{} {error}", self.name))
     }
 
-    /// Its role, if it answers.
+    /// The member's role, if it answers.
     pub fn role(&self) -> Option<Role> {
         self.status.as_ref().ok().map(Node::role)
     }
 
-    /// Whether it answers and serves clients.
+    /// Whether the member answers and serves clients.
     pub fn serving(&self) -> bool {
         self.status.as_ref().is_ok_and(|status| status.serving)
     }
 
-    /// The fault of a member that does not serve clients.
+    /// The fault of a member that neither serves clients nor stands by.
     pub fn fault(&self) -> Option<String> {
         match &self.status {
+            Err(Error::OtherCluster(_)) => Some(format!("{} belongs to another cluster", self.name)),
             Err(_) => Some(format!("{} does not answer", self.name)),
-            Ok(status) if status.serving => None,
+            Ok(status) if status.serving || status.standing_by => None,
             Ok(status) => Some(format!("{} does not serve ({})", self.name, status.not_serving_reason)),
         }
     }
 }
 
 /// The member with the highest applied index, of those that answer: it has everything that the others have.
+/// A standby comes last, since it refuses changes.
 pub fn newest_of(members: &[Member]) -> anyhow::Result<&Member> {
-    let answers = members
-        .iter()
-        .filter_map(|member| member.status.as_ref().ok().map(|status| (status.applied, member)));
-    if let Some((_, member)) = answers.max_by_key(|(applied, _)| *applied) {
+    let answers = members.iter().filter_map(|member| {
+        member.status.as_ref().ok().map(|status| ((!status.is_standby(), status.applied), member))
+    });
+    if let Some((_, member)) = answers.max_by_key(|(rank, _)| *rank) {
         return Ok(member);
     }
     let faults = members
@@ -78,32 +82,61 @@ pub fn newest_of(members: &[Member]) -> anyhow::Result<&Member> {
 
 /// Asks these nodes, and further members that they name.
 pub async fn ask(first: &[(Option<String>, Address)]) -> Vec<Member> {
-    let mut members =
-        ask_each(first.iter().map(|(name, address)| (name.clone(), address.clone(), true))).await;
-    let mut others: Vec<(Option<String>, Address, bool)> = Vec::new();
-    let answers = members.iter().filter_map(|member| Some((member, member.status.as_ref().ok()?)));
-    let named: Vec<_> = answers
-        .flat_map(|(member, status)| {
-            status.members.iter().map(|known| (member.address.clone(), known.clone()))
-        })
-        .collect();
-    if !named.is_empty() {
-        // A node that no member lists is no member: it was removed, or never added.
-        for member in &mut members {
-            member.voter &= named.iter().any(|(_, known)| known.name == member.name);
-        }
-    }
-    for (asked, known) in named {
-        if let Some(member) = members.iter_mut().find(|member| member.name == known.name) {
-            member.voter = known.voter;
-        } else if !others.iter().any(|(name, ..)| name.as_ref() == Some(&known.name)) {
-            others.push((Some(known.name), asked.beside(known.address), known.voter));
+    let mut members = ask_each(first.to_vec()).await;
+    let mut others: Vec<(Option<String>, Address)> = Vec::new();
+    for asked in &members {
+        for known in asked.status.iter().flat_map(|status| &status.members) {
+            let mut names =
+                members.iter().map(|member| &member.name).chain(others.iter().flat_map(|(name, _)| name));
+            if names.all(|name| *name != known.name) {
+                others.push((Some(known.name.clone()), asked.address.beside(known.address.clone())));
+            }
         }
     }
     members.extend(ask_each(others).await);
+    reconcile(&mut members);
     members.sort_by(|a, b| a.name.cmp(&b.name));
-    depose(&mut members);
     members
+}
+
+/// Corrects what single nodes say by what the others know.
+pub fn reconcile(members: &mut [Member]) {
+    exclude_other_clusters(members);
+    depose(members);
+    let known = roster(members).to_vec();
+    for member in members.iter_mut().filter(|_| !known.is_empty()) {
+        member.voter = known.iter().any(|known| known.voter && known.name == member.name);
+    }
+}
+
+/// The members as the leader knows them, or else the node with the newest log.
+pub fn roster(members: &[Member]) -> &[KnownMember] {
+    let nodes = members.iter().flat_map(|member| &member.status);
+    nodes
+        .max_by_key(|node| {
+            (node.role() == Role::Leader, node.last_log_term, node.last_log, node.members.len())
+        })
+        .map_or(&[], |node| &node.members)
+}
+
+/// The cluster is that of the first node, unless another has replaced it.
+fn exclude_other_clusters(members: &mut [Member]) {
+    let formed =
+        || members.iter().flat_map(|member| &member.status).filter(|node| node.role() != Role::Forming);
+    let is_replaced = |node: &Node| {
+        formed().flat_map(|other| &other.predecessors).any(|old| old.cluster_id == node.cluster_id)
+    };
+    let Some(ours) = formed().find(|node| !is_replaced(node)).map(|node| node.cluster_id.clone()) else {
+        return;
+    };
+    for Member { status, .. } in members {
+        if let Ok(node) = status
+            && node.role() != Role::Forming
+            && node.cluster_id != ours
+        {
+            *status = Err(Error::OtherCluster(node.cluster_id.clone()));
+        }
+    }
 }
 
 /// Marks leaders that were replaced and have not noticed. Raft cannot step down while its disk hangs.
@@ -112,8 +145,8 @@ fn depose(members: &mut [Member]) {
         members.iter_mut().flat_map(|member| &mut member.status).filter(|node| node.role() == Role::Leader);
     let mut leaders: Vec<&mut Node> = leaders.collect();
     leaders.sort_by_key(|leader| leader.term);
-    let Some(newest) = leaders.pop() else { return };
-    for old in leaders.into_iter().filter(|old| old.cluster_id == newest.cluster_id) {
+    leaders.pop();
+    for old in leaders {
         old.set_role(Role::Deposed);
         old.serving = false;
         old.not_serving_reason =
@@ -127,11 +160,11 @@ fn name_of<'a>(known: impl IntoIterator<Item = &'a KnownMember>, node: u64) -> S
     named.map_or_else(|| format!("node id {node}"), |member| member.name.clone())
 }
 
-async fn ask_each(nodes: impl IntoIterator<Item = (Option<String>, Address, bool)>) -> Vec<Member> {
-    join_all(nodes.into_iter().map(async |(name, address, voter)| {
+async fn ask_each(nodes: impl IntoIterator<Item = (Option<String>, Address)>) -> Vec<Member> {
+    join_all(nodes.into_iter().map(async |(name, address)| {
         let status = address.ask(GetNode {}).await;
         let said = status.as_ref().ok().map(|status| status.name.clone());
-        Member { name: said.or(name).unwrap_or_else(|| address.to_string()), address, voter, status }
+        Member { name: said.or(name).unwrap_or_else(|| address.to_string()), address, voter: true, status }
     }))
     .await
 }
@@ -202,6 +235,34 @@ pub(crate) mod tests {
         assert!(
             Health::of(&members).sentence().starts_with("degraded: node-3 does not serve (it was replaced")
         );
+    }
+
+    #[test]
+    fn a_standby_is_asked_only_if_no_other_node_answers() {
+        let members = three(|node| node.members[0].standby = true);
+        assert_eq!(
+            [&members[..], &members[..1]].map(|some| &*newest_of(some).expect("one answers").name),
+            ["node-2", "node-1"]
+        );
+    }
+
+    #[test]
+    fn two_clusters_are_never_called_one() {
+        for (replaced, foreign) in [("c0ffee", [true, true, false]), ("other", [false, false, true])] {
+            let mut members = three(|node| {
+                if node.node_id == 3 {
+                    (node.role, node.cluster_id) = (Role::Leader.into(), "new".into());
+                    node.predecessors.push(crate::operations::sites::ReplacedCluster {
+                        cluster_id: replaced.into(),
+                        ..Default::default()
+                    });
+                    node.members.drain(..2);
+                }
+            });
+            reconcile(&mut members);
+            assert_eq!(members.each_ref().map(|member| member.status.is_err()), foreign);
+            assert!(Health::of(&members).sentence().contains("belongs to another cluster"));
+        }
     }
 
     /// `node-<number>`, which does not answer.

@@ -9,6 +9,7 @@
 #![expect(missing_docs, reason = "a comment becomes a description in OpenAPI, where a plain name needs none")]
 
 pub mod access;
+pub mod alarms;
 pub mod audit;
 pub mod backlog;
 pub mod bans;
@@ -20,15 +21,15 @@ pub mod nodes;
 pub mod retained;
 pub mod sessions;
 pub mod settings;
+pub mod sites;
 pub mod streams;
 pub mod tokens;
 pub mod traffic;
-pub mod troubles;
 pub mod users;
 pub mod why;
 pub mod work_queues;
 
-crate::table::subjects!(nodes sessions why traffic retained links streams work_queues delayed backlog access users bans tokens audit settings membership);
+crate::table::subjects!(nodes sessions why traffic retained links streams work_queues delayed backlog access users bans tokens audit settings membership sites);
 
 /// What the file of a subject needs.
 mod prelude {

@@ -54,19 +54,21 @@ impl Route {
     pub(crate) fn operation_id(&self) -> String {
         self.request.name[..1].to_lowercase() + &self.request.name[1..]
     }
+}
 
-    /// The parameters in a path, if it fits.
-    fn fit<'a>(&self, path: &'a str) -> Option<Vec<(&'static str, &'a str)>> {
-        let (mut levels, mut found) = (path.strip_prefix(PREFIX)?.split('/'), Vec::new());
-        for own in self.path.split('/') {
-            match (own.strip_prefix('{').and_then(|name| name.strip_suffix('}')), levels.next()?) {
-                (Some(name), level) if !level.is_empty() => found.push((name, level)),
-                (None, level) if level == own => {}
-                _ => return None,
-            }
+/// For each path, the places of its operations in `entries`.
+pub(crate) fn paths<N>(entries: &[Entry<N>]) -> matchit::Router<Vec<usize>> {
+    let mut places = BTreeMap::<&str, Vec<usize>>::new();
+    for (place, entry) in entries.iter().enumerate() {
+        if let Some(route) = &entry.about.route {
+            places.entry(route.path).or_default().push(place);
         }
-        levels.next().is_none().then_some(found)
     }
+    let mut paths = matchit::Router::new();
+    for (path, places) in places {
+        paths.insert(format!("{PREFIX}{path}"), places).expect("no two paths overlap");
+    }
+    paths
 }
 
 /// Why a request has no operation.
@@ -74,7 +76,7 @@ impl Route {
 pub enum Miss {
     /// No route has its path.
     Path,
-    /// Its path has only these methods.
+    /// The request's path allows only these methods.
     Method(Vec<String>),
     /// The characters written with `%` are not UTF-8.
     Encoding,
@@ -88,6 +90,8 @@ pub struct Parameters {
     texts: BTreeMap<String, String>,
     /// The names of those that the path has decided.
     fixed: Vec<String>,
+    /// A parameter that was given two different values.
+    contradicted: Option<String>,
     /// The server reads it once the operator is allowed, and only if the operation [takes one](Self::takes_body).
     pub body: String,
 }
@@ -100,28 +104,32 @@ impl<N> Table<N> {
     pub fn route(&self, method: &Method, uri: &Uri) -> Result<(&Entry<N>, Parameters), Miss> {
         let asked = if method == Method::HEAD { &Method::GET } else { method };
         let mut methods = Vec::new();
-        for entry in &self.entries {
+        let found = self.paths.at(uri.path()).map_err(|_| Miss::Path)?;
+        if found.params.iter().any(|(_, level)| level.is_empty()) {
+            return Err(Miss::Path);
+        }
+        for entry in found.value.iter().map(|place| &self.entries[*place]) {
             let Some(route) = &entry.about.route else { continue };
-            let Some(in_path) = route.fit(uri.path()) else { continue };
             if route.method == asked {
-                return Ok((entry, Parameters::of(route, in_path, uri.query().unwrap_or_default())?));
+                return Ok((entry, Parameters::of(route, &found.params, uri.query().unwrap_or_default())?));
             }
             methods.push(route.method.to_string());
             methods.extend((route.method == Method::GET).then(|| Method::HEAD.to_string()));
         }
-        Err(if methods.is_empty() { Miss::Path } else { Miss::Method(methods) })
+        Err(Miss::Method(methods))
     }
 }
 
 impl Parameters {
-    fn of(route: &Route, in_path: Vec<(&str, &str)>, query: &str) -> Result<Self, Miss> {
+    fn of(route: &Route, in_path: &matchit::Params<'_, '_>, query: &str) -> Result<Self, Miss> {
         let (mut texts, mut fixed) = (BTreeMap::new(), Vec::new());
-        for (name, level) in in_path {
+        for (name, level) in in_path.iter() {
             let level = decoded(level)?;
             fixed.extend((!route.or_in_query || level != "-").then(|| name.to_owned()));
             texts.insert(name.to_owned(), level);
         }
-        let mut parameters = Self { schema: route.request.whole(), texts, fixed, body: String::new() };
+        let mut parameters =
+            Self { schema: route.request.whole(), texts, fixed, contradicted: None, body: String::new() };
         parameters.add_query(query)?;
         Ok(parameters)
     }
@@ -134,11 +142,34 @@ impl Parameters {
         for pair in query.split('&').filter(|pair| !pair.is_empty()) {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
             let (name, value) = (decoded(name)?, decoded(&with_spaces(name, value))?);
+            if self.texts.get(&name).is_some_and(|before| *before != value && before != "-") {
+                self.contradicted = Some(name.clone());
+            }
             if !self.fixed.contains(&name) {
                 self.texts.insert(name, value);
             }
         }
         Ok(())
+    }
+
+    /// The names of the parameters that the operation has.
+    pub fn known(&self) -> impl Iterator<Item = &str> {
+        self.schema["properties"]
+            .as_object()
+            .into_iter()
+            .flatten()
+            .map(|(name, _)| name.as_str())
+            .filter(|name| *name != BODY)
+    }
+
+    /// A parameter that the operation does not have.
+    pub fn unknown(&self) -> Option<&str> {
+        self.texts.keys().map(String::as_str).find(|name| self.known().all(|known| known != *name))
+    }
+
+    /// A parameter that has two different values.
+    pub fn contradicted(&self) -> Option<&str> {
+        self.contradicted.as_deref()
     }
 
     /// Whether the operation has a body.
@@ -234,6 +265,7 @@ mod tests {
         assert_eq!([found.filter, found.from], ["a b/+/+", "a/ "]);
         for (target, miss) in [
             ("/api/v1/clients/", Miss::Path),
+            ("/api/v1/links//refused", Miss::Path),
             ("/api/v1/clients/a", Miss::Method(vec!["DELETE".to_owned()])),
             ("/api/v1/sessions/%ff", Miss::Encoding),
         ] {

@@ -18,7 +18,7 @@ use crate::routing::{Parameters, Route};
 /// Longest time for a node to answer from memory.
 pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The same for a node that asks all others first, in up to two rounds.
+/// The timeout for a node that first asks all other nodes, in up to two rounds.
 pub(crate) const ALL_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// Longest time for a change. The node itself gives up after 10 s.
@@ -104,7 +104,7 @@ pub(crate) fn call<Q: Message + Default, A: Message + Default + 'static>(name: &
     Row::new(name, who, Wire::protobuf())
 }
 
-/// The same, with an answer in parts.
+/// Creates the row of a protobuf operation whose answer is streamed.
 pub(crate) fn stream<Q: Message + Default, A: Message + Default + 'static>(
     name: &str,
     who: Who,

@@ -16,7 +16,7 @@ pub trait Operation: Sized + Send + 'static {
     /// What a node answers.
     type Answer: Send + 'static;
 
-    /// Its row of the table.
+    /// The operation's row of the table.
     fn row() -> Row<Self, Self::Answer>;
 }
 
@@ -96,13 +96,15 @@ pub(crate) use {operations, subjects};
 /// All operations, for a node of the type `N`.
 pub struct Table<N> {
     pub(crate) entries: Vec<Entry<N>>,
+    /// For each path over HTTP, the places of its entries.
+    pub(crate) paths: matchit::Router<Vec<usize>>,
 }
 
 /// One operation.
 pub struct Entry<N> {
-    /// What its row says.
+    /// The description from the operation's row.
     pub about: About,
-    /// How it is carried out.
+    /// How the operation is carried out.
     pub work: Work<N>,
 }
 
@@ -110,14 +112,14 @@ type Later<'a, T> = BoxFuture<'a, Result<T, Status>>;
 
 /// How an operation is carried out.
 pub enum Work<N> {
-    /// By its handler.
+    /// The operation's handler performs it.
     Handler {
         /// From the message of a call to those of its answer.
         grpc: fn(&N, Bytes) -> Later<'_, Parts<Bytes>>,
         /// From the parameters of a route to a status and JSON.
         http: fn(&N, Parameters) -> Later<'_, (StatusCode, Value)>,
     },
-    /// By the HTTP server itself.
+    /// The HTTP server itself performs the operation.
     Exchange(Exchange),
 }
 
@@ -125,7 +127,8 @@ impl<N: Handlers> Default for Table<N> {
     fn default() -> Self {
         let exchanges =
             exchanges::rows().map(|(exchange, about)| Entry { about, work: Work::Exchange(exchange) });
-        Self { entries: entries().into_iter().chain(exchanges).collect() }
+        let entries = Vec::from_iter(entries().into_iter().chain(exchanges));
+        Self { paths: crate::routing::paths(&entries), entries }
     }
 }
 

@@ -28,7 +28,7 @@ pub(crate) mod limits;
 mod links;
 pub(crate) mod listener;
 pub(crate) mod log;
-mod nearest;
+pub(crate) mod nearest;
 pub mod node;
 mod print;
 mod problem;
@@ -55,7 +55,7 @@ pub(crate) use problem::Error;
 use problem::Problem;
 use reader::ConfigReader;
 
-/// In bytes. A configuration has a few hundred lines; a larger file is another one by mistake.
+/// The maximum size of the file, in bytes. A configuration has a few hundred lines, so a larger file was named by mistake.
 const MAXIMUM_FILE: u64 = 1 << 20;
 
 /// A checked configuration: the settings of each section.
@@ -63,7 +63,7 @@ const MAXIMUM_FILE: u64 = 1 << 20;
 #[expect(missing_docs, reason = "each section has its file")]
 pub struct Config {
     pub node: node::Config,
-    /// At least one.
+    /// At least one, unless the node is a witness.
     pub listeners: Vec<listener::Config>,
     pub(crate) authentication: crate::authentication::Config,
     pub cluster: cluster::Config,
@@ -156,7 +156,7 @@ impl Config {
         self.faults(certificates.chain(self.faults_of_access_files()).collect())
     }
 
-    /// The faults of password files, keys of tokens, operators' tokens and the access list, each with its key.
+    /// The faults of password files, keys of tokens, operators' tokens and the ACL, each with its key.
     pub fn faults_of_access_files(&self) -> impl Iterator<Item = (String, String)> {
         let clients = crate::authentication::check(&self.authentication).err().into_iter().flatten();
         let clients = clients.map(|fault| (fault.setting.to_owned(), fault.to_string()));
@@ -176,7 +176,7 @@ impl Config {
         of_clients.chain(of_nodes).chain(self.http.tls.clone())
     }
 
-    /// Checks the files that a running node reads again by itself: the tokens and the access list.
+    /// Checks the files that a running node reads again by itself: the tokens and the ACL.
     ///
     /// # Errors
     /// The faults of the files.
@@ -209,7 +209,8 @@ impl Config {
     /// Reads all sections, in the order of the reference; `None` if a required key is missing.
     fn sections(reader: &mut ConfigReader) -> Option<Self> {
         let node = node::Config::read(reader);
-        let listeners = listener::read(reader);
+        let listeners =
+            listener::read(reader, node.as_ref().is_some_and(|node| node.role == node::NodeRole::Witness));
         let authentication = authentication::read(reader);
         let cluster = cluster::Config::read(reader);
         Some(Self {

@@ -10,7 +10,7 @@
 //!   edge            listeners, TLS, transports, limits, the cluster port
 //!   metrics         the counters of all of them
 //! ```
-//! A folder uses only the folders below it; a test (`tests/tidy.rs`) refuses any other edge.
+//! A folder uses only the folders below it; a test (`tests/tidy/main.rs`) refuses any other edge.
 //!
 //! The way of a PUBLISH: `edge/transport` reads the bytes, `clients/connection_task` decodes and proposes them, the replica commits and
 //! applies them. `clients/replica_sink` puts the effects into the `mailbox` of each subscriber, and the subscriber's `connection_task`

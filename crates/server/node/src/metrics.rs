@@ -29,7 +29,7 @@ use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::Registry;
 use quartet_broker::CloseReason;
-use quartet_connection::{ConnectRefusal, DropReason, Ending, Error, StopReason};
+use quartet_connection::{ConnectRefusal, DisconnectReason, DropReason, Error, StopReason};
 use quartet_packet::ReasonCode;
 use quartet_replica::Status;
 
@@ -49,7 +49,7 @@ pub(crate) type CountGauge = Gauge<u64, AtomicU64>;
 pub(crate) struct Metrics {
     /// Open client sockets, by protocol.
     connections: Family<OfProtocol, CountGauge>,
-    /// Those of them without a CONNECT.
+    /// Open client sockets that have not sent a CONNECT.
     pub(crate) half_open: CountGauge,
     /// The anonymous memory of this process, and the mark above which no clients are accepted; in bytes.
     pub(crate) memory_used: CountGauge,
@@ -59,7 +59,7 @@ pub(crate) struct Metrics {
     pub(crate) accept_failures: Counter,
     /// HTTP requests that were not upgraded to a WebSocket, by status.
     upgrades_refused: Family<OfStatus, Counter>,
-    ended: Family<OfEnding, Counter>,
+    ended: Family<OfDisconnect, Counter>,
     messages_dropped: Family<OfDrop, Counter>,
     /// Mailboxes with more items than can be owed: a fault of this server.
     pub(crate) mailbox_overflows: Counter,
@@ -80,7 +80,7 @@ pub(crate) struct Metrics {
     pub(crate) system_denied: Counter,
     /// Results of authentication.
     pub(crate) authentication: authentication::AuthenticationMetrics,
-    /// Actions that the access list or the ownership of a session denied, by action.
+    /// Actions that the ACL or the ownership of a session denied, by action.
     access_denied: Family<OfAction, Counter>,
     /// The packets of all connections.
     pub(crate) traffic: TrafficShards,
@@ -133,7 +133,7 @@ struct OfStatus {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct OfEnding {
+struct OfDisconnect {
     reason: EndReason,
 }
 
@@ -174,7 +174,7 @@ pub(crate) enum MessageDropped {
     DollarTopic,
     /// Under `$SYS`, for a client that may not receive it.
     SystemTopic,
-    /// The credentials or the access list of the client do not allow the topic.
+    /// The credentials or the ACL of the client do not allow the topic.
     NotAuthorized,
     /// QoS 0 whose payload is not UTF-8, as announced.
     PayloadFormat,
@@ -230,37 +230,39 @@ impl From<DropReason> for MessageDropped {
     }
 }
 
-impl From<Ending> for EndReason {
-    fn from(ending: Ending) -> Self {
-        match ending {
-            Ending::Disconnected(_) => Self::Disconnect,
-            Ending::PeerClosed => Self::PeerClosed,
-            Ending::Broken(Error::Authentication(ReasonCode::ServerBusy | ReasonCode::ServerUnavailable)) => {
-                Self::LoginNotChecked
-            }
-            Ending::Broken(_) => Self::ClientError,
-            Ending::Closed(CloseReason::SessionTakenOver) => Self::TakenOver,
-            Ending::Closed(CloseReason::AdministrativeAction | CloseReason::Withdrawn(_)) => {
+impl From<DisconnectReason> for EndReason {
+    fn from(disconnect_reason: DisconnectReason) -> Self {
+        match disconnect_reason {
+            DisconnectReason::Disconnected(_) => Self::Disconnect,
+            DisconnectReason::PeerClosed => Self::PeerClosed,
+            DisconnectReason::Broken(Error::Authentication(
+                ReasonCode::ServerBusy | ReasonCode::ServerUnavailable,
+            )) => Self::LoginNotChecked,
+            DisconnectReason::Broken(_) => Self::ClientError,
+            DisconnectReason::Closed(CloseReason::SessionTakenOver) => Self::TakenOver,
+            DisconnectReason::Closed(CloseReason::AdministrativeAction | CloseReason::Withdrawn(_)) => {
                 Self::Administrative
             }
-            Ending::Closed(_) => Self::ClosedByState,
-            Ending::Refused(ConnectRefusal::NotServing) => Self::ConnectNotServing,
-            Ending::Refused(
+            DisconnectReason::Closed(_) => Self::ClosedByState,
+            DisconnectReason::Refused(ConnectRefusal::NotServing) => Self::ConnectNotServing,
+            DisconnectReason::Refused(
                 ConnectRefusal::ConnectionRateExceeded
                 | ConnectRefusal::TakenOverTooOften
                 | ConnectRefusal::AddressRateExceeded
                 | ConnectRefusal::NodeRateExceeded,
             ) => Self::ConnectRate,
-            Ending::Refused(ConnectRefusal::AddressFull) => Self::AddressFull,
-            Ending::Stopped(StopReason::ServerStopping) => Self::Stopping,
-            Ending::Stopped(StopReason::NotServing | StopReason::Sick) => Self::NotServing,
-            Ending::Stopped(StopReason::BootEnded) => Self::BootEnded,
-            Ending::Stopped(StopReason::SnapshotInstalled) => Self::SnapshotInstalled,
-            Ending::Stopped(StopReason::SlowPeer) => Self::SlowPeer,
-            Ending::Stopped(StopReason::HalfOpen) => Self::HalfOpen,
-            Ending::Stopped(StopReason::SlowUpload) => Self::SlowUpload,
-            Ending::Stopped(StopReason::Administrative | StopReason::Revoked) => Self::Administrative,
-            Ending::Refused(ConnectRefusal::Memory) => Self::ConnectMemory,
+            DisconnectReason::Refused(ConnectRefusal::AddressFull) => Self::AddressFull,
+            DisconnectReason::Stopped(StopReason::ServerStopping) => Self::Stopping,
+            DisconnectReason::Stopped(StopReason::NotServing | StopReason::Sick) => Self::NotServing,
+            DisconnectReason::Stopped(StopReason::BootEnded) => Self::BootEnded,
+            DisconnectReason::Stopped(StopReason::SnapshotInstalled) => Self::SnapshotInstalled,
+            DisconnectReason::Stopped(StopReason::SlowPeer) => Self::SlowPeer,
+            DisconnectReason::Stopped(StopReason::HalfOpen) => Self::HalfOpen,
+            DisconnectReason::Stopped(StopReason::SlowUpload) => Self::SlowUpload,
+            DisconnectReason::Stopped(StopReason::Administrative | StopReason::Revoked) => {
+                Self::Administrative
+            }
+            DisconnectReason::Refused(ConnectRefusal::Memory) => Self::ConnectMemory,
         }
     }
 }
@@ -271,12 +273,12 @@ impl Metrics {
         self.connections.get_or_create(&OfProtocol { protocol }).inc();
     }
 
-    /// Counts a closed socket. `ending` is `None` if the task was dropped.
-    pub(crate) fn closed(&self, protocol: ProtocolLabel, ending: Option<Ending>) {
+    /// Counts a closed socket. `disconnect_reason` is `None` if the task was dropped.
+    pub(crate) fn closed(&self, protocol: ProtocolLabel, disconnect_reason: Option<DisconnectReason>) {
         self.connections.get_or_create(&OfProtocol { protocol }).dec();
-        if let Some(ending) = ending {
-            self.ended.get_or_create(&OfEnding { reason: ending.into() }).inc();
-            limit(ending).into_iter().for_each(|limit| self.limit_reached(limit));
+        if let Some(disconnect_reason) = disconnect_reason {
+            self.ended.get_or_create(&OfDisconnect { reason: disconnect_reason.into() }).inc();
+            limit(disconnect_reason).into_iter().for_each(|limit| self.limit_reached(limit));
         }
     }
 
@@ -344,7 +346,7 @@ impl Metrics {
     ) -> String {
         let mut registry = Registry::with_prefix("quartet");
         let build = Info::new([("version", env!("CARGO_PKG_VERSION"))]);
-        registry.register("build", "The release that runs", build);
+        registry.register("build", "The release of this node", build);
         let help = "Time since this process began to serve";
         registry.register("uptime_seconds", help, ConstGauge::new(uptime.as_secs_f64()));
         self.register(&mut registry);
@@ -382,7 +384,7 @@ impl Metrics {
         registry.register("disk_room_bytes", "Free bytes on the disk with the data", self.disk_room.clone());
         registry.register(
             "disk_reserve_bytes",
-            "Bytes that are kept free on that disk",
+            "Bytes that are kept free on the data disk",
             self.disk_reserve.clone(),
         );
         registry.register(
@@ -408,7 +410,7 @@ impl Metrics {
         );
         registry.register(
             "mailbox_overflows",
-            "Mailboxes with more items than can be owed: a fault",
+            "Connection mailboxes that exceeded their bound; indicates a bug",
             self.mailbox_overflows.clone(),
         );
         registry.register(
@@ -421,7 +423,7 @@ impl Metrics {
         registry.register("clients", "Clients connected to this node", self.clients.clone());
         registry.register(
             "system_denied",
-            "Connections refused a subscription under $SYS",
+            "Connections that were refused a subscription under $SYS",
             self.system_denied.clone(),
         );
         self.edge.register(registry);
@@ -440,7 +442,7 @@ impl Metrics {
         );
         registry.register(
             "handshake_seconds",
-            "Time from a packet to its answer, by step, for a sample",
+            "Time from a packet to its response, by step (sampled)",
             handshakes::HandshakeHistogram(Arc::clone(&self.handshakes)),
         );
     }

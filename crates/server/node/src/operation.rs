@@ -1,6 +1,7 @@
-//! The interfaces for operators: the admin service, HTTP, probes, troubles, reloads, log lines, reports for `$SYS`.
+//! The interfaces for operators: the admin service, HTTP, probes, alarms, reloads, log lines, reports for `$SYS`.
 
 pub mod admin;
+pub(crate) mod alarms;
 pub mod backlog;
 pub(crate) mod handle;
 pub mod http;
@@ -11,4 +12,3 @@ pub(crate) mod rates;
 pub mod reload;
 mod stalls;
 pub(crate) mod sys_report;
-pub(crate) mod troubles;

@@ -35,17 +35,17 @@ use crate::edge::grpc::connector::TlsDial;
 use crate::edge::limits::memory::MemoryMark;
 use crate::edge::listener::OpenListener;
 use crate::edge::listener::tcp::{self, ListenError};
-use crate::edge::tls::{self, Certificates};
+use crate::edge::tls::{self, Certificates, ClientCertificate};
 use crate::links::RunningLinks;
 use crate::links::supervisor::Supervisor;
 use crate::metrics::Metrics;
 use crate::operation::admin::{Services, verified};
+use crate::operation::alarms::{self, Alarms};
 pub use crate::operation::handle::Handle;
 use crate::operation::http::{self, Http};
 use crate::operation::life::{Life, Phase};
 use crate::operation::probes::Probes;
 use crate::operation::sys_report::SysReport;
-use crate::operation::troubles::{self, Troubles};
 use systemd::Notification;
 
 /// Why a node does not start, or stops by itself.
@@ -64,13 +64,13 @@ pub enum Error {
     /// An address cannot be bound.
     #[error(transparent)]
     Listen(#[from] ListenError),
-    /// A certificate, a key or an authority cannot be used.
+    /// A certificate, a key or a CA cannot be used.
     #[error(transparent)]
     Certificate(#[from] tls::TlsFileError),
     /// Files of `[authentication]` cannot be used.
     #[error("{}", lines(.0))]
     Authentication(Vec<authentication::AuthFileError>),
-    /// There is no usable access list. One line for each fault of the file.
+    /// There is no usable ACL. One line for each fault of the file.
     #[error("{0}")]
     AccessList(String),
     /// The replica did not start, or failed.
@@ -86,7 +86,7 @@ pub enum Error {
         why: Box<quartet_replica::Error>,
         /// The node's name.
         name: String,
-        /// Its data directory.
+        /// The node's data directory.
         data_dir: PathBuf,
     },
 }
@@ -176,10 +176,16 @@ pub async fn run(
         backlog: Arc::default(),
         rates: Arc::default(),
         http: config.http.as_ref().map(|http| http.address),
-        troubles: Arc::new(Troubles::new(config.name.clone())),
+        needs_certificates: config.listeners.iter().all(|listener| {
+            listener
+                .tls
+                .as_ref()
+                .is_some_and(|tls| tls.config.client_certificate == ClientCertificate::Required)
+        }),
+        alarms: Arc::new(Alarms::new(config.name.clone(), config.replica.settings.clone())),
     };
     let links = Supervisor::new(Arc::clone(&context), Arc::clone(&handle.links), &config);
-    probes.attach(&context);
+    probes.attach(&context, &certificates, config.listeners.len());
     let Services { routes, admin } = services(handle.clone());
     asked.attach(handle.clone(), config.http.map(|http| http.api).zip(admin.clone()));
     let grpc = grpc.start(&replica, routes, identity, Arc::clone(&context.metrics))?;
@@ -195,7 +201,8 @@ pub async fn run(
     }
     tasks.spawn(Arc::clone(&handle.backlog).watch(replica.clone()));
     tasks.spawn(Arc::clone(&handle.rates).watch(replica.clone()));
-    tasks.spawn(troubles::watch(handle));
+    let access_text = Arc::clone(&handle.alarms.access_file);
+    tasks.spawn(alarms::watch(handle));
     tasks.spawn(Arc::clone(&memory).watch());
     tasks.spawn(places::follow(Arc::clone(&context)));
     tasks.spawn(revoked::watch(Arc::clone(&context), Arc::clone(&certificates)));
@@ -207,7 +214,8 @@ pub async fn run(
     if config.listeners.iter().any(|listener| !listener.admits_someone()) {
         tasks.spawn(report_no_users(Arc::clone(&context)));
     }
-    let access_file = config.access_file.clone().map(|path| AccessFile::new(path, replica.clone()).watch());
+    let access_file =
+        config.access_file.clone().map(|path| AccessFile::new(path, replica.clone(), access_text).watch());
     let without_list = OptionFuture::from(access_file);
     tasks.spawn(probes.follow(replica.clone()));
     if !config.system.is_zero() {

@@ -15,7 +15,7 @@ use std::io::{self, ErrorKind, Read};
 use std::path::Path;
 
 use nix::unistd::{Uid, User};
-use quartet_access::Lookalike;
+use quartet_acl::Lookalike;
 
 /// Why a file cannot be read as text.
 #[derive(Debug)]
@@ -39,9 +39,9 @@ impl TextFileError {
     fn unreadable(path: &Path, error: &io::Error) -> Self {
         let wrong = match error.kind() {
             ErrorKind::NotFound if path.symlink_metadata().is_ok() => {
-                "it is a link to a file that does not exist; mend the link".to_owned()
+                "it is a link to a file that does not exist; fix the link".to_owned()
             }
-            ErrorKind::NotFound => "there is no such file; write it, or mend the path".to_owned(),
+            ErrorKind::NotFound => "there is no such file; write it, or fix the path".to_owned(),
             ErrorKind::PermissionDenied => {
                 let user = Uid::effective();
                 let name =

@@ -25,7 +25,7 @@ pub fn bytes(count: u64) -> String {
     }
 }
 
-/// The same with tenths below ten, for sizes that are compared: `1.5 GiB`.
+/// Formats a size in a binary unit, with one decimal below ten, for sizes that are compared: `1.5 GiB`.
 pub fn size(count: u64) -> String {
     let units = [("TiB", 1 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
     let (name, size) = units.into_iter().find(|(_, size)| count >= *size).unwrap_or(("B", 1));

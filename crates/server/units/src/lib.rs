@@ -11,12 +11,12 @@ use std::time::Duration;
 pub struct ByteSize(pub u64);
 
 impl ByteSize {
-    /// So many KiB.
+    /// A size of `count` KiB.
     pub const fn kib(count: u64) -> Self {
         Self(count << 10)
     }
 
-    /// So many MiB.
+    /// A size of `count` MiB.
     pub const fn mib(count: u64) -> Self {
         Self(count << 20)
     }
@@ -27,12 +27,12 @@ impl ByteSize {
 pub struct Span(pub Duration);
 
 impl Span {
-    /// So many milliseconds.
+    /// A span of `count` milliseconds.
     pub const fn milliseconds(count: u64) -> Self {
         Self(Duration::from_millis(count))
     }
 
-    /// So many seconds.
+    /// A span of `count` seconds.
     pub const fn seconds(count: u64) -> Self {
         Self(Duration::from_secs(count))
     }

@@ -24,7 +24,7 @@ pub enum UpgradeRefusal {
     /// HTTP older than 1.1.
     #[error("websocket requires http 1.1")]
     Version,
-    /// Not GET.
+    /// The request's method is not GET.
     #[error("websocket requires a GET request")]
     Method,
     /// Another path.

@@ -1,18 +1,23 @@
 //! What an operator should know and do about a cluster that is not well.
 
-use super::troubles::{line, troubles};
+use super::alarms::{alarms, line, notices};
 use super::{Health, Member, name_of, verdict};
+use crate::Error;
 use crate::nodes::{Role, Verdict};
 
-/// One line for each matter; none for a cluster that is well.
+/// One line for each matter.
 pub fn advice(members: &[Member], health: &Health) -> Vec<String> {
-    let mut lines = warnings(members);
-    lines.extend(troubles(members).iter().map(line));
+    let mut lines = Vec::from_iter(notices(members).iter().map(|notice| format!("notice: {}", line(notice))));
+    lines.extend(warnings(members));
+    lines.extend(alarms(members).iter().map(line));
     if !matches!(health, Health::Unreachable | Health::Forming) {
         lines.extend(members.iter().filter_map(|member| remedy(member, health)));
     }
     let general = match health {
         Health::Healthy { .. } | Health::Degraded { .. } | Health::Unreachable => return lines,
+        Health::NoQuorum { .. } if super::sites(members).iter().any(|site| site.standby) => {
+            "if the main site is lost: quartet site promote --help"
+        }
         Health::NoQuorum { .. } => "only if most disks are lost for good: quartet cluster recover --help",
         Health::NoLeader => "if this lasts, check the network between the nodes with quartet doctor",
         Health::Forming => "start every node that cluster.seeds names",
@@ -24,12 +29,15 @@ pub fn advice(members: &[Member], health: &Health) -> Vec<String> {
 fn remedy(member: &Member, health: &Health) -> Option<String> {
     let name = &member.name;
     Some(match member.role() {
+        None if matches!(member.status, Err(Error::OtherCluster(_))) => {
+            format!("stop {name}; if this cluster has replaced its own, run quartet site rejoin there")
+        }
         None => format!("start {name} again, or check the network to {}", member.address),
         Some(Role::Forming) if matches!(health, Health::NoQuorum { .. }) => format!(
             "{name} has an empty disk, and cannot be replaced without a majority: mount its old disk if that exists"
         ),
         Some(Role::Forming) => format!("if {name} has lost its disk: quartet cluster replace {name}"),
-        Some(_) if member.serving() || !matches!(health, Health::Degraded { .. }) => return None,
+        Some(_) if member.fault().is_none() || !matches!(health, Health::Degraded { .. }) => return None,
         Some(_) => format!("if {name} stays so, read its log and run quartet doctor there"),
     })
 }

@@ -1,48 +1,65 @@
-//! The troubles of a cluster: those that its nodes report, and those that show only when the nodes are compared.
+//! The alarms of a cluster: those that its nodes report, and those that show only when the nodes are compared.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use super::{Member, verdict};
+use super::{Member, sites, verdict};
+use crate::alarms::{Alarm, AlarmKind, LoginFile};
 use crate::nodes::{Node, Verdict};
-use crate::troubles::{LoginFile, Trouble, TroubleKind};
 
-/// All troubles, each once, in the order of their kinds.
-pub(super) fn troubles(members: &[Member]) -> Vec<Trouble> {
+/// All alarms, each once, in the order of their kinds.
+pub(super) fn alarms(members: &[Member]) -> Vec<Alarm> {
     let nodes: Vec<&Node> = members.iter().flat_map(|member| &member.status).collect();
-    let mut all: Vec<Trouble> = nodes.iter().flat_map(|node| node.troubles.clone()).collect();
+    let mut all: Vec<Alarm> = nodes.iter().flat_map(|node| node.alarms.clone()).collect();
     all.extend(short_of_disk(&nodes));
     all.extend(differing_login_files(&nodes));
     all.extend(split(members));
+    all.extend(sites(members).iter().filter_map(sites::behind));
+    each_once(all)
+}
+
+/// All notices, each once. A notice is an alarm that leaves the cluster healthy.
+pub(super) fn notices(members: &[Member]) -> Vec<Alarm> {
+    each_once(
+        members
+            .iter()
+            .flat_map(|member| &member.status)
+            .flat_map(|node| node.notices.clone())
+            .chain(sites::with_majority(&sites(members)))
+            .collect(),
+    )
+}
+
+fn each_once(mut all: Vec<Alarm>) -> Vec<Alarm> {
     // Every node reports those of the replicated state. The report that lasts longest stays.
-    all.sort_by_cached_key(|trouble| (trouble.key(), Reverse(trouble.ends_in_milliseconds)));
-    all.dedup_by_key(|trouble| trouble.key());
+    all.sort_by_cached_key(|alarm| (alarm.key(), Reverse(alarm.ends_in_milliseconds)));
+    all.dedup_by_key(|alarm| alarm.key());
     all
 }
 
 /// A few words for each kind, with the nodes that have it.
-pub(super) fn summaries(troubles: &[Trouble]) -> Vec<String> {
-    let summary = |same: &[Trouble]| {
+pub(super) fn summaries(alarms: &[Alarm]) -> Vec<String> {
+    let summary = |same: &[Alarm]| {
         let words = same[0].kind().summary();
-        let nodes: Option<Vec<&str>> = same.iter().map(|trouble| trouble.node.as_deref()).collect();
+        let nodes: Option<Vec<&str>> = same.iter().map(|alarm| alarm.node.as_deref()).collect();
         nodes.map_or(words.to_owned(), |mut nodes| {
             nodes.dedup();
             format!("{words} on {}", nodes.join(", "))
         })
     };
-    troubles.chunk_by(|one, other| one.kind == other.kind).map(summary).collect()
+    alarms.chunk_by(|one, other| one.kind == other.kind).map(summary).collect()
 }
 
-/// The line of one trouble.
-pub(super) fn line(trouble: &Trouble) -> String {
-    let Trouble { node, cause, remedy, ends_in_milliseconds, .. } = trouble;
+/// Formats one alarm as a line.
+pub(super) fn line(alarm: &Alarm) -> String {
+    let Alarm { node, cause, remedy, ends_in_milliseconds, .. } = alarm;
     let node = node.as_ref().map(|node| format!("{node}: ")).unwrap_or_default();
     let ends = |left: u64| format!(" (shown for {} s more unless it happens again)", left.div_ceil(1000));
     format!("{node}{cause}{}; {remedy}", ends_in_milliseconds.map(ends).unwrap_or_default())
 }
 
-/// Nodes of every release tell this, though those of 0.3.0 report no troubles.
-fn short_of_disk(nodes: &[&Node]) -> Option<Trouble> {
+/// Nodes of every release tell this, though those of 0.3.0 report no alarms.
+fn short_of_disk(nodes: &[&Node]) -> Option<Alarm> {
     let newest =
         nodes.iter().max_by_key(|node| node.applied).filter(|node| !node.short_of_disk.is_empty())?;
     let names: Vec<String> =
@@ -51,11 +68,11 @@ fn short_of_disk(nodes: &[&Node]) -> Option<Trouble> {
         "short of disk: {}; messages at QoS 1 and 2, new sessions and new subscriptions are refused until there is room",
         names.join(", ")
     );
-    Some(Trouble::new(TroubleKind::ShortOfDisk, "", cause, "free or enlarge the disk (storage.disk_reserve)"))
+    Some(Alarm::new(AlarmKind::ShortOfDisk, "", cause, "free or enlarge the disk (storage.disk_reserve)"))
 }
 
 /// A node without such a file is not compared: it may have other listeners and clients.
-fn differing_login_files(nodes: &[&Node]) -> Vec<Trouble> {
+fn differing_login_files(nodes: &[&Node]) -> Vec<Alarm> {
     let mut settings = BTreeMap::<&str, Vec<(&LoginFile, Vec<&str>)>>::new();
     for node in nodes {
         for file in &node.login_files {
@@ -67,19 +84,19 @@ fn differing_login_files(nodes: &[&Node]) -> Vec<Trouble> {
         }
     }
     let differing = settings.into_iter().filter(|(_, versions)| versions.len() > 1);
-    let trouble = |(setting, versions): (&str, Vec<(&LoginFile, Vec<&str>)>)| {
+    let alarm = |(setting, versions): (&str, Vec<(&LoginFile, Vec<&str>)>)| {
         let each = versions.iter().map(|(file, names)| format!("on {} ({})", names.join(", "), file.holds));
         let cause = format!("the file of {setting} is one {}", Vec::from_iter(each).join(" and another "));
         let remedy = "who gets in may depend on the node: change the file once, and copy it to all nodes";
-        Trouble::new(TroubleKind::LoginFilesDiffer, setting, cause, remedy)
+        Alarm::new(AlarmKind::LoginFilesDiffer, setting, cause, remedy)
     };
-    differing.map(trouble).collect()
+    differing.map(alarm).collect()
 }
 
-fn split(members: &[Member]) -> Option<Trouble> {
+fn split(members: &[Member]) -> Option<Alarm> {
     let digests = verdict(members).filter(|digests| digests.verdict() == Verdict::Split)?;
     let cause = format!("no majority agrees on the state after entry {}", digests.index);
-    Some(Trouble::new(TroubleKind::StatesDiffer, "", cause, "report this"))
+    Some(Alarm::new(AlarmKind::StatesDiffer, "", cause, "report this"))
 }
 
 #[cfg(test)]
@@ -94,13 +111,12 @@ mod tests {
     }
 
     #[test]
-    fn no_trouble_of_any_kind_is_healthy() {
+    fn no_alarm_of_any_kind_is_healthy() {
         // Some of these numbers belong to later releases.
         for kind in 0..40 {
-            let trouble =
-                Trouble { kind, ..Trouble::new(TroubleKind::Unknown, "", "why", "how").on("node-3") };
+            let alarm = Alarm { kind, ..Alarm::new(AlarmKind::Unknown, "", "why", "how").on("node-3") };
             let (code, sentence, advice) = said(&three(|node| {
-                node.troubles.extend((node.node_id == 3).then(|| trouble.clone()));
+                node.alarms.extend((node.node_id == 3).then(|| alarm.clone()));
             }));
             assert!(
                 code == 1 && sentence.starts_with("degraded: ") && sentence.contains(" on node-3; "),
@@ -111,12 +127,12 @@ mod tests {
     }
 
     #[test]
-    fn a_trouble_of_the_cluster_is_told_once() {
+    fn an_alarm_of_the_cluster_is_told_once() {
         let members = three(|node| {
             let dropped =
-                Trouble::new(TroubleKind::MessagesDropped, "full", format!("{} lost", node.node_id), "look");
-            node.troubles.push(Trouble { ends_in_milliseconds: Some(node.node_id * 1500), ..dropped });
-            node.troubles.push(Trouble::new(TroubleKind::LoginsBusy, "", "busy", "wait").on(&node.name));
+                Alarm::new(AlarmKind::MessagesDropped, "full", format!("{} lost", node.node_id), "look");
+            node.alarms.push(Alarm { ends_in_milliseconds: Some(node.node_id * 1500), ..dropped });
+            node.alarms.push(Alarm::new(AlarmKind::LoginsBusy, "", "busy", "wait").on(&node.name));
         });
         let (_, sentence, advice) = said(&members);
         assert_eq!(
@@ -130,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_short_disk_counts_on_nodes_that_report_no_troubles() {
+    fn a_short_disk_counts_on_nodes_that_report_no_alarms() {
         let (code, _, advice) = said(&three(|node| node.short_of_disk = vec![2]));
         assert!(code == 1 && advice[0].starts_with("short of disk: node-2; "), "{advice:?}");
     }

@@ -3,20 +3,20 @@
 use std::process::ExitCode;
 
 use super::Member;
-use super::troubles::{summaries, troubles};
+use super::alarms::{alarms, summaries};
 use crate::nodes::{Node, Role};
 
 /// The health of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Health {
-    /// Every member serves clients, and there is no trouble.
+    /// Every member serves clients, and there is no alarm.
     Healthy {
         /// Voters that may be lost.
         tolerates: usize,
     },
     /// The cluster has a leader and a majority, but something is wrong.
     Degraded {
-        /// The members that do not serve, and the kinds of troubles.
+        /// The members that do not serve, and the kinds of alarms.
         faults: Vec<String>,
         /// Voters that may still be lost.
         tolerates: usize,
@@ -58,7 +58,7 @@ impl Health {
         let dependable = voters.iter().filter(|member| member.status.as_ref().is_ok_and(Node::is_dependable));
         let tolerates = dependable.count().saturating_sub(majority);
         let mut faults: Vec<String> = members.iter().filter_map(Member::fault).collect();
-        faults.extend(summaries(&troubles(members)));
+        faults.extend(summaries(&alarms(members)));
         if faults.is_empty() { Self::Healthy { tolerates } } else { Self::Degraded { faults, tolerates } }
     }
 
@@ -71,7 +71,7 @@ impl Health {
         }
     }
 
-    /// The same for the end of the process.
+    /// The value of `code` as the exit code of the process.
     pub fn exit_code(&self) -> ExitCode {
         ExitCode::from(self.code())
     }

@@ -6,7 +6,7 @@ use futures::stream::FuturesUnordered;
 use crate::client::{Address, Error};
 use crate::nodes::{Drain, Draining, GetNode, KnownMember, Node, Role};
 
-/// Nodes that know this behaviour check their own stop.
+/// Nodes that know this cluster version check their own stop.
 const CHECKS_ITSELF: u32 = 4;
 
 /// Has a node stop in order. For one of 0.3.0 the check is made here.
@@ -16,7 +16,7 @@ const CHECKS_ITSELF: u32 = 4;
 pub async fn drain(address: &Address, force: bool) -> Result<Draining, Error> {
     if !force {
         let node = address.ask(GetNode {}).await?;
-        if node.newest_behaviour < CHECKS_ITSELF {
+        if node.newest_cluster_version < CHECKS_ITSELF {
             check_stop(&node, address).await.map_err(Error::Declined)?;
         }
     }
@@ -103,7 +103,7 @@ impl<'a> Votes<'a> {
 mod tests {
     use super::super::tests::three;
     use super::*;
-    use crate::troubles::{Trouble, TroubleKind};
+    use crate::alarms::{Alarm, AlarmKind};
 
     /// The objection to a stop of node-1, if it and so many others answer.
     fn objection(others: usize, change: impl FnMut(&mut Node)) -> Option<String> {
@@ -121,8 +121,8 @@ mod tests {
         );
         let changes: [fn(&mut Node); 5] = [
             |node| node.serving = false,
-            |node| node.troubles.push(Trouble::new(TroubleKind::Stopping, "", "", "")),
-            |node| node.troubles.push(Trouble::new(TroubleKind::DiskHangs, "", "", "")),
+            |node| node.alarms.push(Alarm::new(AlarmKind::Stopping, "", "", "")),
+            |node| node.alarms.push(Alarm::new(AlarmKind::DiskHangs, "", "", "")),
             |node| node.cluster_id = "beef".into(),
             |node| node.node_id = 0,
         ];
@@ -134,8 +134,7 @@ mod tests {
             };
             assert_eq!(objection(2, of_third).as_ref(), Some(&told));
         }
-        let drops =
-            |node: &mut Node| node.troubles.push(Trouble::new(TroubleKind::MessagesDropped, "", "", ""));
+        let drops = |node: &mut Node| node.alarms.push(Alarm::new(AlarmKind::MessagesDropped, "", "", ""));
         assert_eq!(objection(2, drops), None, "a full queue holds up no restart");
     }
 

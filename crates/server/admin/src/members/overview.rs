@@ -1,6 +1,6 @@
 //! The status of a whole cluster, put together from all nodes.
 
-use super::troubles::troubles;
+use super::alarms::{alarms, notices};
 use super::{Health, Member, advice};
 use crate::backlog::Backlog;
 use crate::nodes::{Digests, Figures, ListedNode, Node, Nodes, Role};
@@ -17,6 +17,8 @@ pub fn overview(members: &[Member], health: &Health) -> Nodes {
         role: member.role().unwrap_or(Role::Down),
         serving: member.serving(),
         full: member.status.as_ref().is_ok_and(Node::is_full),
+        standing_by: member.status.as_ref().is_ok_and(|node| node.standing_by),
+        witness: member.status.as_ref().is_ok_and(Node::is_witness),
         error: member.status.as_ref().err().map(ToString::to_string),
         figures: member.status.clone().ok().map(|status| figures(status, committed)),
     };
@@ -27,12 +29,14 @@ pub fn overview(members: &[Member], health: &Health) -> Nodes {
         cluster_id: known().next().map(|status| status.cluster_id.clone()),
         health: health.name().to_owned(),
         sentence: health.sentence(),
-        behaviour: known().map(|status| status.behaviour.max(1)).max(),
+        cluster_version: known().map(|status| status.cluster_version.max(1)).max(),
         upgrade_in_milliseconds: known().find_map(|status| status.upgrade_in_milliseconds),
         access_rules: known().find_map(|status| status.access_rules),
         digests: verdict(members).unwrap_or_default(),
         nodes: members.iter().map(listed).collect(),
-        troubles: troubles(members),
+        sites: super::sites(members),
+        alarms: alarms(members),
+        notices: notices(members),
         backlog: backlog(members).cloned(),
         advice: advice(members, health),
         received_per_second: newest.received_per_second,
@@ -64,9 +68,9 @@ fn figures(status: Node, committed: u64) -> Figures {
         machine: status.machine,
         test_switches: status.test_switches,
         lag: committed.saturating_sub(status.applied),
-        // 0.1.0 knows behaviour 1, and reports none.
-        behaviour: status.behaviour.max(1),
-        newest_behaviour: status.newest_behaviour.max(1),
+        // 0.1.0 knows cluster version 1, and reports none.
+        cluster_version: status.cluster_version.max(1),
+        newest_cluster_version: status.newest_cluster_version.max(1),
     }
 }
 

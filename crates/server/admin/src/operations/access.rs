@@ -1,4 +1,4 @@
-//! The access list.
+//! The ACL.
 
 use super::prelude::*;
 
@@ -6,6 +6,8 @@ operations! {
     GetAccessList => AccessList: route(GET, "/access", Reader).protobuf("AccessList");
     LoadAccessList => AccessChanges: route(PUT, "/access", Writer).refuses(409)
         .audited(|it| (!it.dry_run).then(|| loaded(&it.body.text)));
+    ListAccessHistory => AccessHistory: route(GET, "/access/history", Reader);
+    GetEarlierAccessList => EarlierText: route(GET, "/access/history/{loaded}", Reader).refuses(404);
     TestAccess => Decision: route(GET, "/access/decision", Reader);
     ReplaceAccessList => AccessList: call("LoadAccessList", Writer)
         .audited(|it| Some(loaded(&it.text)));
@@ -19,7 +21,7 @@ fn loaded(text: &str) -> crate::Audited {
     }
 }
 
-/// The access list in force
+/// The ACL in force
 #[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
 pub struct GetAccessList {}
 
@@ -38,7 +40,38 @@ pub struct AccessList {
     pub rules: u64,
 }
 
-/// Load another access list for the cluster
+/// The ACLs that were in force before
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ListAccessHistory {}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct AccessHistory {
+    /// The newest first
+    pub lists: Vec<EarlierAccessList>,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+pub struct EarlierAccessList {
+    /// The log index from which it was in force
+    pub loaded: u64,
+    /// When this ACL was replaced, in RFC 3339
+    pub until: String,
+    pub lines: u64,
+}
+
+/// The text of an earlier ACL. Load it to roll back
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct GetEarlierAccessList {
+    pub loaded: u64,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct EarlierText {
+    pub text: String,
+}
+
+/// Load another ACL for the cluster
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct LoadAccessList {
     /// Only say what would change
@@ -62,7 +95,7 @@ pub struct AccessChanges {
     pub rules: u64,
     /// `loaded` of the list that is in force now
     pub loaded: u64,
-    /// Groups of its rules that have no `group` line and no user, so far
+    /// Groups that the ACL's rules name, and that have neither a `group` line nor a user yet
     pub empty_groups: Vec<String>,
 }
 
@@ -77,7 +110,7 @@ pub struct ReplaceAccessList {
     pub replaces: u64,
 }
 
-/// Whether the access list allows an action, and by which rule
+/// Whether the ACL allows an action, and by which rule
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct TestAccess {
     /// Empty: anonymous
@@ -86,7 +119,7 @@ pub struct TestAccess {
     /// The client id
     #[serde(default)]
     pub client_id: String,
-    /// What it does
+    /// The action to test
     pub action: Action,
     /// For subscribe a topic filter
     pub topic: String,

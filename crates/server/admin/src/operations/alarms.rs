@@ -6,9 +6,10 @@ use super::prelude::*;
 
 /// Something that refuses or drops messages, keeps clients out, or lets the wrong ones in
 #[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
-pub struct Trouble {
-    #[prost(enumeration = "TroubleKind", tag = 1)]
-    #[serde(with = "Named::<TroubleKind>")]
+#[serde(rename = "Trouble")]
+pub struct Alarm {
+    #[prost(enumeration = "AlarmKind", tag = 1)]
+    #[serde(with = "Named::<AlarmKind>")]
     pub kind: i32,
     /// The node that has it; null: the whole cluster
     #[prost(string, optional, tag = 2)]
@@ -20,7 +21,7 @@ pub struct Trouble {
     pub cause: String,
     #[prost(string, tag = 5)]
     pub remedy: String,
-    /// When it ends unless it happens again; null: it ends with its cause
+    /// The time until the alarm clears, unless its cause recurs; null: it clears when its cause ends
     #[prost(uint64, optional, tag = 6)]
     pub ends_in_milliseconds: Option<u64>,
 }
@@ -30,7 +31,7 @@ pub struct Trouble {
 )]
 #[serde(rename_all = "kebab-case")]
 #[schemars(inline)]
-pub enum TroubleKind {
+pub enum AlarmKind {
     // One of a newer release.
     Unknown = 0,
     ShortOfDisk = 1,
@@ -56,6 +57,12 @@ pub enum TroubleKind {
     QueueStalled = 21,
     JobsFailed = 22,
     WrongClock = 23,
+    CertificateEnds = 24,
+    AccessFileDiffers = 25,
+    SettingsDiffer = 26,
+    LinkLoss = 27,
+    StandbyBehind = 28,
+    SiteHasMajority = 29,
 }
 
 /// The version in force of a file that decides who gets in. Nodes are compared by it
@@ -66,40 +73,35 @@ pub struct LoginFile {
     pub setting: String,
     #[prost(bytes = "bytes", tag = 2)]
     pub digest: Bytes,
-    /// What it holds, such as "2 users"
+    /// What the file holds, such as "2 users"
     #[prost(string, tag = 3)]
     pub holds: String,
 }
 
-impl Trouble {
-    /// A trouble of the whole cluster that ends with its cause.
-    pub fn new(
-        kind: TroubleKind,
-        subject: &str,
-        cause: impl Into<String>,
-        remedy: impl Into<String>,
-    ) -> Self {
+impl Alarm {
+    /// Creates a cluster-wide alarm that clears when its cause ends.
+    pub fn new(kind: AlarmKind, subject: &str, cause: impl Into<String>, remedy: impl Into<String>) -> Self {
         let (subject, cause, remedy) = (subject.to_owned(), cause.into(), remedy.into());
         Self { kind: kind.into(), node: None, subject, cause, remedy, ends_in_milliseconds: None }
     }
 
-    /// The same trouble, of one node.
+    /// Assigns the alarm to one node.
     #[must_use]
     pub fn on(self, node: &str) -> Self {
         Self { node: Some(node.to_owned()), ..self }
     }
 
-    /// Two reports with the same key are about one trouble.
+    /// Two reports with the same key describe the same alarm.
     pub fn key(&self) -> (i32, Option<String>, String) {
         (self.kind, self.node.clone(), self.subject.clone())
     }
 }
 
-impl TroubleKind {
-    /// Its words in the sentence on the cluster's health. They have no figures, so that the sentence changes seldom.
+impl AlarmKind {
+    /// The phrase for this kind in the cluster's health summary. It has no numbers, so that the summary rarely changes.
     pub fn summary(self) -> &'static str {
         match self {
-            Self::Unknown => "a trouble that only a newer release knows",
+            Self::Unknown => "an alarm that only a newer release knows",
             Self::ShortOfDisk => "messages and new sessions are refused for lack of disk",
             Self::DiskHangs => "the disk hangs",
             Self::MessagesRefused => "messages are refused",
@@ -113,6 +115,7 @@ impl TroubleKind {
             Self::LoginFilesDiffer => "the files of users or keys differ between the nodes",
             Self::LoginFileRefused => "a changed file of users or keys is not in force",
             Self::LinkFails => "a link fails",
+            Self::LinkLoss => "the target or source of a link has lost data",
             Self::LinkStuck => "a link is stuck",
             Self::StatesDiffer => "the states of the nodes differ",
             Self::BacklogRoom => "the room for waiting messages runs out",
@@ -121,6 +124,11 @@ impl TroubleKind {
             Self::PublishersSlowed => "publishers are slowed for lack of memory",
             Self::QueueStalled => "a work queue makes no progress",
             Self::JobsFailed => "jobs have failed",
+            Self::CertificateEnds => "a certificate is about to expire",
+            Self::AccessFileDiffers => "the ACL in force is not that of the file",
+            Self::SettingsDiffer => "the settings in force are not those of the file",
+            Self::StandbyBehind => "a standby site is behind",
+            Self::SiteHasMajority => "the cluster depends on one site",
             Self::WrongClock => "a wrong clock",
             Self::Stopping => "a stop has begun",
         }

@@ -10,7 +10,7 @@ operations! {
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ListAudit {
-    /// Only those with this text in any field, in any case
+    /// Only records with this text in any field, ignoring case
     pub search: String,
     /// `next` of the page before
     pub from: String,
@@ -42,6 +42,6 @@ pub struct AuditRecord {
     /// The kind of change, as the command is called
     pub action: String,
     pub subject: String,
-    /// It was recorded before it was tried, and then it failed
+    /// The change was recorded before it was attempted, and then failed
     pub failed: bool,
 }

@@ -157,7 +157,7 @@ pub enum Holder {
 
 /// Values are written as those of settings. In a change, `default` removes one, and null leaves it as it is. In an answer, null is not set
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(default)]
+#[serde(default, deny_unknown_fields)]
 #[schemars(inline)]
 pub struct RuleValues {
     /// A number, or `unlimited`

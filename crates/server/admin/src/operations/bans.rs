@@ -61,7 +61,7 @@ pub struct NewBan {
     pub value: String,
     #[serde(default)]
     pub reason: String,
-    /// Its end: a date, a time in RFC 3339, a span from now such as `1h`, or `never`
+    /// When the ban expires: a date, a time in RFC 3339, a duration from now such as `1h`, or `never`
     pub until: Option<String>,
 }
 

@@ -15,7 +15,7 @@ pub const AT_ONCE: usize = 1000;
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ListDelayed {
-    /// Only those whose real topic matches this. A page may then be empty though more follow
+    /// Only messages whose real topic matches this filter. A page may then be empty although more follow
     pub filter: String,
     /// `next` of the page before
     pub from: String,
@@ -36,7 +36,7 @@ pub struct DelayedMessages {
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(inline)]
 pub struct DelayedMessage {
-    /// It is never used again
+    /// The number of the message. Numbers are never reused
     pub number: u64,
     /// RFC 3339
     pub due: String,
@@ -45,7 +45,7 @@ pub struct DelayedMessage {
     pub key: Option<String>,
     pub qos: u8,
     pub retain: bool,
-    /// Its publisher
+    /// The client id of the message's publisher
     pub client_id: Option<String>,
     pub payload_bytes: u64,
 }
@@ -64,11 +64,11 @@ pub struct Numbers {
     pub numbers: Vec<u64>,
 }
 
-/// They do not wait any more
+/// The result of cancelling delayed messages
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Cancelled {
-    /// Those that waited when the request came
+    /// The number of messages that were waiting when the request arrived
     pub cancelled: u64,
-    /// Those of them that became due meanwhile. They may have been published
+    /// How many of the cancelled messages became due meanwhile. They may have been published
     pub due_meanwhile: u64,
 }

@@ -57,7 +57,7 @@ struct File(String);
 /// The packets of one client on all nodes, from now on: a line of JSON for each, and an empty line every 5 s
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct TraceClient {
-    /// It need not be connected
+    /// The client to trace. It need not be connected
     pub client_id: String,
 }
 
@@ -73,7 +73,8 @@ pub struct TraceLine {
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 struct ConnectMqtt {}
 
-/// Publish a message, once for each idempotency key. After 429, 503 or no answer, repeat the request at any node
+/// Publish a message, once for each idempotency key. After 429, 503 or no answer, repeat the request at any node.
+/// In place of a token, a user may send its password (Basic) or its JWT (Bearer); the ACL then decides
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 struct Publish {
     #[serde(with = "Embedded::<MessageJson>")]

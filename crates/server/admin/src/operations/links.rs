@@ -7,7 +7,7 @@ use super::backlog::QueueLimits;
 use super::prelude::*;
 use crate::described::{LinkDefinition, Message as MessageJson};
 
-/// It outlasts the wait for a target.
+/// The timeout for testing a link and retrying its dead letters. It is longer than the node's own wait for the target.
 const LINK_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(25);
 
 operations! {
@@ -28,6 +28,8 @@ operations! {
         .audited(|it| Some(("link retry", it.name.clone())));
     SkipMessages => ChangedLink: route(POST, "/links/{name}/skip", Writer).refuses(404).refuses(409)
         .audited(|it| Some(("link skip", it.name.clone())));
+    DismissLosses => ChangedLink: route(POST, "/links/{name}/dismiss", Writer).refuses(404).refuses(409)
+        .audited(|it| Some(("link dismiss", it.name.clone())));
     TestLink => LinkTested: route(POST, "/links/{name}/test", Writer).within(LINK_TIMEOUT).refuses(404);
     LinksHere => Links: call("Links", Reader);
     ChangeLink => ChangedLink: call("ChangeLink", Writer)
@@ -50,7 +52,7 @@ pub struct Links {
     #[prost(uint64, tag = 3)]
     #[serde(skip)]
     pub applied: u64,
-    /// By name
+    /// The links, sorted by name
     #[prost(message, repeated, tag = 4)]
     pub links: Vec<Link>,
 }
@@ -88,7 +90,7 @@ pub struct Link {
     /// The age of the oldest waiting message
     #[prost(uint64, optional, tag = 9)]
     pub oldest_milliseconds: Option<u64>,
-    /// Messages that its full queue did not take
+    /// Messages dropped because the link's queue was full
     #[prost(uint64, tag = 10)]
     pub dropped: u64,
     #[prost(double, tag = 11)]
@@ -110,18 +112,43 @@ pub struct Link {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "QueueLimits")]
     pub limits: Option<QueueLimits>,
-    /// Refused messages that it keeps
+    /// The number of dead letters that the link keeps
     #[prost(uint64, tag = 17)]
     #[serde(default)]
-    pub set_aside: u64,
+    #[serde(rename = "set_aside")]
+    pub dead_letters: u64,
     /// Messages that expired in its queue
     #[prost(uint64, tag = 18)]
     #[serde(default)]
     pub expired: u64,
-    /// Messages that its definition has left out since this node took the link
+    /// Messages that the link's definition has filtered out since this node took over the link
     #[prost(uint64, tag = 19)]
     #[serde(default)]
     pub filtered: u64,
+    /// Messages that the link's target or source has lost since the last dismissal
+    #[prost(uint64, tag = 20)]
+    #[serde(default)]
+    pub lost: u64,
+    /// The last of these losses
+    #[prost(string, optional, tag = 21)]
+    #[serde(default)]
+    pub last_loss: Option<String>,
+    /// For a link from Kafka: the waiting records of the partition that has a problem, or else of the one that lags most
+    #[prost(message, optional, tag = 22)]
+    #[serde(default)]
+    pub stands_at: Option<KafkaPlace>,
+}
+
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+pub struct KafkaPlace {
+    #[prost(string, tag = 1)]
+    pub topic: String,
+    #[prost(uint32, tag = 2)]
+    pub partition: u32,
+    #[prost(uint64, tag = 3)]
+    pub offset: u64,
+    #[prost(uint64, tag = 4)]
+    pub waiting: u64,
 }
 
 fn tenths<S: Serializer>(number: &f64, to: S) -> Result<S::Ok, S::Error> {
@@ -170,7 +197,7 @@ pub struct ResumeLink {
     pub name: String,
 }
 
-/// The messages that a link has set aside, the oldest first
+/// The dead letters of a link, oldest first
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ListRefused {
     pub name: String,
@@ -196,7 +223,7 @@ pub struct RefusedMessages {
 pub struct RefusedMessage {
     /// The position that it had, or its offset in Kafka
     pub position: u64,
-    /// When it was published, in milliseconds since 1970
+    /// When the message was published, in milliseconds since 1970
     pub time: u64,
     /// `refused` by the target, `unreadable` for the link's definition, or `skipped` by an operator
     pub reason: String,
@@ -211,42 +238,48 @@ pub struct RefusedMessage {
     pub message: String,
 }
 
-/// Drop the messages that a link has set aside
+/// Delete the dead letters of a link
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ClearRefused {
     pub name: String,
 }
 
-/// They are dropped
+/// The result of deleting dead letters
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Cleared {
     pub dropped: u64,
 }
 
-/// Queue messages that a link has set aside again, the oldest first and 10,000 at most. They get new positions
+/// Queue the dead letters of a link again, oldest first and at most 10,000. They get new positions
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct RetryRefused {
     pub name: String,
-    /// Only so many
+    /// The maximum number of dead letters to retry
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub count: Option<u64>,
 }
 
-/// They wait for the link again
+/// The result of queueing dead letters again
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Retried {
     pub retried: u64,
-    /// Why it has stopped early
+    /// Why the retry stopped early
     pub stopped: Option<String>,
 }
 
-/// Set aside the message at which a link stands
+/// Move the message at a link's current position to its dead letters
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct SkipMessages {
     pub name: String,
-    /// So many positions in place of one
+    /// The number of positions to skip. The default is one
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub count: Option<u64>,
+}
+
+/// Clear the alarm about messages that a link's target or source has lost
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct DismissLosses {
+    pub name: String,
 }
 
 /// Check a link's target from this node, and show what a message would become. Nothing is written
@@ -264,7 +297,7 @@ pub struct LinkTest {
     pub definition: Option<Value>,
     #[schemars(with = "Option<MessageJson>")]
     pub message: Option<Value>,
-    /// Of the message's publisher
+    /// The client id of the message's publisher
     pub client_id: Option<String>,
     pub user: Option<String>,
 }
@@ -277,7 +310,7 @@ pub struct LinkTested {
     pub target: String,
     /// Whether the link would get the message
     pub matches_filters: bool,
-    /// Why the message would be set aside
+    /// Why the message would become a dead letter
     pub refused: Option<String>,
     /// The rows, records, requests or messages that it would become
     pub outputs: Vec<Value>,

@@ -1,4 +1,4 @@
-//! Changes of the members, and of the behaviour that they follow.
+//! Changes of the membership and of the cluster version.
 
 use super::prelude::*;
 
@@ -28,10 +28,10 @@ pub struct AddMember {
 pub struct NewMember {
     #[prost(string, tag = 3)]
     pub name: String,
-    /// Its cluster address: HOST:PORT
+    /// The member's cluster address: HOST:PORT
     #[prost(string, tag = 4)]
     pub address: String,
-    /// It never gets a vote
+    /// The member stays a learner and never gets a vote
     #[prost(bool, tag = 5)]
     #[serde(default)]
     pub learner: bool,
@@ -53,7 +53,7 @@ pub struct RemoveMember {
 pub struct ReplaceMember {
     #[prost(string, tag = 3)]
     pub name: String,
-    /// Its cluster address, if that has changed
+    /// The member's cluster address, if that has changed
     #[prost(string, tag = 4)]
     #[serde(default)]
     pub address: String,
@@ -80,7 +80,7 @@ pub struct MembersChanged {
     pub warnings: Vec<String>,
 }
 
-/// Put the newest behaviour in force that every member knows
+/// Upgrade to the newest cluster version that every member knows
 #[derive(Clone, PartialEq, Message)]
 pub struct Upgrade {}
 
@@ -88,7 +88,7 @@ pub struct Upgrade {}
 pub struct Upgraded {
     /// The one in force now
     #[prost(uint32, tag = 2)]
-    pub behaviour: u32,
+    pub cluster_version: u32,
     #[prost(bool, tag = 3)]
     pub changed: bool,
 }

@@ -2,9 +2,10 @@
 
 use bytes::Bytes;
 
+use super::alarms::{Alarm, AlarmKind, LoginFile};
 use super::backlog::Backlog;
 use super::prelude::*;
-use super::troubles::{LoginFile, Trouble, TroubleKind};
+use super::sites::{ReplacedCluster, Site};
 
 operations! {
     GetNode => Node: route(GET, "/node", Reader).protobuf("NodeStatus");
@@ -28,7 +29,7 @@ pub struct GetNode {}
 pub struct Node {
     #[prost(string, tag = 2)]
     pub cluster_id: String,
-    /// Its Raft id; 0 while forming
+    /// The node's Raft id; 0 while forming
     #[prost(uint64, tag = 3)]
     pub node_id: u64,
     #[prost(string, tag = 4)]
@@ -82,7 +83,7 @@ pub struct Node {
     #[prost(message, optional, tag = 24)]
     #[serde(skip)]
     pub digests: Option<Digests>,
-    /// `None`: there is no access list
+    /// `None`: there is no ACL
     #[prost(uint32, optional, tag = 25)]
     #[serde(skip)]
     pub access_rules: Option<u32>,
@@ -90,13 +91,15 @@ pub struct Node {
     #[prost(uint64, repeated, tag = 26)]
     #[serde(skip)]
     pub short_of_disk: Vec<u64>,
-    /// The behaviour of the replicated state in force
+    /// The cluster version in force
     #[prost(uint32, tag = 27)]
-    pub behaviour: u32,
-    /// The newest behaviour that this node knows
+    #[serde(rename = "behaviour")]
+    pub cluster_version: u32,
+    /// The newest cluster version that this node knows
     #[prost(uint32, tag = 28)]
-    pub newest_behaviour: u32,
-    /// On the leader, while every member knows a newer behaviour: the time until it is put in force
+    #[serde(rename = "newest_behaviour")]
+    pub newest_cluster_version: u32,
+    /// On the leader, while every member knows a newer cluster version: the time until it is put in force
     #[prost(uint64, optional, tag = 29)]
     #[serde(skip)]
     pub upgrade_in_milliseconds: Option<u64>,
@@ -120,7 +123,8 @@ pub struct Node {
     /// What is wrong now, as far as this node sees by itself, if anything
     #[prost(message, repeated, tag = 35)]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub troubles: Vec<Trouble>,
+    #[serde(rename = "troubles")]
+    pub alarms: Vec<Alarm>,
     #[prost(message, repeated, tag = 36)]
     #[serde(skip)]
     pub login_files: Vec<LoginFile>,
@@ -130,6 +134,23 @@ pub struct Node {
     #[prost(message, optional, tag = 38)]
     #[serde(skip)]
     pub machine: Option<Machine>,
+    #[prost(message, repeated, tag = 39)]
+    #[serde(skip)]
+    pub notices: Vec<Alarm>,
+    #[prost(uint64, tag = 40)]
+    #[serde(skip)]
+    pub last_log_term: u64,
+    /// The date of its state, in milliseconds since 1970
+    #[prost(uint64, tag = 41)]
+    #[serde(skip)]
+    pub date: u64,
+    #[prost(message, repeated, tag = 42)]
+    #[serde(skip)]
+    pub predecessors: Vec<ReplacedCluster>,
+    /// The node is healthy, and serves no clients only because it is a standby. Omitted unless true
+    #[prost(bool, tag = 43)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub standing_by: bool,
 }
 
 /// What a node has of its machine
@@ -138,35 +159,49 @@ pub struct Node {
 pub struct Machine {
     #[prost(uint64, tag = 1)]
     pub memory_bytes: u64,
-    /// Above it, new clients are refused
+    /// The memory use above which new clients are refused
     #[prost(uint64, tag = 2)]
     pub memory_mark_bytes: u64,
     /// On the disk of its data; null without a reserve, since the disk is not watched then
     #[prost(uint64, optional, tag = 3)]
     pub free_disk_bytes: Option<u64>,
-    /// Where it listens for the console, the API and probes
+    /// Where the node listens for the console, the API and probes
     #[prost(string, optional, tag = 4)]
     pub http_address: Option<String>,
 }
 
 impl Node {
-    fn has(&self, kind: TroubleKind) -> bool {
-        self.troubles.iter().any(|trouble| trouble.kind() == kind)
+    fn has(&self, kind: AlarmKind) -> bool {
+        self.alarms.iter().any(|alarm| alarm.kind() == kind)
     }
 
-    /// Whether it has no room for a new client.
+    /// Whether the node has no room for a new client.
     pub fn is_full(&self) -> bool {
-        self.has(TroubleKind::MemoryMark) || self.has(TroubleKind::ConnectionLimit)
+        self.has(AlarmKind::MemoryMark) || self.has(AlarmKind::ConnectionLimit)
     }
 
-    /// Whether its process is about to end.
+    fn as_member(&self) -> Option<&KnownMember> {
+        self.members.iter().find(|member| member.node_id == self.node_id)
+    }
+
+    /// Whether the node only stores and votes.
+    pub fn is_witness(&self) -> bool {
+        self.as_member().is_some_and(|member| member.witness)
+    }
+
+    /// Whether the node is in a standby site, healthy or not.
+    pub(crate) fn is_standby(&self) -> bool {
+        self.as_member().is_some_and(|member| member.standby)
+    }
+
+    /// Whether the node's process is about to exit.
     pub fn is_stopping(&self) -> bool {
-        self.has(TroubleKind::Stopping)
+        self.has(AlarmKind::Stopping)
     }
 
     /// Whether a majority can count on it, if it has a vote.
     pub(crate) fn is_dependable(&self) -> bool {
-        self.serving && !self.is_stopping() && !self.has(TroubleKind::DiskHangs)
+        self.serving && !self.is_stopping() && !self.has(AlarmKind::DiskHangs)
     }
 }
 
@@ -194,17 +229,32 @@ pub struct KnownMember {
     pub node_id: u64,
     #[prost(string, tag = 2)]
     pub name: String,
-    /// Its cluster address: HOST:PORT
+    /// The member's cluster address: HOST:PORT
     #[prost(string, tag = 3)]
     pub address: String,
     #[prost(bool, tag = 4)]
     pub voter: bool,
-    /// Its address for MQTT clients. It may be empty
+    /// The member's address for MQTT clients. It may be empty
     #[prost(string, tag = 5)]
     pub client_address: String,
     #[prost(bool, tag = 6)]
     #[serde(skip)]
     pub stays_learner: bool,
+    #[prost(string, tag = 7)]
+    #[serde(skip)]
+    pub site: String,
+    #[prost(bool, tag = 8)]
+    #[serde(skip)]
+    pub witness: bool,
+    #[prost(bool, tag = 9)]
+    #[serde(skip)]
+    pub standby: bool,
+    #[prost(bool, tag = 10)]
+    #[serde(skip)]
+    pub preferred: bool,
+    #[prost(uint64, optional, tag = 11)]
+    #[serde(skip)]
+    pub standby_lag_milliseconds: Option<u64>,
 }
 
 /// The result of the nodes' votes on digests of their states
@@ -243,16 +293,24 @@ pub struct Nodes {
     #[schemars(extend("enum" = ["healthy", "degraded", "no-quorum", "no-leader", "forming", "unreachable"]))]
     pub health: String,
     pub sentence: String,
-    /// The behaviour of the replicated state in force
-    pub behaviour: Option<u32>,
-    /// The time until a newer behaviour is put in force
+    /// The cluster version in force
+    #[serde(rename = "behaviour")]
+    pub cluster_version: Option<u32>,
+    /// The time until a newer cluster version is put in force
     pub upgrade_in_milliseconds: Option<u64>,
     pub access_rules: Option<u32>,
     pub digests: Digests,
     pub nodes: Vec<ListedNode>,
+    /// Left out if no node names a site
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sites: Vec<Site>,
     /// What is wrong besides nodes that do not serve, if anything. With one of these the cluster is not healthy
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub troubles: Vec<Trouble>,
+    #[serde(rename = "troubles")]
+    pub alarms: Vec<Alarm>,
+    /// What is worth knowing and leaves the cluster healthy: mistakes of single clients, and warnings ahead of time
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notices: Vec<Alarm>,
     /// With the three longest queues. Left out if no node that answers has 0.4.0
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Backlog")]
@@ -273,10 +331,16 @@ pub struct ListedNode {
     pub answers: bool,
     pub role: Role,
     pub serving: bool,
-    /// It serves its clients and has no room for new ones. Left out unless true
+    /// The node serves its clients and has no room for new ones. Left out unless true
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub full: bool,
-    /// Why it does not answer
+    /// The node is healthy, and serves no clients only because it is a standby. Omitted unless true
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub standing_by: bool,
+    /// The node votes, and has no listeners. Left out unless true
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub witness: bool,
+    /// Why the node does not answer
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
     #[serde(flatten)]
@@ -305,8 +369,10 @@ pub struct Figures {
     pub messages_received: u64,
     pub messages_sent: u64,
     pub version: String,
-    pub behaviour: u32,
-    pub newest_behaviour: u32,
+    #[serde(rename = "behaviour")]
+    pub cluster_version: u32,
+    #[serde(rename = "newest_behaviour")]
+    pub newest_cluster_version: u32,
     pub uptime_milliseconds: u64,
     /// Nodes of 0.3.0 leave it out
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -335,7 +401,7 @@ pub struct Reloaded {
 
 #[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
 pub struct ConfigChange {
-    /// As `limits.receive_maximum`
+    /// The key's path, such as `limits.receive_maximum`
     #[prost(string, tag = 1)]
     pub path: String,
     /// In TOML; null: no value

@@ -23,6 +23,9 @@ pub struct ListRetained {
     /// The number of items, 1000 at most. A search that takes over a second returns fewer, or none, with a next page
     #[prost(uint32, tag = 5)]
     pub limit: u32,
+    /// Whether to add the start of each payload, for messages of up to 64 KiB
+    #[prost(bool, tag = 6)]
+    pub values: bool,
 }
 
 /// A page
@@ -52,6 +55,10 @@ pub struct RetainedSummary {
     pub bytes: u64,
     #[prost(uint64, optional, tag = 4)]
     pub expires_in_milliseconds: Option<u64>,
+    /// With `values`: the first 512 bytes of the payload
+    #[prost(string, tag = 5)]
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub start_base64: String,
 }
 
 /// Remove retained messages, a page at a time: repeat with next as from. Subscribers get no message about it
@@ -73,7 +80,7 @@ pub struct RemoveRetained {
 /// The messages are removed on every node
 #[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
 pub struct Removed {
-    /// Those of this page. Messages that are published meanwhile stay
+    /// The number of messages deleted in this page. Messages that are published meanwhile stay
     #[prost(uint64, tag = 2)]
     pub removed: u64,
     /// The begin of the next page; null on the last page
@@ -84,7 +91,7 @@ pub struct Removed {
 /// One retained message, with the first 2 MiB of its payload
 #[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
 pub struct GetRetained {
-    /// Its topic
+    /// The topic of the retained message
     #[prost(string, tag = 3)]
     pub topic: String,
 }

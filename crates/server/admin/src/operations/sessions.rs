@@ -101,13 +101,13 @@ pub struct Sessions {
 pub struct SessionSummary {
     #[prost(string, tag = 1)]
     pub client_id: String,
-    /// That of its last CONNECT: 3, 4 or 5
+    /// The protocol level of the client's last CONNECT: 3, 4 or 5
     #[prost(uint32, tag = 2)]
     pub protocol_level: u32,
     /// The node that has the client's connection
     #[prost(string, optional, tag = 3)]
     pub node: Option<String>,
-    /// While it is not connected, the time until it ends
+    /// The time until the session expires, while its client is not connected
     #[prost(uint64, optional, tag = 4)]
     pub expires_in_milliseconds: Option<u64>,
     #[prost(uint64, tag = 5)]
@@ -124,10 +124,10 @@ pub struct SessionSummary {
     pub user: Option<String>,
     #[prost(uint64, tag = 10)]
     pub queued_bytes: u64,
-    /// Messages that its full queue has dropped
+    /// Messages dropped because the session's queue was full
     #[prost(uint64, tag = 11)]
     pub overflowed: u64,
-    /// Present if it belongs to no client: link, stream, work queue, or list of refused messages
+    /// Present if the session belongs to no client: `link`, `stream`, `work queue`, or `list of refused messages` (dead letters)
     #[prost(string, optional, tag = 12)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kind: Option<String>,
@@ -169,15 +169,15 @@ pub struct FoundSession {
 pub struct SessionState {
     #[prost(string, tag = 1)]
     pub client_id: String,
-    /// That of its last CONNECT: 3, 4 or 5
+    /// The protocol level of the client's last CONNECT: 3, 4 or 5
     #[prost(uint32, tag = 2)]
     pub protocol_level: u32,
     #[prost(message, optional, tag = 3)]
     pub connection: Option<Connection>,
-    /// In seconds; 4294967295: never
+    /// The Session Expiry Interval in seconds; 4294967295: never
     #[prost(uint32, tag = 4)]
     pub session_expiry: u32,
-    /// While it is not connected, the time until it ends
+    /// The time until the session expires, while its client is not connected
     #[prost(uint64, optional, tag = 5)]
     pub expires_in_milliseconds: Option<u64>,
     #[prost(message, repeated, tag = 6)]
@@ -195,7 +195,7 @@ pub struct SessionState {
     pub will: Option<Will>,
     #[prost(string, optional, tag = 12)]
     pub user: Option<String>,
-    /// Present if it belongs to no client: link, stream, work queue, or list of refused messages
+    /// Present if the session belongs to no client: `link`, `stream`, `work queue`, or `list of refused messages` (dead letters)
     #[prost(string, optional, tag = 13)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kind: Option<String>,
@@ -233,7 +233,7 @@ pub struct Subscription {
     /// The common queue of all members, if it is shared
     #[prost(message, optional, tag = 6)]
     pub share: Option<Share>,
-    /// Its next position in a stream, while it reads the past
+    /// The subscription's next position in a stream, while it replays stored messages
     #[prost(uint64, optional, tag = 7)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub position: Option<u64>,
@@ -329,7 +329,7 @@ pub struct Will {
     pub qos: u32,
     #[prost(bool, tag = 3)]
     pub retain: bool,
-    /// In seconds
+    /// The Will Delay Interval in seconds
     #[prost(uint32, tag = 4)]
     pub delay_interval: u32,
     /// While the client is not connected, the time until it is published
@@ -392,10 +392,10 @@ pub struct SubscriptionOfClient {
     #[prost(message, required, tag = 3)]
     #[serde(flatten)]
     pub subscription: Subscription,
-    /// Whether the access list lets it receive the topic of the request
+    /// Whether the ACL lets it receive the topic of the request
     #[prost(message, optional, tag = 4)]
     pub access: Option<Decision>,
-    /// Present if it belongs to no client: link, stream, work queue, or list of refused messages
+    /// Present if the session belongs to no client: `link`, `stream`, `work queue`, or `list of refused messages` (dead letters)
     #[prost(string, optional, tag = 5)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kind: Option<String>,
@@ -446,7 +446,7 @@ pub struct ConnectionsHere {
     /// A whole client id
     #[prost(string, tag = 6)]
     pub client_id: String,
-    /// Only those that are blocked or have dropped messages
+    /// Only connections that are blocked or have dropped messages
     #[prost(bool, tag = 7)]
     pub slow: bool,
 }
@@ -472,7 +472,7 @@ pub struct ConnectionSummary {
     pub address: String,
     #[prost(string, tag = 3)]
     pub node: String,
-    /// Its socket takes no more bytes
+    /// The connection's socket accepts no more bytes
     #[prost(bool, tag = 4)]
     pub blocked: bool,
     #[prost(uint64, tag = 5)]

@@ -59,7 +59,7 @@ pub struct Setting {
     #[prost(string, optional, tag = 3)]
     #[serde(serialize_with = "unquoted")]
     pub default: Option<String>,
-    /// What it is for
+    /// The description of the setting
     #[prost(string, tag = 4)]
     pub text: String,
     /// Whether the request has changed it

@@ -38,7 +38,7 @@ pub struct Stream {
     pub first_position: u64,
     /// The position that the next message gets
     pub next_position: u64,
-    /// When its oldest message came, or a little earlier
+    /// When the stream's oldest message arrived, or slightly earlier
     pub first_time: Option<String>,
     pub last_time: Option<String>,
     /// Messages that went before their time, because the budget was used up
@@ -56,7 +56,7 @@ pub struct GetStream {
 #[serde(default, deny_unknown_fields)]
 #[schemars(inline)]
 pub struct StreamValues {
-    /// It keeps the messages that match one of these
+    /// The stream keeps the messages that match one of these topic filters
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub filters: Vec<String>,
     /// A span such as `7d`, which is the default, or `forever`
@@ -85,7 +85,7 @@ pub struct ChangeStream {
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct RemoveStream {
     pub name: String,
-    /// Also if it has messages
+    /// Delete the stream even if it has messages
     #[serde(default)]
     pub force: bool,
 }

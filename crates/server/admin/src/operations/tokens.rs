@@ -34,6 +34,9 @@ pub struct Token {
     pub role: TokenRole,
     pub since: String,
     pub until: Option<String>,
+    /// With the role `users`: it manages only users that are in some of these groups, and in no others
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub groups: Vec<String>,
 }
 
 /// Make a token
@@ -49,15 +52,18 @@ pub struct NewToken {
     /// The name of its operator, as the audit trail has it
     pub name: String,
     pub role: TokenRole,
-    /// Its end: a date, a time in RFC 3339, a span from now such as `90d`, or `never`
+    /// When the token expires: a date, a time in RFC 3339, a duration from now such as `90d`, or `never`
     pub until: Option<String>,
+    /// With the role `users`: it manages only users that are in some of these groups, and in no others
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub groups: Vec<String>,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct AddedToken {
     #[serde(flatten)]
     pub token: Token,
-    /// It is shown this once
+    /// The token's secret. It is shown only in this response
     pub secret: String,
 }
 

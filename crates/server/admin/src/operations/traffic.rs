@@ -20,7 +20,7 @@ pub struct ListTopics {
     pub prefix: String,
 }
 
-/// The same for the clients of this node. `busiest` has every branch with a hundredth of its messages
+/// Like `ListTopics`, for the clients of this node. `busiest` has every branch with at least 1% of the node's messages
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct TopicsHere {
     pub prefix: String,
@@ -29,7 +29,7 @@ pub struct TopicsHere {
 /// One level
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct Topics {
-    /// Of all topics
+    /// The message rate of all topics together
     pub messages_per_second: f64,
     /// The busiest first, 200 at most
     pub branches: Vec<Branch>,
@@ -58,7 +58,7 @@ pub struct Branch {
 pub struct LastValue {
     pub milliseconds_ago: u64,
     pub payload_bytes: u64,
-    /// The start of the payload; null if it is not text, or if the access list denies it to `console:NAME`
+    /// The start of the payload; null if it is not text, or if the ACL denies it to `console:NAME`
     pub text: Option<String>,
 }
 
@@ -66,7 +66,7 @@ pub struct LastValue {
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct GetRates {}
 
-/// The same, as far as this node has seen it
+/// The cluster's message rates in the last hour, as far as this node has seen them
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct RatesHere {}
 

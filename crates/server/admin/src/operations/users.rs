@@ -25,11 +25,11 @@ fn of_one<Q, A>(row: crate::row::Row<Q, A>) -> crate::row::Row<Q, A> {
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ListUsers {
-    /// Only those with this text in their name, their note or a client id, in any case
+    /// Only users with this text in their name, their note or a client id, ignoring case
     pub search: String,
-    /// Only those of this group
+    /// Only users in this group
     pub group: String,
-    /// Only disabled ones
+    /// Only disabled users
     pub disabled: bool,
     /// `next` of the page before
     pub from: String,
@@ -68,9 +68,9 @@ pub struct User {
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(inline)]
 pub struct Secret {
-    /// Otherwise it is a password
+    /// Whether the secret was generated. Otherwise it is a password
     pub generated: bool,
-    /// Whether it works with SCRAM-SHA-256
+    /// Whether the secret works with SCRAM-SHA-256
     pub scram: bool,
     pub until: Option<String>,
 }
@@ -91,25 +91,28 @@ pub struct UserFields {
     /// The hash of a password, as in a password file
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hash: Option<String>,
-    /// It has no secret, and connects with a certificate or a JWT
+    /// The user has no secret, and connects with a certificate or a JWT
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub no_secret: bool,
     /// A user that has a secret keeps it
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub keep_secret: bool,
+    /// A new user gets the sessions that a removed user of its name has left. Otherwise they are a reason to refuse it
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub keep_sessions: bool,
     /// Store keys for SCRAM-SHA-256. For a password they replace Argon2id. A secret that the node generates always has them
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub scram: bool,
-    /// Its groups in the access list
+    /// The user's groups in the ACL
     #[serde(skip_serializing_if = "Option::is_none")]
     pub groups: Option<Vec<String>>,
     /// Client ids that no other user may use
     #[serde(skip_serializing_if = "Option::is_none")]
     pub client_ids: Option<Vec<String>>,
-    /// Whether it may use no other client ids
+    /// Whether the user is restricted to its own client ids
     #[serde(skip_serializing_if = "Option::is_none")]
     pub only_own_client_ids: Option<bool>,
-    /// Its end: a date, a time in RFC 3339, a span from now such as `30d`, or `never`
+    /// When the user expires: a date, a time in RFC 3339, a duration from now such as `30d`, or `never`
     #[serde(skip_serializing_if = "Option::is_none")]
     pub until: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -126,7 +129,7 @@ pub struct AddUser {
 
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct ChangedUser {
-    /// null: it is removed
+    /// The user after the change; null: the user was deleted
     pub user: Option<User>,
     /// The secret that was generated. It is shown this once
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -208,6 +211,18 @@ pub struct NewSecret {
     pub scram: bool,
     /// The present secret still counts until then: a date, a time, a span such as `7d`, or `never`. Without it, it ends now
     pub keep_old_until: Option<String>,
+    /// With keep_old_until: which secret ends, if the user has two already
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "WhichSecret")]
+    pub replace: Option<WhichSecret>,
+}
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+#[schemars(inline)]
+pub enum WhichSecret {
+    Older,
+    Newer,
 }
 
 /// End the older of a user's two secrets, and close the connections that have used it
@@ -220,16 +235,25 @@ pub struct EndSecret {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct AwaitEntry {
     pub index: u64,
-    /// The entry bans addresses. The log lacks those of connections from before behaviour 4
+    /// The entry bans addresses. The log lacks the addresses of connections made before cluster version 4
     pub bans_addresses: bool,
 }
 
 /// Passwords that a node has verified
 #[derive(Serialize, Deserialize)]
 pub struct TellVerified {
-    /// Their salted digests, in base64
+    /// The salted digests of the passwords, in base64
     pub body: String,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Done {}
+
+impl UserFields {
+    /// Whether the JSON of a user has a field with this name.
+    pub fn has(field: &str) -> bool {
+        static SCHEMA: std::sync::LazyLock<serde_json::Value> =
+            std::sync::LazyLock::new(|| crate::openapi::Shape::of::<UserFields>().whole());
+        SCHEMA["properties"].get(field).is_some()
+    }
+}

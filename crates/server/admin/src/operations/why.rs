@@ -3,14 +3,18 @@
 use super::prelude::*;
 
 operations! {
-    ExplainClient => Explanation: route(GET, "/why", Reader).within(ALL_TIMEOUT);
-    MishapsHere => Mishaps: between_nodes("mishapsHere");
+    ExplainClient => Explanation: route(GET, "/why", Reader).within(2 * ALL_TIMEOUT);
+    ClientEventsHere => ClientEvents: between_nodes("mishapsHere");
 }
 
 /// Why a client is not connected, or does not get a message. It needs no session
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ExplainClient {
+    /// Without a session, it is also tried as the name of a user
     pub client_id: String,
+    /// `client_id` is the name of a user: explain some of its clients
+    #[serde(default)]
+    pub is_user: bool,
     /// A topic that it should receive or publish to
     #[serde(default)]
     pub topic: String,
@@ -41,25 +45,33 @@ pub enum FindingLevel {
 
 /// What this node remembers of a client
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct MishapsHere {
+pub struct ClientEventsHere {
     pub client_id: String,
-    /// Refused messages of other clients are wanted too, if they match one of these
+    /// Also return the refused messages of other clients that match one of these topic filters
     pub filters: Vec<String>,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub struct Mishaps {
+pub struct ClientEvents {
     /// How far back the node remembers, in milliseconds
     pub reach: u64,
     /// For how many milliseconds the client has been connected to this node, and from where
     pub connected: Option<(u64, String)>,
-    pub mishaps: Vec<Mishap>,
+    // Nodes of 0.4.0 use this name.
+    #[serde(rename = "mishaps")]
+    pub client_events: Vec<ClientEvent>,
+    /// QoS 0 messages that were dropped since the client read too slowly
+    #[serde(default)]
+    pub dropped: u64,
+    /// The last clients that had the asked id as their user's name
+    #[serde(default)]
+    pub clients_of_user: Vec<String>,
 }
 
 /// The end of a connection, or something that was refused or dropped
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Mishap {
-    pub kind: MishapKind,
+pub struct ClientEvent {
+    pub kind: ClientEventKind,
     /// Milliseconds since the last time
     pub ago: u64,
     pub times: u64,
@@ -70,14 +82,14 @@ pub struct Mishap {
     /// The topic or the filter, if it is known
     pub topic: Option<String>,
     pub why: String,
-    /// Whether the access list may be the reason
+    /// Whether the ACL may be the reason
     pub is_denial: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum MishapKind {
-    /// It has sent DISCONNECT
+pub enum ClientEventKind {
+    /// The client has sent DISCONNECT
     Left,
     Ended,
     ConnectRefused,

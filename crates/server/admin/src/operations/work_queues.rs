@@ -71,7 +71,7 @@ pub struct WorkQueue {
     pub worker_count: u64,
     /// The first 100 of them
     pub workers: Vec<Worker>,
-    /// Why it makes no progress, with the key and its holder; null: it does
+    /// Why the queue makes no progress, with the key and its holder; null: it is not stalled
     #[serde(default)]
     pub stalled: Option<String>,
 }
@@ -80,9 +80,9 @@ pub struct WorkQueue {
 #[schemars(inline)]
 pub struct Worker {
     pub client_id: String,
-    /// Its jobs
+    /// The number of jobs that the worker holds
     pub open: u64,
-    /// Jobs that it has not acknowledged in time. They keep their places in its window
+    /// Jobs that the worker has not acknowledged in time. They keep their places in its window
     #[serde(default)]
     pub timed_out: u64,
 }
@@ -98,7 +98,7 @@ pub struct GetWorkQueue {
 #[serde(default, deny_unknown_fields)]
 #[schemars(inline)]
 pub struct WorkValues {
-    /// It takes the messages that match this
+    /// The queue takes the messages that match this topic filter
     #[serde(skip_serializing_if = "Option::is_none")]
     pub filter: Option<String>,
     /// Jobs with one key keep their order: `none` (the default), `all`, `publisher`, `topic`, or a level as in `topic.2`
@@ -139,7 +139,7 @@ pub struct ChangeWorkQueue {
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct RemoveWorkQueue {
     pub name: String,
-    /// Also if it has jobs
+    /// Delete the queue even if it has jobs
     #[serde(default)]
     pub force: bool,
 }
@@ -148,7 +148,7 @@ pub struct RemoveWorkQueue {
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ListJobs {
     pub name: String,
-    /// Only the failed ones
+    /// Only failed jobs
     #[serde(default)]
     pub failed: bool,
     /// `next` of the page before
@@ -174,7 +174,7 @@ pub struct Job {
     pub id: String,
     /// ready, open, paused, denied (it waits for a worker that may get it), or failed
     pub state: String,
-    /// Why it has failed: refused, timeout, not-sent, expired, or worker-lost. At QoS 2 a lost worker may have done it
+    /// Why the job has failed: refused, timeout, not-sent, expired, or worker-lost. At QoS 2 a lost worker may have done it
     pub reason: Option<String>,
     pub failed_attempts: u32,
     pub topic: String,
@@ -182,7 +182,7 @@ pub struct Job {
     /// The worker that has it, or that let it time out
     pub worker: Option<String>,
     pub worker_connected: bool,
-    /// Jobs of its key that are lined up behind it
+    /// The number of jobs with the same key that wait behind this one
     pub behind: u64,
     pub age_milliseconds: u64,
     pub payload_bytes: u64,
@@ -195,7 +195,7 @@ pub struct Job {
 #[serde(default, deny_unknown_fields)]
 #[schemars(inline)]
 pub struct JobChoice {
-    /// These jobs, 100 at most
+    /// The ids of the jobs, at most 100
     pub ids: Vec<String>,
     /// All failed jobs
     pub failed: bool,

@@ -1,11 +1,11 @@
-//! `[access]`: an access list in a file.
+//! `[access]`: an ACL in a file.
 
 use std::path::PathBuf;
 
 use super::key::Applies::Restart;
 use super::reader::ConfigReader;
 
-/// Settings of the access list.
+/// Settings of the ACL.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Config {
     pub(crate) file: Option<PathBuf>,
@@ -16,9 +16,9 @@ impl Config {
     #[rustfmt::skip]
     pub(super) fn read(reader: &mut ConfigReader) -> Self {
         let file = reader.section("access").key("file", Restart,
-            "An access list that this node watches, and loads for the whole cluster whenever it changes. The node serves no client before \
-             the list is in force. The last change wins, whether the file or `quartet acl load` made it. Name the file on one node, or \
-             keep the same text on every node.").file();
+            "An ACL that this node watches, and loads for the whole cluster whenever it changes. The node serves no client before the ACL \
+             is in force. The last change wins, whether the file or `quartet acl load` made it. Name the file on one node, or keep the \
+             same text on every node.").file();
         Self { file }
     }
 }

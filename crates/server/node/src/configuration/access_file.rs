@@ -1,4 +1,4 @@
-//! An access list in a file. It is in force before this node serves clients, and is loaded for the whole cluster whenever it changes.
+//! An ACL in a file. It is in force before this node serves clients, and is loaded for the whole cluster whenever it changes.
 //!
 //! ```text
 //!   start with a good file ─► the replica is ready ─► handled ─► clients are served ─► checked each second ─► changed: handled
@@ -6,17 +6,18 @@
 //!                                                        ▼
 //!                     a new version: loaded for the cluster; otherwise the list in force stays
 //! ```
-//! The last change wins, whether the file or `quartet acl load` made it. The replicated state has the digest of the last list that came
-//! from a file, and this node's disk has the digest of the last version that it handled. So a restart changes nothing: a list that was
-//! loaded since, or that came from another node's file, stays. A file with a fault changes nothing either, and the log has each fault with
-//! line and column.
+//! The cluster owns the list. A file gives it its first one, and after that only an edit counts: a version that differs from the last one
+//! that this node's disk has noted. So a restart, a new disk and a restore change nothing. A file with a fault changes nothing either, and
+//! the log has each fault with line and column.
 
 use std::future::pending;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
-use quartet_access::{AccessList, MAXIMUM_TEXT};
-use quartet_broker::text_digest;
+use arc_swap::ArcSwapOption;
+use quartet_acl::{AccessList, MAXIMUM_TEXT};
+use quartet_broker::{AccessState, text_digest};
 use quartet_replica::{AccessLoad, Replica, Serving};
 
 use crate::authentication::FileStamps;
@@ -49,7 +50,7 @@ pub fn read(path: &Path) -> Result<AccessText, Vec<String>> {
     match AccessList::parse_typed(&text) {
         Ok(list) => Ok(AccessText { text, list }),
         Err(problems) => {
-            let say = |p: &quartet_access::Problem| format!("{shown}:{}:{}: {}", p.line, p.column, p.text);
+            let say = |p: &quartet_acl::Problem| format!("{shown}:{}:{}: {}", p.line, p.column, p.text);
             Err(problems.iter().map(say).collect())
         }
     }
@@ -63,11 +64,13 @@ pub(crate) struct AccessFile {
     seen: FileStamps,
     /// The version that was handled last: loaded, in force already, or refused.
     done: Option<FileStamps>,
+    /// The text of the last good version, which the status compares with the list in force.
+    text: Arc<ArcSwapOption<String>>,
 }
 
 impl AccessFile {
-    pub(crate) fn new(path: PathBuf, replica: Replica) -> Self {
-        Self { path, replica, seen: FileStamps::default(), done: None }
+    pub(crate) fn new(path: PathBuf, replica: Replica, text: Arc<ArcSwapOption<String>>) -> Self {
+        Self { path, replica, text, seen: FileStamps::default(), done: None }
     }
 
     /// Watches the file while the node runs. Returns the faults of the file if no list is in force that the node could serve clients with.
@@ -140,20 +143,19 @@ impl AccessFile {
         });
         let in_force = plain(access.list.text());
         if in_force != text {
-            let is_known = access.file.is_some_and(|file| written.is_version(file));
-            let is_old = access.file == Some(digest) || seen.map_or(is_known, |seen| seen == digest);
+            let is_old = is_old(digest, seen, self.done.is_none(), &access);
             // 0.2.0 misread a list with tabs.
             let was_misread = in_force == written.text;
             if is_old && !was_misread {
                 tracing::warn!(
-                    "the access list of {shown} is not in force: another one was loaded, or the list was cleared, since the file \
-                     last changed; this stays so until the file changes again"
+                    "the ACL of {shown} is not in force: the cluster has a newer one, or it was cleared; this stays so \
+                     until the file is edited"
                 );
             } else {
                 let load = AccessLoad { text: text.into(), replaces: access.loaded_at, from_file: true };
                 match self.replica.load_access(load).await {
                     Ok(index) => {
-                        tracing::info!("the access list of {shown} is in force from entry {}", index.0);
+                        tracing::info!("the ACL of {shown} is in force from entry {}", index.0);
                     }
                     Err(error) => {
                         tracing::warn!("{SETTING} {shown}: {error}");
@@ -162,6 +164,7 @@ impl AccessFile {
                 }
             }
         }
+        self.text.store(Some(Arc::new(text.to_owned())));
         if seen != Some(digest)
             && let Err(error) = self.replica.note_access_file(digest).await
         {
@@ -171,13 +174,14 @@ impl AccessFile {
     }
 }
 
-impl AccessText {
-    /// Whether this digest is that of this text. 0.2.0 loaded texts with the line ends of the file.
-    fn is_version(&self, digest: u64) -> bool {
-        [self.list.text(), &self.text]
-            .into_iter()
-            .any(|text| text_digest(text) == digest || text_digest(&text.replace('\n', "\r\n")) == digest)
-    }
+/// Whether the version with this digest is no edit. `seen` is the last one that this disk has noted.
+fn is_old(digest: u64, seen: Option<u64>, is_start: bool, access: &AccessState) -> bool {
+    let Some(seen) = seen else { return access.list.is_loaded() || access.file.is_some() };
+    // While this node was down, the same edit may have come into force through another node, and may have been replaced since.
+    let mut versions =
+        [text_digest(access.list.text())].into_iter().chain(access.history.0.iter().map(|list| list.digest));
+    let is_overtaken = is_start && versions.find(|version| [digest, seen].contains(version)) == Some(digest);
+    seen == digest || access.file == Some(digest) || is_overtaken
 }
 
 /// The text with the line ends that files get when they are read.
@@ -192,16 +196,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_version_loaded_by_0_2_0_is_recognised() {
+    fn line_ends_and_tabs_are_made_plain() {
         let directory = tempfile::tempdir().expect("a directory");
         let path = directory.path().join("acl");
         fs::write(&path, "user ann\r\ntopic\tdeny\tsecret\r\n").expect("written");
         let written = read(&path).expect("a list");
         assert_eq!(written.list.text(), "user ann\ntopic\tdeny secret\n");
-        for text in [written.list.text(), "user ann\r\ntopic\tdeny\tsecret\r\n"] {
-            assert!(written.is_version(text_digest(text)), "{text:?}");
-        }
-        assert!(!written.is_version(text_digest("user ann\n")));
     }
 
     #[test]
@@ -218,5 +218,29 @@ mod tests {
         assert!(faults[1].starts_with(&format!("{shown}:3:15: ")), "{faults:?}");
         assert!(said(b"")[0].contains("the list says nothing"));
         assert!(said(b"allow everyone all M\xfcller/#\n")[0].starts_with(&format!("{shown}:1: byte 0xfc")));
+    }
+
+    #[test]
+    fn only_an_edit_replaces_a_list() {
+        use quartet_broker::{AccessHistory, EarlierAccess};
+        let earlier = ["second", "first"]
+            .map(|text| EarlierAccess::new(text.into(), Default::default(), Default::default()));
+        let list = AccessList::parse_typed("default deny").expect("a list");
+        let access = AccessState { list, history: AccessHistory(earlier.into()), ..AccessState::default() };
+        for (what, file, seen, is_start, counts) in [
+            ("a new disk", "other", None, true, false),
+            ("a restart", "first", Some("first"), true, false),
+            ("an edit that the cluster has passed", "second", Some("first"), true, false),
+            ("an edit", "other", Some("first"), true, true),
+            ("an edit that goes back", "first", Some("second"), true, true),
+            ("an edit beside a running node", "second", Some("first"), false, true),
+        ] {
+            assert_eq!(
+                !is_old(text_digest(file), seen.map(text_digest), is_start, &access),
+                counts,
+                "{what}"
+            );
+        }
+        assert!(!is_old(1, None, true, &AccessState::default()), "a file seeds a new cluster");
     }
 }

@@ -9,6 +9,7 @@ use super::key::Applies::{AtOnce, NextConnection};
 use super::layers::Value;
 use super::reader::ConfigReader;
 use crate::authentication::http::{self, WhenDown};
+use crate::authentication::jwt::claims::RequiredClaim;
 use crate::authentication::jwt::{self, KeyFile, KeySource, TopicClaims, key_server};
 use crate::authentication::{Config, IdentitySource, Url};
 
@@ -63,7 +64,35 @@ impl Field for Url {
     }
 
     fn toml(&self) -> String {
-        format!("{:?}", self.to_string())
+        format!("{:?}", self.whole())
+    }
+}
+
+/// One audience, or a list. A variable has one, since an audience may have a comma.
+struct Audiences(Vec<String>);
+
+impl Field for Audiences {
+    const EXPECTED: &'static str = "write text in quotes, or a list of such";
+
+    fn read(value: &Value) -> Result<Self, String> {
+        String::read(value).map(|one| vec![one]).or_else(|_| Vec::read(value)).map(Self)
+    }
+
+    fn toml(&self) -> String {
+        if let [one] = self.0.as_slice() { one.toml() } else { self.0.toml() }
+    }
+}
+
+impl Field for RequiredClaim {
+    const EXPECTED: &'static str = "write \"CLAIM=VALUE\", as \"token_use=access\"";
+
+    fn read(value: &Value) -> Result<Self, String> {
+        let (name, value) = text(value)?.split_once('=').ok_or_else(String::new)?;
+        Ok(Self { name: name.trim().to_owned(), value: value.trim().to_owned() })
+    }
+
+    fn toml(&self) -> String {
+        format!("{}={}", self.name, self.value).toml()
     }
 }
 
@@ -72,10 +101,10 @@ impl Field for Url {
 pub(super) fn read(reader: &mut ConfigReader) -> Config {
     let mut section = reader.section("authentication");
     let order: Vec<IdentitySource> = section.key("order", NextConnection,
-        "Who is asked about a user name and a password, after the users of the cluster. The first that knows the user decides. Empty: all \
-         that are configured, in the order of this page.").or(Vec::new());
+        "The order of the checks for a user name and password, after the cluster's own users. The first that knows the user decides. \
+         Empty: all that are configured, in the order of this page.").or(Vec::new());
     let wrong_passwords_per_address = section.key("wrong_passwords_per_address", AtOnce,
-        "How many different wrong passwords may come from one address. Beyond it, passwords from there are checked only every few seconds. \
+        "How many different wrong passwords may come from one address. Above this limit, its passwords are checked only every few seconds. \
          0: no limit, since all clients behind a balancer or a router have one address.").or(1000);
     let jwt = read_jwt(reader);
     let password_file = reader.section("authentication.password_file").key("path", NextConnection,
@@ -124,24 +153,31 @@ fn read_jwt(reader: &mut ConfigReader) -> Option<jwt::Config> {
     let set = section.key("jwks", NextConnection,
         "In place of `key`: a file with a JSON Web Key Set. A changed file is read again.").file().map(KeyFile::Set);
     let url: Option<Url> = section.key("jwks_url", NextConnection,
-        "In place of `key`: the address of a JSON Web Key Set (JWKS), or of an OpenID configuration that names one. While it is down, \
-         the last good keys count.").optional();
+        "In place of `key`: the address of a JSON Web Key Set (JWKS), or of an OpenID configuration that names one. While that server is \
+         down, the last valid keys are used.").optional();
     let authority = section.key("authority", NextConnection,
-        "PEM file with the CA of that server's certificate. Without it, the CAs of the machine count.")
+        "PEM file with the CA of the JWKS server's certificate. By default, the system's CAs are trusted.")
         .only_if((url.as_ref().is_some_and(Url::is_https), "is for a server with TLS; write jwks_url = \"https://…\"")).file();
     let refresh = section.key("jwks_refresh", NextConnection,
-        "How often the keys are fetched from there. A token with an unknown key has them fetched at once.")
+        "How often the keys are fetched from `jwks_url`. A token with an unknown key triggers a fetch at once.")
         .or_if(Span::seconds(300), |span| match span.0.as_secs() {
             0 => Err("write at least \"1s\"".to_owned()),
             _ => Ok(()),
         }).0;
-    let server = url.map(|url| KeySource::Server(key_server::Config { url, authority, refresh }));
+    let token = section.key("jwks_token", NextConnection, "File with a bearer token for the JWKS server, as Kubernetes requires.")
+        .only_if((url.is_some(), "is for a server; write jwks_url")).file();
+    let server = url.map(|url| KeySource::Server(key_server::Config { url, authority, refresh, token }));
     let mut sources: Vec<KeySource> = key.into_iter().chain(set).map(KeySource::File).chain(server).collect();
     let algorithms: Vec<Algorithm> = section.key("algorithms", NextConnection,
-        "The algorithms that may sign tokens. They must be written with a key, since a token may not choose how it is checked.")
+        "The algorithms that may sign tokens. Required when a key is configured, since a token may not choose how it is checked.")
         .or(Vec::new());
-    let issuer = section.key("issuer", NextConnection, "The value that a token must have in `iss`.").optional();
-    let audience = section.key("audience", NextConnection, "The value that a token must have in `aud`.").optional();
+    let issuer = section.key("issuer", NextConnection, 
+        "The value that a token must have in `iss`. By default, the issuer of the OpenID configuration, if there is one.").optional();
+    let audiences = section.key("audience", NextConnection, "The value that a token must have in `aud`. In a list, one match is enough.")
+        .optional().map_or_else(Vec::new, |Audiences(all)| all);
+    let required_claims = section.key("required_claims", NextConnection,
+        "Values that a token's claims must equal or contain. If a claim is listed several times, one match is enough. Dots select nested \
+         claims, also in the next three keys.").or(Vec::new());
     let user_claim = section.key("user_claim", NextConnection, "The claim with the user's name.").or("sub".to_owned());
     let publish = section.key("publish_claim", NextConnection,
         "The claim with the topic filters that the client may publish to. It needs `subscribe_claim`; both lists then limit the \
@@ -169,29 +205,29 @@ fn read_jwt(reader: &mut ConfigReader) -> Option<jwt::Config> {
         reader.problem(&key, format!("{key} {text}"));
     }
     let topic_claims = publish.zip(subscribe).map(|(publish, subscribe)| TopicClaims { publish, subscribe });
-    Some(jwt::Config { key: sources.pop()?, algorithms, issuer, audience, user_claim, topic_claims, leeway })
+    Some(jwt::Config { key: sources.pop()?, algorithms, issuer, audiences, required_claims, user_claim, topic_claims, leeway })
 }
 
-/// In seconds.
+/// The maximum `leeway`, in seconds.
 const MAXIMUM_LEEWAY: u64 = 3600;
 
 #[rustfmt::skip]
 fn read_http(reader: &mut ConfigReader) -> Option<http::Config> {
     let mut section = reader.section("authentication.http");
     let url: Option<Url> = section.key("url", NextConnection,
-        "A server that decides who a client is. It gets passwords, so use https unless it is on this machine.").optional();
+        "URL of a server that authenticates clients. It receives passwords, so use https unless it is on this machine.").optional();
     let authority = section.key("authority", NextConnection,
-        "PEM file with the CA of its certificate. Without it, the CAs of the machine count.")
+        "PEM file with the CA of the authentication server's certificate. By default, the system's CAs are trusted.")
         .only_if((url.as_ref().is_some_and(Url::is_https), "is for a server with TLS; write url = \"https://…\"")).file();
-    let timeout = section.key("timeout", NextConnection, "How long its answer may take. After that the server counts as down.")
+    let timeout = section.key("timeout", NextConnection, "Timeout of an authentication request. After it, the server counts as down.")
         .or_if(Span::seconds(2), |span| match span.0.is_zero() {
             true => Err("no server answers at once; write at least \"100ms\"".to_owned()),
             false => Ok(()),
         }).0;
     let cache = section.key("cache", NextConnection,
-        "How long a yes counts for the same client with the same password. Zero: the server is asked each time.").or(Span::seconds(30)).0;
+        "How long a successful login is cached for the same client and password. Zero: no cache.").or(Span::seconds(30)).0;
     let when_down = section.key("when_down", NextConnection,
-        "What happens while the server is down: `deny` asks clients to come later, `next` asks the next one in `order`.")
+        "What happens while the server is down: `deny` tells clients to retry later, `next` tries the next check in `order`.")
         .or(WhenDown::Deny);
     Some(http::Config { url: url?, authority, timeout, cache, when_down })
 }

@@ -9,13 +9,13 @@ use super::key::{Applies, Key};
 /// One key whose value differs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change {
-    /// Its path: `limits.receive_maximum`, `listener.0.address`.
+    /// The key's path: `limits.receive_maximum`, `listener.0.address`.
     pub path: String,
     /// The running value, in TOML; `None` if there is none.
     pub from: Option<String>,
     /// The new value.
     pub to: Option<String>,
-    /// When it takes effect.
+    /// When the change takes effect.
     pub applies: Applies,
 }
 

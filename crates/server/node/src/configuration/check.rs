@@ -18,6 +18,7 @@ pub(super) fn all(reader: &mut ConfigReader, config: &Config) {
     ports(reader, listeners, cluster, http);
     membership(reader, node, cluster);
     sizes(reader, cluster, limits);
+    standby(reader, node);
 }
 
 /// A port that any machine could use is only allowed on loopback, or with `insecure`.
@@ -55,7 +56,7 @@ fn exposure(
     }
 }
 
-/// The same port on loopback.
+/// The loopback address with the port of `address`.
 fn loopback(address: SocketAddr) -> SocketAddr {
     let host = if address.is_ipv6() { IpAddr::from(Ipv6Addr::LOCALHOST) } else { Ipv4Addr::LOCALHOST.into() };
     SocketAddr::new(host, address.port())
@@ -126,7 +127,7 @@ fn membership(reader: &mut ConfigReader, node: &node::Config, cluster: &cluster:
         let names: Vec<&str> = cluster.seeds.iter().map(|seed| seed.name.as_str()).collect();
         let text = format!(
             "cluster.seeds does not name this node, {:?} (it names {}); every node's list holds all first members: \
-             add \"{}={}\" or mend node.name; a node that joins a living cluster has join = true",
+             add \"{}={}\" or fix node.name; a node that joins a living cluster has join = true",
             node.name,
             names.join(", "),
             node.name,
@@ -145,6 +146,15 @@ fn membership(reader: &mut ConfigReader, node: &node::Config, cluster: &cluster:
             node.name, cluster.address
         );
         reader.problem("cluster.seeds", text);
+    }
+}
+
+fn standby(reader: &mut ConfigReader, node: &node::Config) {
+    if node.role == node::NodeRole::Standby && node.site.is_empty() {
+        reader.problem(
+            "node.role",
+            "node.role = \"standby\" needs node.site, by which it is promoted; write site = \"NAME\"",
+        );
     }
 }
 

@@ -58,9 +58,9 @@ impl Config {
             "Certificate (PEM) that proves to peers and operators which node this is: its alternative names include `quartet:node:NAME`. \
              With it the port speaks TLS, and accepts only certificates of `authority`. A renewed file is read without a restart. \
              `quartet cert` makes all three files.").file();
-        let key = section.key("key", Restart, "Private key of that certificate (PEM). A renewed file is read too.").file();
+        let key = section.key("key", Restart, "Private key of the node's certificate (PEM). A renewed file is read too.").file();
         let authority = section.key("authority", Restart,
-            "Authorities (PEM) that sign the certificates of nodes and operators, best used for this cluster alone. A renewed file is read \
+            "CAs (PEM) that sign the certificates of nodes and operators, best used for this cluster alone. A renewed file is read \
              too.").file();
         let advertised_address = section.key("advertised_address", Restart,
             "Where peers reach this node, if not at the address that `seeds` has for it. The node tells them when the address has changed \
@@ -87,34 +87,34 @@ impl Config {
             heartbeat_interval: section.key("heartbeat_interval", Restart, "How often the leader sends heartbeats.")
                 .or(Span::milliseconds(250)),
             election_timeout_minimum: section.key("election_timeout_minimum", Restart,
-                "A follower that hears nothing from the leader stands for election after a random time. This is the shortest.")
+                "The shortest election timeout. A follower that hears nothing from the leader starts an election after a random timeout.")
                 .or(Span::milliseconds(500)),
             // The lease of a dead leader has to run out first. With 750 ms the gap stays well below 3 s.
             election_timeout_maximum: section.key("election_timeout_maximum", Restart,
-                "The longest such time. A dead leader is replaced after this time and one more random time between the two.")
+                "The longest election timeout. A dead leader is replaced after this time plus one random election timeout.")
                 .or(Span::milliseconds(750)),
             no_leader_after: section.key("no_leader_after", Restart,
-                "After this long without a leader, a node closes its clients and refuses CONNECT.").or(Span::seconds(5)),
+                "After this long without a leader, a node disconnects its clients and refuses CONNECT.").or(Span::seconds(5)),
             node_down_after: section.key("node_down_after", Restart,
                 "A node that is silent for this long is declared down, and the connections of its clients end.").or(Span::seconds(10)),
             upgrade_after: section.key("upgrade_after", Restart,
-                "How long after the upgrade of the last member the leader puts the new release's behaviour in force. Until then any node \
-                 can go back to the release before. `quartet cluster upgrade` does it at once. The leader's value counts.")
+                "How long after the upgrade of the last member the leader raises the cluster version. Until then any node \
+                 can be rolled back to the previous release. `quartet cluster upgrade` does it at once. The leader's value counts.")
                 .or(Span::seconds(600)),
             commit_interval: section.key("commit_interval", Restart,
-                "The least time between two small entries of the log, up to 50ms; set it on all nodes. Under a quiet load it saves \
-                 processor time and syncs, and each answer takes about so much longer.")
+                "Minimum time between two small log entries, up to 50ms; set it on all nodes. Under light load it saves CPU time and disk \
+                 syncs, and delays each acknowledgement by about this long.")
                 .or_if(Span::milliseconds(0), |span| match *span <= Span::milliseconds(50) {
                     true => Ok(()),
                     false => Err("more than 50 ms: every client would wait for it, and little more is saved; 8ms is usual".to_owned()),
                 }),
             maximum_batch_size: section.key("maximum_batch_size", Restart,
-                "Most bytes of commands in one entry of the log. A larger command has an entry of its own.").or(ByteSize::mib(2)),
+                "Maximum bytes of commands in one entry of the log. A larger command has an entry of its own.").or(ByteSize::mib(2)),
             maximum_message_size: section.key("maximum_message_size", Restart,
-                "Most bytes in one message between nodes. One larger MQTT packet still fits.").or(ByteSize::mib(16)),
+                "Maximum bytes in one message between nodes. One larger MQTT packet still fits.").or(ByteSize::mib(16)),
             proposal_window: section.key("proposal_window", Restart,
-                "Most bytes of this node's commands that are sent and not yet applied here. Beyond it, the node reads nothing from its \
-                 clients. It is at most an eighth of `limits.memory_mark`.")
+                "Maximum bytes of this node's commands that are sent and not yet applied here. Above this limit, the node reads nothing \
+                 from its clients. It is at most an eighth of `limits.memory_mark`.")
                 .or(ByteSize::mib(64)),
         };
         config.check(reader);
@@ -200,7 +200,7 @@ fn certificates(
     if let (Some((there, _)), false) = (there.first(), missing.is_empty()) {
         let missing: Vec<&str> = missing.into_iter().map(|(key, _)| key).collect();
         let text = format!(
-            "cluster.{there} needs cluster.{} beside it: nodes show each other certificates of one authority; \
+            "cluster.{there} needs cluster.{} beside it: nodes show each other certificates of one CA; \
              `quartet cert node NAME` makes what is missing",
             missing.join(" and cluster.")
         );

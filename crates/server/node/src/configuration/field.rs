@@ -12,7 +12,7 @@ pub(crate) trait Field: Sized {
     /// What to write instead, with an example: the end of an error's line.
     const EXPECTED: &'static str;
 
-    /// Whether it is a list of such values.
+    /// Whether the field is a list of values.
     const IS_LIST: bool = false;
 
     /// Reads what was written. The error says what is wrong; it is empty if the value is of another kind.

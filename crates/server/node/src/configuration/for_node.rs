@@ -7,9 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quartet_connection::{AdmissionPolicy, PublishRate, ResponseInformation};
+use quartet_replica::Placement;
 use quartet_units::Span;
 
 use super::Config;
+use super::node::NodeRole;
 use crate::authentication;
 use crate::edge::limits::{Limits, connects, memory};
 use crate::edge::listener::Listener;
@@ -18,7 +20,7 @@ use crate::edge::tls;
 /// The checked settings of a running node. `clients::terms::ReloadableConfig` has those that a reload replaces.
 #[derive(Clone, Debug)]
 pub struct NodeConfig {
-    /// At least one.
+    /// At least one, unless the node is a witness.
     pub(crate) listeners: Vec<Listener>,
     pub(crate) authentication: authentication::Config,
     /// Whether ports may be open to other machines without protection.
@@ -39,7 +41,7 @@ pub struct NodeConfig {
     pub(crate) name: String,
     /// The interval of reports for `$SYS`; zero: none.
     pub(crate) system: Duration,
-    /// An access list that the node watches and loads for the cluster.
+    /// An ACL that the node watches and loads for the cluster.
     pub(crate) access_file: Option<PathBuf>,
     /// The directory with the secrets of links.
     pub(crate) link_secrets: Option<PathBuf>,
@@ -104,7 +106,7 @@ impl Config {
                 authentication_methods: authentication::methods(),
                 // `ReloadableConfig` sets it for each listener.
                 admission: AdmissionPolicy::Everyone,
-                weaknesses: quartet_broker::Weaknesses::default(),
+                mutants: quartet_broker::Mutants::default(),
                 publish_rate: PublishRate {
                     messages: limits.publishes_per_second,
                     // The reader has checked that it fits.
@@ -167,6 +169,12 @@ impl Config {
         let own_address = cluster.advertised_address.as_ref().or(own_seed.map(|seed| &seed.address));
         replica.peer_address = own_address.cloned().unwrap_or_default();
         replica.client_address = own_client_address.unwrap_or_default();
+        replica.placement = Placement {
+            site: self.node.site.clone(),
+            is_witness: self.node.role == NodeRole::Witness,
+            is_standby: self.node.role == NodeRole::Standby,
+            is_preferred: false,
+        };
         replica.settings = self.settings.clone();
         replica.access_list = self.access.file.is_some();
         // Nodes of 0.2.0 accept no larger message.

@@ -43,8 +43,8 @@ impl Config {
              publish can be read there without a token, so it may be open to other machines.").optional();
         let certificate = section.key("certificate", Restart,
             "PEM file with a certificate and its chain. With it the port speaks HTTPS too, and other machines can use the API and the \
-             console only so. A renewed file is used without a restart.").file();
-        let key = section.key("key", Restart, "PEM file with the key of that certificate.").file();
+             console only over HTTPS. A renewed file is used without a restart.").file();
+        let key = section.key("key", Restart, "PEM file with the private key of `http.certificate`.").file();
         if certificate.is_some() != key.is_some() {
             let written = if key.is_some() { "http.key" } else { "http.certificate" };
             reader.problem(written, "HTTPS needs both http.certificate and http.key; write both or none");
@@ -62,7 +62,7 @@ revocation_list: None,
         let mut section = reader.section("http.api");
         let tokens = section.key("tokens", Restart,
             "File of the operators who may use the API and the console: each line has a name, a token of 20 characters or more, and \
-             `read` for one who changes nothing. The file is read at each request. Without it only the tokens of \
+             `read` for read-only access. The file is read at each request. Without it only the tokens of \
              `quartet token add` count.").file();
         let from = section.key("from", Restart,
             "Which machines may use the API and the console. With `loopback`, the node's own machine uses them at 127.0.0.1, also if \
@@ -80,14 +80,14 @@ revocation_list: None,
         self.loopback().filter(|_| self.tokens.is_some())
     }
 
-    /// The same once there are tokens, of a file or of the cluster.
+    /// The additional loopback address to listen on once there are tokens, from a file or in the cluster.
     fn loopback(&self) -> Option<SocketAddr> {
         let address = self.address?;
         let has_loopback = address.ip().is_loopback() || address.ip().is_unspecified();
         (!has_loopback).then(|| (Ipv4Addr::LOCALHOST, address.port()).into())
     }
 
-    /// The same for the running node.
+    /// Converts this section to the form that the running node uses.
     pub(super) fn for_node(&self, insecure: bool) -> Option<HttpConfig> {
         // With a file of tokens this is a fault of the configuration. The cluster may get its first token at any time.
         let is_protected = self.tls.is_some() || insecure || self.address?.ip().is_loopback();

@@ -33,9 +33,9 @@ impl fmt::Display for Applies {
 pub struct Key {
     /// The path of its section: `limits`, `listener.0`.
     pub section: String,
-    /// Its name in the section.
+    /// The key's name in the section.
     pub name: &'static str,
-    /// What it is for.
+    /// The description of the key.
     pub text: &'static str,
     /// When a change takes effect.
     pub applies: Applies,
@@ -43,14 +43,14 @@ pub struct Key {
     pub expected: String,
     /// The default in TOML; `None` if there is none.
     pub default: Option<String>,
-    /// Whether it must be written.
+    /// Whether the key must be set.
     pub required: bool,
     /// The value in force in TOML, and where it was written.
     pub(crate) value: Option<(String, Origin)>,
 }
 
 impl Key {
-    /// Its path: `limits.receive_maximum`, `listener.0.address`.
+    /// The key's path: `limits.receive_maximum`, `listener.0.address`.
     pub(crate) fn path(&self) -> String {
         join(&self.section, self.name)
     }
@@ -60,7 +60,7 @@ impl Key {
         format!("{PREFIX}{}", self.path().replace('.', "__").to_uppercase())
     }
 
-    /// Its section as the file has it: `[limits]`, `[[listener]]`.
+    /// The key's section as the file has it: `[limits]`, `[[listener]]`.
     pub fn header(&self) -> String {
         match self.section.rsplit_once('.') {
             Some((name, index)) if index.parse::<usize>().is_ok() => format!("[[{name}]]"),

@@ -25,7 +25,7 @@ pub(crate) const PREFIX: &str = "QUARTET__";
 /// The place where something was written.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Origin {
-    /// Nowhere: it is the program's default.
+    /// The value is the program's default.
     Default,
     /// In a file. Line and column count from 1, and columns are characters.
     File {

@@ -49,7 +49,7 @@ const LARGEST_PACKET: u64 = 268_435_455;
 /// 256 MiB and the few bytes of the fixed header are accepted too: they stand for the largest packet there is.
 const MEANS_LARGEST: u64 = LARGEST_PACKET + 5;
 
-/// In bytes. A CONNECT with a usual client id and a will needs as much.
+/// The lowest allowed `maximum_packet_size`, in bytes. A CONNECT with a usual client id and a will needs this much.
 const SMALLEST_PACKET: u64 = 256;
 
 /// Seconds that every client waits for a PINGRESP before it gives up.
@@ -83,16 +83,18 @@ impl Config {
                     _ => Err(format!("no MQTT packet is that large; write at most \"{LARGEST_PACKET} B\"")),
                 }),
             receive_maximum: section.key("receive_maximum", NextConnection,
-                "Most QoS 1 and 2 messages that one client may have in flight to the node. MQTT 5.0 clients learn it from CONNACK.")
+                "Maximum number of QoS 1 and 2 messages that one client may have in flight to the node. MQTT 5.0 clients learn it from \
+                 CONNACK.")
                 .or_if(1024, |value| match value {
                     0 => Err("the standard forbids 0; write 1 to 65535".to_owned()),
                     _ => Ok(()),
                 }),
             topic_alias_maximum: section.key("topic_alias_maximum", NextConnection,
-                "Most topic aliases that one client may set. Each keeps a topic name in memory while the connection lasts. 0: none.")
+                "Maximum number of topic aliases that one client may set. Each keeps a topic name in memory while the connection lasts. 0: \
+                 none.")
                 .or(16),
             outbound_alias_maximum: section.key("outbound_alias_maximum", NextConnection,
-                "Most topic aliases that the node sets for one client, if the client accepts them. 0: none.")
+                "Maximum number of topic aliases that the node sets for one client, if the client accepts them. 0: none.")
                 .or_if(16, |count| match *count {
                     0..=MAX_OUTBOUND_ALIASES => Ok(()),
                     _ => Err(format!("a connection has {MAX_OUTBOUND_ALIASES} at most; write that or less")),
@@ -115,7 +117,7 @@ impl Config {
                     }
                 }),
             connect_timeout: section.key("connect_timeout", NextConnection,
-                "Longest time from the accepted socket to a complete CONNECT. An authentication exchange may take as long again.")
+                "Longest time from the accepted socket to a complete CONNECT. An authentication exchange gets the same time in addition.")
                 .or_if(Span::seconds(10), above_zero),
             tcp_keepalive: section.key("tcp_keepalive", Restart,
                 "A TCP connection that is silent for this long is probed. Zero: never.")
@@ -127,57 +129,59 @@ impl Config {
                 "A connection is closed if its client reads nothing for this long. The session stays.")
                 .or_if(Span::seconds(30), above_zero),
             maximum_connections: section.key("maximum_connections", Restart,
-                "Most client connections of this node. Without it: as many as its open files allow, and one for each 64 KiB of \
-                 `memory_mark`, at least 10,000. Without `settings.limits_follow_machine` 10,000.").optional_if(some_client),
+                "Maximum number of client connections of this node. By default, as many as the limit of open files allows, and at most one \
+                 for each 32 KiB of `memory_mark` (but at least 10,000). \
+                 If `settings.limits_follow_machine` is off, the default is 10,000.").optional_if(some_client),
             maximum_half_open: section.key("maximum_half_open", Restart,
-                "Most sockets whose CONNECT has not come yet, but never more than half of `maximum_connections`. Beyond it, the node \
-                 closes the oldest such socket of the address that has the most.")
+                "Maximum number of sockets whose CONNECT has not come yet, but never more than half of `maximum_connections`. Above this \
+                 limit, the node closes the oldest such socket of the address that has the most.")
                 .or_if(2_000, some_client),
             memory_mark: section.key("memory_mark", Restart,
                 "Anonymous memory of the process above which clients are refused unless they resume a session; an eighth above it, QoS 0 \
-                 messages are dropped and publishers are slowed. Caches follow it. Without it, three quarters of the memory that the \
-                 machine and the control groups of the process allow.")
+                 messages are dropped and publishers are throttled. Cache sizes are derived from it. By default, three quarters of the \
+                 memory that the machine and the control groups of the process allow.")
                 .optional_if(|size: &ByteSize| match size.0 {
                     0 => Err("zero would refuse every client; leave the key out for the usual mark".to_owned()),
                     _ => Ok(()),
                 }),
-            connects_per_second: section.key("connects_per_second", Restart, "Most CONNECTs a second with one client id, on average.")
+            connects_per_second: section.key("connects_per_second", Restart, "Maximum CONNECTs per second with one client id, on average.")
                 .or(10),
-            connect_burst: section.key("connect_burst", Restart, "Most CONNECTs with one client id at once.").or_if(20, some_client),
+            connect_burst: section.key("connect_burst", Restart, "Largest burst of CONNECTs with one client id.").or_if(20, some_client),
             takeovers_per_second: section.key("takeovers_per_second", Restart,
-                "How often a second, on average, a new connection may take over the session of a connected client with the same id. \
+                "How many times per second, on average, a new connection may take over the session of a connected client with the same id. \
                  Beyond it, the older connection keeps the session. 0: no limit.").or(1),
-            takeover_burst: section.key("takeover_burst", Restart, "Most such takeovers of one client id at once.").or_if(30, some_client),
+            takeover_burst: section.key("takeover_burst", Restart, "Largest burst of takeovers of one client id.").or_if(30, some_client),
             address_connects_per_second: section.key("address_connects_per_second", Restart,
-                "Most CONNECTs a second from one address, on average. 0: no limit, since all clients behind a balancer or a router have \
-                 one address.").or(0),
-            address_connect_burst: section.key("address_connect_burst", Restart, "Most CONNECTs from one address at once.")
+                "Maximum number of CONNECTs per second from one address, on average. 0: no limit, since all clients behind a balancer or a \
+                 router have one address.").or(0),
+            address_connect_burst: section.key("address_connect_burst", Restart, "Largest burst of CONNECTs from one address.")
                 .or_if(100, some_client),
             total_connects_per_second: section.key("total_connects_per_second", Restart,
-                "Most CONNECTs a second from all clients of this node, on average. 0: no limit. Without it: 5,000 for each core; \
-                 without `settings.limits_follow_machine` 2,000.").optional(),
+                "Maximum number of CONNECTs per second from all clients of this node, on average. 0: no limit. By default, 5,000 for each \
+                 core, or 2,000 if `settings.limits_follow_machine` is off.").optional(),
             total_connect_burst: section.key("total_connect_burst", Restart,
-                "Most CONNECTs from all clients at once, as after the failure of another node. Without it: as many as the memory \
-                 allows connections; without `settings.limits_follow_machine` 10,000.").optional_if(some_client),
+                "Maximum number of CONNECTs from all clients at once, as after the failure of another node. By default, the number of \
+                 connections that memory allows, or 10,000 if `settings.limits_follow_machine` is off.").optional_if(some_client),
             maximum_connections_per_address: section.key("maximum_connections_per_address", Restart,
-                "Most connections from one address. A /64 of IPv6 counts as one address. 0: no limit, since all clients behind a balancer \
-                 or a router have one address.").or(0),
+                "Maximum number of connections from one address. A /64 of IPv6 counts as one address. 0: no limit, since all clients \
+                 behind a balancer or a router have one address.").or(0),
             publishes_per_second: section.key("publishes_per_second", NextConnection,
-                "Most PUBLISH packets a second from one connection, which may be ahead by one second. 0: no limit but the log's speed.")
+                "Maximum number of PUBLISH packets per second from one connection, with a burst of one second's worth. 0: limited only by \
+                 the log's speed.")
                 .or(0),
             publish_bytes_per_second: section.key("publish_bytes_per_second", NextConnection,
-                "Most bytes a second of these packets, in the same way.")
+                "Maximum bytes of PUBLISH packets per second from one connection, enforced like `publishes_per_second`.")
                 .or_if(ByteSize(0), |size| match size.0 <= u64::from(u32::MAX) {
                     true => Ok(()),
                     false => Err("4 GiB a second is no limit; write \"0 B\" for none".to_owned()),
                 }),
             publish_excess: section.key("publish_excess", NextConnection,
-                "What happens to a client that publishes faster: `slow` reads nothing from it for a while, `disconnect` closes its \
+                "What happens to a client that exceeds a publish rate: `slow` throttles it by pausing reads, `disconnect` closes its \
                  connection with 0x96.").or(ExcessAction::Slow),
             maximum_properties_size: section.key("maximum_properties_size", NextConnection,
-                "Most bytes of a message's properties, user properties included.").or(ByteSize::kib(256)),
+                "Maximum bytes of a message's properties, user properties included.").or(ByteSize::kib(256)),
             shutdown_timeout: section.key("shutdown_timeout", AtOnce,
-                "How long an orderly stop may take before the process ends anyway.").or_if(Span::seconds(10), above_zero),
+                "How long a graceful shutdown may take before the process exits anyway.").or_if(Span::seconds(10), above_zero),
         }
     }
 

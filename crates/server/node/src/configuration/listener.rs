@@ -23,7 +23,7 @@ pub struct Config {
     pub(crate) anonymous: Permission,
     pub(crate) sys: Permission,
     pub(crate) use_username_as_client_id: bool,
-    /// Its certificate, and what clients have to show; `None` without TLS.
+    /// The listener's certificate, and what clients have to show; `None` without TLS.
     pub tls: Option<ListenerTls>,
     /// The balancers whose PROXY headers count; `None` if clients connect directly.
     pub(crate) proxies: Option<Vec<Network>>,
@@ -104,7 +104,7 @@ impl Field for Network {
 }
 
 impl Config {
-    /// The same for the running node.
+    /// Converts this section to the form that the running node uses.
     pub(super) fn listener(&self) -> Listener {
         let protocol = match self.websocket.clone() {
             None => Protocol::Mqtt,
@@ -128,10 +128,13 @@ const MAXIMUM_LISTENERS: usize = 16;
 /// Most networks of balancers: each accepted socket is compared with all of them.
 const MAXIMUM_PROXIES: usize = 64;
 
-/// Reads all listeners; at least one is required.
-pub(super) fn read(reader: &mut ConfigReader) -> Vec<Config> {
+/// Reads all listeners; at least one is required, and a witness has none.
+pub(super) fn read(reader: &mut ConfigReader, is_witness: bool) -> Vec<Config> {
     let count = reader.count("listener");
-    if count == 0 {
+    if count > 0 && is_witness {
+        reader.problem("node.role", "node.role = \"witness\" serves no clients; remove each [[listener]]");
+    }
+    if count == 0 && !is_witness {
         let text = "there is no listener, so no client could connect; write [[listener]] and \
                     address = \"127.0.0.1:1883\"";
         reader.problem("listener", text);
@@ -148,7 +151,7 @@ pub(super) fn read(reader: &mut ConfigReader) -> Vec<Config> {
 fn read_one(reader: &mut ConfigReader, path: &str) -> Option<Config> {
     let mut section = reader.section(path);
     let address: Option<SocketAddr> = section.key("address", Restart,
-        "Where it listens. An IPv6 address accepts no IPv4 clients: `[::]` and `0.0.0.0` may be two listeners with the same port.")
+        "The address to listen on. An IPv6 address accepts no IPv4 clients: `[::]` and `0.0.0.0` may be two listeners with the same port.")
         .required("address = \"127.0.0.1:1883\"");
     let framing = section.key("protocol", Restart, "Plain MQTT, or MQTT in WebSockets.").or(Framing::Mqtt);
     let framed = (framing == Framing::WebSocket, "is for a WebSocket; write protocol = \"websocket\"");
@@ -168,9 +171,9 @@ fn read_one(reader: &mut ConfigReader, path: &str) -> Option<Config> {
     let origins = origins(&allowed_origins).unwrap_or(Origins::OwnHost);
     let websocket = framed.0.then_some(WebSocket { path: websocket_path, origins });
     let anonymous = section.key("anonymous", Restart,
-        "Whether clients may connect without user name and password. Wrong ones are refused either way.").or(Permission::Deny);
+        "Whether clients may connect without user name and password. Wrong credentials are refused either way.").or(Permission::Deny);
     let use_username_as_client_id = section.key("use_username_as_client_id", Restart,
-        "Whether the user's name replaces the client id, so that no client can choose that of another. Each user then has one session, and \
+        "Whether the user's name replaces the client id, so that no client can use another user's id. Each user then has one session, and \
          clients without a user name are refused.").or(false);
     let behind_proxy = section.peek("proxy_protocol") == Some(ProxyProtocol::Required);
     // A balancer on this machine brings clients from elsewhere.
@@ -210,24 +213,24 @@ fn read_tls(section: &mut Section<'_>, path: &str) -> Option<ListenerTls> {
     let clients = (asked != ClientCertificate::None, "is for clients with certificates; write client_certificate = \"required\"");
     let file = |key: &str, path_of_file| PemFile { setting: format!("{path}.{key}"), path: path_of_file };
     let certificate = section.key("certificate", Restart,
-        "With `tls`: PEM file of the listener's certificate, and of those between it and its authority. New connections get a changed file \
+        "With `tls`: PEM file of the listener's certificate, and its intermediate certificates. A changed file applies to new connections \
          without a restart. The same holds for `key` and `client_authority`.")
         .only_if(tls).required_file("certificate = \"server.crt\"");
     let chain = section.key("certificate_chain", Restart,
-        "With `tls`: PEM file with the certificates between the listener's and its authority, if `certificate` lacks them. Others in it \
-         are ignored. New connections get a changed file without a restart.").only_if(tls).file();
+        "With `tls`: PEM file with the intermediate certificates, if `certificate` lacks them. Unrelated certificates are ignored. A \
+         changed file applies to new connections without a restart.").only_if(tls).file();
     let key = section.key("key", Restart, "With `tls`: PEM file of the certificate's private key, not encrypted.")
         .only_if(tls).required_file("key = \"server.key\"");
     let authority = section.key("client_authority", Restart,
-        "With client certificates: PEM file of the authorities that sign them.")
+        "With client certificates: PEM file of the CAs that sign them.")
         .only_if(tls).only_if(clients).required_file("client_authority = \"clients-ca.crt\"");
     let client_certificate = section.key("client_certificate", Restart,
-        "Whether clients show a certificate. One that is shown is always verified.").only_if(tls).or(ClientCertificate::None);
+        "Whether clients present a certificate. A presented certificate is always verified.").only_if(tls).or(ClientCertificate::None);
     let revocation_list = section.key("client_revocation_list", Restart,
-        "With client certificates: file of revocation lists (PEM or DER), one from each authority above a client's certificate. New \
-         connections get a changed file without a restart.").only_if(tls).only_if(clients).file();
+        "With client certificates: file of revocation lists (PEM or DER), one from each CA above a client's certificate. A changed file \
+         applies to new connections without a restart.").only_if(tls).only_if(clients).file();
     let UserName(identity) = section.key("identity", Restart,
-        "What names the user of a client with a certificate: the common name in it, or the one alternative name of this kind. With \
+        "The field of a client certificate that gives the user name: the common name, or the only alternative name of this kind. With \
          `credentials`, the client also needs a user name and password, or a token, and they name the user.").only_if(tls).only_if(clients)
         .or_if(UserName(Some(ClientNameKind::Common)), |name| match (name, client_certificate) {
             (UserName(None), ClientCertificate::Optional) => Err("a certificate that may be left out proves nothing beside a password; \

@@ -35,7 +35,7 @@ impl Config {
     pub(super) fn read(reader: &mut ConfigReader) -> Self {
         let mut section = reader.section("log");
         Self {
-            level: section.key("level", AtOnce, "The least important level that is written.").or(Level::Info),
+            level: section.key("level", AtOnce, "The lowest severity that is logged.").or(Level::Info),
             format: section.key("format", Restart, "Lines for people, or one JSON object a line for programs.").or(Format::Text),
         }
     }

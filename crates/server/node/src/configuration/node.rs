@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use quartet_units::Span;
 
+use super::choice::Choice;
 use super::key::Applies::{AtOnce, Restart};
 use super::reader::ConfigReader;
 use super::server_reference::ServerReference;
@@ -19,6 +20,25 @@ pub struct Config {
     pub(crate) insecure: bool,
     pub(crate) server_reference: Option<ServerReference>,
     pub(crate) drain_wait: Span,
+    pub site: String,
+    pub role: NodeRole,
+}
+
+/// What a node is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NodeRole {
+    /// The node serves clients.
+    Broker,
+    /// The node only stores and votes.
+    Witness,
+    /// The node follows the log until its site is promoted.
+    Standby,
+}
+
+impl Choice for NodeRole {
+    const EXPECTED: &'static str = "write \"broker\", \"witness\" or \"standby\"";
+    const NAMES: &'static [(&'static str, Self)] =
+        &[("broker", Self::Broker), ("witness", Self::Witness), ("standby", Self::Standby)];
 }
 
 /// Longest node name in bytes: it stands in tables, metrics and every peer's memory.
@@ -33,7 +53,7 @@ impl Config {
     pub(super) fn read(reader: &mut ConfigReader) -> Option<Self> {
         let mut section = reader.section("node");
         let name = section.key("name", Restart,
-            "Name of this node, as `cluster.seeds` has it. People address the node by it; the node's identity is on its disk.")
+            "Name of this node, as listed in `cluster.seeds`. People address the node by it; the node's identity is on its disk.")
             .required_if("name = \"node-1\"", |name: &String| match valid_name(name) {
                 true => Ok(()),
                 false => Err(format!(
@@ -45,7 +65,7 @@ impl Config {
             .required_file("data_dir = \"data\"");
         let pid_file = section.key("pid_file", Restart, "File to which the process id is written at each start.").file();
         let insecure = section.key("insecure", Restart,
-            "Whether the node may listen beyond loopback where anybody could then read or change something.").or(false);
+            "Whether the node may listen beyond loopback even if that lets anybody read or change data.").or(false);
         let server_reference = section.key("server_reference", AtOnce,
             "Where MQTT 5.0 clients are sent when this node stops: a balancer, or the other nodes at addresses that clients can reach.")
             .optional();
@@ -55,7 +75,19 @@ impl Config {
                 true => Ok(()),
                 false => Err("no balancer looks so rarely; write at most \"10 min\"".to_owned()),
             });
-        Some(Self { name: name?, data_dir: data_dir?, pid_file, insecure, server_reference, drain_wait })
+        let site = section.key("site", Restart,
+            "The room, zone or data centre of this node. `quartet status` then says which sites the cluster can afford to lose. Empty: \
+             none.")
+            .or_if(String::new(), |site| match site.is_empty() || valid_name(site) {
+                true => Ok(()),
+                false => Err(format!("a site is 1 to {MAXIMUM_NAME} letters, digits, '-', '_' or '.'; choose one like \"room-a\"")),
+            });
+        let role = section.key("role", Restart,
+            "A `witness` stores the log and votes, and has no listeners or links. A `standby` follows the log without a vote, and serves \
+             no client until `quartet site promote`. Once a site has members, the cluster's state decides whether it is a standby, not \
+             this key.")
+            .or(NodeRole::Broker);
+        Some(Self { name: name?, site, role, data_dir: data_dir?, pid_file, insecure, server_reference, drain_wait })
     }
 }
 

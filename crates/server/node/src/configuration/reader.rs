@@ -11,7 +11,7 @@ use super::nearest::nearest;
 use super::problem::Problem;
 use super::section::Section;
 
-/// Most problems reported at once: more are not read before the first ones are mended.
+/// Most problems reported at once: more are not read before the first ones are repaired.
 pub(super) const MAXIMUM_PROBLEMS: usize = 20;
 
 /// Reads settings out of layers.
@@ -90,7 +90,7 @@ impl ConfigReader {
         let left_out = self.problems.len().saturating_sub(MAXIMUM_PROBLEMS);
         if left_out > 0 {
             self.problems.truncate(MAXIMUM_PROBLEMS);
-            let text = format!("and {left_out} more; mend these first");
+            let text = format!("and {left_out} more; fix these first");
             self.problems.push(Problem::new(Origin::Default, text));
         }
         (self.keys, self.problems)

@@ -68,7 +68,7 @@ mod tests {
     #[test]
     fn the_document_is_up_to_date() {
         let made = Markdown(&keys()).to_string();
-        let path = "../../docs/configuration.md";
+        let path = "../../../docs/configuration.md";
         if std::env::var_os("QUARTET_BLESS").is_some() {
             std::fs::write(path, &made).expect("written");
         }

@@ -35,7 +35,7 @@ impl Section<'_> {
 pub(crate) struct KeyReader<'a> {
     reader: &'a mut ConfigReader,
     key: Key,
-    /// Why it has no effect, if it has none.
+    /// Why the key has no effect, if it has none.
     without_effect: Option<&'static str>,
 }
 
@@ -62,7 +62,7 @@ impl KeyReader<'_> {
         self.required_if(example, |_| Ok(()))
     }
 
-    /// The same with a rule.
+    /// Like `required`, and checks the value with `rule`.
     pub(crate) fn required_if<T: Field>(
         mut self,
         example: &str,
@@ -83,7 +83,7 @@ impl KeyReader<'_> {
         self.optional::<PathBuf>().map(|path| base.join(path))
     }
 
-    /// The same; a problem if it is not written.
+    /// The path of a file, relative to the configuration file's directory. Reports a problem if the key is not set.
     pub(crate) fn required_file(self, example: &str) -> Option<PathBuf> {
         let base = self.reader.base.clone();
         self.required::<PathBuf>(example).map(|path| base.join(path))
@@ -94,7 +94,7 @@ impl KeyReader<'_> {
         self.optional_if(|_| Ok(()))
     }
 
-    /// The same with a rule.
+    /// Like `optional`, and checks the value with `rule`.
     pub(crate) fn optional_if<T: Field>(self, rule: impl FnOnce(&T) -> Result<(), String>) -> Option<T> {
         let each = match (T::IS_LIST, T::EXPECTED.starts_with("write each ")) {
             (true, true) => "a list, ",

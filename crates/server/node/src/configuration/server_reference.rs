@@ -7,7 +7,7 @@ use super::layers::Value;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ServerReference(pub(crate) String);
 
-/// In bytes. A list of a cluster's nodes is far shorter, and the text goes to all clients at once.
+/// The maximum length of a Server Reference, in bytes. A list of nodes is far shorter, and the text goes to all clients at once.
 const MAXIMUM_LENGTH: usize = 1024;
 
 impl Field for ServerReference {

@@ -3,7 +3,7 @@
 //! The section counts once, when the cluster is formed. After that the settings in force are those in the log, the same on every node.
 //! `quartet settings` reads and changes them by the same code, so keys, units and rules are the same.
 
-use quartet_broker::{BACKLOG_SINCE, SETTINGS, Setting, SettingKind, Settings, WhenQueueFull, release_with};
+use quartet_broker::{Capability, SETTINGS, Setting, SettingKind, Settings, WhenQueueFull, release_with};
 use quartet_units::{ByteSize, Span};
 
 use super::amount::{Amount, Limit};
@@ -67,22 +67,24 @@ pub(crate) fn changed(settings: &Settings, assignments: &[String]) -> Result<Set
     Err(Error::Wrong(problems.collect()))
 }
 
-/// Refuses a setting that differs from its old value before its behaviour is in force.
+/// Refuses a setting that differs from its old value before its cluster version is in force.
 ///
 /// # Errors
 /// The setting, and the release that it needs.
-pub(crate) fn check_known(settings: &Settings, behaviour: u16) -> Result<(), String> {
-    let (key, since) =
-        match (settings.changed().find(|(setting, _)| setting.since > behaviour), settings.when_queue_full) {
-            (Some((setting, _)), _) => (setting.key, setting.since),
-            (None, WhenQueueFull::Keep) if behaviour < BACKLOG_SINCE => {
-                ("when_queue_full=keep", BACKLOG_SINCE)
-            }
-            (None, WhenQueueFull::DropOldest) if behaviour < BACKLOG_SINCE => {
-                ("when_queue_full=drop-oldest", BACKLOG_SINCE)
-            }
-            (None, _) => return Ok(()),
-        };
+pub(crate) fn check_known(settings: &Settings, cluster_version: u16) -> Result<(), String> {
+    let (key, since) = match (
+        settings.changed().find(|(setting, _)| setting.since > cluster_version),
+        settings.when_queue_full,
+    ) {
+        (Some((setting, _)), _) => (setting.key, setting.since),
+        (None, WhenQueueFull::Keep) if !Capability::Backlogs.is_in(cluster_version) => {
+            ("when_queue_full=keep", Capability::Backlogs.since())
+        }
+        (None, WhenQueueFull::DropOldest) if !Capability::Backlogs.is_in(cluster_version) => {
+            ("when_queue_full=drop-oldest", Capability::Backlogs.since())
+        }
+        (None, _) => return Ok(()),
+    };
     let release = release_with(since).unwrap_or("the newest release");
     Err(format!(
         "not all nodes know {key} yet: it needs {release} on every member; then quartet cluster upgrade, or wait"
@@ -271,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn a_setting_waits_for_its_behaviour() {
+    fn a_setting_waits_for_its_cluster_version() {
         let wanted = change(&Settings::default(), &["maximum_sessions=5", "events=true"]).expect("valid");
         let refused = check_known(&wanted, 2).expect_err("too early");
         assert!(refused.starts_with("not all nodes know events yet: it needs 0.3.0"), "{refused}");
@@ -281,7 +283,7 @@ mod tests {
         {
             let wanted = change(&Settings::default(), &[&format!("when_queue_full={rule}")]).expect("valid");
             assert_eq!(
-                [3, 4].map(|behaviour| check_known(&wanted, behaviour).is_ok()),
+                [3, 4].map(|cluster_version| check_known(&wanted, cluster_version).is_ok()),
                 [is_old, true],
                 "{rule}"
             );

@@ -33,12 +33,12 @@ impl Config {
                 "Bytes of log kept behind the newest checkpoint. A node that has missed no more than that needs no snapshot.")
                 .or(ByteSize::mib(64)),
             message_memory: section.key("message_memory", Restart,
-                "Bytes of messages kept in memory, and at most an eighth of `limits.memory_mark`. Beyond it, the messages that wait longest \
-                 are only on disk.")
+                "Bytes of messages kept in memory, and at most an eighth of `limits.memory_mark`. Beyond it, the messages that wait \
+                 longest are only on disk.")
                 .or(ByteSize::mib(512)),
             disk_reserve: section.key("disk_reserve", Restart,
-                "Bytes to leave free on the disk of `data_dir`. A node with less leaves service. While a majority needs it, \
-                 the cluster accepts nothing that makes its state grow. 0: no reserve.").or(ByteSize::mib(512)),
+                "Bytes to leave free on the disk of `data_dir`. A node with less free space stops serving clients. While the majority \
+                 depends on that node, the cluster accepts nothing that makes its state grow. 0: no reserve.").or(ByteSize::mib(512)),
         }
     }
 }

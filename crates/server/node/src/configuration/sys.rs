@@ -16,8 +16,8 @@ impl Config {
     #[rustfmt::skip]
     pub(super) fn read(reader: &mut ConfigReader) -> Self {
         let interval = reader.section("sys").key("interval", Restart,
-            "How often this node reports its counts for `$SYS`. The leader also updates the topics at this interval, so it is best the \
-             same on every node. Zero turns both off.")
+            "How often this node reports its counts for `$SYS`. The leader also updates the topics at this interval, so use the same value \
+             on every node. Zero turns both off.")
             .or_if(Span::seconds(10), |span| match span.0.as_millis() {
                 0 | MINIMUM..=MAXIMUM => Ok(()),
                 _ => Err("write 0s for none, or 1s to 1h".to_owned()),
@@ -26,8 +26,8 @@ impl Config {
     }
 }
 
-/// In milliseconds. More reports would fill the log faster than anybody reads them.
+/// The shortest interval, in milliseconds. More reports would fill the log faster than anybody reads them.
 const MINIMUM: u128 = 1_000;
 
-/// In milliseconds. `$SYS` has averages over minutes, which need newer counts.
+/// The longest interval, in milliseconds. `$SYS` has averages over minutes, which need newer counts.
 const MAXIMUM: u128 = 3_600_000;

@@ -201,7 +201,7 @@ fn rules_between_settings() {
             "name = \"node-1\"",
             "name = \"node-9\"",
             "dir/q.toml:10:9: cluster.seeds does not name this node, \"node-9\" (it names node-1, node-2, node-3); \
-             every node's list holds all first members: add \"node-9=127.0.0.1:2884\" or mend node.name; a node that \
+             every node's list holds all first members: add \"node-9=127.0.0.1:2884\" or fix node.name; a node that \
              joins a living cluster has join = true",
         ),
         (
@@ -324,7 +324,7 @@ fn session_expiry_and_server_reference() {
 fn a_missing_file_is_a_fault() {
     let error =
         Config::load(Path::new("/nowhere/q.toml"), Overrides::default()).expect_err("absent").to_string();
-    assert_eq!(error, "/nowhere/q.toml: there is no such file; write it, or mend the path");
+    assert_eq!(error, "/nowhere/q.toml: there is no such file; write it, or fix the path");
 }
 
 #[test]

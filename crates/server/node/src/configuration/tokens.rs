@@ -45,6 +45,8 @@ pub(crate) struct TokenLine {
 pub(crate) struct Operator {
     pub(crate) name: String,
     pub(crate) role: TokenRole,
+    /// See [`ApiToken::groups`](quartet_broker::ApiToken::groups).
+    pub(crate) groups: Vec<Box<str>>,
 }
 
 impl Tokens {
@@ -62,7 +64,7 @@ impl Tokens {
         Ok(match (read.unwrap_or_else(|error| Err(error.to_string())), &mut *self.last.lock()) {
             (Ok(operators), last) => Arc::clone(last.insert(operators.into())),
             (Err(fault), Some(last)) => {
-                tracing::error!("{SETTING} {fault}; the last good version still counts");
+                tracing::error!("{SETTING} {fault}; the last valid version stays in force");
                 Arc::clone(last)
             }
             (Err(fault), None) => return Err(fault),
@@ -97,7 +99,7 @@ fn parse(text: &str) -> Result<Vec<TokenLine>, (usize, String)> {
             {
                 let role = if role.is_some() { TokenRole::Read } else { TokenRole::Write };
                 operators.push(TokenLine {
-                    operator: Operator { name: name.to_owned(), role },
+                    operator: Operator { name: name.to_owned(), role, groups: Vec::new() },
                     token: token.to_owned(),
                 });
             }

@@ -14,7 +14,12 @@ impl Config {
         let mut warnings: Vec<String> =
             listeners.chain(cluster).flat_map(|files| of_certificates(&files)).collect();
         warnings.extend(self.listeners.iter().filter_map(|listener| listener.listener().exposed_passwords()));
-        if self.authentication.jwt.as_ref().is_some_and(|jwt| jwt.audience.is_none()) {
+        if self
+            .authentication
+            .jwt
+            .as_ref()
+            .is_some_and(|jwt| jwt.audiences.is_empty() && jwt.required_claims.is_empty())
+        {
             let text = "authentication.jwt.audience is not set, so tokens with an audience (aud) are refused, and tokens without one \
                         are accepted although they may be for another service of the issuer; write the aud that the issuer uses for this \
                         broker, as audience = \"mqtt\"";

@@ -26,10 +26,10 @@ pub(super) fn register(registry: &mut Registry, backlog: &Backlog, files: &Backl
         "Queued messages that are on disk only, in the cluster",
         backlog.messages_on_disk,
     );
-    gauge("backlog_file_bytes", "Bytes of the files of backlogs on this node", files.bytes);
-    gauge("backlog_damaged_files", "Those of them that are damaged, and not mended yet", files.damaged);
-    let help = "Damaged files of backlogs that were fetched again from a peer";
-    registry.register("backlog_mended_files", help, ConstCounter::new(files.mended));
+    gauge("backlog_file_bytes", "Bytes of backlog files on this node", files.bytes);
+    gauge("backlog_damaged_files", "Backlog files that are damaged and not repaired yet", files.damaged);
+    let help = "Damaged backlog files that were fetched again from a peer";
+    registry.register("backlog_mended_files", help, ConstCounter::new(files.repaired));
     let budget = ConstGauge::new(backlog.budget_bytes.map_or(f64::INFINITY, |budget| budget as f64));
     registry.register(
         "backlog_budget_bytes",
@@ -57,10 +57,12 @@ pub(super) fn register(registry: &mut Registry, backlog: &Backlog, files: &Backl
     ranked("backlog_queue_bytes", "Bytes of the five longest queues, by rank, kind and link", |queue| {
         queue.bytes as f64
     });
-    ranked("backlog_queue_messages", "Their messages", |queue| queue.messages as f64);
-    ranked("backlog_queue_seconds_left", "Time until each of them is full at the present rate", |queue| {
-        seconds(queue.lasts_milliseconds)
-    });
+    ranked("backlog_queue_messages", "Messages in the five longest queues", |queue| queue.messages as f64);
+    ranked(
+        "backlog_queue_seconds_left",
+        "Time until each of the five longest queues is full at the current rate",
+        |queue| seconds(queue.lasts_milliseconds),
+    );
 }
 
 fn seconds(milliseconds: Option<u64>) -> f64 {

@@ -13,19 +13,19 @@ use super::label::{self, Always};
 /// Why a connection was refused before its first call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum ClusterRefusal {
-    /// It does not speak TLS, and this port does.
+    /// The caller does not speak TLS, and this port does.
     Plain,
-    /// It speaks TLS, and this port does not.
+    /// The caller speaks TLS, and this port does not.
     Tls,
-    /// It shows no certificate, or none that is valid and of the authority.
+    /// The caller presents no valid certificate that the CA has signed.
     Certificate,
-    /// It does not trust this node's certificate.
+    /// The caller does not trust this node's certificate.
     Unbelieved,
-    /// It did not authenticate in time.
+    /// The caller did not authenticate in time.
     Silent,
     /// There were too many unauthenticated connections.
     Crowded,
-    /// Its handshake failed for another reason.
+    /// The caller's handshake failed for another reason.
     Broken,
 }
 

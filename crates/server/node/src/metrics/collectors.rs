@@ -52,15 +52,17 @@ impl CollectorReport {
             "Age of a stream's oldest message",
             |stream| age(stream.first_time()),
         );
-        streams.counter("appended", "Messages that a stream has taken", |stream| {
+        streams.counter("appended", "Messages appended to a stream", |stream| {
             stream.count(1..stream.positions().end)
         });
-        streams.counter("given_way", "Messages that a stream deleted early, for the budget", |stream| {
-            stream.given_way
-        });
+        streams.counter(
+            "given_way",
+            "Messages that a stream deleted early to stay within the backlog budget",
+            |stream| stream.given_way,
+        );
         let mut queues = Series { registry, label: "work_queue", all: &self.queues };
         queues.gauge("waiting_jobs", "Jobs of a work queue that are not finished", |queue| queue.waiting);
-        queues.gauge("open_jobs", "Jobs of a work queue that are at a worker", |queue| queue.open);
+        queues.gauge("open_jobs", "Jobs of a work queue that workers hold", |queue| queue.open);
         queues.gauge("oldest_seconds", "Age of a work queue's oldest job", |queue| age(queue.oldest));
         queues.gauge("failed_jobs", "Failed jobs that a work queue keeps", |queue| queue.kept);
         queues.gauge("stalled_jobs", "Jobs of a work queue that make no progress", |queue| {

@@ -67,7 +67,7 @@ pub(crate) enum TlsHandshakeFailure {
     ByClient,
     /// The client has no certificate, and needs one.
     NoCertificate,
-    /// The client's certificate is of another authority, or has expired.
+    /// The client's certificate is of another CA, or has expired.
     Certificate,
     /// The client's certificate does not have exactly one name of the required kind.
     Nameless,
@@ -153,7 +153,7 @@ impl EdgeMetrics {
         );
         registry.register(
             "certificates_refused",
-            "Changed certificates, keys and authorities that cannot be used; the previous ones stay in force",
+            "Changed certificates, keys and CAs that cannot be used; the previous ones stay in force",
             Always(self.certificates_refused.clone()),
         );
         registry.register("tls_handshakes", "TLS handshakes of clients", Always(self.handshakes.clone()));

@@ -1,13 +1,13 @@
 //! Maps the end of a connection to the limit behind it: its configuration key, or the name of a fixed limit.
 
-use quartet_connection::{ConnectRefusal, Ending, Error, StopReason};
+use quartet_connection::{ConnectRefusal, DisconnectReason, Error, StopReason};
 use quartet_packet::{PacketProblem, TopicProblem};
 
 /// The limit behind an end, if any.
-pub(crate) fn limit(ending: Ending) -> Option<&'static str> {
-    match ending {
-        Ending::Broken(error) => of_error(error),
-        Ending::Refused(refusal) => match refusal {
+pub(crate) fn limit(disconnect_reason: DisconnectReason) -> Option<&'static str> {
+    match disconnect_reason {
+        DisconnectReason::Broken(error) => of_error(error),
+        DisconnectReason::Refused(refusal) => match refusal {
             ConnectRefusal::NotServing => None,
             ConnectRefusal::ConnectionRateExceeded => Some("connects_per_second"),
             ConnectRefusal::TakenOverTooOften => Some("takeovers_per_second"),
@@ -16,10 +16,13 @@ pub(crate) fn limit(ending: Ending) -> Option<&'static str> {
             ConnectRefusal::AddressFull => Some("maximum_connections_per_address"),
             ConnectRefusal::Memory => Some("memory_mark"),
         },
-        Ending::Stopped(StopReason::SlowPeer) => Some("write_timeout"),
-        Ending::Stopped(StopReason::HalfOpen) => Some("maximum_half_open"),
-        Ending::Stopped(StopReason::SlowUpload) => Some("unfinished_packets"),
-        Ending::Disconnected(_) | Ending::PeerClosed | Ending::Closed(_) | Ending::Stopped(_) => None,
+        DisconnectReason::Stopped(StopReason::SlowPeer) => Some("write_timeout"),
+        DisconnectReason::Stopped(StopReason::HalfOpen) => Some("maximum_half_open"),
+        DisconnectReason::Stopped(StopReason::SlowUpload) => Some("unfinished_packets"),
+        DisconnectReason::Disconnected(_)
+        | DisconnectReason::PeerClosed
+        | DisconnectReason::Closed(_)
+        | DisconnectReason::Stopped(_) => None,
     }
 }
 

@@ -8,6 +8,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use quartet_broker::LinkView;
+use quartet_link::Losses;
 use quartet_link_runner::{ProgressReport, RunnerState};
 
 use super::label::Always;
@@ -19,6 +20,16 @@ pub(crate) struct LinkReport {
     pub(crate) oldest: Option<Duration>,
     /// Present if this node runs it.
     pub(crate) progress: Option<ProgressReport>,
+    pub(crate) losses: Losses,
+}
+
+impl LinkReport {
+    /// Messages that wait here, and records that wait in Kafka. Only the link's node knows these.
+    pub(crate) fn waiting(&self) -> u64 {
+        self.view.queued
+            + self.view.inflight
+            + self.progress.as_ref().map_or(0, |progress| progress.lag.records)
+    }
 }
 
 type OfLink = [(&'static str, String); 1];
@@ -35,9 +46,11 @@ pub(super) fn register(registry: &mut Registry, links: &[LinkReport]) {
     gauge("link_position", "Messages of a link that its target has acknowledged, in the cluster", |link| {
         link.view.position()
     });
-    gauge("link_waiting_messages", "Messages that wait for a link's target, in the cluster", |link| {
-        link.view.queued + link.view.inflight
-    });
+    gauge(
+        "link_waiting_messages",
+        "Messages that wait for a link's target, in the cluster",
+        LinkReport::waiting,
+    );
     gauge("link_waiting_bytes", "Bytes that wait for a link's target, in the cluster", |link| {
         link.view.waiting_bytes
     });
@@ -46,9 +59,14 @@ pub(super) fn register(registry: &mut Registry, links: &[LinkReport]) {
         "Age of the oldest message that waits for a link's target, in the cluster",
         |link| link.oldest.unwrap_or_default().as_secs(),
     );
-    gauge("link_set_aside_messages", "Refused messages that a link keeps, in the cluster", |link| {
-        link.view.set_aside
+    gauge("link_set_aside_messages", "Dead letters that a link keeps, in the cluster", |link| {
+        link.view.dead_letters
     });
+    gauge(
+        "link_lost_messages",
+        "Messages that a link's target or source has lost and that no operator has dismissed, in the cluster",
+        |link| link.losses.open().map_or(0, |loss| loss.count),
+    );
     gauge("link_paused", "Whether a link is paused in the cluster: 1 or 0", |link| {
         link.view.link.paused.into()
     });
@@ -62,24 +80,27 @@ pub(super) fn register(registry: &mut Registry, links: &[LinkReport]) {
         }
         registry.register(name, help, Always(family));
     };
-    counter("link_dropped", "Messages that a link's full queue did not take, in the cluster", |link| {
+    counter("link_dropped", "Messages dropped because a link's queue was full, in the cluster", |link| {
         Some(link.view.overflowed)
+    });
+    counter("link_lost", "Messages that a link's target or source has lost, in the cluster", |link| {
+        Some(link.losses.total())
     });
     counter("link_expired", "Messages that expired in a link's queue, in the cluster", |link| {
         Some(link.view.expired)
     });
     counter(
         "link_filtered",
-        "Messages that a link's definition has left out since this node took it",
+        "Messages that a link's definition has filtered out since it started on this node",
         |link| Some(link.progress.as_ref()?.filtered),
     );
-    counter("link_carried", "Messages that a link has carried since this node took it", |link| {
+    counter("link_carried", "Messages that a link has carried since it started on this node", |link| {
         Some(link.progress.as_ref()?.carried)
     });
-    counter("link_refused", "Messages refused by a link's target since this node took it", |link| {
+    counter("link_refused", "Messages refused by a link's target since it started on this node", |link| {
         Some(link.progress.as_ref()?.refused)
     });
-    counter("link_failures", "Failed attempts of a link since this node took it", |link| {
+    counter("link_failures", "Failed attempts of a link since it started on this node", |link| {
         Some(link.progress.as_ref()?.failures)
     });
 }

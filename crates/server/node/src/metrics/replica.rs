@@ -10,7 +10,7 @@ use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::registry::Registry;
 use quartet_broker::FaultKind;
 use quartet_broker::Undelivered;
-use quartet_replica::{Role, Serving, Status};
+use quartet_replica::{Role, Status};
 
 use super::OfLimit;
 use super::label::Always;
@@ -57,9 +57,14 @@ fn seconds(microseconds: u64) -> f64 {
 fn raft(registry: &mut Registry, status: &Status) {
     let mut gauge = |name, help, value| gauge(registry, name, help, value);
     gauge("serving", "Whether clients are served: 1 or 0", u64::from(status.serving.is_yes()));
+    gauge(
+        "standby",
+        "Whether this node is a standby, which serves no clients: 1 or 0",
+        u64::from(status.members.iter().any(|member| member.stands_by() && Some(member.node) == status.node)),
+    );
     gauge("raft_term", "Raft's term", status.term);
     // Raft still calls a node leader when it has lost its followers. The metrics must not show that as leadership.
-    let heard = status.serving != Serving::NoLeader;
+    let heard = !status.serving.is_leaderless();
     let leads = heard && status.role == Role::Leader;
     gauge("raft_is_leader", "Whether this node leads a majority: 1 or 0", u64::from(leads));
     let led = heard && status.leader.is_some();
@@ -69,7 +74,7 @@ fn raft(registry: &mut Registry, status: &Status) {
     let voters = status.members.iter().filter(|member| member.voter).count();
     gauge("raft_voters", "Members with a vote", u64::try_from(voters).unwrap_or(u64::MAX));
     let members = status.members.len();
-    gauge("raft_members", "Members, with a vote or without", u64::try_from(members).unwrap_or(u64::MAX));
+    gauge("raft_members", "Members, voting or not", u64::try_from(members).unwrap_or(u64::MAX));
     gauge("raft_last_log_index", "The last entry in this node's log", status.last_log.0);
     gauge("raft_commit_index", "The last entry that this node knows to be committed", status.committed.0);
     gauge("raft_applied_index", "The last entry applied here", status.applied.0);
@@ -77,7 +82,7 @@ fn raft(registry: &mut Registry, status: &Status) {
     registry.register("raft_apply_seconds", "Time to apply an entry", Histogram(status.times.apply));
     let longest = ConstGauge::new(seconds(status.counters.apply_longest_microseconds));
     registry.register("raft_apply_longest_seconds", "The longest time to apply an entry", longest);
-    let help = "Time from proposing a command to applying it here, for a sample";
+    let help = "Time from proposing a command to applying it here (sampled)";
     registry.register("raft_commit_seconds", help, Histogram(status.times.commit));
     registry.register(
         "fsync_seconds",
@@ -88,11 +93,15 @@ fn raft(registry: &mut Registry, status: &Status) {
 
 fn peers(registry: &mut Registry, status: &Status) {
     let lag = Family::<OfPeer, Gauge<u64, AtomicU64>>::default();
+    let standby_lag = Family::<OfPeer, Gauge<f64, AtomicU64>>::default();
     let silence = Family::<OfPeer, Gauge<f64, AtomicU64>>::default();
     for member in status.members.iter().filter(|member| Some(member.node) != status.node) {
         let peer = OfPeer { peer: member.name.clone() };
         if let Some(matched) = member.matched {
             lag.get_or_create(&peer).set(status.last_log.0.saturating_sub(matched.0));
+        }
+        if let Some(lag) = member.standby_lag {
+            standby_lag.get_or_create(&peer).set(lag.as_secs_f64());
         }
         if let Some(silent) = member.silent {
             silence.get_or_create(&peer).set(silent.as_secs_f64());
@@ -100,26 +109,31 @@ fn peers(registry: &mut Registry, status: &Status) {
     }
     let help = "Entries that are not on the disk of another member, by peer; only on the leader";
     registry.register("raft_replication_lag_entries", help, Always(lag));
-    let help = "Time since another member was heard, by peer; only on the leader";
+    let help = "Time since the last contact with a member, by peer; only on the leader";
     registry.register("raft_peer_silence_seconds", help, Always(silence));
+    registry.register(
+        "standby_lag_seconds",
+        "Age of the oldest entry that a standby lacks, by peer; only on the leader",
+        Always(standby_lag),
+    );
 }
 
 /// Matched = delivered + waiting + undelivered. They are the same on every node, too.
 fn accounts(registry: &mut Registry, status: &Status) {
     let accounts = &status.statistics.counters.accounts;
     let help =
-        "Copies of messages for sessions, links and shared subscriptions that passed the log, in the cluster";
+        "Copies of committed messages matched to sessions, links and shared subscriptions, in the cluster";
     counter(registry, "messages_matched", help, accounts.matched);
     counter(
         registry,
         "messages_delivered",
-        "Those that their receiver has confirmed, or got at QoS 0, in the cluster",
+        "Matched messages that were acknowledged, or sent at QoS 0, in the cluster",
         accounts.delivered,
     );
     gauge(
         registry,
         "messages_waiting",
-        "Those that are queued, or sent and not confirmed, in the cluster",
+        "Matched messages that are queued, or sent and not acknowledged, in the cluster",
         status.statistics.waiting,
     );
     let undelivered = Family::<OfReason, Counter>::default();
@@ -130,7 +144,7 @@ fn accounts(registry: &mut Registry, status: &Status) {
     }
     registry.register(
         "messages_undelivered",
-        "Those that their receiver will never get, by reason, in the cluster",
+        "Matched messages that will never be delivered, by reason, in the cluster",
         undelivered,
     );
 }
@@ -150,10 +164,10 @@ fn state(registry: &mut Registry, status: &Status) {
     one("inflight_messages", "Messages in flight to clients", state.inflight);
     one("unreleased_identifiers", "QoS 2 identifiers that clients have not released", state.unreleased);
     one("wills", "Wills kept for clients", state.wills);
-    one("access_list", "Whether there is an access list", u64::from(status.access_rules.is_some()));
+    one("access_list", "Whether there is an ACL", u64::from(status.access_rules.is_some()));
     one("retained_messages", "Retained messages", state.retained_messages);
-    one("retained_bytes", "Their topics, properties and payloads, in bytes", state.retained_bytes);
-    one("behaviour", "The behaviour of the replicated state in force", status.behaviour.0.into());
+    one("retained_bytes", "Bytes of retained topics, properties and payloads", state.retained_bytes);
+    one("behaviour", "The cluster version in force", status.cluster_version.0.into());
     one("replays", "Unfinished replays of retained messages to sessions", state.replays);
     let short = u64::from(!status.short_of_disk.is_empty());
     one(
@@ -170,11 +184,11 @@ fn state(registry: &mut Registry, status: &Status) {
         counted.overflowed,
     );
     let refused = counted.newer.refused_for_full_queue;
-    one("messages_refused", "Messages refused because a queue was full for which publishers wait", refused);
+    one("messages_refused", "Messages refused because a full queue makes publishers wait", refused);
     one("messages_expired", "Queued messages dropped at their expiry", counted.expired);
-    one("messages_unsent", "Deliveries at QoS 0 to sessions without a connection, dropped", counted.unsent);
+    one("messages_unsent", "QoS 0 messages dropped because their session was offline", counted.unsent);
     one("messages_abandoned", "Messages of shared subscriptions whose last member left", counted.abandoned);
-    one("sessions_expired", "Sessions that ended by their expiry", counted.sessions_expired);
+    one("sessions_expired", "Sessions that expired", counted.sessions_expired);
     one("connects_refused", "CONNECTs refused by a limit or for another principal", counted.refused);
     one("connects_superseded", "CONNECTs refused because a later one was applied first", counted.superseded);
     one("commands_fenced", "Commands of connections that no longer owned their session", counted.fenced);
@@ -187,12 +201,12 @@ fn state(registry: &mut Registry, status: &Status) {
     );
     one(
         "held_identifiers_reused",
-        "New QoS 2 messages under the identifier of a handshake that their client never finished, published",
+        "New QoS 2 messages published under the packet identifier of an unfinished handshake",
         counted.held_identifiers_reused,
     );
     one(
         "publishes_denied",
-        "Messages of clients before MQTT 5.0 that were not allowed, acknowledged and dropped",
+        "Denied messages of MQTT 3.1 and 3.1.1 clients that were acknowledged and dropped",
         counted.newer.publishes_denied,
     );
     one("retained_refused", "Messages with RETAIN not kept because of the limits", counted.retained_refused);
@@ -228,19 +242,19 @@ fn commands(registry: &mut Registry, status: &Status) {
     let mut counter = |name, help, value| counter(registry, name, help, value);
     counter("commands_proposed", "Commands numbered by this node", counted.proposed);
     counter("commands_applied", "Commands applied", counted.commands_applied);
-    counter("commands_repeated", "Commands skipped as applied before", counted.repeated);
+    counter("commands_repeated", "Commands skipped as already applied", counted.repeated);
     counter("commands_poisoned", "Commands skipped because applying them panicked", counted.poisoned);
     counter("commands_malformed", "Commands skipped because they cannot be decoded", counted.malformed);
     counter("entries_applied", "Entries applied", counted.entries_applied);
     counter("entries_proposed", "Entries proposed as leader", counted.entries_proposed);
     counter(
         "entries_refused",
-        "Those of them that were refused or lost; their commands are proposed again",
+        "Proposed entries that were refused or lost; their commands are proposed again",
         counted.entries_refused,
     );
     counter("batcher_waits", "Times that a node's queue at the leader was full", counted.batcher_full);
-    counter("stream_gaps", "Segments dropped at a gap", counted.gaps);
-    counter("stream_resends", "Times that this node sent again from its cursor", counted.resends);
+    counter("stream_gaps", "Command segments dropped because an earlier command is missing", counted.gaps);
+    counter("stream_resends", "Times that this node resent commands to the leader", counted.resends);
     counter("room_waits", "Waits for room in the proposal window", counted.room_waits);
     counter(
         "turn_waits",
@@ -257,15 +271,15 @@ fn commands(registry: &mut Registry, status: &Status) {
     counter("nodes_declared_down", "Silent nodes that this one declared down", counted.nodes_declared_down);
     counter(
         "peers_refused",
-        "Calls refused: another cluster, a stale boot, an old release",
+        "Peer calls refused for another cluster id, a stale boot or an old release",
         counted.peers_refused,
     );
     counter("clock_jumps", "Jumps of the wall clock that were capped", counted.clock_jumps);
     let help = "Entries after which a majority had the same state";
     counter("digests_agreed", help, counted.digests_agreed);
-    let help = "Entries after which the state of a node differed: a fault";
+    let help = "Entries after which the state of a node differed; indicates a bug";
     counter("digests_differing", help, counted.digests_differing);
-    let help = "States fetched from a peer because the own one differed";
+    let help = "States fetched from a peer because this node's state differed";
     counter("states_rebuilt", help, counted.states_rebuilt);
 }
 
@@ -275,7 +289,11 @@ fn faults(registry: &mut Registry, status: &Status) {
         // Kinds without a fault are shown as 0, so that the first one is an increase.
         found.get_or_create(&OfKind { kind: kind.name() }).inc_by(status.faults.of(kind));
     }
-    registry.register("faults", "Internal inconsistencies found in this node, by kind: a fault", found);
+    registry.register(
+        "faults",
+        "Internal inconsistencies found in this node, by kind; indicates a bug",
+        found,
+    );
 }
 
 fn disk(registry: &mut Registry, status: &Status) {
@@ -290,22 +308,30 @@ fn disk(registry: &mut Registry, status: &Status) {
     one("checkpoint_bytes", "Bytes written by checkpoints", counted.checkpoint_bytes);
     one("snapshots_installed", "Snapshots installed", counted.snapshots_installed);
     one("snapshots_sent", "Snapshots sent to peers", counted.snapshots_sent);
-    one("snapshots_resumed", "Those of them that went on after a break", counted.snapshots_resumed);
+    one("snapshots_resumed", "Interrupted snapshot transfers that were resumed", counted.snapshots_resumed);
     one("backlog_waits", "Times that applying waited until backlogs were written", counted.backlog_waits);
     one("snapshot_sent_bytes", "Bytes of snapshots sent", counted.snapshot_bytes_sent);
     one("snapshot_received_bytes", "Bytes of snapshots received", counted.snapshot_bytes_received);
     one("backups_made", "Backups that this node has made", counted.backups_made);
-    one("messages_evicted", "Messages taken out of memory", counted.messages_evicted);
+    one("messages_evicted", "Messages evicted from memory", counted.messages_evicted);
     one("messages_on_disk", "Deliveries whose message was read from disk", counted.messages_on_disk);
-    one("messages_gone", "Those of them that ended before the message was read", counted.messages_gone);
-    one("messages_missing", "Deliveries whose message is not stored: a fault", counted.messages_missing);
+    one(
+        "messages_gone",
+        "Deliveries that ended before their message was read from disk",
+        counted.messages_gone,
+    );
+    one(
+        "messages_missing",
+        "Deliveries whose message is not stored; indicates a bug",
+        counted.messages_missing,
+    );
     let mut time = |name: &str, help: &str, microseconds| {
         registry.register(name, help, ConstCounter::new(seconds(microseconds)));
     };
     time("checkpoint_seconds", "Time that checkpoints took", counted.checkpoint_microseconds);
     time(
         "checkpoint_pause_seconds",
-        "The part of it during which applying waited",
+        "Time that applying entries waited for checkpoints",
         counted.checkpoint_pause_microseconds,
     );
     let longest = ConstGauge::new(seconds(counted.checkpoint_longest_pause_microseconds));
@@ -315,5 +341,5 @@ fn disk(registry: &mut Registry, status: &Status) {
     gauge(registry, "last_backup_timestamp_seconds", help, counted.last_backup);
     gauge(registry, "checkpoint_index", "The last entry in the newest checkpoint", status.checkpoint.0);
     let since = status.sizes.log_since_checkpoint;
-    gauge(registry, "log_since_checkpoint_bytes", "Log applied since the last checkpoint", since);
+    gauge(registry, "log_since_checkpoint_bytes", "Bytes of log applied since the last checkpoint", since);
 }

@@ -1,21 +1,25 @@
-//! The present troubles of this node, for its status. `quartet_admin::members` makes one verdict of those of all nodes.
+//! The present alarms of this node, for its status. `quartet_admin::members` makes one verdict of those of all nodes.
 //!
 //! ```text
 //!   conditions   hold now, or do not: memory, connections, disk, files, links that fail ───────────────┐
 //!   readings     counts of refusals and drops, positions of links ─► recent: has risen, stands still ──┴─► status
 //! ```
-//! What one client does wrong is no trouble: a wrong password, a denied topic, its own rate or packet size. Neither is what clients have
-//! asked for, such as the expiry of a message. No probe and no command that waits depends on troubles.
+//! What one client does wrong raises no alarm: a wrong password, a denied topic, its own rate or packet size. Nor does what clients have
+//! asked for, such as the expiry of a message. No probe and no command that waits depends on alarms.
 
 mod conditions;
+mod notices;
 mod readings;
 mod recent;
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use arc_swap::ArcSwapOption;
 use parking_lot::Mutex;
+use quartet_admin::alarms::Alarm;
 use quartet_admin::backlog::Backlog;
-use quartet_admin::troubles::Trouble;
+use quartet_broker::Settings;
 use quartet_replica::{Status, tick};
 
 use crate::operation::handle::Handle;
@@ -25,40 +29,57 @@ use recent::{Reading, Recent};
 const LOOK: Duration = Duration::from_secs(1);
 
 /// What this node remembers of its counters.
-pub(crate) struct Troubles {
+pub(crate) struct Alarms {
     node: String,
     recent: Mutex<Recent>,
+    /// The section `[settings]` at the start.
+    configured: Settings,
+    /// The text of `access.file`.
+    pub(crate) access_file: Arc<ArcSwapOption<String>>,
     /// The stalled work queues, each with a position. Naming a key reads the disk, which a status must not wait for.
-    stalls: Mutex<Vec<(Trouble, u64)>>,
+    stalls: Mutex<Vec<(Alarm, u64)>>,
 }
 
-impl Troubles {
+impl Alarms {
     /// For the node of this name.
-    pub(crate) fn new(node: String) -> Self {
-        Self { node, recent: Mutex::default(), stalls: Mutex::default() }
+    pub(crate) fn new(node: String, configured: Settings) -> Self {
+        Self {
+            node,
+            configured,
+            access_file: Arc::default(),
+            recent: Mutex::default(),
+            stalls: Mutex::default(),
+        }
     }
 
-    /// All troubles that this node has or sees now.
-    pub(crate) fn present(&self, handle: &Handle, status: &Status, backlog: &Backlog) -> Vec<Trouble> {
-        let mut troubles = self.look(handle);
-        troubles.extend(
-            conditions::of(handle, status, backlog).into_iter().map(|trouble| trouble.on(&self.node)),
+    /// All alarms that this node has or sees now, and all notices.
+    pub(crate) fn present(&self, handle: &Handle, status: &Status, backlog: &Backlog) -> [Vec<Alarm>; 2] {
+        let (mut notices, mut alarms): (Vec<_>, _) = self
+            .look(handle)
+            .into_iter()
+            .partition(|found| notices::is_notice(found, status.cluster_version.0));
+        alarms.extend(conditions::of(handle, status, backlog).into_iter().map(|alarm| alarm.on(&self.node)));
+        alarms.extend(conditions::of_room(backlog));
+        alarms.extend(conditions::of_losses(handle, true));
+        notices.extend(conditions::of_losses(handle, false));
+        alarms.extend(conditions::of_clock(handle).map(|alarm| alarm.on(&self.node)));
+        notices.extend(
+            conditions::of_certificates(handle, false)
+                .into_iter()
+                .chain(conditions::of_access_file(handle))
+                .chain(conditions::of_settings(handle, &self.configured))
+                .map(|notice| notice.on(&self.node)),
         );
-        troubles.extend(conditions::of_room(backlog));
-        troubles.extend(conditions::of_clock(handle).map(|trouble| trouble.on(&self.node)));
-        troubles
+        [alarms, notices]
     }
 
-    fn look(&self, handle: &Handle) -> Vec<Trouble> {
+    fn look(&self, handle: &Handle) -> Vec<Alarm> {
         // Locked first, so that readings are handled in the order in which they were taken.
         let mut recent = self.recent.lock();
         let serves = handle.context.serves();
         let mut readings = readings::of(handle, &self.node);
         readings.extend(
-            self.stalls
-                .lock()
-                .iter()
-                .map(|(trouble, position)| Reading::Position(trouble.clone(), *position)),
+            self.stalls.lock().iter().map(|(alarm, position)| Reading::Position(alarm.clone(), *position)),
         );
         recent.look(readings, serves, Instant::now())
     }
@@ -81,14 +102,14 @@ async fn watch_queues(handle: &Handle) {
             .await
             .unwrap_or_default(),
         };
-        *handle.troubles.stalls.lock() = stalls;
+        *handle.alarms.stalls.lock() = stalls;
     }
 }
 
 async fn watch_counters(handle: &Handle) {
     let mut serving = handle.replica.serving();
     loop {
-        handle.troubles.look(handle);
+        handle.alarms.look(handle);
         tokio::select! {
             () = tick(LOOK) => {}
             // What is counted from the first client on is news.

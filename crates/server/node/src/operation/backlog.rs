@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use quartet_admin::backlog::{Backlog, BudgetDisk, LongQueue, QueueLimits, ReceiverKind};
 use quartet_broker::{
-    Broker, Holding, ITEM_BYTES, LEFT_FOR_OTHERS, Owner, Receiver, WhenQueueFull, refused_queue_name,
+    Broker, Holding, ITEM_BYTES, LEFT_FOR_OTHERS, Owner, Receiver, WhenQueueFull, dead_letter_queue_name,
 };
 use quartet_replica::{MemberStatus, Replica, tick};
 
@@ -170,7 +170,7 @@ fn key(owner: &Owner) -> (ReceiverKind, String) {
         Link => ReceiverKind::Link,
         Stream => ReceiverKind::Stream,
         WorkQueue => ReceiverKind::WorkQueue,
-        DeadLetters => return (ReceiverKind::Link, refused_queue_name(name.as_str())),
+        DeadLetters => return (ReceiverKind::Link, dead_letter_queue_name(name.as_str())),
     };
     (shown, name.as_str().to_owned())
 }

@@ -12,10 +12,10 @@ use crate::links::RunningLinks;
 use crate::metrics::Metrics;
 use crate::metrics::backlog::RANKED;
 use crate::metrics::collectors::CollectorReport;
+use crate::operation::alarms::Alarms;
 use crate::operation::backlog::BacklogHistory;
 use crate::operation::life::Life;
 use crate::operation::rates::RateHistory;
-use crate::operation::troubles::Troubles;
 
 /// The parts of the running node that operators can read or change.
 #[derive(Clone)]
@@ -27,15 +27,17 @@ pub struct Handle {
     pub(crate) started: Instant,
     /// The clients' side of the node.
     pub context: Arc<ClientContext>,
-    /// Its certificates.
+    /// The node's certificates.
     pub certificates: Arc<Certificates>,
     /// The phase of the process. A stop is requested here.
     pub(crate) life: Arc<Life>,
     pub(crate) links: Arc<RunningLinks>,
     pub(crate) backlog: Arc<BacklogHistory>,
     pub(crate) rates: Arc<RateHistory>,
-    pub(crate) troubles: Arc<Troubles>,
-    /// Where it answers HTTP.
+    pub(crate) alarms: Arc<Alarms>,
+    /// No listener takes a client without a certificate.
+    pub(crate) needs_certificates: bool,
+    /// Where the node answers HTTP.
     pub(crate) http: Option<SocketAddr>,
 }
 

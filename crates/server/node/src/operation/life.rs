@@ -21,7 +21,7 @@ pub(crate) enum Phase {
     Starting,
     /// Clients are accepted.
     Open,
-    /// It is about to stop, and still serves clients for a while.
+    /// The node is about to stop, and still serves clients for a while.
     Draining,
 }
 
@@ -71,7 +71,7 @@ impl Life {
         Arc::strong_count(&self.intents) > 1 || self.is_ending()
     }
 
-    /// Whether its stop has been requested.
+    /// Whether the node has been asked to stop.
     pub(crate) fn is_ending(&self) -> bool {
         self.end.is_cancelled() || self.phase() == Phase::Draining
     }

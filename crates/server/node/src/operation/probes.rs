@@ -26,6 +26,7 @@ use tokio::runtime::Handle;
 
 use crate::clients::context::ClientContext;
 use crate::clients::kept_out::NoRoom;
+use crate::edge::tls::Certificates;
 use crate::operation::life::Life;
 use check::Check;
 use heartbeat::Heartbeat;
@@ -40,6 +41,8 @@ pub(crate) struct Probes {
     clients: Heartbeat,
     raft: OnceLock<Heartbeat>,
     context: OnceLock<Arc<ClientContext>>,
+    /// With the number of listeners.
+    certificates: OnceLock<(Arc<Certificates>, usize)>,
     serving: Mutex<SettledServing>,
     started: AtomicBool,
 }
@@ -52,13 +55,20 @@ impl Probes {
             clients: Heartbeat::of(&Handle::current()),
             raft: OnceLock::new(),
             context: OnceLock::new(),
+            certificates: OnceLock::new(),
             serving: Mutex::new(SettledServing::new(Serving::Forming, Instant::now())),
             started: AtomicBool::new(false),
         }
     }
 
     /// Adds the replica and the clients, once the state is read from the disk.
-    pub(crate) fn attach(&self, context: &Arc<ClientContext>) {
+    pub(crate) fn attach(
+        &self,
+        context: &Arc<ClientContext>,
+        certificates: &Arc<Certificates>,
+        listeners: usize,
+    ) {
+        self.certificates.get_or_init(|| (Arc::clone(certificates), listeners));
         self.raft.get_or_init(|| Heartbeat::of(&context.replica.runtime()));
         self.context.get_or_init(|| Arc::clone(context));
     }
@@ -114,10 +124,23 @@ impl Probes {
     /// Whether balancers should send clients here.
     pub(crate) fn ready(&self) -> Vec<Check> {
         let serving = self.serving.lock().reported(Instant::now());
+        // After a switch-over it serves on until balancers have seen this.
+        let stands_by =
+            serving.is_yes() && self.context.get().is_some_and(|context| context.replica.stands_by());
+        let serving = if stands_by { Serving::Standby } else { serving };
         let no_room = |context: &Arc<ClientContext>| {
             context.no_room().filter(|lack| *lack != NoRoom::Memory || !is_way_to_queues(&context.replica))
         };
-        check::readiness(self.life.phase(), serving, self.context.get().and_then(no_room))
+        let mut checks = check::readiness(self.life.phase(), serving, self.context.get().and_then(no_room));
+        let all_expired = |(all, listeners): &(Arc<Certificates>, usize)| {
+            all.expired().iter().filter(|setting| setting.starts_with("listener")).count()
+                >= *listeners.max(&1)
+        };
+        // Like a full node, it keeps the clients that it has.
+        if let Some(room) = checks.last_mut().filter(|_| self.certificates.get().is_some_and(all_expired)) {
+            *room = Check::fault(room.name, "the certificates of all listeners have expired");
+        }
+        checks
     }
 }
 

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use quartet_broker::Broker;
+use quartet_broker::{Broker, Timestamp};
 use quartet_replica::{Replica, tick};
 
-/// That of the reports for `$SYS`, by default.
+/// The sampling interval. It equals the default interval of the `$SYS` reports.
 const INTERVAL: Duration = Duration::from_secs(10);
 
 const KEPT: Duration = Duration::from_secs(3600);
@@ -19,15 +19,19 @@ pub(crate) struct RateHistory(Mutex<VecDeque<(Instant, [f64; 2])>>);
 
 impl RateHistory {
     pub(crate) async fn watch(self: Arc<Self>, replica: Replica) {
+        let mut before = None;
         loop {
             tick(INTERVAL).await;
             // The state of a node that catches up has the rates of another time. No lock is held while the state is read: `apply` has
             // the state's lock when it changes whether the node serves.
             let serves = replica.serving().borrow().is_yes();
-            let loads = serves.then(|| replica.read(Broker::message_loads)).flatten();
+            let totals = serves.then(|| replica.read(Broker::message_totals)).flatten();
+            let rates = std::mem::replace(&mut before, totals)
+                .zip(totals)
+                .and_then(|(before, now)| between(before, now));
             let mut samples = self.0.lock();
             while samples.pop_front_if(|(at, _)| at.elapsed() > KEPT).is_some() {}
-            samples.extend(loads.map(|both| (Instant::now(), both.map(|[minute, ..]| per_second(minute)))));
+            samples.extend(rates.map(|rates| (Instant::now(), rates)));
         }
     }
 
@@ -39,4 +43,13 @@ impl RateHistory {
 /// One of the state's [loads](Broker::message_loads).
 pub(crate) fn per_second(load: u64) -> f64 {
     (load / 600_000) as f64 / 100.0
+}
+
+/// The rates between two totals. A moving average would show steady traffic as a minute of growth.
+fn between((then, before): (Timestamp, [u64; 2]), (now, after): (Timestamp, [u64; 2])) -> Option<[f64; 2]> {
+    (then < now).then(|| {
+        std::array::from_fn(|way| {
+            after[way].saturating_sub(before[way]) as f64 * 1000.0 / (now.0 - then.0) as f64
+        })
+    })
 }

@@ -3,7 +3,7 @@
 //! ```text
 //!   SIGHUP ────────────┐              ┌─► log level
 //!                      ├─► Reload ────┼─► clients: settings of new connections, limits
-//!   `quartet reload` ──┘   (checks    ├─► certificates, passwords, keys, access list: read now
+//!   `quartet reload` ──┘   (checks    ├─► certificates, passwords, keys, ACL: read now
 //!                           all of it)└─► the list of changes, and of those that need a restart
 //! ```
 //! A configuration with a fault changes nothing, and each fault is reported as at a start. Sessions survive a restart of their node, so

@@ -61,14 +61,14 @@ fn unreadable_files_say_why() {
     fs::write(at("large"), "123456").expect("written");
     for (path, said) in [
         (at("missing"), "no such file"),
-        (at("link"), "mend the link"),
+        (at("link"), "fix the link"),
         (directory.path().to_owned(), "is a directory"),
         (at("large"), "more than the 5 bytes"),
     ] {
         let fault = read(&path, 5).expect_err(said);
         assert!(fault.at(&path).starts_with(&format!("{}: ", path.display())), "{fault}");
         assert!(fault.wrong().contains(said), "{fault}");
-        assert_eq!(fault.is_missing(), matches!(said, "no such file" | "mend the link"), "{fault}");
+        assert_eq!(fault.is_missing(), matches!(said, "no such file" | "fix the link"), "{fault}");
     }
     assert_eq!(read(&at("large"), 6).expect("small enough"), "123456");
 }

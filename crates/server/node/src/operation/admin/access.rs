@@ -1,17 +1,19 @@
-//! Reads, tests and loads the access list.
+//! Reads, tests and loads the ACL.
 
 use std::collections::HashSet;
 
-use quartet_access::{Problem, Subject};
+use quartet_acl::{Problem, Subject};
 use quartet_admin::Perform;
 use quartet_admin::access::{
-    AccessChanges, AccessList, Action, Decision, GetAccessList, LoadAccessList, NewAccessList,
-    ReplaceAccessList, TestAccess,
+    AccessChanges, AccessHistory, AccessList, Action, Decision, EarlierAccessList, EarlierText,
+    GetAccessList, GetEarlierAccessList, ListAccessHistory, LoadAccessList, NewAccessList, ReplaceAccessList,
+    TestAccess,
 };
-use quartet_broker::{AccessState, ClientRights, LogIndex, UserGroups};
+use quartet_broker::{AccessState, ClientRights, EarlierAccess, LogIndex, UserGroups};
 use quartet_replica::AccessLoad;
 use tonic::Status;
 
+use super::clock::rfc3339;
 use super::scan::in_turn;
 use super::service::{Service, refused, topic_filter, topic_name};
 
@@ -39,7 +41,7 @@ impl Service {
         let TestAccess { user, client_id, action, topic } = request;
         let groups = self.replica().read(|broker| broker.registry().users().groups_of(user).to_vec());
         let (list, subject) = (in_force(self).list, Subject::new(user, client_id).in_groups(&groups));
-        let rights = ClientRights { list: &list, subject, behaviour: self.replica().behaviour() };
+        let rights = ClientRights { list: &list, subject, cluster_version: self.replica().cluster_version() };
         let decision = match action {
             Action::Publish => rights.publish(&topic_name(topic)?),
             Action::Receive => rights.receive(&topic_name(topic)?),
@@ -62,7 +64,7 @@ impl Perform<LoadAccessList> for Service {
             ));
         }
         let compare =
-            move || quartet_access::AccessList::parse_typed(&text).map(|list| (old.changes_to(&list), list));
+            move || quartet_acl::AccessList::parse_typed(&text).map(|list| (old.changes_to(&list), list));
         let line =
             |problem: &Problem| format!("line {}, column {}: {}", problem.line, problem.column, problem.text);
         let (changes, list) = in_turn(compare).await?.map_err(|problems| {
@@ -94,7 +96,35 @@ impl Perform<ReplaceAccessList> for Service {
         let load =
             AccessLoad { text: request.text.into(), replaces: LogIndex(request.replaces), from_file: false };
         self.replica().load_access(load).await.map_err(refused)?;
-        tracing::info!("another access list is in force: {:?}", in_force(self).list);
+        tracing::info!("another ACL is in force: {:?}", in_force(self).list);
         self.perform(GetAccessList {}).await
+    }
+}
+
+impl Perform<ListAccessHistory> for Service {
+    async fn perform(&self, _: ListAccessHistory) -> Result<AccessHistory, Status> {
+        let shown = |list: &EarlierAccess| EarlierAccessList {
+            loaded: list.loaded_at.0,
+            until: rfc3339(list.until),
+            lines: list.text.lines().count() as u64,
+        };
+        Ok(AccessHistory { lists: in_force(self).history.0.iter().map(shown).collect() })
+    }
+}
+
+impl Perform<GetEarlierAccessList> for Service {
+    async fn perform(
+        &self,
+        GetEarlierAccessList { loaded }: GetEarlierAccessList,
+    ) -> Result<EarlierText, Status> {
+        let found = in_force(self)
+            .history
+            .0
+            .iter()
+            .find(|list| list.loaded_at.0 == loaded)
+            .map(|list| EarlierText { text: list.text.to_string() });
+        found.ok_or_else(|| {
+            Status::not_found(format!("no earlier ACL has the entry {loaded}; see quartet acl history"))
+        })
     }
 }

@@ -7,7 +7,7 @@ use futures::future::BoxFuture;
 use quartet_admin::audit::{AuditRecord, AuditRecords, ListAudit};
 use quartet_admin::sessions::page_size;
 use quartet_admin::{Audit, Audited, Perform};
-use quartet_broker::{Deed, REGISTRY_SINCE, RegistryChange};
+use quartet_broker::{Capability, Deed, RegistryChange};
 use quartet_replica::Role;
 use tokio::time::timeout;
 use tonic::Status;
@@ -23,7 +23,7 @@ impl Audit for Service {
     fn record(&self, (action, subject): Audited, needs_leader: bool) -> BoxFuture<'_, Option<u64>> {
         Box::pin(async move {
             let replica = self.replica();
-            let counts = replica.behaviour() >= REGISTRY_SINCE
+            let counts = Capability::Registry.is_in(replica.cluster_version())
                 && (!needs_leader || replica.status().role == Role::Leader);
             let deed = self.deed(action, &subject).filter(|_| counts)?;
             let number = self.try_commit(Some(deed.clone()), RegistryChange::Record).await;
@@ -32,7 +32,7 @@ impl Audit for Service {
                 tracing::warn!(
                     who,
                     from,
-                    "`{action}` may be missing in the audit trail, since the log takes nothing now"
+                    "`{action}` may be missing in the audit trail, since the Raft log accepts no writes now"
                 );
             }
             number
@@ -46,7 +46,7 @@ impl Audit for Service {
 
 impl Service {
     async fn try_commit(&self, deed: Option<Box<Deed>>, change: RegistryChange) -> Option<u64> {
-        let has_leader = *self.replica().serving().borrow() != quartet_replica::Serving::NoLeader;
+        let has_leader = !self.replica().serving().borrow().is_leaderless();
         let answer =
             timeout(if has_leader { LONGEST } else { Duration::ZERO }, self.commit(deed, change)).await;
         answer.ok()?.ok()?.outcome.ok().map(|changed| changed.record)

@@ -6,7 +6,7 @@ use quartet_admin::backlog::{
     RuleValues,
 };
 use quartet_broker::{
-    BACKLOG_SINCE, Broker, ClusterCommand, CollectorKind, MAXIMUM_QUEUE_RULES, QueueRule, Receiver,
+    Broker, Capability, ClusterCommand, CollectorKind, MAXIMUM_QUEUE_RULES, QueueRule, Receiver,
     ReceiverKind, RuleHolder, SetQueueRule, WhenQueueFull, link_client_id, link_name,
 };
 use quartet_packet::Utf8String;
@@ -15,7 +15,7 @@ use tonic::Status;
 
 use super::collectors::not_found;
 use super::links::no_such_link;
-use super::service::{Service, check_behaviour, refused};
+use super::service::{Service, check_cluster_version, refused};
 use crate::clients::internal_connection::ANSWER_TIMEOUT;
 use crate::operation::backlog::{LONGEST, rule_name};
 
@@ -71,7 +71,7 @@ impl Service {
     ) -> Result<QueueRule, Status> {
         let replica = self.replica();
         self.check_serving()?;
-        check_behaviour(replica, BACKLOG_SINCE, "limits of single queues")?;
+        check_cluster_version(replica, Capability::Backlogs.since(), "limits of single queues")?;
         // A change of any other rule in between voids the command. It is then made again.
         let until_done = async {
             let mut proposed = None;

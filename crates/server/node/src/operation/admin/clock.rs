@@ -2,7 +2,7 @@
 
 use jiff::civil::{Date, DateTime};
 use jiff::tz::Offset;
-use quartet_broker::{Broker, CALENDAR_SINCE, Timestamp};
+use quartet_broker::{Broker, Capability, Timestamp};
 
 /// A smaller difference between the two clocks is only the age of the last entry, in milliseconds.
 const SAME: u64 = 30_000;
@@ -23,7 +23,7 @@ impl Clock {
     /// A cluster with a date is right where this machine's clock differs from it.
     pub(super) fn of(broker: &Broker) -> Self {
         let own = Self::now(Some(broker.date()));
-        if own.behind != 0 && broker.behaviour() >= CALENDAR_SINCE {
+        if own.behind != 0 && Capability::Calendar.is_in(broker.cluster_version()) {
             Self::at(broker.date(), None)
         } else {
             own
@@ -54,7 +54,7 @@ impl Clock {
         Ok(Some(Timestamp(wall.saturating_add_signed(-self.behind))))
     }
 
-    /// The same for something new, which must not be over.
+    /// Like `read_end`, but refuses an expiry that has already passed.
     pub(super) fn read_future_end(self, text: Option<&str>) -> Result<Option<Timestamp>, String> {
         match self.read_end(text.unwrap_or("never"))? {
             Some(end) if end.0.saturating_add_signed(self.behind) <= self.wall.0 => {

@@ -1,15 +1,15 @@
 //! What the handlers of streams and work queues share: each is added, changed and removed as a link is.
 
 use quartet_broker::{
-    Broker, COLLECTORS_SINCE, Collector, CollectorKind, CollectorRules, LinkChange, MAXIMUM_COLLECTORS,
-    Receiver, link_client_id,
+    Broker, Capability, Collector, CollectorKind, CollectorRules, LinkChange, MAXIMUM_COLLECTORS, Receiver,
+    link_client_id,
 };
 use quartet_packet::TopicFilter;
 use quartet_units::parse_span;
 use tonic::Status;
 
 use super::links::commit;
-use super::service::{Service, check_behaviour, refused, topic_filter};
+use super::service::{Service, check_cluster_version, refused, topic_filter};
 
 /// Longest filter or topic of a rule, in bytes. Each checkpoint writes the rules.
 pub(super) const LONGEST_TOPIC: usize = 1024;
@@ -38,7 +38,7 @@ impl Service {
     ) -> Result<(), Status> {
         let (replica, link) = (self.replica(), kind.link(name));
         self.check_serving()?;
-        check_behaviour(replica, COLLECTORS_SINCE, "streams and work queues")?;
+        check_cluster_version(replica, Capability::Collectors.since(), "streams and work queues")?;
         let (read_at, before, change) =
             replica.read(|broker| (broker.index(), broker.inspect().link(&link), plan(broker)));
         commit(replica, &link, (read_at, before.as_ref()), change?).await

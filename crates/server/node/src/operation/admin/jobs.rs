@@ -7,15 +7,15 @@ use quartet_admin::Perform;
 use quartet_admin::sessions::page_size;
 use quartet_admin::work_queues::{ChangedJobs, Job, JobChoice, Jobs, ListJobs, PurgeJobs, RetryJobs};
 use quartet_broker::{
-    Broker, CollectorKind, Delivery, JobAction, JobChange, JobKey, JobView, LinkChange, LinkView, LogIndex,
-    Mark, Message, RECEIVERS_SINCE, Stage, Timestamp, Undelivered, WorkQueue, link_client_id,
+    Broker, Capability, CollectorKind, Delivery, JobAction, JobChange, JobKey, JobView, LinkChange, LinkView,
+    LogIndex, Mark, Message, Stage, Timestamp, Undelivered, WorkQueue, link_client_id,
 };
 use tonic::Status;
 
 use super::collectors::not_found;
 use super::links::commit;
 use super::scan::in_turn;
-use super::service::{Service, check_behaviour, refused};
+use super::service::{Service, check_cluster_version, refused};
 use crate::operation::stalls::{JobId, cut, key_of};
 
 /// Most ids in one request. Each may cost a read of the disk.
@@ -118,7 +118,7 @@ impl Service {
     /// A change counts only if no operator has changed the queue since this call.
     fn see(&self, name: &str) -> Result<Seen, Status> {
         self.check_serving()?;
-        check_behaviour(self.replica(), RECEIVERS_SINCE, "changes of jobs")?;
+        check_cluster_version(self.replica(), Capability::CommonGates.since(), "changes of jobs")?;
         self.of_queue(name, |_| ())?;
         Ok(self
             .replica()

@@ -1,23 +1,25 @@
 //! Shows and changes links.
 
 use quartet_admin::links::{
-    ChangeLink, ChangedLink, GetLink, Link, LinkAction, LinkState, Links, LinksHere, ListLinks, PauseLink,
-    PutLink, RemoveLink, ResumeLink,
+    ChangeLink, ChangedLink, DismissLosses, GetLink, KafkaPlace, Link, LinkAction, LinkState, Links,
+    LinksHere, ListLinks, PauseLink, PutLink, RemoveLink, ResumeLink,
 };
 use quartet_admin::{Perform, everywhere};
 use quartet_broker::{
-    Broker, ClusterCommand, LINKS_SINCE, LinkChange, LinkView, LogIndex, MAXIMUM_LINKS, QueueName,
-    RELAY_SINCE, Receiver, ReceiverKind, STARTS, Start, StreamRequest, link_client_id,
+    Broker, Capability, ClusterCommand, LinkChange, LinkView, LogIndex, MAXIMUM_LINKS, QueueName, Receiver,
+    ReceiverKind, STARTS, Start, StreamRequest, link_client_id,
 };
 use quartet_connection::read_start;
+use quartet_link::kafka::OffsetRange;
 use quartet_link::{LinkDefinition, LinkPlan};
 use quartet_link_runner::RunnerState;
+use quartet_packet::sparkplug::certificates_of;
 use quartet_packet::{TopicFilter, Utf8String};
 use quartet_replica::Replica;
 use tonic::Status;
 
 use super::collectors::has_rules;
-use super::service::{Service, check_behaviour, refused, topic_filter};
+use super::service::{Service, check_cluster_version, refused, topic_filter};
 use super::status::{milliseconds, node_name};
 use crate::clients::internal_connection::ANSWER_TIMEOUT;
 use crate::links::stream_name;
@@ -75,6 +77,18 @@ impl Perform<ResumeLink> for Service {
     }
 }
 
+impl Perform<DismissLosses> for Service {
+    async fn perform(&self, DismissLosses { name }: DismissLosses) -> Result<ChangedLink, Status> {
+        let (read_at, link) = look_up(&self.handle, &name)?;
+        let losses = crate::links::losses(self.replica(), link.as_ref().ok_or_else(|| no_such_link(&name))?);
+        if losses.open().is_some() {
+            commit(self.replica(), &name, (read_at, link.as_ref()), LinkChange::Note(losses.dismiss()))
+                .await?;
+        }
+        Ok(ChangedLink { link: find(&self.handle, &name).unwrap_or_default(), added: false })
+    }
+}
+
 impl Perform<ChangeLink> for Service {
     async fn perform(&self, request: ChangeLink) -> Result<ChangedLink, Status> {
         change(&self.handle, request).await
@@ -84,7 +98,8 @@ impl Perform<ChangeLink> for Service {
 /// All links, as this node knows them.
 fn list(handle: &Handle) -> Vec<Link> {
     let status = handle.replica.status();
-    let link = |LinkReport { view, oldest, progress }| {
+    let link = |report: LinkReport| {
+        let (waiting_messages, LinkReport { view, oldest, progress, losses }) = (report.waiting(), report);
         let state = match (progress.as_ref().map(|progress| progress.state), view.runner) {
             _ if view.link.paused => LinkState::Paused,
             (Some(RunnerState::Connecting), _) | (None, None) => LinkState::Starting,
@@ -104,13 +119,18 @@ fn list(handle: &Handle) -> Vec<Link> {
             state: state.into(),
             node: view.runner.map(|runner| node_name(&status.members, runner.node.0)),
             position: view.position(),
-            waiting_messages: view.queued + view.inflight,
+            waiting_messages,
+            lost: losses.open().map_or(0, |loss| loss.count),
+            last_loss: losses.open().map(|loss| loss.what),
+            stands_at: progress.lag.stands_at.map(|OffsetRange { topic, partition, first, end }| {
+                KafkaPlace { topic, partition, offset: first, waiting: end - first }
+            }),
             waiting_bytes: view.waiting_bytes,
             oldest_milliseconds: oldest.map(milliseconds),
             dropped: view.overflowed,
             messages_per_second: progress.rate,
             refused: progress.refused,
-            set_aside: view.set_aside,
+            dead_letters: view.dead_letters,
             expired: view.expired,
             filtered: progress.filtered,
             last_error,
@@ -124,7 +144,7 @@ fn list(handle: &Handle) -> Vec<Link> {
 async fn change(handle: &Handle, request: ChangeLink) -> Result<ChangedLink, Status> {
     let (replica, name) = (&handle.replica, request.name.as_str());
     let (read_at, before) = look_up(handle, name)?;
-    check_behaviour(replica, LINKS_SINCE, "links")?;
+    check_cluster_version(replica, Capability::Links.since(), "links")?;
     let change = match (request.action(), &before) {
         (LinkAction::Unknown, _) => {
             return Err(Status::invalid_argument("this node does not know this action"));
@@ -139,8 +159,8 @@ async fn change(handle: &Handle, request: ChangeLink) -> Result<ChangedLink, Sta
                 "the link has {messages}; to drop them, add --force (over HTTP: ?force=true)"
             )));
         }
-        (LinkAction::Remove, Some(view)) if view.set_aside > 0 && !request.force => {
-            let messages = words::count(view.set_aside, "refused message");
+        (LinkAction::Remove, Some(view)) if view.dead_letters > 0 && !request.force => {
+            let messages = words::count(view.dead_letters, "refused message");
             return Err(refused(format!(
                 "the link keeps {messages}; to drop them, add --force (over HTTP: ?force=true)"
             )));
@@ -161,7 +181,7 @@ pub(super) fn look_up(handle: &Handle, name: &str) -> Result<(LogIndex, Option<L
     if !handle.context.serves() {
         return Err(refused("this node has no leader or lags behind; see quartet cluster status"));
     }
-    // The queues of refused messages have names that no operator can give.
+    // Dead-letter queues have names that no operator can give.
     let is_name = quartet_link::check_name("link", name).is_ok();
     Ok(handle.replica.read(|broker| (broker.index(), broker.inspect().link(name).filter(|_| is_name))))
 }
@@ -225,6 +245,9 @@ fn is_done(change: &LinkChange, broker: &Broker, name: &str) -> bool {
             .receivers()
             .work_queue(Receiver::of_link(name).name.as_str())
             .is_some_and(|queue| queue.progress.last_request == *request),
+        LinkChange::Note(note) => {
+            view.is_some_and(|view| broker.receivers().notes().get(view.slot, &note.key) == Some(&note.value))
+        }
         LinkChange::Skip(until) => view.is_some_and(|view| view.link.marks.skipped == *until),
     }
 }
@@ -233,13 +256,16 @@ fn define(replica: &Replica, request: &ChangeLink, before: Option<&LinkView>) ->
     let name = request.name.as_str();
     let read = |text: &str| LinkPlan::new(name, LinkDefinition::from_json(text)?);
     let mut plan = read(&request.definition).map_err(Status::invalid_argument)?;
-    if let Some(option) = plan.definition.new_option() {
-        check_behaviour(replica, RELAY_SINCE, &format!("links with the option {option}"))?;
+    if let Some((option, since)) = plan.definition.new_option() {
+        check_cluster_version(replica, since, &format!("links with the option {option}"))?;
     }
     let old = before.map(|view| read(&view.link.definition).map_err(refused)).transpose()?;
     plan.retire(old.as_ref().map(LinkPlan::remote_subscriptions).unwrap_or_default());
     // With these filters it may be too long for a runner to read.
     read(&plan.definition.to_json()).map_err(Status::invalid_argument)?;
+    if old.as_ref().is_none_or(|old| old.check_new().is_ok()) {
+        plan.check_new().map_err(Status::invalid_argument)?;
+    }
     match old {
         Some(old) if old.definition != plan.definition && request.action() == LinkAction::Add => {
             return Err(refused(format!(
@@ -267,6 +293,9 @@ fn define(replica: &Replica, request: &ChangeLink, before: Option<&LinkView>) ->
         options: plan.options(),
         filters: match &plan.definition.from_stream {
             Some(stream) => vec![replica.read(|broker| stream_filter(broker, stream, &plan))?],
+            None if plan.shape.decodes && replica.read(|broker| broker.settings().sparkplug_aware) => {
+                plan.filters.iter().filter_map(certificates_of).chain(plan.filters.clone()).collect()
+            }
             None => plan.filters,
         },
     })

@@ -1,4 +1,4 @@
-//! Changes of the members and of the behaviour, and stops in order.
+//! Changes of the membership and of the cluster version, and graceful stops.
 
 use futures::future::join_all;
 use quartet_admin::membership::{
@@ -51,8 +51,9 @@ impl Perform<TransferLeader> for Service {
 
 impl Perform<Upgrade> for Service {
     async fn perform(&self, _: Upgrade) -> Result<Upgraded, Status> {
-        let UpgradeOutcome { behaviour, changed } = self.replica().upgrade().await.map_err(not_changed)?;
-        Ok(Upgraded { behaviour: behaviour.into(), changed })
+        let UpgradeOutcome { cluster_version, changed } =
+            self.replica().upgrade().await.map_err(not_changed)?;
+        Ok(Upgraded { cluster_version: cluster_version.into(), changed })
     }
 }
 
@@ -98,7 +99,7 @@ fn changed(change: Result<MembershipChange, Error>) -> Result<MembersChanged, St
 }
 
 /// Why a change was refused. By the code the client knows whether to ask another node.
-fn not_changed(error: Error) -> Status {
+pub(super) fn not_changed(error: Error) -> Status {
     match error {
         Error::NotLeader { .. } => Status::aborted(error.to_string()),
         Error::Absent { .. } => Status::not_found(error.to_string()),

@@ -11,8 +11,8 @@ use futures::future::join_all;
 use quartet_admin::users::{AwaitEntry, Done};
 use quartet_admin::{Address, Perform};
 use quartet_broker::{
-    Answer, BanTarget, Broker, ChangeRegistry, Changed, ClusterCommand, CookieId, Deed, LogIndex, NodeId,
-    REGISTRY_SINCE, RegistryChange, Unchanged,
+    Answer, BanTarget, Broker, Capability, ChangeRegistry, Changed, ClusterCommand, CookieId, Deed, LogIndex,
+    NodeId, RegistryChange, Unchanged,
 };
 use quartet_connection::StopReason;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -20,7 +20,7 @@ use tonic::Status;
 
 use super::actor::Actor;
 use super::clock::Clock;
-use super::service::{Service, check_behaviour, refused};
+use super::service::{Service, check_cluster_version, refused};
 
 /// Seconds for which a proposal counts and is waited for: enough for several elections. So none is made after its request has failed.
 const VALID_FOR: u32 = 12;
@@ -36,9 +36,9 @@ const POLL: Duration = Duration::from_millis(10);
 /// How long a change waits for the other nodes.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Reach {
-    /// It lets more in. A node that lags refuses for a moment longer.
+    /// The change grants access. A node that lags refuses for a moment longer.
     Grants,
-    /// It may keep somebody out, so each node has to have it or be dead.
+    /// The change may withdraw access, so each node must have applied it or be dead.
     Withdraws,
 }
 
@@ -89,7 +89,11 @@ impl Service {
         change: RegistryChange,
     ) -> Result<Answer, Status> {
         let replica = self.replica();
-        check_behaviour(replica, REGISTRY_SINCE, "users, bans and tokens of the cluster")?;
+        check_cluster_version(
+            replica,
+            Capability::Registry.since(),
+            "users, bans and tokens of the cluster",
+        )?;
         let (request, valid_until) = (rand::random(), replica.read(Broker::time).plus_seconds(VALID_FOR));
         let asked_at = self.clock().wall;
         let command =
@@ -129,11 +133,16 @@ impl Service {
         let (own, status) = (self.address()?, replica.status());
         let deadline =
             if reach == Reach::Grants { deadline.min(Instant::now() + COURTESY) } else { deadline };
-        let others = status.members.iter().filter(|member| member.name != status.name).map(|member| {
-            let confirmed =
-                self.confirm_at(member.node, own.beside(member.peer_address.clone()), &wait, reach);
-            async move { timeout_at(deadline, confirmed).await.is_err().then_some(member.name.as_str()) }
-        });
+        // A standby has no clients.
+        let others = status
+            .members
+            .iter()
+            .filter(|member| member.name != status.name && !member.stands_by())
+            .map(|member| {
+                let confirmed =
+                    self.confirm_at(member.node, own.beside(member.peer_address.clone()), &wait, reach);
+                async move { timeout_at(deadline, confirmed).await.is_err().then_some(member.name.as_str()) }
+            });
         let silent: Vec<&str> = join_all(others.collect::<Vec<_>>()).await.into_iter().flatten().collect();
         match silent.is_empty() || reach == Reach::Grants {
             true => Ok(()),

@@ -1,5 +1,6 @@
 //! Lists, reads and removes retained messages.
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use quartet_admin::Perform;
 use quartet_admin::retained::{
     GetRetained, ListRetained, RemoveRetained, Removed, Retained, RetainedMessage, RetainedSummary,
@@ -7,6 +8,8 @@ use quartet_admin::retained::{
 use quartet_admin::sessions::page_size;
 use quartet_broker::{Broker, Message};
 use quartet_link::message_json::MessageJson;
+use quartet_packet::Topic;
+use quartet_replica::Replica;
 use tonic::Status;
 
 use super::scan;
@@ -15,6 +18,16 @@ use super::service::{Service, refused, topic_filter, topic_name};
 /// Most bytes of a payload in an answer. As JSON they may grow sixfold, and must fit a gRPC message.
 const MAXIMUM_PAYLOAD: usize = 2 << 20;
 
+/// A list shows so many bytes of a payload. It reads no larger message than the second number for that.
+const LISTED_BYTES: usize = 512;
+const LARGEST_LISTED: u32 = 64 << 10;
+
+/// The first bytes of a retained message's payload, in base64. This may read the disk.
+fn start_of(replica: &Replica, topic: &Topic) -> Option<String> {
+    let whole = replica.message(replica.read(|broker| Some(broker.retained(topic)?.handle))?)?;
+    whole.payload.chunks(LISTED_BYTES).next().map(|start| BASE64_STANDARD.encode(start))
+}
+
 impl Perform<ListRetained> for Service {
     async fn perform(&self, request: ListRetained) -> Result<Retained, Status> {
         let filter = topic_filter(if request.filter.is_empty() { "#" } else { &request.filter })?;
@@ -22,7 +35,12 @@ impl Perform<ListRetained> for Service {
         let look =
             move |broker: &Broker, from: &str, most| broker.inspect().retained_page(&filter, from, most);
         let page = scan::fill(self.replica(), request.from, page_size(request.limit), look).await?;
-        let messages = page.items.iter().map(|message| RetainedSummary {
+        let replica = self.replica().clone();
+        let messages = page.items.into_iter().map(move |message| RetainedSummary {
+            start_base64: (request.values && message.size <= LARGEST_LISTED)
+                .then(|| start_of(&replica, &message.topic))
+                .flatten()
+                .unwrap_or_default(),
             topic: message.topic.as_str().to_owned(),
             qos: message.qos.value().into(),
             bytes: message.size.into(),
@@ -31,7 +49,7 @@ impl Perform<ListRetained> for Service {
         Ok(Retained {
             cluster_id: self.cluster_id(),
             applied: index.0,
-            messages: messages.collect(),
+            messages: scan::in_turn(move || messages.collect()).await?,
             next: page.next,
         })
     }

@@ -60,9 +60,9 @@ pub(super) fn refused(error: impl Display) -> Status {
     Status::failed_precondition(error.to_string())
 }
 
-/// Refuses what belongs to the behaviour `since`, until that is in force.
-pub(super) fn check_behaviour(replica: &Replica, since: u16, what: &str) -> Result<(), Status> {
-    if replica.behaviour() >= since {
+/// Refuses a feature of cluster version `since` until that version is in force.
+pub(super) fn check_cluster_version(replica: &Replica, since: u16, what: &str) -> Result<(), Status> {
+    if replica.cluster_version() >= since {
         return Ok(());
     }
     let release = release_with(since).unwrap_or("the newest release");

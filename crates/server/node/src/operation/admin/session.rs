@@ -221,6 +221,8 @@ mod tests {
             client_address: String::new(),
             voter: true,
             stays_learner: false,
+            placement: Default::default(),
+            standby_lag: None,
             boot: None,
             matched: None,
             silent: None,

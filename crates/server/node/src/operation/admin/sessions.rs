@@ -1,6 +1,6 @@
 //! Lists sessions and subscriptions a page at a time, and finds and ends one session.
 
-use quartet_access::{AccessList, Subject};
+use quartet_acl::{AccessList, Subject};
 use quartet_admin::Perform;
 use quartet_admin::access::Decision;
 use quartet_admin::sessions::{
@@ -157,7 +157,7 @@ fn may_receive(
     };
     let groups = replica.read(|broker| broker.registry().users().groups_of(principal.0.as_str()).to_vec());
     let subject = Subject::new(principal.0.as_str(), one.client_id.as_str()).in_groups(&groups);
-    let rights = ClientRights { list, subject, behaviour: replica.behaviour() };
+    let rights = ClientRights { list, subject, cluster_version: replica.cluster_version() };
     // A member of a group needs the right to its whole filter.
     let as_member = one.filter.is_shared().then(|| rights.subscribe(&one.filter, None));
     let decision = as_member.filter(|decision| !decision.allowed).unwrap_or_else(|| rights.receive(topic));

@@ -80,7 +80,7 @@ async fn change(
     }
     let before = read(replica).await;
     let wanted = settings::changed(&before, &request.assignments).map_err(refused)?;
-    settings::check_known(&wanted, replica.inspect(Broker::behaviour).await).map_err(refused)?;
+    settings::check_known(&wanted, replica.inspect(Broker::cluster_version).await).map_err(refused)?;
     if let Some(loss) = replica.read(|broker| lowering::loss(broker, &wanted)) {
         if !request.force {
             return Err(refused(format!(
@@ -107,7 +107,7 @@ async fn propose(replica: &Replica, wanted: &Settings) {
     let mut proposed: Option<Instant> = None;
     while read(replica).await != *wanted {
         if proposed.is_none_or(|at| at.elapsed() >= PROPOSE_AGAIN) {
-            let command = Configure::new(wanted.clone(), replica.inspect(Broker::behaviour).await);
+            let command = Configure::new(wanted.clone(), replica.inspect(Broker::cluster_version).await);
             replica.propose_cluster(&ClusterCommand::Configure(command));
             proposed = Some(Instant::now());
         }

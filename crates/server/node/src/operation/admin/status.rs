@@ -7,8 +7,9 @@ use quartet_admin::members::{self, Health};
 use quartet_admin::nodes::{
     self, Digests, GetMetrics, GetNode, KnownMember, ListNodes, Metrics, Node, Nodes, Verdict,
 };
+use quartet_admin::sites::ReplacedCluster;
 use quartet_broker::{Broker, DigestVerdict};
-use quartet_replica::{MemberStatus, Role};
+use quartet_replica::{MemberStatus, Predecessor, Role, Serving};
 use tonic::Status;
 
 use super::Service;
@@ -54,9 +55,15 @@ fn node(handle: &Handle, cluster_id: String) -> Node {
         address: member.peer_address.clone(),
         voter: member.voter,
         stays_learner: member.stays_learner,
+        site: member.placement.site.clone(),
+        witness: member.placement.is_witness,
+        standby: member.placement.is_standby,
+        preferred: member.placement.is_preferred,
+        standby_lag_milliseconds: member.standby_lag.map(milliseconds),
         client_address: member.client_address.clone(),
     });
     let backlog = handle.backlog.report(&handle.replica, &status.members, QUEUES);
+    let [alarms, notices] = handle.alarms.present(handle, &status, &backlog);
     let traffic = handle.metrics.traffic.sum();
     let per_second = |loads: [u64; 3]| loads.map(rates::per_second).to_vec();
     let [received_per_second, sent_per_second] =
@@ -69,6 +76,10 @@ fn node(handle: &Handle, cluster_id: String) -> Node {
         term: status.term,
         leader_id: status.leader.map_or(0, |node| node.0),
         last_log: status.last_log.0,
+        last_log_term: status.last_log_term,
+        date: handle.replica.read(Broker::date).0,
+        predecessors: status.predecessors.iter().cloned().map(replaced).collect(),
+        standing_by: status.serving == Serving::Standby,
         committed: status.committed.0,
         applied: status.applied.0,
         serving,
@@ -87,15 +98,16 @@ fn node(handle: &Handle, cluster_id: String) -> Node {
         digests: Some(digests(&status)),
         access_rules: status.access_rules.map(|rules| u32::try_from(rules).unwrap_or(u32::MAX)),
         short_of_disk: status.short_of_disk.iter().map(|node| node.0).collect(),
-        behaviour: status.behaviour.0.into(),
-        newest_behaviour: status.behaviour.1.into(),
+        cluster_version: status.cluster_version.0.into(),
+        newest_cluster_version: status.cluster_version.1.into(),
         upgrade_in_milliseconds: status.upgrade_in.map(milliseconds),
         messages_received: traffic.publishes_received,
         messages_sent: traffic.publishes_sent,
         received_per_second,
         sent_per_second,
         test_switches: quartet_replica::test_switches().into_iter().map(str::to_owned).collect(),
-        troubles: handle.troubles.present(handle, &status, &backlog),
+        alarms,
+        notices,
         backlog: Some(backlog),
         machine: Some(nodes::Machine {
             memory_bytes: handle.metrics.memory_used.get(),
@@ -106,6 +118,10 @@ fn node(handle: &Handle, cluster_id: String) -> Node {
         login_files: [handle.context.authentication.versions(), handle.certificates.revocation_lists()]
             .concat(),
     }
+}
+
+fn replaced(Predecessor { cluster_id, term, index, date, promoted_site }: Predecessor) -> ReplacedCluster {
+    ReplacedCluster { cluster_id: format!("{cluster_id:032x}"), term, index, date, promoted_site }
 }
 
 fn digests(status: &quartet_replica::Status) -> Digests {

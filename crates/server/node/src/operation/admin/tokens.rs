@@ -4,14 +4,18 @@ use quartet_admin::Perform;
 use quartet_admin::tokens::{
     AddToken, AddedToken, ListTokens, NewToken, RemoveToken, Token, TokenRole, Tokens,
 };
-use quartet_broker::{self as state, ApiToken, MAXIMUM_TOKENS, Obstacle, RegistryChange, Unchanged};
+use quartet_admin::users::UserFields;
+use quartet_broker::{
+    self as state, ApiToken, Capability, MAXIMUM_TOKENS, Obstacle, RegistryChange, Unchanged,
+};
 use tonic::Status;
 
 use super::clock::{Clock, rfc3339};
 use super::registry::Reach;
 use super::service::{Service, refused};
-use super::user_fields::check_name;
+use super::user_fields::{check_name, check_values};
 use crate::authentication::{api_token, secret};
+use crate::operation::admin::service::check_cluster_version;
 
 impl Perform<ListTokens> for Service {
     async fn perform(&self, _: ListTokens) -> Result<Tokens, Status> {
@@ -23,10 +27,23 @@ impl Perform<ListTokens> for Service {
 
 impl Perform<AddToken> for Service {
     async fn perform(&self, request: AddToken) -> Result<AddedToken, Status> {
-        let (NewToken { name, role, until }, clock, secret) =
+        let (NewToken { name, role, until, groups }, clock, secret) =
             (request.body, self.clock(), secret::generate());
         check_name("the name", &name).map_err(Status::invalid_argument)?;
+        if !groups.is_empty() {
+            check_cluster_version(self.replica(), Capability::Scopes.since(), "tokens for some groups")?;
+            let checked = match role {
+                TokenRole::Users => {
+                    check_values(&UserFields { groups: Some(groups.clone()), ..UserFields::default() })
+                }
+                TokenRole::Read | TokenRole::Write => {
+                    Err("only the role users can be limited to groups".to_owned())
+                }
+            };
+            checked.map_err(Status::invalid_argument)?;
+        }
         let token = ApiToken {
+            groups: groups.into_iter().map(Box::from).collect(),
             name: name.as_str().into(),
             role: match role {
                 TokenRole::Read => state::TokenRole::Read,
@@ -74,5 +91,11 @@ fn shown(token: &ApiToken, clock: Clock) -> Token {
         state::TokenRole::Write => TokenRole::Write,
         state::TokenRole::Users => TokenRole::Users,
     };
-    Token { name: token.name.to_string(), role, since: rfc3339(token.since), until: clock.end(token.until) }
+    Token {
+        name: token.name.to_string(),
+        role,
+        since: rfc3339(token.since),
+        until: clock.end(token.until),
+        groups: token.groups.iter().map(ToString::to_string).collect(),
+    }
 }

@@ -74,7 +74,7 @@ fn joined(answers: impl Iterator<Item = Result<Topics, String>>) -> Topics {
     Topics { branches, has_more, busiest, ..all }
 }
 
-/// One for each path, the busiest first.
+/// Adds up the branches that have the same path, and sorts the busiest first.
 fn summed(branches: Vec<Branch>) -> Vec<Branch> {
     let mut by_path = BTreeMap::<String, Branch>::new();
     for branch in branches {

@@ -1,6 +1,6 @@
 //! Checks what an operator says about a user, and makes an edit of it. Commands use the checks too, before they send anything.
 
-use quartet_access::Lookalike;
+use quartet_acl::Lookalike;
 use quartet_admin::users::UserFields;
 use quartet_broker::{SecretEdit, SecretHash, UserEdit};
 use quartet_packet::Utf8String;
@@ -8,7 +8,7 @@ use quartet_packet::Utf8String;
 use super::clock::Clock;
 use crate::authentication::password_hash::PasswordHash;
 use crate::authentication::scram_keys::ScramKeys;
-use crate::authentication::secret;
+use crate::authentication::{OPERATOR_PREFIX, secret};
 
 /// Bytes of a name, a group or a client id, and of a note or a secret. Every node keeps them in memory.
 const LONGEST_NAME: usize = 256;
@@ -17,22 +17,19 @@ const LONGEST_TEXT: usize = 1024;
 /// Most groups and client ids of one user. Each group is looked up for each message.
 const MOST_NAMES: usize = 64;
 
-/// The users of operators in the console begin with it.
-const CONSOLE: &str = "console:";
-
 /// Checks the fields of a user that may be new.
 ///
 /// # Errors
 /// The first fault. It has no secret.
 pub fn check(fields: &UserFields) -> Result<(), String> {
     check_name("the name", &fields.name)?;
-    if fields.name.starts_with(CONSOLE) {
-        return Err(format!("names that begin with {CONSOLE} are those of operators; take another"));
+    if fields.name.starts_with(OPERATOR_PREFIX) {
+        return Err(format!("names that begin with {OPERATOR_PREFIX} are those of operators; take another"));
     }
     check_values(fields)
 }
 
-/// The same without the name.
+/// Checks the fields of a user, except the name.
 pub(super) fn check_values(fields: &UserFields) -> Result<(), String> {
     for (what, names) in [("group", &fields.groups), ("client id", &fields.client_ids)] {
         if names.as_ref().is_some_and(|names| names.len() > MOST_NAMES) {
@@ -86,7 +83,7 @@ fn is_unseen(character: char) -> bool {
         || matches!(character, '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
-/// Whether hashing it takes milliseconds.
+/// Whether hashing the secret in `fields` takes milliseconds.
 #[must_use]
 pub fn is_slow(fields: &UserFields) -> bool {
     fields.password.is_some() || fields.scram && fields.secret.is_some()
@@ -101,6 +98,17 @@ pub fn hash_password(password: &str, scram: bool, beside: Option<&ScramKeys>) ->
         true => Ok(ScramKeys::beside(beside, password.as_bytes()).to_string()),
         false => PasswordHash::make(password.as_bytes()).map_err(|error| error.to_string()),
     }
+}
+
+/// Finds the existing hash that matches the secret in `fields`. A new hash would have another salt and close the user's connections.
+pub(super) fn same_secret<'a>(fields: &UserFields, present: &'a [SecretHash]) -> Option<&'a SecretHash> {
+    present.iter().find(|hash| match fields.password.as_ref().or(fields.secret.as_ref()) {
+        Some(given) => {
+            (!fields.scram || secret::scram_keys(hash).is_some())
+                && secret::is_hash_of(hash, given.as_bytes())
+        }
+        None => matches!(hash, SecretHash::Text(text) if Some(&**text) == fields.hash.as_deref()),
+    })
 }
 
 /// The hash of the secret in checked fields, if they have one.
@@ -118,7 +126,7 @@ pub(super) fn edit(fields: &UserFields, hash: Option<SecretHash>, clock: Clock) 
     let secret = hash.map(if fields.keep_secret { SecretEdit::IfNone } else { SecretEdit::Replace });
     Ok(UserEdit {
         name: fields.name.as_str().into(),
-        secret: secret.or(fields.no_secret.then_some(SecretEdit::EndAll)),
+        secret: secret.or((fields.no_secret && !fields.keep_secret).then_some(SecretEdit::EndAll)),
         groups: fields.groups.as_ref().map(|groups| groups.iter().collect()),
         is_disabled: fields.disabled,
         until: fields.until.as_ref().map(|until| clock.read_end(until)).transpose()?,

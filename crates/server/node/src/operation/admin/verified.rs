@@ -10,7 +10,7 @@ use base64::engine::general_purpose::STANDARD;
 use futures::future::join_all;
 use quartet_admin::users::{Done, TellVerified};
 use quartet_admin::{Address, Error, Perform};
-use quartet_broker::REGISTRY_SINCE;
+use quartet_broker::Capability;
 use quartet_replica::tick;
 use tonic::Status;
 
@@ -49,7 +49,9 @@ pub(crate) async fn tell(service: Arc<Service>) {
             () = tick(LOOK) => {}
             () = verified.has_untold.notified() => tokio::time::sleep(GATHER).await,
         }
-        if service.replica().behaviour() < REGISTRY_SINCE || verified.page(None, 1).is_empty() {
+        if !Capability::Registry.is_in(service.replica().cluster_version())
+            || verified.page(None, 1).is_empty()
+        {
             continue;
         }
         let (untold, status) = (verified.take_untold(), service.replica().status());

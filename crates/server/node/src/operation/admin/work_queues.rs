@@ -5,7 +5,7 @@ use quartet_admin::work_queues::{
     AddWorkQueue, ChangeWorkQueue, GetWorkQueue, ListWorkQueues, RemoveWorkQueue, WorkQueue, WorkQueues,
     WorkValues, Worker,
 };
-use quartet_broker::{Broker, CollectorKind, CollectorRules, JobKey, LinkChange, RECEIVERS_SINCE, WorkRules};
+use quartet_broker::{Broker, Capability, CollectorKind, CollectorRules, JobKey, LinkChange, WorkRules};
 use quartet_packet::{Topic, matches};
 use quartet_replica::Replica;
 use tonic::Status;
@@ -21,10 +21,10 @@ const KIND: CollectorKind = CollectorKind::Queue;
 /// With dead letters. Without them a job is tried for ever, so that its key keeps its order.
 const USUAL_ATTEMPTS: u32 = 5;
 
-/// As in Mosquitto.
+/// The default number of jobs in flight to one worker. It equals Mosquitto's in-flight window.
 const USUAL_WINDOW: u16 = 20;
 
-/// In seconds.
+/// The default pause before a job is retried, in seconds.
 const USUAL_PAUSE: u32 = 1;
 const USUAL_TIMEOUT: u32 = 300;
 
@@ -58,7 +58,9 @@ impl Perform<AddWorkQueue> for Service {
             broker
                 .receivers()
                 .work_queue(&name)
-                .map_or(broker.behaviour() >= RECEIVERS_SINCE, |queue| queue.rules.one_in_doubt)
+                .map_or(Capability::CommonGates.is_in(broker.cluster_version()), |queue| {
+                    queue.rules.one_in_doubt
+                })
         });
         let usual = WorkRules {
             one_in_doubt,

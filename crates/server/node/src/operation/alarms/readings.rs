@@ -1,9 +1,9 @@
 //! The numbers that show refusals, drops and stuck links, each with its words.
 
-use quartet_admin::troubles::TroubleKind::{
+use quartet_admin::alarms::AlarmKind::{
     ClientsRefused, LinkStuck, LoginServerDown, LoginsBusy, MessagesDropped, MessagesRefused,
 };
-use quartet_admin::troubles::{Trouble, TroubleKind};
+use quartet_admin::alarms::{Alarm, AlarmKind};
 use quartet_broker::{Broker, CollectorKind, Limit, MessageStream, Stall, Statistics, Undelivered};
 use quartet_replica::Replica;
 
@@ -14,7 +14,7 @@ use crate::operation::handle::Handle;
 use crate::operation::stalls;
 
 /// A kind, a subject, what is counted, and the remedy.
-type Words = (TroubleKind, &'static str, &'static str, &'static str);
+type Words = (AlarmKind, &'static str, &'static str, &'static str);
 
 const LONGEST_QUEUES: &str = "quartet backlog show has the longest queues, their limits and the budget";
 const SETTINGS: &str = "quartet settings shows the limit and changes it";
@@ -23,13 +23,13 @@ const CONFIGURATION: &str = "raise that limit, or add a node";
 /// The readings of the cluster, and those of this node.
 pub(super) fn of(handle: &Handle, node: &str) -> Vec<Reading> {
     let statistics = handle.replica.read(Broker::statistics);
-    let trouble = |(kind, subject, cause, remedy): Words| Trouble::new(kind, subject, cause, remedy);
+    let alarm = |(kind, subject, cause, remedy): Words| Alarm::new(kind, subject, cause, remedy);
     let has_happened = |(_, total): &(Words, u64)| *total > 0;
     let of_cluster = undelivered(&statistics).chain(at_limits(&statistics)).filter(has_happened);
     let of_node = qos0_dropped(handle).chain(kept_out(handle)).filter(has_happened);
     let mut readings: Vec<Reading> =
-        of_cluster.map(|(words, total)| Reading::Count(trouble(words), total)).collect();
-    readings.extend(of_node.map(|(words, total)| Reading::Count(trouble(words).on(node), total)));
+        of_cluster.map(|(words, total)| Reading::Count(alarm(words), total)).collect();
+    readings.extend(of_node.map(|(words, total)| Reading::Count(alarm(words).on(node), total)));
     readings.extend(handle.links.reports(&handle.replica).iter().flat_map(|link| of_link(link, node)));
     readings.extend(handle.replica.read(streams_giving_way));
     readings
@@ -42,8 +42,8 @@ pub(super) fn queue_names(replica: &Replica) -> Vec<String> {
         .read(|broker| broker.receivers().collector_names(CollectorKind::Queue).map(str::to_owned).collect())
 }
 
-/// A stall has a position, so that a worker which reconnects soon causes no trouble. This may read the disk.
-pub(super) fn stalled(replica: &Replica, name: &str) -> Option<(Trouble, u64)> {
+/// The alarm of a stalled work queue, with its position, so that a worker which reconnects soon raises no alarm. This may read the disk.
+pub(super) fn stalled(replica: &Replica, name: &str) -> Option<(Alarm, u64)> {
     let queue = replica.read(|broker| broker.inspect().work_view(name))?;
     let (cause, remedy) = stalls::in_words(replica, name, &queue)?;
     let position = match queue.stall? {
@@ -51,7 +51,7 @@ pub(super) fn stalled(replica: &Replica, name: &str) -> Option<(Trouble, u64)> {
         Stall::NoWorker => queue.progress.done,
     };
     let cause = format!("the work queue {name} makes no progress: {cause}");
-    Some((Trouble::new(TroubleKind::QueueStalled, name, cause, remedy), position))
+    Some((Alarm::new(AlarmKind::QueueStalled, name, cause, remedy), position))
 }
 
 fn failed_jobs(replica: &Replica, name: &str) -> Option<Reading> {
@@ -60,8 +60,8 @@ fn failed_jobs(replica: &Replica, name: &str) -> Option<Reading> {
         .filter(|total| *total > 0)?;
     let cause = format!("jobs whose last attempt has failed, and that the work queue {name} keeps");
     Some(Reading::Count(
-        Trouble::new(
-            TroubleKind::JobsFailed,
+        Alarm::new(
+            AlarmKind::JobsFailed,
             name,
             cause,
             format!("quartet queue jobs {name} --failed lists them"),
@@ -81,7 +81,7 @@ fn streams_giving_way(broker: &Broker) -> Vec<Reading> {
             stream.name
         );
         let remedy = "raise the budget, or give the stream a maximum that fits; see quartet backlog show";
-        Reading::Count(Trouble::new(TroubleKind::BacklogRoom, &stream.name, cause, remedy), stream.given_way)
+        Reading::Count(Alarm::new(AlarmKind::BacklogRoom, &stream.name, cause, remedy), stream.given_way)
     };
     streams.filter(|stream| stream.given_way > 0).map(reading).collect()
 }
@@ -139,7 +139,7 @@ fn at_limits(statistics: &Statistics) -> impl Iterator<Item = (Words, u64)> {
             Limit::SessionQueue | Limit::SharedQueue | Limit::UserQueue | Limit::DiskReserve => return None,
             Limit::BacklogBudget => {
                 let cause = "times that the budget of all queues made one refuse or drop messages";
-                return Some(((TroubleKind::BacklogRoom, limit.name(), cause, LONGEST_QUEUES), total));
+                return Some(((AlarmKind::BacklogRoom, limit.name(), cause, LONGEST_QUEUES), total));
             }
         };
         Some(((kind, limit.name(), cause, SETTINGS), total))
@@ -215,18 +215,18 @@ fn kept_out(handle: &Handle) -> impl Iterator<Item = (Words, u64)> {
 /// Every node sees the position of a link, whichever node runs it, or none. A paused link is meant to stand still.
 fn of_link(link: &LinkReport, node: &str) -> impl Iterator<Item = Reading> {
     let (view, name) = (&link.view, link.view.name.as_str());
-    let trouble = |kind, cause| Trouble::new(kind, name, cause, format!("see quartet link show {name}"));
+    let alarm = |kind, cause| Alarm::new(kind, name, cause, format!("see quartet link show {name}"));
     let stuck = (view.queued + view.inflight > 0 && !view.link.paused).then(|| {
         let seconds = STUCK_AFTER.as_secs();
         let cause = format!(
             "messages wait for the link {name}, and its target has taken none for {seconds} s or more"
         );
-        Reading::Position(trouble(LinkStuck, cause), view.position())
+        Reading::Position(alarm(LinkStuck, cause), view.position())
     });
     let refused = link.progress.as_ref().map(|progress| {
         let cause = format!("messages that the target of the link {name} has refused");
         let remedy = format!("quartet link refused {name} lists them");
-        Reading::Count(Trouble::new(MessagesRefused, name, cause, remedy).on(node), progress.refused)
+        Reading::Count(Alarm::new(MessagesRefused, name, cause, remedy).on(node), progress.refused)
     });
     stuck.into_iter().chain(refused)
 }

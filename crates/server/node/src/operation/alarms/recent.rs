@@ -1,22 +1,22 @@
-//! Turns numbers into troubles that end by themselves: a count that has risen lately, and a position that stands still.
+//! Turns numbers into alarms that end by themselves: a count that has risen lately, and a position that stands still.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use quartet_admin::troubles::Trouble;
+use quartet_admin::alarms::Alarm;
 
-/// A trouble is shown for this long after it last happened, so that a check each minute sees it.
+/// An alarm is shown for this long after it last happened, so that a check each minute sees it.
 const SHOWN_FOR: Duration = Duration::from_secs(60);
 
 /// A position that has not moved for this long is stuck. A link gives its target as long for an answer.
 pub(super) const STUCK_AFTER: Duration = Duration::from_secs(30);
 
-/// A number, and the trouble that it may show.
+/// A number, and the alarm that it may raise.
 pub(super) enum Reading {
-    /// How often something has happened. The cause of the trouble gets the recent count at its end.
-    Count(Trouble, u64),
+    /// How often something has happened. The recent count is appended to the alarm's cause.
+    Count(Alarm, u64),
     /// How far something has come that has to move on now.
-    Position(Trouble, u64),
+    Position(Alarm, u64),
 }
 
 type Key = (i32, Option<String>, String);
@@ -33,69 +33,69 @@ pub(super) struct Recent {
 
 /// Occurrences with less than [`SHOWN_FOR`] between them.
 struct Episode {
-    trouble: Trouble,
+    alarm: Alarm,
     count: u64,
     ends: Instant,
 }
 
 impl Recent {
-    /// Takes new readings, and returns the present troubles. `serves`: the node served before they were taken.
-    pub(super) fn look(&mut self, readings: Vec<Reading>, serves: bool, now: Instant) -> Vec<Trouble> {
+    /// Takes new readings, and returns the present alarms. `serves`: the node served before they were taken.
+    pub(super) fn look(&mut self, readings: Vec<Reading>, serves: bool, now: Instant) -> Vec<Alarm> {
         self.episodes.retain(|_, episode| now < episode.ends);
         let (totals, positions) = (std::mem::take(&mut self.totals), std::mem::take(&mut self.positions));
-        let mut troubles = Vec::new();
+        let mut alarms = Vec::new();
         for reading in readings {
             match reading {
-                Reading::Count(trouble, total) => {
-                    let key = trouble.key();
+                Reading::Count(alarm, total) => {
+                    let key = alarm.key();
                     // A count that has fallen has begun again, with a new runner of a link.
                     let risen = total.checked_sub(totals.get(&key).copied().unwrap_or(0)).unwrap_or(total);
-                    if risen > 0 && (self.has_served || trouble.node.is_some()) {
+                    if risen > 0 && (self.has_served || alarm.node.is_some()) {
                         let count = risen + self.episodes.get(&key).map_or(0, |episode| episode.count);
-                        self.episodes.insert(key.clone(), Episode { trouble, count, ends: now + SHOWN_FOR });
+                        self.episodes.insert(key.clone(), Episode { alarm, count, ends: now + SHOWN_FOR });
                     }
                     self.totals.insert(key, total);
                 }
                 // A node that does not serve may not see the position move.
                 Reading::Position(..) if !serves => {}
-                Reading::Position(trouble, position) => {
-                    let key = trouble.key();
+                Reading::Position(alarm, position) => {
+                    let key = alarm.key();
                     let same = positions.get(&key).filter(|(before, _)| *before == position);
                     let since = same.map_or(now, |(_, since)| *since);
                     self.positions.insert(key, (position, since));
-                    troubles.extend((now.duration_since(since) >= STUCK_AFTER).then_some(trouble));
+                    alarms.extend((now.duration_since(since) >= STUCK_AFTER).then_some(alarm));
                 }
             }
         }
         self.has_served |= serves;
-        troubles.extend(self.episodes.values().map(|Episode { trouble, count, ends }| Trouble {
-            cause: format!("{}: {count}", trouble.cause),
+        alarms.extend(self.episodes.values().map(|Episode { alarm, count, ends }| Alarm {
+            cause: format!("{}: {count}", alarm.cause),
             ends_in_milliseconds: u64::try_from(ends.duration_since(now).as_millis()).ok(),
-            ..trouble.clone()
+            ..alarm.clone()
         }));
-        troubles
+        alarms
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use quartet_admin::troubles::TroubleKind;
+    use quartet_admin::alarms::AlarmKind;
 
     use super::*;
 
-    fn dropped() -> Trouble {
-        Trouble::new(TroubleKind::MessagesDropped, "full", "dropped", "")
+    fn dropped() -> Alarm {
+        Alarm::new(AlarmKind::MessagesDropped, "full", "dropped", "")
     }
 
     /// The causes and the seconds left, after each reading at its second. The node serves from second 10 on.
     fn shown<const N: usize>(readings: [(u64, Option<Reading>); N]) -> [String; N] {
         let (mut recent, start) = (Recent::default(), Instant::now());
         readings.map(|(second, reading)| {
-            let troubles =
+            let alarms =
                 recent.look(Vec::from_iter(reading), second >= 10, start + Duration::from_secs(second));
             let words =
-                |one: &Trouble| format!("{} for {}", one.cause, one.ends_in_milliseconds.unwrap_or(0) / 1000);
-            troubles.iter().map(words).collect()
+                |one: &Alarm| format!("{} for {}", one.cause, one.ends_in_milliseconds.unwrap_or(0) / 1000);
+            alarms.iter().map(words).collect()
         })
     }
 
@@ -117,10 +117,10 @@ mod tests {
     }
 
     #[test]
-    fn the_past_that_a_start_replays_is_no_trouble() {
+    fn the_past_that_a_start_replays_is_no_alarm() {
         let readings = [(0, 500), (5, 700), (10, 800), (11, 801)];
-        let of = |trouble: Trouble| {
-            shown(readings.map(|(second, total)| (second, Some(Reading::Count(trouble.clone(), total)))))
+        let of = |alarm: Alarm| {
+            shown(readings.map(|(second, total)| (second, Some(Reading::Count(alarm.clone(), total)))))
         };
         assert_eq!(of(dropped()), ["", "", "", "dropped: 1 for 60"]);
         assert_eq!(of(dropped().on("node-1"))[0], "dropped: 500 for 60", "a node's own count has no past");

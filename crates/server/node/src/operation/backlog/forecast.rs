@@ -9,7 +9,7 @@ use std::time::Duration;
 /// The three spans of the present rate together.
 const SHORT: Duration = Duration::from_secs(30);
 
-/// The same for messages that come in bursts, up to two minutes apart. It bounds the samples.
+/// The window for messages that come in bursts, up to two minutes apart. It also bounds the samples that are kept.
 const LONG: Duration = Duration::from_secs(360);
 
 /// A shorter history shows no rate.

@@ -62,7 +62,7 @@ impl<S: Subscriber> Layer<S> for Repeats {
         let call = event.metadata().callsite();
         let left_out = self.calls.lock().entry(call).or_insert_with(|| RepeatedLine::new(now)).next(now);
         if let Some(left_out @ 1..) = left_out {
-            tracing::warn!(left_out, "so many lines like the next were left out");
+            tracing::warn!(left_out, "repetitions of the next log line were suppressed");
         }
         left_out.is_some()
     }

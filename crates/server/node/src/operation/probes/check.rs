@@ -71,9 +71,14 @@ pub(super) fn readiness(phase: Phase, serving: Serving, no_room: Option<NoRoom>)
     let at = match serving {
         Serving::Yes | Serving::Stopping => None,
         Serving::Forming => Some(0),
-        Serving::NoLeader => Some(1),
-        Serving::Behind | Serving::Sick(_) => Some(2),
-        Serving::BootNotApplied | Serving::FirstRules | Serving::AccessList => Some(3),
+        Serving::NoLeader | Serving::Behind | Serving::Sick(_) => {
+            Some(if serving.is_leaderless() { 1 } else { 2 })
+        }
+        Serving::BootNotApplied
+        | Serving::AskingMembers
+        | Serving::Standby
+        | Serving::FirstRules
+        | Serving::AccessList => Some(3),
     };
     let mut checks = chain(["joined", "leader", "applied", "boot"], at.map(|at| (at, serving.reason())));
     checks.push(match phase {

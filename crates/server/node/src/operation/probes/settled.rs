@@ -32,7 +32,11 @@ impl SettledServing {
         }
         self.latest = serving;
         // A sickness has lasted already, and the clients that it closes must not come back here.
-        if serving.is_yes() == reported.is_yes() || matches!(serving, Serving::Sick(_)) {
+        // A promotion is no passing moment either.
+        if serving.is_yes() == reported.is_yes()
+            || reported == Serving::Standby
+            || matches!(serving, Serving::Sick(_))
+        {
             self.reported = serving;
         }
     }

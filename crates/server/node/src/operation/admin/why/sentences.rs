@@ -2,7 +2,7 @@
 
 use quartet_admin::access::{Action, Decision};
 use quartet_admin::sessions::{Connection, SessionState, Subscription};
-use quartet_admin::why::{Finding, FindingLevel, Mishap, MishapKind, Mishaps};
+use quartet_admin::why::{ClientEvent, ClientEventKind, ClientEvents, Finding, FindingLevel};
 use quartet_broker::{QUEUE_PREFIX, SHARED_STREAM_PREFIX, STREAM_PREFIX, Undelivered};
 use quartet_packet::{Topic, TopicFilter, matches};
 
@@ -21,8 +21,10 @@ pub(super) struct ClientFacts<'a> {
     pub(super) topic: Option<&'a Topic>,
     pub(super) session: Option<&'a SessionState>,
     /// Each member, with its answer.
-    pub(super) nodes: Vec<(String, Option<Mishaps>)>,
+    pub(super) nodes: Vec<(String, Option<ClientEvents>)>,
     pub(super) queues_qos0: bool,
+    /// False if no subscription of anybody matches the topic.
+    pub(super) has_receivers: bool,
     /// Whether the node that has read the session has a leader, and does not lag.
     pub(super) is_current: bool,
     pub(super) decide: &'a Decide<'a>,
@@ -50,29 +52,32 @@ impl ClientFacts<'_> {
         }
         let mut found = vec![self.whereabouts()];
         found.extend(self.last_end());
-        found.extend(self.mishaps().into_iter().filter_map(|(node, mishap)| self.refusal(node, mishap)));
+        found.extend(self.deleted_session());
+        found.extend(self.client_events().into_iter().filter_map(|(node, event)| self.refusal(node, event)));
         if let Some(session) = self.session {
             found.extend(self.subscriptions(session));
             found.extend(self.waiting(session));
             found.extend(missed(session));
         }
+        found.extend(self.dropped_for_slowness());
+        found.extend(self.unheard());
         found.extend(self.rules());
         found.extend(self.gaps());
         found
     }
 
-    /// Those of all nodes, the newest first.
-    fn mishaps(&self) -> Vec<(&str, &Mishap)> {
+    /// The client's events from all nodes, newest first.
+    fn client_events(&self) -> Vec<(&str, &ClientEvent)> {
         let answers = self.nodes.iter().filter_map(|(name, answer)| Some((name.as_str(), answer.as_ref()?)));
         let mut all = Vec::from_iter(
-            answers.flat_map(|(name, answer)| answer.mishaps.iter().map(move |mishap| (name, mishap))),
+            answers.flat_map(|(name, answer)| answer.client_events.iter().map(move |event| (name, event))),
         );
-        all.sort_by_key(|(_, mishap)| mishap.ago);
+        all.sort_by_key(|(_, event)| event.ago);
         all
     }
 
-    fn own_mishaps(&self) -> impl Iterator<Item = (&str, &Mishap)> {
-        self.mishaps().into_iter().filter(|(_, mishap)| mishap.client_id == self.client_id)
+    fn own_events(&self) -> impl Iterator<Item = (&str, &ClientEvent)> {
+        self.client_events().into_iter().filter(|(_, event)| event.client_id == self.client_id)
     }
 
     /// For how long, and from where.
@@ -124,14 +129,14 @@ impl ClientFacts<'_> {
     fn last_end(&self) -> Option<Finding> {
         let is_connected = self.session.is_some_and(|session| session.connection.is_some());
         let last = self
-            .own_mishaps()
-            .find(|(_, mishap)| matches!(mishap.kind, MishapKind::Left | MishapKind::Ended));
-        let Some((node, mishap)) = last else {
+            .own_events()
+            .find(|(_, event)| matches!(event.kind, ClientEventKind::Left | ClientEventKind::Ended));
+        let Some((node, event)) = last else {
             let reach =
                 self.nodes.iter().filter_map(|(_, answer)| Some(answer.as_ref()?.reach)).min().unwrap_or(0);
             let text = match self.session {
                 _ if is_connected => return None,
-                None if self.own_mishaps().next().is_some() => return None,
+                None if self.own_events().next().is_some() => return None,
                 Some(_) => "No node remembers how its last connection ended. Its node has stopped since, or it was long ago.".to_owned(),
                 None => format!(
                     "No node has seen this client id in the last {}. Check the id. If the client fails before its CONNECT, \
@@ -142,58 +147,66 @@ impl ClientFacts<'_> {
             return Some(finding(Note, text));
         };
         let which = if is_connected { "The connection before" } else { "Its last connection" };
-        let when = format!("{which} ended {} ago at {node}", span(mishap.ago));
-        let again = if mishap.times > 1 {
-            format!(" That has happened {} times there.", mishap.times)
+        let when = format!("{which} ended {} ago at {node}", span(event.ago));
+        let again = if event.times > 1 {
+            format!(" That has happened {} times there.", event.times)
         } else {
             String::new()
         };
-        Some(match mishap.kind {
-            MishapKind::Left => finding(Note, format!("{when}: the client sent DISCONNECT.")),
-            _ => {
-                finding(if is_connected { Note } else { Problem }, format!("{when}: {}.{again}", mishap.why))
-            }
+        Some(match event.kind {
+            ClientEventKind::Left => finding(Note, format!("{when}: the client sent DISCONNECT.")),
+            _ => finding(if is_connected { Note } else { Problem }, format!("{when}: {}.{again}", event.why)),
         })
     }
 
-    fn refusal(&self, node: &str, mishap: &Mishap) -> Option<Finding> {
-        let Mishap { client_id, user, address, why, .. } = mishap;
-        let when = match mishap.times {
-            1 => format!("{} ago at {node}", span(mishap.ago)),
-            times => format!("{times} times at {node}, last {} ago", span(mishap.ago)),
+    /// The counts of missed messages are deleted with their session, so only the logs still have them.
+    fn deleted_session(&self) -> Option<Finding> {
+        let was_connected = self
+            .own_events()
+            .any(|(_, event)| matches!(event.kind, ClientEventKind::Left | ClientEventKind::Ended));
+        let text = "Its session has expired or was clean. If messages were queued for it, the log of each node says \
+                    \"messages were dropped\", with their number and the reason.";
+        (was_connected && self.session.is_none()).then(|| finding(Note, text))
+    }
+
+    fn refusal(&self, node: &str, event: &ClientEvent) -> Option<Finding> {
+        let ClientEvent { client_id, user, address, why, .. } = event;
+        let when = match event.times {
+            1 => format!("{} ago at {node}", span(event.ago)),
+            times => format!("{times} times at {node}, last {} ago", span(event.ago)),
         };
-        let to = mishap.topic.as_ref().map(|topic| format!(" to {topic:?}")).unwrap_or_default();
+        let to = event.topic.as_ref().map(|topic| format!(" to {topic:?}")).unwrap_or_default();
         let rule = |action| {
-            let topic = mishap.topic.as_ref().filter(|_| mishap.is_denial);
+            let topic = event.topic.as_ref().filter(|_| event.is_denial);
             match topic.and_then(|topic| (self.decide)(user, client_id, action, topic)) {
                 Some(Decision { allowed: false, reason }) => format!(" It is denied {reason}."),
-                Some(_) => " The access list allows it now.".to_owned(),
+                Some(_) => " The ACL allows it now.".to_owned(),
                 None => String::new(),
             }
         };
-        let text = match mishap.kind {
-            MishapKind::Left | MishapKind::Ended => return None,
-            MishapKind::ConnectRefused => {
+        let text = match event.kind {
+            ClientEventKind::Left | ClientEventKind::Ended => return None,
+            ClientEventKind::ConnectRefused => {
                 format!("Its CONNECT from {address} {} was refused {when}: {why}.", as_user(user))
             }
-            MishapKind::SubscribeRefused => {
+            ClientEventKind::SubscribeRefused => {
                 format!("Its SUBSCRIBE{to} was refused {when}: {why}.{}", rule(Action::Subscribe))
             }
-            MishapKind::PublishRefused => format!(
+            ClientEventKind::PublishRefused => format!(
                 "A PUBLISH of {client_id:?}{to} was refused {when}: {why}.{} At QoS 0, and before MQTT 5.0, a publisher is not told.",
                 rule(Action::Publish)
             ),
-            MishapKind::WillDenied => {
+            ClientEventKind::WillDenied => {
                 format!("Its will{to} was denied {when}, and is not published.{}", rule(Action::Publish))
             }
-            MishapKind::TooLarge => {
+            ClientEventKind::TooLarge => {
                 format!(
                     "A message for it was dropped {when}: it was larger than the Maximum Packet Size that the client has set."
                 )
             }
         };
         let is_past =
-            *client_id == self.client_id && self.connected().is_some_and(|(lasts, _)| *lasts < mishap.ago);
+            *client_id == self.client_id && self.connected().is_some_and(|(lasts, _)| *lasts < event.ago);
         Some(finding(if is_past { Note } else { Problem }, text))
     }
 
@@ -252,6 +265,19 @@ impl ClientFacts<'_> {
             let waiting = format!("{} ({})", count(queue.messages, "message"), words::bytes(queue.bytes));
             found.push(finding(Note, format!("Its queue keeps {waiting} {until}.")));
         }
+        let shares = session
+            .subscriptions
+            .iter()
+            .filter_map(|one| Some((&one.filter, one.share.as_ref().filter(|share| share.messages > 0)?)));
+        found.extend(shares.take(NAMED).map(|(filter, share)| {
+            finding(
+                Note,
+                format!(
+                    "{filter:?} keeps {} until a member is connected and has room.",
+                    count(share.messages, "message")
+                ),
+            )
+        }));
         if unanswered > 0 {
             found.push(finding(Note, format!("It has not finished {}.", count(unanswered, "handshake"))));
         }
@@ -260,8 +286,8 @@ impl ClientFacts<'_> {
         }
         let was_away = is_away
             || self
-                .own_mishaps()
-                .any(|(_, mishap)| matches!(mishap.kind, MishapKind::Left | MishapKind::Ended));
+                .own_events()
+                .any(|(_, event)| matches!(event.kind, ClientEventKind::Left | ClientEventKind::Ended));
         if session.session_expiry == 0 {
             let text = "Its session ends with its connection, so it misses all that is published while it is away. \
                         To keep that, let it connect without Clean Start or Clean Session, and in MQTT 5.0 with a Session Expiry Interval.";
@@ -274,9 +300,34 @@ impl ClientFacts<'_> {
         found
     }
 
-    /// What the access list says of the topic, or of the session's filters.
+    fn dropped_for_slowness(&self) -> Option<Finding> {
+        let dropped =
+            self.nodes.iter().filter_map(|(_, answer)| answer.as_ref()).map(|answer| answer.dropped).sum();
+        let remedy = "To keep such messages, publish and subscribe at QoS 1 or 2.";
+        (dropped > 0).then(|| {
+            finding(
+                Problem,
+                format!(
+                    "It has missed {} at QoS 0, dropped because it read too slowly. {remedy}",
+                    count(dropped, "message")
+                ),
+            )
+        })
+    }
+
+    fn unheard(&self) -> Option<Finding> {
+        let topic = self.topic.filter(|_| !self.has_receivers)?.as_str();
+        Some(finding(
+            Problem,
+            format!(
+                "Nobody subscribes to {topic:?}. A message to it is acknowledged, and is kept only with RETAIN."
+            ),
+        ))
+    }
+
+    /// What the ACL says of the topic, or of the session's filters.
     fn rules(&self) -> Vec<Finding> {
-        let remembered = || self.own_mishaps().next().map(|(_, mishap)| mishap.user.as_str());
+        let remembered = || self.own_events().next().map(|(_, event)| event.user.as_str());
         let Some(user) = self.session.map(SessionState::user).or_else(remembered) else { return Vec::new() };
         let decide = |action, topic: &str| (self.decide)(user, self.client_id, action, topic);
         let Some(topic) = self.topic.map(Topic::as_str) else {
@@ -307,6 +358,24 @@ impl ClientFacts<'_> {
         let stale = (!self.is_current)
             .then(|| "The node that answers has no leader or lags, so this may be out of date.".to_owned());
         silent.chain(stale).map(|text| finding(Note, text)).collect()
+    }
+}
+
+pub(super) fn of_user(name: &str, sessions: u64, clients: &[String]) -> Finding {
+    match clients {
+        [] => finding(
+            Problem,
+            format!(
+                "The user {name:?} has no session, and no node remembers a client with that name. Check the name."
+            ),
+        ),
+        _ => finding(
+            Note,
+            format!(
+                "The user {name:?} has {}. Among its client ids are {clients:?}.",
+                count(sessions, "session")
+            ),
+        ),
     }
 }
 
@@ -385,12 +454,13 @@ mod tests {
                 session: Some(&session),
                 nodes: vec![("node-1".to_owned(), answer)],
                 queues_qos0: false,
+                has_receivers: true,
                 is_current: true,
                 decide: &|_, _, _, _| None,
             };
             facts.whereabouts().level
         };
-        assert_eq!([level(Some(Mishaps::default())), level(None)], [Fine, Note]);
+        assert_eq!([level(Some(ClientEvents::default())), level(None)], [Fine, Note]);
     }
 
     #[test]
