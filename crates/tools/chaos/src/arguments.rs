@@ -42,7 +42,7 @@ pub struct Arguments {
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=9), conflicts_with = "targets")]
     pub nodes: u16,
 
-    /// The program of a node of the new cluster, such as another release; repeat it, and the nodes take them in turn [default: this one]
+    /// Binary for the nodes of the new cluster, such as another release; if repeated, the nodes use them in turn [default: this one]
     #[arg(long = "program", value_name = "FILE", conflicts_with = "targets")]
     pub programs: Vec<PathBuf>,
 
@@ -95,7 +95,7 @@ pub struct Arguments {
     #[arg(long, value_name = "N", default_value_t = Plan::default().rate)]
     pub rate: u32,
 
-    /// Most messages in flight of one publisher
+    /// Maximum number of messages in flight per publisher
     #[arg(long, value_name = "N", default_value_t = Plan::default().window)]
     pub window: u16,
 
@@ -103,7 +103,7 @@ pub struct Arguments {
     #[arg(long, value_name = "BYTES", default_value_t = Plan::default().size)]
     pub size: usize,
 
-    /// How long a connection lasts on average before its client cuts it at the next drawn step
+    /// How long a connection lasts on average before its client cuts it at a randomly chosen protocol step
     #[arg(long, value_name = "TIME", default_value = "3s", value_parser = parse_duration)]
     pub hop: Duration,
 
@@ -115,7 +115,7 @@ pub struct Arguments {
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = parse_duration)]
     pub recovery: Duration,
 
-    /// How long finishing may take. Handshakes that are open after that count as left in flight
+    /// How long clients may take to finish after the faults end. Handshakes that are still open then count as left in flight
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = parse_duration)]
     pub drain: Duration,
 

@@ -13,7 +13,7 @@
 //! ```
 //!
 //! A message without acknowledgement may come once or never. Duplicates and wrong order are judged by the order of the
-//! deliveries alone, never by clocks.
+//! deliveries alone, never by clocks. Only from the loss of a main site until its saved messages are published, both are allowed.
 
 mod duplicated;
 mod gaps;
@@ -27,14 +27,24 @@ pub use gaps::{Gap, Gaps, longest_within, of as gaps};
 pub use lost::missing;
 pub use verdict::{Property, Verdict, Violation, Violations};
 
-use crate::history::{History, Observation};
+use crate::history::{History, Observation, PROMOTION};
 
 /// Judges a finished run. During a run, messages on their way would count as lost.
 pub fn judge(history: &History) -> Verdict {
     let (sent, acknowledged) = history.counts();
     let noted = |property, all: &[Observation]| Violations::of(property, all.iter().map(Violation::from));
+    let promotions = || history.faults.iter().filter(|fault| fault.kind == PROMOTION);
+    let counts = |found: &Violation| {
+        promotions().all(|fault| found.at < fault.began || fault.ended.is_some_and(|ended| found.at > ended))
+    };
     Verdict {
         sent,
+        allowed_by_promotions: promotions().next().map(|_| {
+            duplicated::find(history)
+                .chain(out_of_order::find(history))
+                .filter(|found| !counts(found))
+                .count() as u64
+        }),
         acknowledged,
         delivered: history.arrivals(),
         repeated: history.at_least_once.then(|| duplicated::find(history).count() as u64),
@@ -42,9 +52,9 @@ pub fn judge(history: &History) -> Verdict {
             Violations::of(Property::Lost, lost::find(history)),
             Violations::of(
                 Property::Duplicated,
-                duplicated::find(history).take_while(|_| !history.at_least_once),
+                duplicated::find(history).take_while(|_| !history.at_least_once).filter(counts),
             ),
-            Violations::of(Property::OutOfOrder, out_of_order::find(history)),
+            Violations::of(Property::OutOfOrder, out_of_order::find(history).filter(counts)),
             Violations::of(Property::Phantom, phantom::find(history)),
             noted(Property::SessionLost, &history.sessions),
             noted(Property::Forbidden, &history.forbidden),

@@ -13,12 +13,14 @@ mod local;
 mod loop_disk;
 mod owner;
 mod process;
+mod site_layout;
 mod targets;
 mod wires;
 
 pub use ailment::Ailment;
 pub use local::LocalCluster;
 pub use owner::has_socket;
-pub use process::{send_signal, server_command};
+pub use process::{STOP_TIMEOUT, ServerProcess, describe_exit, send_signal};
+pub use site_layout::SiteLayout;
 pub use targets::{TargetBrokers, TargetCommands};
 pub use wires::{WireState, Wires};

@@ -15,9 +15,10 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 use crate::brokers::Brokers;
-use crate::cluster::{LocalCluster, TargetBrokers};
+use crate::cluster::{LocalCluster, SiteLayout, TargetBrokers};
 use crate::history::History;
 use crate::inspection::{Inspection, SessionInspector};
+use crate::plan::Scenario;
 use crate::run::run_inspected;
 use crate::{Arguments, Error, Outcome, Plan, Progress, history_file, plot, report};
 
@@ -60,15 +61,26 @@ async fn try_run(arguments: &Arguments, quartet: &QuartetBinary) -> Result<bool,
         progress.close();
         return conclude(&outcome?, &plan, arguments, None);
     }
+    let nodes = match (plan.scenario, plan.scenario.layout().map(SiteLayout::sizes)) {
+        // The default is the size of one site.
+        (Scenario::Standby, _) if arguments.nodes == 3 => 6,
+        (_, Some(sizes @ [few, many])) if !sizes.contains(&arguments.nodes) => {
+            return Err(Error::Usage(format!(
+                "--nodes {}: this scenario has {few} or {many}",
+                arguments.nodes
+            )));
+        }
+        _ => arguments.nodes,
+    };
     let directory = directory(arguments, plan.seed)?;
-    let said = format!("seed {}; {} nodes in {}", plan.seed, arguments.nodes, directory.display());
+    let said = format!("seed {}; {} nodes in {}", plan.seed, nodes, directory.display());
     progress.message(&said);
     let programs = match arguments.programs.is_empty() {
         true => std::slice::from_ref(&quartet.program),
         false => &arguments.programs,
     };
 
-    let local = Arc::new(LocalCluster::start_with(&directory, programs, arguments.nodes, "", plan.scenario)?);
+    let local = Arc::new(LocalCluster::start_with(&directory, programs, nodes, "", plan.scenario)?);
     let inspection = Inspection { inspector: &*quartet.inspector, nodes: local.grpc() };
     let brokers: Arc<dyn Brokers> = Arc::clone(&local) as Arc<dyn Brokers>;
     let outcome = run_inspected(brokers, &plan, &progress, stop, Some(&inspection)).await;

@@ -15,7 +15,7 @@ pub enum Error {
         waiting: usize,
         /// Number of all clients.
         clients: usize,
-        /// How long they tried, in seconds.
+        /// How long the clients tried, in seconds.
         seconds: u64,
         /// The last error of one of them.
         last: String,
@@ -26,7 +26,7 @@ pub enum Error {
     /// A file or directory cannot be used.
     #[error("{}: {cause}; choose another place with --dir DIR", path.display())]
     File {
-        /// Its path.
+        /// The path of the file or directory.
         path: PathBuf,
         /// The system's error.
         cause: std::io::Error,

@@ -15,7 +15,7 @@ pub type Micros = u64;
 
 /// The result of a publication, as its publisher knows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fate {
+pub enum PublishResult {
     /// The handshake is open.
     Open,
     /// PUBCOMP or PUBACK came at this time, so every subscriber must get the message.
@@ -31,10 +31,10 @@ pub enum Fate {
 pub struct Sent {
     /// Number of the publisher's topic.
     pub topic: u8,
-    /// When it was first sent.
+    /// When the message was first sent.
     pub at: Micros,
     /// The result.
-    pub fate: Fate,
+    pub result: PublishResult,
 }
 
 /// The messages of one publisher.
@@ -49,14 +49,14 @@ pub struct PublisherHistory {
 pub struct Arrival {
     /// The message's name.
     pub message: MessageName,
-    /// When it came.
+    /// When the message came.
     pub at: Micros,
 }
 
 /// The deliveries to one subscriber.
 #[derive(Clone, Debug, Default)]
 pub struct SubscriberHistory {
-    /// Whether its filters match, by publisher and topic.
+    /// Whether the subscriber's filters match, by publisher and topic.
     pub subscribed: Vec<Vec<bool>>,
     /// In the order of their arrival.
     pub arrivals: Vec<Arrival>,
@@ -81,7 +81,7 @@ pub struct Job {
     pub message: MessageName,
     /// The number of the subscriber.
     pub worker: u16,
-    /// When it came.
+    /// When the job reached the worker.
     pub began: Micros,
     /// When PUBREL came.
     pub released: Option<Micros>,
@@ -98,14 +98,17 @@ pub struct Observation {
     pub said: String,
 }
 
+/// The kind of the fault in which a standby is promoted with a loss.
+pub(crate) const PROMOTION: &str = "promotion";
+
 /// An injected fault.
 #[derive(Clone, Debug, Serialize)]
 pub struct Fault {
-    /// Its kind in one word.
+    /// The fault's kind in one word.
     pub kind: &'static str,
     /// The description.
     pub said: String,
-    /// When it began.
+    /// When the fault began.
     pub began: Micros,
     /// When every node served again after the fault was undone; none while it lasts.
     pub ended: Option<Micros>,
@@ -131,7 +134,7 @@ pub struct ConnectionCounts {
     pub accepted: u64,
     /// Cut by the client on purpose.
     pub cut: u64,
-    /// Those of `cut` that stayed open until the next connection took the session over.
+    /// How many of the `cut` connections stayed open until the next connection took the session over.
     pub taken_over: u64,
     /// Ended by the broker, the network or silence.
     pub lost: u64,
@@ -185,14 +188,14 @@ impl History {
     pub fn send(&mut self, publisher: u16, topic: u8, at: Micros) -> MessageName {
         let sent = &mut self.publishers[usize::from(publisher)].sent;
         let number = u32::try_from(sent.len()).unwrap_or(u32::MAX);
-        sent.push(Sent { topic, at, fate: Fate::Open });
+        sent.push(Sent { topic, at, result: PublishResult::Open });
         MessageName { publisher, topic, number }
     }
 
     /// Records the result of a publication.
-    pub fn settle(&mut self, message: MessageName, fate: Fate) {
+    pub fn settle(&mut self, message: MessageName, result: PublishResult) {
         if let Some(sent) = self.publishers[usize::from(message.publisher)].sent.get_mut(number(message)) {
-            sent.fate = fate;
+            sent.result = result;
         }
     }
 
@@ -211,7 +214,7 @@ impl History {
     pub fn counts(&self) -> (u64, u64) {
         let all = self.publishers.iter().flat_map(|publisher| &publisher.sent);
         all.fold((0, 0), |(sent, acknowledged), message| {
-            (sent + 1, acknowledged + u64::from(matches!(message.fate, Fate::Acknowledged(_))))
+            (sent + 1, acknowledged + u64::from(matches!(message.result, PublishResult::Acknowledged(_))))
         })
     }
 

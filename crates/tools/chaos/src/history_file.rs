@@ -3,7 +3,7 @@
 use std::io::{self, Write};
 
 use crate::client::MessageName;
-use crate::history::{Arrival, Fate, History};
+use crate::history::{Arrival, History, PublishResult};
 
 /// Writes one client after the other. The deliveries to a subscriber are in the order of their arrival.
 pub(crate) fn write(history: &History, mut out: impl Write) -> io::Result<()> {
@@ -12,7 +12,7 @@ pub(crate) fn write(history: &History, mut out: impl Write) -> io::Result<()> {
         for (number, sent) in (0..).zip(&sender.sent) {
             let message = MessageName { publisher, topic: sent.topic, number };
             writeln!(out, "{},p{publisher},sent,{message}", sent.at)?;
-            if let Fate::Acknowledged(at) = sent.fate {
+            if let PublishResult::Acknowledged(at) = sent.result {
                 writeln!(out, "{at},p{publisher},acknowledged,{message}")?;
             }
         }
@@ -33,7 +33,7 @@ mod tests {
     fn each_event_has_a_line() {
         let mut history = History::new(1, vec![vec![vec![true, true]]]);
         let message = history.send(0, 1, 10);
-        history.settle(message, Fate::Acknowledged(20));
+        history.settle(message, PublishResult::Acknowledged(20));
         history.arrive(0, message, 15);
         history.send(0, 0, 30);
         let mut out = Vec::new();

@@ -16,6 +16,7 @@ mod partition;
 mod pause;
 mod rolling_restart;
 mod sick;
+mod site;
 mod witness;
 
 use std::sync::Arc;
@@ -60,9 +61,9 @@ pub(crate) trait Nemesis: Send {
     fn said(&self) -> String;
     /// Begins the fault.
     fn inflict<'a>(&'a mut self, context: &'a FaultContext) -> BrokerAction<'a>;
-    /// How long it lasts.
+    /// How long the fault lasts.
     fn lasts(&self) -> Duration;
-    /// Undoes it. Called once, even after an error.
+    /// Undoes the fault. Called once, even after an error.
     fn undo<'a>(&'a mut self, context: &'a FaultContext) -> BrokerAction<'a>;
 }
 
@@ -86,6 +87,8 @@ pub(crate) fn kinds(plan: &Plan, brokers: &dyn Brokers) -> (Vec<Draw>, Vec<&'sta
         Scenario::PowerCut => {
             return only(&kill::POWER_CUTS, is_local, "power-cut (needs nodes of its own)");
         }
+        Scenario::Rooms => return only(&site::ROOMS, is_local, "rooms (needs nodes of its own)"),
+        Scenario::Standby => return only(&site::STANDBY, is_local, "standby (needs nodes of its own)"),
         Scenario::Broadcast => return (vec![broadcast::draw], Vec::new()),
         _ => {}
     }
@@ -209,8 +212,15 @@ pub(crate) async fn all_serve(context: &FaultContext) -> bool {
     futures::future::join_all(waits).await.into_iter().all(|serves| serves)
 }
 
-/// Checks whether a node accepts a client; the client leaves no session.
+/// Checks whether a node accepts a client; the client leaves no session. A standby only has to follow the log.
 async fn serves(context: &FaultContext, node: usize) -> Result<(), String> {
+    if let Some(local) = context.brokers.local().filter(|local| local.stands_by(node)) {
+        return local
+            .command(node, &["cluster", "wait", "--timeout", "3s"])
+            .await
+            .map(drop)
+            .map_err(|error| error.to_string());
+    }
     let ask = async {
         let mut connection = connect(&context.run.addresses[node], Version::V3_1_1).await?;
         let client_id = Utf8String::try_from(context.run.name.probe(node)).unwrap_or_default();

@@ -8,13 +8,13 @@ use quartet_packet::{Publish, PublishProperty};
 /// The name of the stream, and of the work queue.
 pub const COLLECTOR: &str = "chaos";
 
-/// Their filter, which matches the topics of all runs.
+/// The filter of the stream and the work queue, which matches the topics of all runs.
 pub const COLLECTED: &str = "chaos/#";
 
 /// Long enough to cross faults.
 pub(crate) const DELAY: Duration = Duration::from_secs(2);
 
-/// What the messages of a run pass.
+/// What the messages of a run pass through.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Passage {
     /// Subscribers come late, and read the stream `chaos` from its beginning

@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::ValueEnum;
 use quartet_packet::{QoS, Version};
 
+use crate::cluster::SiteLayout;
 use crate::run_state::Load;
 use crate::{Error, Passage};
 
@@ -18,20 +19,34 @@ pub enum Scenario {
     Pause,
     /// Links between nodes are cut, in one direction or both, or made slow
     Partition,
-    /// Every node in turn is stopped in order and started again
+    /// Every node in turn is stopped gracefully and started again
     RollingRestart,
     /// All clients go to another node at once; the nodes are left alone
     ClientHop,
     /// All of the above
     All,
-    /// One node is half alive: behind a one-way firewall, with a slow or a full disk, or with a wrong clock
+    /// One node partly fails: behind a one-way firewall, with a slow or a full disk, or with a wrong clock
     Sick,
-    /// One client sends many messages to thousands of absent ones
+    /// One client sends many messages to thousands of offline clients
     Broadcast,
     /// Nodes lose their power, and all that they have not synced; needs root
     PowerCut,
+    /// Two server rooms and a witness, 50 ms apart: each site dies or is cut off, and returns
+    Rooms,
+    /// A standby site, 50 ms away: it is cut off, switched to, and promoted while the main site is lost, which then returns
+    Standby,
     /// No fault, for comparison
     None,
+}
+
+impl Scenario {
+    pub(crate) fn layout(self) -> Option<SiteLayout> {
+        match self {
+            Self::Rooms => Some(SiteLayout::Rooms),
+            Self::Standby => Some(SiteLayout::Standby),
+            _ => None,
+        }
+    }
 }
 
 /// The plan.
@@ -119,6 +134,12 @@ impl Plan {
         if self.scenario == Scenario::ClientHop && self.hop.is_none() {
             return wrong(
                 "--no-hop contradicts --scenario client-hop: for no faults, use --scenario none".to_owned(),
+            );
+        }
+        if self.scenario == Scenario::Standby && self.passage.is_some() {
+            return wrong(
+                "--through cannot be judged with --scenario standby, which leaves gaps and repeats jobs"
+                    .to_owned(),
             );
         }
         if self.size > MAXIMUM_SIZE {

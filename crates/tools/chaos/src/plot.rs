@@ -237,7 +237,7 @@ fn escaped(words: &str) -> String {
 mod tests {
     use super::*;
     use crate::checker;
-    use crate::history::{Fate, Fault};
+    use crate::history::{Fault, PublishResult};
 
     fn outcome(messages: u64) -> Outcome {
         let mut history = History::new(1, vec![vec![vec![true, true]]]);
@@ -245,7 +245,7 @@ mod tests {
         for number in 0..messages {
             let at = number * 10_000;
             let message = history.send(0, 0, at);
-            history.settle(message, Fate::Acknowledged(at + 3_000));
+            history.settle(message, PublishResult::Acknowledged(at + 3_000));
             history.arrive(0, message, at + 2_000);
         }
         let said = "node 1 <killed>".to_owned();

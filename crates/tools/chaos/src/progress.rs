@@ -6,10 +6,11 @@
 //! ```
 
 use std::convert::Infallible;
-use std::io::{IsTerminal, Write};
+use std::io::Write;
 use std::time::Duration;
 
 use anstyle::{AnsiColor, Style};
+use indicatif::ProgressBar;
 use parking_lot::Mutex;
 use quartet_units::grouped;
 use tokio::time::sleep;
@@ -37,6 +38,8 @@ enum Output {
 #[derive(Debug)]
 pub struct Progress {
     output: Output,
+    /// Draws the status line on a terminal.
+    spinner: ProgressBar,
     /// The current fault.
     fault: Mutex<Option<String>>,
     began: tokio::time::Instant,
@@ -45,16 +48,17 @@ pub struct Progress {
 impl Progress {
     /// Writes to standard error, in the form for a terminal or a pipe.
     pub fn on_stderr() -> Self {
-        Self::to(if std::io::stderr().is_terminal() { Output::Terminal } else { Output::Pipe })
+        let spinner = ProgressBar::new_spinner();
+        Self::to(if spinner.is_hidden() { Output::Pipe } else { Output::Terminal }, spinner)
     }
 
     /// Writes nothing.
     pub fn silent() -> Self {
-        Self::to(Output::Silent)
+        Self::to(Output::Silent, ProgressBar::hidden())
     }
 
-    fn to(output: Output) -> Self {
-        Self { output, fault: Mutex::new(None), began: tokio::time::Instant::now() }
+    fn to(output: Output, spinner: ProgressBar) -> Self {
+        Self { output, spinner, fault: Mutex::new(None), began: tokio::time::Instant::now() }
     }
 
     /// Writes a line.
@@ -90,7 +94,7 @@ impl Progress {
             if self.output != Output::Silent {
                 let status = self.status(run, &mut before);
                 match self.output {
-                    Output::Terminal => self.write(&format!("\r\x1b[K{status}")),
+                    Output::Terminal => self.spinner.set_message(in_allowed_colours(status)),
                     Output::Pipe | Output::Silent => self.line(&status),
                 }
             }
@@ -132,28 +136,27 @@ impl Progress {
     }
 
     fn line(&self, line: &str) {
-        match self.output {
-            Output::Silent => {}
-            Output::Pipe => self.write(&format!("{line}\n")),
-            Output::Terminal => self.write(&format!("\r\x1b[K{line}\n")),
+        if self.output != Output::Silent {
+            // A closed standard error needs no progress.
+            let _written = self.spinner.suspend(|| writeln!(anstream::stderr(), "{line}"));
         }
     }
 
     /// Clears the status line.
     pub(crate) fn close(&self) {
-        if self.output == Output::Terminal {
-            self.write("\r\x1b[K");
-        }
-    }
-
-    fn write(&self, text: &str) {
-        let mut out = anstream::stderr().lock();
-        // A closed standard error needs no progress.
-        let _written = out.write_all(text.as_bytes()).and_then(|()| out.flush());
+        self.spinner.finish_and_clear();
     }
 }
 
 /// Microseconds as seconds.
 pub(crate) fn seconds(micros: Micros) -> f64 {
     Duration::from_micros(micros).as_secs_f64()
+}
+
+/// indicatif writes past anstream, which would remove colours for `NO_COLOR`.
+fn in_allowed_colours(text: String) -> String {
+    match anstream::stderr().current_choice() {
+        anstream::ColorChoice::Never => anstream::adapter::strip_str(&text).to_string(),
+        _ => text,
+    }
 }

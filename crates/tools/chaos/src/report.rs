@@ -7,7 +7,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::checker::{self, Gaps};
-use crate::history::{Arrival, Fate, History, Micros};
+use crate::history::{Arrival, History, Micros, PublishResult};
 use crate::progress::seconds;
 use crate::samples::{self, Growth};
 use crate::{Outcome, Plan};
@@ -36,9 +36,9 @@ impl Latency {
 /// Time of PUBCOMP and latency since PUBLISH, for every acknowledged message.
 pub(crate) fn acknowledged(history: &History) -> impl Iterator<Item = (Micros, Micros)> {
     let all = history.publishers.iter().flat_map(|publisher| &publisher.sent);
-    all.filter_map(|sent| match sent.fate {
-        Fate::Acknowledged(at) => Some((at, at.saturating_sub(sent.at))),
-        Fate::Open | Fate::Refused | Fate::Unknown => None,
+    all.filter_map(|sent| match sent.result {
+        PublishResult::Acknowledged(at) => Some((at, at.saturating_sub(sent.at))),
+        PublishResult::Open | PublishResult::Refused | PublishResult::Unknown => None,
     })
 }
 

@@ -13,7 +13,7 @@ use crate::checker::{self, Verdict};
 use crate::client::RunName;
 use crate::client::cut::ClientRole;
 use crate::client::participant::Participant;
-use crate::history::{History, Observation, micros};
+use crate::history::{History, Observation, PROMOTION, micros};
 use crate::inspection::Inspection;
 use crate::nemesis::{self, FaultContext};
 use crate::progress::Progress;
@@ -103,7 +103,10 @@ pub(crate) async fn run_inspected(
         && let Some(inspection) = inspection
     {
         let at = state.now();
-        let unfinished = inspection.unfinished(&clients).await.into_iter();
+        // A promoted standby may have missed a PUBREL. It then holds that identifier until the publisher uses it again.
+        let was_promoted = state.history.lock().faults.iter().any(|fault| fault.kind == PROMOTION);
+        let excused = if was_promoted { usize::from(plan.publishers) } else { 0 };
+        let unfinished = inspection.unfinished(&clients[excused..]).await.into_iter();
         let left = unfinished.map(|(place, said)| Observation { at, place, said });
         state.history.lock().left.extend(left);
     }

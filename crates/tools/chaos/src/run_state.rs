@@ -21,15 +21,15 @@ use crate::history::{History, Micros, micros};
 /// What the clients do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RunPhase {
-    /// They connect and subscribe. Nothing is published before every subscription exists.
+    /// The clients connect and subscribe. Nothing is published before every subscription exists.
     Opening,
-    /// They publish, receive, and lose connections.
+    /// The clients publish, receive, and lose connections.
     Loaded,
     /// Clients that do not hop complete their handshakes first, so that connecting once more cuts none.
     Settling,
-    /// They connect once more and complete their handshakes.
+    /// The clients connect once more and complete their handshakes.
     Draining,
-    /// They leave.
+    /// The clients leave.
     Over,
 }
 
@@ -62,11 +62,11 @@ pub(crate) struct Load {
 pub(crate) struct ClientStatus {
     /// The broker has its session and, for a subscriber, its subscription.
     pub(crate) ready: bool,
-    /// It is connected; while the run drains, since the drain began.
+    /// The client is connected; while the run drains, since the drain began.
     pub(crate) connected: bool,
-    /// Messages that it published and whose handshakes are open.
+    /// Messages that the client published and whose handshakes are open.
     pub(crate) in_flight: usize,
-    /// Messages that it received and that wait for PUBREL.
+    /// Messages that the client received and that wait for PUBREL.
     pub(crate) unreleased: usize,
     /// Why its last connection or try ended.
     pub(crate) last_error: String,

@@ -35,7 +35,7 @@ pub(crate) struct Growth {
     pub(crate) before: u64,
     /// Median of the last quarter in bytes, at the same node.
     pub(crate) after: u64,
-    /// Whether it grew by less than a fifth and 16 MiB; none if the run was too short.
+    /// Whether the usage grew by less than a fifth and 16 MiB; none if the run was too short.
     pub(crate) flat: Option<bool>,
 }
 

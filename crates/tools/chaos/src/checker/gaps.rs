@@ -9,14 +9,14 @@
 
 use serde::Serialize;
 
-use crate::history::{Fate, History, Micros};
+use crate::history::{History, Micros, PublishResult};
 
 /// A time without an acknowledgement.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Gap {
-    /// Its beginning.
+    /// When the gap began, in microseconds.
     pub began: Micros,
-    /// Its length in microseconds.
+    /// The gap's length in microseconds.
     pub length: Micros,
 }
 
@@ -55,9 +55,9 @@ fn times(history: &History, only: Option<usize>) -> Vec<Micros> {
     let chosen = publishers.filter(|(index, _)| only.is_none_or(|only| only == *index));
     let mut times: Vec<Micros> = chosen
         .flat_map(|(_, publisher)| &publisher.sent)
-        .filter_map(|sent| match sent.fate {
-            Fate::Acknowledged(at) => Some(at),
-            Fate::Open | Fate::Refused | Fate::Unknown => None,
+        .filter_map(|sent| match sent.result {
+            PublishResult::Acknowledged(at) => Some(at),
+            PublishResult::Open | PublishResult::Refused | PublishResult::Unknown => None,
         })
         .collect();
     times.sort_unstable();

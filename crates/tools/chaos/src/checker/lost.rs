@@ -4,7 +4,7 @@
 
 use super::{Violation, subscriber_name};
 use crate::client::MessageName;
-use crate::history::{Fate, History, Micros, SubscriberHistory, number};
+use crate::history::{History, Micros, PublishResult, SubscriberHistory, number};
 
 /// All missing deliveries of acknowledged messages.
 pub(super) fn find(history: &History) -> impl Iterator<Item = Violation> {
@@ -36,7 +36,7 @@ fn missing_messages(
     let mut missing = Vec::new();
     for (publisher, (sender, came)) in (0_u16..).zip(history.publishers.iter().zip(&came)) {
         for (number, (sent, came)) in (0_u32..).zip(sender.sent.iter().zip(came)) {
-            if let Fate::Acknowledged(at) = sent.fate
+            if let PublishResult::Acknowledged(at) = sent.result
                 && !came
                 && subscriber.is_subscribed(publisher, sent.topic)
             {

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::client::MessageName;
-use crate::history::Fate;
+use crate::history::PublishResult;
 
 /// One publisher with two topics, one subscriber of the first topic.
 fn history() -> History {
@@ -13,7 +13,7 @@ fn send(history: &mut History, topic: u8, acknowledged: bool) -> MessageName {
     let at = history.counts().0 * 10;
     let message = history.send(0, topic, at);
     if acknowledged {
-        history.settle(message, Fate::Acknowledged(at + 5));
+        history.settle(message, PublishResult::Acknowledged(at + 5));
     }
     message
 }
@@ -60,10 +60,10 @@ fn an_acknowledged_message_without_delivery_is_lost() {
 #[test]
 fn a_message_without_acknowledgement_may_come_once_or_never() {
     for (times, duplicated) in [(0, 0), (1, 0), (2, 1), (3, 2)] {
-        for fate in [Fate::Open, Fate::Unknown] {
+        for result in [PublishResult::Open, PublishResult::Unknown] {
             let mut history = history();
             let message = send(&mut history, 0, false);
-            history.settle(message, fate);
+            history.settle(message, result);
             for _ in 0..times {
                 history.arrive(0, message, 1);
             }
@@ -135,7 +135,7 @@ fn gaps_of_all_publishers_and_of_one() {
     history.load = Some((0, Some(1000)));
     for (publisher, at) in [(0, 100), (1, 150), (1, 250), (0, 600), (1, 650), (0, 700), (0, 900)] {
         let message = history.send(publisher, 0, at - 1);
-        history.settle(message, Fate::Acknowledged(at));
+        history.settle(message, PublishResult::Acknowledged(at));
     }
     let found = gaps(&history);
     assert_eq!(found.longest, Gap { began: 250, length: 350 });

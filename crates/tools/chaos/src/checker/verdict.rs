@@ -71,6 +71,9 @@ pub struct Verdict {
     pub delivered: u64,
     /// Number of deliveries after the first one at QoS 1, where they are no violation; none at QoS 2.
     pub repeated: Option<u64>,
+    /// Number of deliveries that came again or late because a main site was lost.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub allowed_by_promotions: Option<u64>,
     /// One entry for each property.
     pub violations: Vec<Violations>,
 }
@@ -125,7 +128,9 @@ impl fmt::Display for Verdict {
         for found in others.filter(|found| found.count > 0) {
             write!(f, ", {} {}", grouped(found.count), found.property)?;
         }
-        Ok(())
+        self.allowed_by_promotions.map_or(Ok(()), |count| {
+            write!(f, ", besides {} that came again or late after a promotion", grouped(count))
+        })
     }
 }
 

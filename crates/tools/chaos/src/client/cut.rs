@@ -19,13 +19,13 @@ use rand::seq::IndexedRandom;
 /// A moment while a packet is sent or received.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum PacketMoment {
-    /// Half of it is sent.
+    /// Half of the packet is sent.
     HalfSent,
-    /// It is sent.
+    /// The packet is sent.
     Sent,
-    /// It has arrived and is not read.
+    /// The packet has arrived and is not read.
     Unread,
-    /// It is read and not answered.
+    /// The packet is read and not answered.
     Read,
 }
 
@@ -55,9 +55,9 @@ pub enum CutManner {
 /// The role of a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClientRole {
-    /// It publishes.
+    /// The client publishes.
     Publisher,
-    /// It subscribes and receives.
+    /// The client subscribes and receives.
     Subscriber,
 }
 

@@ -31,7 +31,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::cut::{ClientRole, Cut, CutManner};
 use super::cuttable_connection::{ConnectionEnd, CuttableConnection, connect};
-use crate::history::{Fate, Job, Observation};
+use crate::history::{Job, Observation, PublishResult};
 use crate::passage::{self, Passage};
 use crate::run_state::{ClientStatus, Load, RunPhase, RunState};
 
@@ -61,7 +61,7 @@ const KEEP_ALIVE: u16 = 60;
 pub(crate) struct Participant {
     run: Arc<RunState>,
     role: ClientRole,
-    /// Its number among the clients of its role.
+    /// The client's number among the clients of its role.
     index: u16,
     version: Version,
     filters: Vec<TopicFilter>,
@@ -224,7 +224,7 @@ impl Participant {
             return self.session.resume(false);
         }
         for publish in self.session.discard() {
-            self.settle(&publish, Fate::Unknown);
+            self.settle(&publish, PublishResult::Unknown);
         }
         Vec::new()
     }
@@ -349,8 +349,12 @@ impl Participant {
         let qos = self.run.load.qos;
         match event {
             SessionEvent::Acknowledged(publish, reason) => {
-                let fate = if reason.is_error() { Fate::Refused } else { Fate::Acknowledged(self.run.now()) };
-                self.settle(&publish, fate);
+                let result = if reason.is_error() {
+                    PublishResult::Refused
+                } else {
+                    PublishResult::Acknowledged(self.run.now())
+                };
+                self.settle(&publish, result);
             }
             SessionEvent::Message(publish) => {
                 if publish.qos != qos {
@@ -386,9 +390,9 @@ impl Participant {
         }
     }
 
-    fn settle(&self, publish: &Publish, fate: Fate) {
+    fn settle(&self, publish: &Publish, result: PublishResult) {
         if let Some(message) = self.run.name.read(publish) {
-            self.run.history.lock().settle(message, fate);
+            self.run.history.lock().settle(message, result);
         }
     }
 

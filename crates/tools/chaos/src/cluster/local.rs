@@ -11,6 +11,8 @@
 //! On Linux all of 127.0.0.0/8 is this machine, and outgoing connections come from 127.0.0.1. So the port of a dead node stays
 //! free for its next process.
 
+mod sites;
+
 use std::fmt::Write as _;
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
@@ -19,8 +21,9 @@ use std::path::{Path, PathBuf};
 use nix::sys::signal::Signal;
 use parking_lot::Mutex;
 
+use super::SiteLayout;
 use super::loop_disk::LoopDisk;
-use super::process::{Process, Program, bytes_below, memory, until_suspended};
+use super::process::{Program, ServerProcess, bytes_below, memory, until_suspended};
 use super::wires::{Processes, Wires};
 use crate::brokers::{Abilities, BrokerAction, Brokers};
 use crate::cluster::Ailment;
@@ -39,9 +42,12 @@ const TRIES: usize = 100;
 pub struct LocalCluster {
     root: PathBuf,
     programs: Vec<Program>,
-    running: Vec<Mutex<Option<Process>>>,
+    running: Vec<Mutex<Option<ServerProcess>>>,
     processes: Processes,
     wires: Wires,
+    layout: Option<SiteLayout>,
+    /// The site whose nodes serve no clients now.
+    standby_site: Mutex<&'static str>,
     mqtt: Vec<SocketAddr>,
     grpc: Vec<SocketAddr>,
     _owner: TcpListener,
@@ -58,7 +64,7 @@ impl LocalCluster {
         Self::start_with(root, binaries, nodes, settings, Scenario::All)
     }
 
-    /// The same with nodes that can have the faults of a scenario. Call it within a runtime.
+    /// Starts a cluster whose nodes can have the faults of a scenario. Call it within a runtime.
     ///
     /// # Errors
     ///
@@ -82,7 +88,14 @@ impl LocalCluster {
             let directory = root.join(format!("node-{number}"));
             fs::create_dir_all(&directory).map_err(file(directory.clone()))?;
             let path = directory.join("quartet.toml");
-            let text = configuration(number, mqtt[number - 1], grpc[number - 1], &proxies, settings);
+            let text = configuration(
+                number,
+                mqtt[number - 1],
+                grpc[number - 1],
+                &proxies,
+                settings,
+                scenario.layout(),
+            );
             fs::write(&path, text).map_err(file(path.clone()))?;
             let log = directory.join("log");
             let environment =
@@ -101,7 +114,19 @@ impl LocalCluster {
         let wires = Wires::serve(&proxies, &grpc, &processes);
         let running = (0..nodes).map(|_| Mutex::new(None)).collect();
         let root = root.to_owned();
-        let local = Self { root, programs, running, processes, wires, mqtt, grpc, _owner: owner };
+        let local = Self {
+            root,
+            programs,
+            running,
+            processes,
+            wires,
+            layout: scenario.layout(),
+            standby_site: Mutex::new("west"),
+            mqtt,
+            grpc,
+            _owner: owner,
+        };
+        local.connect_sites(None);
         for node in 0..usize::from(nodes) {
             local.spawn(node)?;
         }
@@ -123,7 +148,7 @@ impl LocalCluster {
             self.pause(node).await?;
         }
         for &node in nodes {
-            let pid = self.running[node].lock().as_ref().map(Process::pid);
+            let pid = self.running[node].lock().as_ref().map(ServerProcess::pid);
             let Some((pid, disk)) = pid.zip(self.programs[node].disk.clone()) else { continue };
             until_suspended(pid).await;
             let cut = move || disk.cut().map_err(|cause| Error::File { path: disk.image, cause });
@@ -134,13 +159,25 @@ impl LocalCluster {
 
     /// Whether `quartet status` says healthy.
     pub(crate) async fn says_healthy(&self) -> bool {
-        let mut command = tokio::process::Command::new(&self.programs[0].path);
-        command
-            .args(["status", "--address", &self.grpc[0].to_string()])
+        self.command(0, &["status"]).await.is_ok()
+    }
+
+    /// Runs a command of `quartet` as on the machine of a node, and returns what it has said.
+    pub(crate) async fn command(&self, node: usize, words: &[&str]) -> Result<String, Error> {
+        let Program { path, configuration, .. } = &self.programs[node];
+        let output = tokio::process::Command::new(path)
+            .args(words)
+            .arg("--config")
+            .arg(configuration)
             .kill_on_drop(true)
             .output()
-            .await
-            .is_ok_and(|output| output.status.success())
+            .await?;
+        let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        if output.status.success() {
+            Ok(said)
+        } else {
+            Err(Error::Node { node: node + 1, said: format!("quartet {}: {said}", words.join(" ")) })
+        }
     }
 
     /// The gRPC addresses of the nodes, without the proxies.
@@ -150,7 +187,7 @@ impl LocalCluster {
 
     /// Nodes whose processes ended by themselves, with their exit status.
     pub fn ended(&self) -> Vec<(usize, String)> {
-        let look = |(node, running): (usize, &Mutex<Option<Process>>)| {
+        let look = |(node, running): (usize, &Mutex<Option<ServerProcess>>)| {
             let status = running.lock().as_mut()?.ended()?;
             Some((node, status.to_string()))
         };
@@ -163,7 +200,7 @@ impl LocalCluster {
     ///
     /// A node did not stop in time.
     pub async fn stop_all(&self) -> Result<(), Error> {
-        let stops = (0..self.running.len()).filter_map(|node| self.take(node)).map(Process::stop);
+        let stops = (0..self.running.len()).filter_map(|node| self.take(node)).map(ServerProcess::stop);
         futures::future::try_join_all(stops).await.map(drop)
     }
 
@@ -177,13 +214,13 @@ impl LocalCluster {
     }
 
     fn spawn(&self, node: usize) -> Result<(), Error> {
-        let process = Process::start(node + 1, &self.programs[node])?;
+        let process = self.programs[node].start(node + 1)?;
         self.processes.send_modify(|processes| processes[node] = Some(process.pid()));
         *self.running[node].lock() = Some(process);
         Ok(())
     }
 
-    fn take(&self, node: usize) -> Option<Process> {
+    fn take(&self, node: usize) -> Option<ServerProcess> {
         self.running[node].lock().take()
     }
 
@@ -210,7 +247,8 @@ impl LocalCluster {
 
 impl Brokers for LocalCluster {
     fn addresses(&self) -> Vec<String> {
-        self.mqtt.iter().map(ToString::to_string).collect()
+        let witnesses = usize::from(self.layout == Some(SiteLayout::Rooms));
+        self.mqtt[..self.mqtt.len() - witnesses].iter().map(ToString::to_string).collect()
     }
 
     fn abilities(&self) -> Abilities {
@@ -254,7 +292,7 @@ impl Brokers for LocalCluster {
     }
 
     fn footprint(&self, node: usize) -> Option<(Option<u64>, u64)> {
-        let pid = self.running.get(node)?.lock().as_ref().map(Process::pid);
+        let pid = self.running.get(node)?.lock().as_ref().map(ServerProcess::pid);
         let data = self.root.join(format!("node-{}", node + 1)).join("data");
         // Only its process has a loop disk mounted.
         let data = match self.programs[node].disk {
@@ -308,7 +346,10 @@ fn configuration(
     grpc: SocketAddr,
     proxies: &[SocketAddr],
     settings: &str,
+    layout: Option<SiteLayout>,
 ) -> String {
+    let listener = format!("\n[[listener]]\naddress = \"{mqtt}\"\nanonymous = \"allow\"\n");
+    let place = SiteLayout::configuration(layout, number, proxies.len(), &listener);
     let mut seeds = String::new();
     for (seed, proxy) in (1..).zip(proxies) {
         // Writing to a string does not fail.
@@ -316,8 +357,7 @@ fn configuration(
     }
     format!(
         "# Node {number} of a cluster made by `quartet chaos` for one run. The seeds are proxies.\n\
-         [node]\nname = \"node-{number}\"\ndata_dir = \"data\"\n\n\
-         [[listener]]\naddress = \"{mqtt}\"\nanonymous = \"allow\"\n\n\
+         [node]\nname = \"node-{number}\"\ndata_dir = \"data\"\n{place}\n\
          [cluster]\naddress = \"{grpc}\"\nseeds = [{seeds}]\n{settings}\n\
          [storage]\ncheckpoint_after = \"1 MiB\"\nlog_kept = \"1 MiB\"\nmessage_memory = \"1 MiB\"\n\n\
          [settings]\n# So few that every run has backlogs on disk.\nqueued_in_memory = 16\n"

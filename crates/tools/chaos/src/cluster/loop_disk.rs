@@ -21,7 +21,7 @@ pub(super) struct LoopDisk {
 }
 
 impl LoopDisk {
-    /// Formats it, and checks that it can be mounted. Blocks.
+    /// Formats the disk, and checks that it can be mounted. Blocks.
     pub(super) fn create(directory: &Path) -> io::Result<Self> {
         let disk = Self { image: directory.join("disk.img") };
         fs::create_dir(directory.join("data"))?;

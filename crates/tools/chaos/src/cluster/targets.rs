@@ -23,12 +23,11 @@ pub struct TargetCommands {
     #[arg(long, value_name = "CMD", requires = "targets")]
     pub kill: Option<String>,
 
-    /// Command that starts a killed target. It must end: a broker in the foreground needs an & behind it
+    /// Command that starts a killed target. It must return, so add & if the broker runs in the foreground
     #[arg(long, value_name = "CMD", requires = "targets")]
     pub start: Option<String>,
 
-    /// Command that stops a target in order and waits for its end, for rolling restarts [default: that of
-    /// --kill]
+    /// Command that stops a target gracefully and waits for it to exit, for rolling restarts [default: that of --kill]
     #[arg(long, value_name = "CMD", requires = "start")]
     pub stop: Option<String>,
 

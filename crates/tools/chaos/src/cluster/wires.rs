@@ -216,7 +216,7 @@ fn reset(stream: &TcpStream) {
 /// One direction of one connection.
 #[derive(Clone)]
 struct WireDirection {
-    /// Whether its sender has opened the connection.
+    /// Whether the sender of this direction has opened the connection.
     is_call: bool,
     from: Option<usize>,
     to: Option<usize>,

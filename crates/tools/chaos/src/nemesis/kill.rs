@@ -24,7 +24,8 @@ pub(super) fn draw(nodes: usize, rng: &mut StdRng) -> Box<dyn Nemesis> {
     Box::new(Kill { nodes: some_nodes(nodes, rng), of: nodes, down, killed: Vec::new(), cuts_power: false })
 }
 
-/// Of one node, about half of them or all; and of all, since one that stays would have what the others lose.
+/// Two kinds of power cut. The first hits one node, about half of them or all. The second always hits all, since a surviving node would
+/// have what the others lose.
 pub(super) const POWER_CUTS: [Draw; 2] =
     [|of, rng| power_cut(some_nodes(of, rng), of, rng), |of, rng| power_cut((0..of).collect(), of, rng)];
 

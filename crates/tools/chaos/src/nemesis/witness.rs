@@ -15,7 +15,7 @@ use crate::client::cuttable_connection::CuttableConnection;
 use crate::history::Observation;
 
 /// The longest wait for an acknowledgement. A sick node closes its clients after 5 s. The next one may have to be elected first, and waits
-/// up to 2 s for the last words of the old connection.
+/// up to 2 s for the last commands of the old connection.
 const BOUND: Duration = Duration::from_secs(12);
 
 /// Lets one client begin at each node, and records violations until it is dropped.
