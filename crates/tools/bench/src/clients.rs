@@ -18,7 +18,7 @@ const MAXIMUM_AT_ONCE: usize = 64;
 /// A client that is to connect.
 #[derive(Clone, Debug)]
 pub(crate) struct PlannedClient {
-    /// Its number among the publishers, subscribers or connections.
+    /// The client's number among the publishers, subscribers or connections.
     pub(crate) number: u32,
     /// Client id.
     pub(crate) id: String,

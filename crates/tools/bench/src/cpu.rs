@@ -30,7 +30,7 @@ pub(crate) fn used(pids: &[u32]) -> Result<ResourceUse, Error> {
     Ok(sum)
 }
 
-/// The thread that calls it.
+/// The resource use of the calling thread.
 pub(crate) fn used_here() -> Result<ResourceUse, Error> {
     used_by("thread-self")
 }

@@ -9,7 +9,7 @@ pub enum Error {
     /// A file cannot be read.
     #[error("{}: the result cannot be read: {source}", path.display())]
     Read {
-        /// Its path.
+        /// The file's path.
         path: PathBuf,
         /// The cause.
         source: io::Error,
@@ -17,7 +17,7 @@ pub enum Error {
     /// A file is not a result.
     #[error("{} holds no result of quartet bench --json: {source}", path.display())]
     NotAResult {
-        /// Its path.
+        /// The file's path.
         path: PathBuf,
         /// The cause.
         source: serde_json::Error,
@@ -25,7 +25,7 @@ pub enum Error {
     /// A file has the format of another release.
     #[error("{} has format {found}, this program reads format {known}: measure again with one release", path.display())]
     Format {
-        /// Its path.
+        /// The file's path.
         path: PathBuf,
         /// The format of the file.
         found: u64,

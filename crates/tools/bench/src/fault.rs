@@ -54,7 +54,7 @@ impl fmt::Display for ClientFault {
 pub struct FaultCount {
     /// The name of the kind.
     pub what: String,
-    /// Their number.
+    /// The number of faults of this kind.
     pub count: u64,
     /// A description of the first one.
     pub first: String,

@@ -26,9 +26,9 @@ const PAUSE: Duration = Duration::from_micros(600);
 /// The means of all rounds.
 #[derive(Debug, Serialize)]
 pub(crate) struct Floor {
-    /// Until the leader has synced, and has both answers.
+    /// Microseconds until the leader has synced, and has both answers.
     round_microseconds: f64,
-    /// Of all three.
+    /// CPU time of all three nodes for one round, in microseconds.
     processor_microseconds: f64,
 }
 

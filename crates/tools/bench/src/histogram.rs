@@ -1,78 +1,72 @@
-//! A histogram of times. Each bucket is about 3 % wide, which is the precision of the percentiles.
+//! A histogram of times, in a form that the processes of a load can send to each other.
 
 use serde::{Deserialize, Serialize};
 
-/// Buckets for each doubling.
-const STEPS: u64 = 32;
+/// Percentiles are right to 1 %.
+const SIGNIFICANT_DIGITS: u8 = 2;
 
 /// A histogram of nanoseconds.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Histogram {
-    counts: Vec<u64>,
-    total: u64,
-    longest: u64,
-}
+#[serde(from = "Buckets", into = "Buckets")]
+pub(crate) struct Histogram(hdrhistogram::Histogram<u64>);
+
+/// The nanoseconds and the count of each bucket that is not empty.
+type Buckets = Vec<(u64, u64)>;
 
 impl Default for Histogram {
     fn default() -> Self {
-        Self { counts: vec![0; (64 * STEPS) as usize], total: 0, longest: 0 }
+        Self(
+            hdrhistogram::Histogram::new_with_max(u64::MAX, SIGNIFICANT_DIGITS)
+                .expect("the bounds are valid"),
+        )
+    }
+}
+
+impl From<Histogram> for Buckets {
+    fn from(histogram: Histogram) -> Self {
+        histogram
+            .0
+            .iter_recorded()
+            .map(|bucket| (bucket.value_iterated_to(), bucket.count_at_value()))
+            .collect()
+    }
+}
+
+impl From<Buckets> for Histogram {
+    fn from(buckets: Buckets) -> Self {
+        let mut histogram = Self::default();
+        buckets
+            .into_iter()
+            .for_each(|(nanoseconds, count)| histogram.0.saturating_record_n(nanoseconds, count));
+        histogram
     }
 }
 
 impl Histogram {
-    /// Adds the times of another one.
+    /// Adds the times of another histogram.
     pub(crate) fn add(&mut self, other: &Self) {
-        self.counts.iter_mut().zip(&other.counts).for_each(|(count, more)| *count += more);
-        self.total += other.total;
-        self.longest = self.longest.max(other.longest);
+        self.0 += &other.0;
     }
 
     /// Adds a time.
     pub(crate) fn record(&mut self, nanoseconds: u64) {
-        self.counts[bucket(nanoseconds)] += 1;
-        self.total += 1;
-        self.longest = self.longest.max(nanoseconds);
+        self.0.saturating_record(nanoseconds);
     }
 
     /// Number of times.
     pub(crate) fn total(&self) -> u64 {
-        self.total
+        self.0.len()
     }
 
     /// The percentile in milliseconds; `share` is between 0 and 1.
     pub(crate) fn percentile(&self, share: f64) -> f64 {
-        let wanted = (self.total as f64 * share).ceil() as u64;
-        let mut seen = 0;
-        for (bucket, count) in self.counts.iter().enumerate() {
-            seen += count;
-            if seen >= wanted {
-                return (upper_edge(bucket).min(self.longest)) as f64 / 1e6;
-            }
-        }
-        self.longest as f64 / 1e6
+        self.0.value_at_quantile(share) as f64 / 1e6
     }
 
     /// The longest time in milliseconds.
     pub(crate) fn longest(&self) -> f64 {
-        self.longest as f64 / 1e6
+        self.0.max() as f64 / 1e6
     }
-}
-
-fn bucket(value: u64) -> usize {
-    if value < STEPS {
-        return value as usize;
-    }
-    let doublings = u64::from(value.ilog2() - STEPS.ilog2());
-    ((doublings + 1) * STEPS + (value >> doublings) - STEPS) as usize
-}
-
-fn upper_edge(bucket: usize) -> u64 {
-    let bucket = bucket as u64;
-    if bucket < STEPS {
-        return bucket;
-    }
-    let doublings = bucket / STEPS - 1;
-    ((bucket % STEPS + STEPS + 1) << doublings) - 1
 }
 
 #[cfg(test)]
@@ -80,19 +74,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_bucket_ends_close_above_its_values() {
-        for value in (0..64).chain([100, 1_000, 999_999, 123_456_789, u64::from(u32::MAX)]) {
-            let edge = upper_edge(bucket(value));
-            assert!(edge >= value && edge - value <= value / 16, "{value} → {edge}");
+    fn percentiles_survive_the_way_between_processes() {
+        let (mut part, mut sum) = (Histogram::default(), Histogram::default());
+        assert_eq!([sum.percentile(0.5), sum.longest()], [0.0; 2]);
+        (1..=1000).for_each(|millisecond| part.record(millisecond * 1_000_000));
+        sum.add(&serde_json::from_value(serde_json::json!(part)).expect("a histogram"));
+        assert_eq!(sum.total(), 1000);
+        for (found, exact) in
+            [(sum.percentile(0.5), 500.0), (sum.percentile(0.99), 990.0), (sum.longest(), 1000.0)]
+        {
+            assert!((exact..exact * 1.01).contains(&found), "{found} for {exact}");
         }
-    }
-
-    #[test]
-    fn percentiles() {
-        let mut histogram = Histogram::default();
-        (1..=1000).for_each(|millisecond| histogram.record(millisecond * 1_000_000));
-        assert!((histogram.percentile(0.5) - 500.0).abs() < 20.0);
-        assert!((histogram.percentile(0.99) - 990.0).abs() < 35.0);
-        assert!((histogram.longest() - 1000.0).abs() < 1e-9);
     }
 }

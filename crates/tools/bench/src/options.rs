@@ -13,13 +13,13 @@ use crate::suite::Case;
 /// Most subscriptions of a broadcast. Each takes 60 bytes of the load's memory.
 const BROADCAST: u64 = 10_000_000;
 
-/// Load an MQTT broker and measure it, or compare two measurements
+/// Benchmark an MQTT broker, or compare two results
 ///
-/// Works with any broker. The clients do little work for a message, so that the broker is measured even on the same
-/// machine. The report says how much of a core the load used.
+/// Works with any broker. The clients do little work for a message, so that the broker is measured even on
+/// the same machine. The report says how much of a core the load generator used.
 ///
-/// Exit codes: 0 clean; 1 refused, failed or lost connections, messages lost or doubled at QoS 1 or 2, or an error;
-/// 2 wrong usage.
+/// Exit codes: 0 clean; 1 refused, failed or lost connections, messages lost or duplicated at QoS 1 or 2, or
+/// an error; 2 wrong usage.
 ///
 /// Examples:
 ///   quartet bench --clients 64 --qos 2 --window 100            64 pairs, each 100 messages in flight
@@ -58,7 +58,7 @@ pub(crate) enum Command {
         #[arg(value_name = "B.json")]
         b: PathBuf,
     },
-    /// Measure the least that one synced log entry costs three nodes on this machine
+    /// Measure the minimum cost of syncing one log entry on three nodes on this machine
     Floor {
         /// A directory on the disk of the nodes
         #[arg(long, value_name = "DIRECTORY", default_value = ".")]
@@ -118,7 +118,7 @@ impl Protocol {
 #[derive(Args, Clone, Debug)]
 pub struct Options {
     /// Addresses of the broker, separated by commas: HOST:PORT, or a URL with mqtt, mqtts, ws or wss.
-    /// Clients use them in turn, the two of a pair different ones
+    /// Clients are assigned round-robin, and the two clients of a pair use different addresses
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', default_value = "127.0.0.1:1883", value_parser = parse_target)]
     pub targets: Vec<String>,
 
@@ -131,15 +131,15 @@ pub struct Options {
     #[arg(conflicts_with_all = ["scenario", "clients", "hubs", "qos", "rate", "size", "protocol", "keep_alive"])]
     pub case: Option<Case>,
 
-    /// For smaller machines: this share of the clients of --case, from 0.001 to 1
+    /// Scale the number of clients of --case by this factor, from 0.001 to 1, for smaller machines
     #[arg(long, value_name = "SHARE", requires = "case", value_parser = parse_factor)]
     pub factor: Option<f64>,
 
-    /// Number of pairs, of connections, or of the many publishers or subscribers of another scenario
+    /// Number of pairs or connections; in other scenarios, the number of clients on the "many" side
     #[arg(long, value_name = "N", default_value_t = 64, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     pub clients: u32,
 
-    /// Number of the few publishers or subscribers of a scenario
+    /// Number of clients on the "few" side of a scenario, such as the subscribers of fan-in
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=60_000))]
     pub hubs: u32,
 
@@ -169,7 +169,7 @@ pub struct Options {
     #[arg(long, value_name = "TIME", default_value = "1s", value_parser = parse_duration)]
     pub warm_up: Duration,
 
-    /// Use persistent sessions, which the load ends when it is over
+    /// Use persistent sessions, which are deleted after the run
     #[arg(long)]
     pub persistent: bool,
 
@@ -208,11 +208,11 @@ pub struct Options {
     #[arg(long, value_name = "FILE")]
     pub json: Option<PathBuf>,
 
-    /// Divide the clients, the hubs and the rate among so many threads
+    /// Divide the clients, the hubs and the rate among this many threads
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=256))]
     pub threads: u32,
 
-    /// The same with processes. Each has its own limit of open files
+    /// Divide the clients, the hubs and the rate among this many processes. Each has its own limit of open files
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=256))]
     #[arg(conflicts_with = "threads")]
     pub processes: u32,
@@ -231,7 +231,7 @@ pub struct Options {
 }
 
 impl Options {
-    /// The same with the options of `--case`.
+    /// These options with the values of `--case` applied.
     pub(crate) fn with_case(&self) -> Self {
         let mut options = self.clone();
         if let Some(case) = self.case {

@@ -11,7 +11,7 @@ use crate::report::{Connections, Messages, Percentiles, Processor, Report};
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Outcome {
     report: Report,
-    /// Of connecting, delivery, acknowledgement and being away.
+    /// Histograms of the times for connecting, delivery, acknowledgement and being disconnected.
     times: [Histogram; 4],
 }
 

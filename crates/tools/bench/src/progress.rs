@@ -1,7 +1,8 @@
 //! Progress on standard error, one line a second. On a terminal each line replaces the last one.
 
-use std::io::{IsTerminal as _, Write as _};
+use std::io::Write as _;
 
+use indicatif::ProgressBar;
 use quartet_units::grouped;
 use serde::{Deserialize, Serialize};
 
@@ -55,14 +56,14 @@ impl Sample {
 /// The progress output. It clears its line when it is dropped.
 pub(crate) struct Progress<'a> {
     options: &'a Options,
-    terminal: bool,
+    spinner: ProgressBar,
     seconds: u64,
     last: Sample,
 }
 
 impl<'a> Progress<'a> {
     pub(crate) fn new(options: &'a Options) -> Self {
-        Self { options, terminal: std::io::stderr().is_terminal(), seconds: 0, last: Sample::default() }
+        Self { options, spinner: ProgressBar::new_spinner(), seconds: 0, last: Sample::default() }
     }
 
     /// Writes the line of the next second.
@@ -70,13 +71,12 @@ impl<'a> Progress<'a> {
         self.seconds += 1;
         let line = self.line(&sample);
         self.last = sample;
-        // A closed standard error needs no progress.
-        let mut out = std::io::stderr().lock();
-        let _written = if self.terminal {
-            write!(out, "\r\x1b[K{line}").and_then(|()| out.flush())
+        if self.spinner.is_hidden() {
+            // A closed standard error needs no progress.
+            let _written = writeln!(std::io::stderr(), "{line}");
         } else {
-            writeln!(out, "{line}")
-        };
+            self.spinner.set_message(line);
+        }
     }
 
     fn line(&self, sample: &Sample) -> String {
@@ -110,14 +110,5 @@ impl<'a> Progress<'a> {
             line += &format!("  faults {}", grouped(faults));
         }
         line
-    }
-}
-
-impl Drop for Progress<'_> {
-    fn drop(&mut self) {
-        if self.terminal && self.seconds > 0 {
-            // As above.
-            let _cleared = write!(std::io::stderr(), "\r\x1b[K");
-        }
     }
 }

@@ -116,7 +116,7 @@ pub struct Messages {
 pub struct Processor {
     /// CPU time of the processes of --pid.
     pub broker_seconds: Option<f64>,
-    /// The same for each delivered message or opened connection.
+    /// The broker's CPU time for each delivered message or opened connection, in microseconds.
     pub broker_microseconds_each: Option<f64>,
     /// Resident memory of these processes at the end, in bytes.
     pub broker_memory_bytes: Option<u64>,

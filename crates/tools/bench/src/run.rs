@@ -35,7 +35,7 @@ use crate::topology::Topology;
 /// At the end, missing messages count as lost after this time without an acknowledgement or delivery.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The same at QoS 0, where messages may be lost.
+/// The idle time-out at QoS 0, where messages may be lost.
 const IDLE_TIMEOUT_QOS_0: Duration = Duration::from_millis(300);
 
 /// A running load.

@@ -29,13 +29,13 @@ impl Deliveries {
         Rc::new(Self { topics, sequences, broken: Cell::new(false) })
     }
 
-    /// Whether the last message of each topic has arrived, except of topics with a broken publisher.
+    /// Whether every message has arrived, except of topics with a broken publisher.
     pub(crate) fn is_complete(&self, state: &LoadState) -> bool {
         let sequences = self.sequences.borrow();
         self.broken.get()
             || self.topics.iter().zip(&*sequences).all(|(topic, sequence)| {
                 let topic = &state.topics[*topic as usize];
-                topic.broken.get() || sequence.highest() >= topic.sent.get()
+                topic.broken.get() || sequence.lost(topic.sent.get()) == 0
             })
     }
 }
@@ -116,5 +116,21 @@ fn take(state: &LoadState, sequence: &mut TopicSequence, head: MessageHeader, le
         let topic = &state.topics[head.topic as usize];
         topic.arrived.set(sequence.highest());
         topic.wake.notify_one();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_message_that_another_member_has_overtaken_is_awaited() {
+        let (state, deliveries) = (LoadState::new(1), Deliveries::new(vec![0]));
+        state.topics[0].sent.set(2);
+        let complete = [2, 1].map(|number| {
+            deliveries.sequences.borrow_mut()[0].take(number);
+            deliveries.is_complete(&state)
+        });
+        assert_eq!(complete, [false, true]);
     }
 }

@@ -16,7 +16,7 @@ pub enum Case {
     /// 1,000 pairs, one message a second each
     #[value(name = "p2p-1K-1K-1K-1K", alias = "singlenode-p2p-1K-1K-1K-1K")]
     Pairs,
-    /// 1,000 such publishers, and 5 members of a shared subscription
+    /// 1,000 publishers, one message a second each, and 5 members of a shared subscription
     #[value(name = "sharedsub-1K-5-1K-1K", alias = "singlenode-sharedsub-1K-5-1K-1K")]
     Shared,
     /// 1,000,000 connections, 5,000 a second
@@ -28,7 +28,7 @@ pub enum Case {
     /// 50,000 pairs, one message a second each
     #[value(name = "p2p-50K-50K-50K-50K", alias = "singlenode-p2p-50K-50K-50K-50K")]
     LargePairs,
-    /// 50,000 such publishers, and 500 members of a shared subscription
+    /// 50,000 publishers, one message a second each, and 500 members of a shared subscription
     #[value(name = "sharedsub-50K-500-50K-50K", alias = "singlenode-sharedsub-50K-500-50K-50K")]
     LargeShared,
 }

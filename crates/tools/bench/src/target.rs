@@ -7,7 +7,7 @@ use crate::error::Error;
 /// One of `--targets`, with the files of TLS read.
 #[derive(Debug)]
 pub(crate) struct Target {
-    /// As it was given, for messages.
+    /// The target as it was given, for messages.
     pub(crate) name: String,
     pub(crate) url: BrokerUrl,
     pub(crate) transport: Transport,

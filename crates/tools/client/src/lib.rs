@@ -133,7 +133,7 @@ pub enum Error {
     Interrupted {
         /// The broker's address.
         address: String,
-        /// How it ended.
+        /// How the connection ended.
         why: String,
     },
     /// The broker refuses CONNECT.

@@ -19,7 +19,7 @@ pub struct Login {
 pub struct Password(Bytes);
 
 impl Password {
-    /// As it goes into CONNECT.
+    /// The password as it goes into CONNECT.
     pub fn bytes(&self) -> Bytes {
         self.0.clone()
     }

@@ -10,10 +10,10 @@ use super::{Error, Options};
 /// A connection that ends so soon after the last packet was sent ended because of that packet.
 const SOON: Duration = Duration::from_secs(2);
 
-/// So many such connections in a row are an error. A node that stops causes one, the next node perhaps another.
+/// This many connections in a row that end right after a packet are an error. A node that stops causes one, the next node perhaps another.
 const MAXIMUM_CUT: u32 = 3;
 
-/// So many unanswered CONNECTs in a row are an error. The waits between them take ten seconds together: a balancer without a
+/// This many unanswered CONNECTs in a row are an error. The waits between them take ten seconds together: a balancer without a
 /// running node behind it closes connections like this.
 const MAXIMUM_UNANSWERED: u32 = 8;
 

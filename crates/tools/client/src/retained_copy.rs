@@ -42,9 +42,9 @@ pub struct CopyOptions {
 pub struct CopyReport {
     /// The number that the source itself gives for all its topics.
     pub announced: Option<usize>,
-    /// The target has them now.
+    /// The number of messages copied to the target.
     pub copied: usize,
-    /// The target had them before.
+    /// The number of messages that the target already had.
     pub present: usize,
     /// The target has another message for their topic, which was kept.
     pub differing: usize,

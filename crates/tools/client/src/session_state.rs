@@ -22,7 +22,7 @@ use quartet_packet::{
 pub enum IdentifierOrder {
     /// The lowest that is free. The same few are used again and again, so a late packet meets another handshake.
     Lowest,
-    /// The one after the last, from 65,535 back to 1.
+    /// The identifier after the last, from 65,535 back to 1.
     Next,
 }
 

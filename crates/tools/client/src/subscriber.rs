@@ -34,6 +34,8 @@ const MAXIMUM_REMOVALS: usize = 1_000_000;
 pub struct SubscribeOptions {
     /// Topic filters.
     pub filters: Vec<TopicFilter>,
+    /// How many filters at the end of the list the broker may refuse without that being reported.
+    pub optional: usize,
     /// Highest quality of service.
     pub qos: QoS,
     /// Whether to resume the session of an earlier process, and to leave the session for the next one.
@@ -362,7 +364,7 @@ impl Subscriber<'_> {
     }
 
     fn granted(&mut self, reasons: &[ReasonCode]) -> Result<(), ConnectionLoss> {
-        let filters = &self.subscribe.filters;
+        let filters = &self.subscribe.filters[..self.subscribe.filters.len() - self.subscribe.optional];
         let refused = filters.iter().zip(reasons).filter(|(_, reason)| reason.is_error());
         let refused: Vec<String> = refused
             .map(|(filter, reason)| {

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   archive ─┬─ cluster.hocon ── hocon ─┬─ users ───────────────────────────► users of the cluster
-//!            │                          ├─ sources ── rule ── first_match ──► access list
+//!            │                          ├─ sources ── rule ── first_match ──► ACL
 //!            └─ mnesia/TABLE ── table ──┼─ retained ────────────────────────► messages
 //!                                       └─ remainder ───────────────────────► notes only
 //! ```
@@ -38,7 +38,7 @@ use crate::{Installation, Note, Outcome};
 pub struct Export {
     /// The users as lines of a password file, if there are any.
     pub password_file: Option<String>,
-    /// An access list in Quartet's format; `None` if the backup says that everything was allowed.
+    /// An ACL in Quartet's format; `None` if the backup says that everything was allowed.
     pub access_list: Option<String>,
     /// Whether the backup says that EMQX asked nobody for a password.
     pub anonymous: bool,
@@ -94,7 +94,7 @@ pub fn is_backup(start: &[u8]) -> bool {
 /// Why a backup cannot be read.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// It is another kind of file.
+    /// The file is not a backup of EMQX.
     #[error("this is no backup of EMQX 5 or 6: {0}; make one with `emqx ctl data export`")]
     NoBackup(String),
     /// A part is cut off or damaged, or has an unknown form.
@@ -107,7 +107,7 @@ pub enum Error {
         /// What is wrong there.
         why: String,
     },
-    /// It is over a limit.
+    /// The backup exceeds a limit.
     #[error(
         "the backup is too large: {0}; export less, and copy retained messages with `quartet import --from mqtt://HOST`"
     )]

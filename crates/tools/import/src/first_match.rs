@@ -9,7 +9,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quartet_access::{Action, MAXIMUM_TEXT, RuleSubject};
+use quartet_acl::{Action, MAXIMUM_TEXT, RuleSubject};
 use quartet_packet::covers;
 
 use super::pattern::{for_subject, overlap};
@@ -23,7 +23,7 @@ const MOST_COMPARISONS: usize = 200_000_000;
 /// Bounds the memory, at far more than a list can take.
 const MOST_BYTES: usize = 64 * MAXIMUM_TEXT;
 
-/// The rules are beyond what an access list takes.
+/// The rules are beyond what an ACL takes.
 pub(crate) struct TooMany;
 
 /// The work and memory that a translation has used.
@@ -54,7 +54,7 @@ pub(crate) struct Entry {
     pub(crate) subject: RuleSubject,
     pub(crate) action: Action,
     pub(crate) filter: String,
-    /// It matches only a subscription with this very filter.
+    /// Whether the entry matches only a subscription with this very filter.
     pub(crate) verbatim: bool,
 }
 

@@ -15,7 +15,7 @@ const PASSWORDS: &str = "passwords";
 pub(crate) const ACCESS_LIST: &str = "access-list";
 pub(crate) const LINK_SECRETS: &str = "link-secrets";
 
-/// The certificate of the authority of the nodes, beside the configuration. A node's own files have its name.
+/// The certificate of the CA of the nodes, beside the configuration. A node's own files have its name.
 pub const CLUSTER_AUTHORITY: &str = "authority.pem";
 
 const PEER_PORT: u16 = 2883;
@@ -46,14 +46,14 @@ pub struct Installation {
 pub(crate) struct Listener {
     pub(crate) address: SocketAddr,
     pub(crate) keys: Keys,
-    /// Whether it asks clients for nothing.
+    /// Whether the listener asks clients for no credentials.
     pub(crate) is_open: bool,
 }
 
 /// A node of the new cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Node {
-    /// Its name.
+    /// The node's name.
     pub name: String,
     /// The host name or address of its machine; `None` for a single node in the old broker's place.
     pub host: Option<String>,
@@ -64,13 +64,13 @@ impl Node {
         self.host.as_ref().map_or(Some(Ipv4Addr::LOCALHOST.into()), |host| host.parse().ok())
     }
 
-    /// Whether it is one of several nodes on this machine, which differ by their loopback addresses.
+    /// Whether the node is one of several nodes on this machine, which differ by their loopback addresses.
     #[must_use]
     pub fn shares_machine(&self) -> bool {
         self.host.is_some() && self.is_here()
     }
 
-    /// Whether it runs on the old broker's machine for certain.
+    /// Whether the node runs on the old broker's machine for certain.
     #[must_use]
     pub fn is_here(&self) -> bool {
         self.ip().is_some_and(|ip| ip.is_loopback())
@@ -87,7 +87,7 @@ impl Node {
         }
     }
 
-    /// Where it listens in place of `old`. An address of the old machine becomes its own; loopback stays loopback.
+    /// Where the node listens in place of `old`. An address of the old machine becomes its own; loopback stays loopback.
     fn listens(&self, old: SocketAddr) -> SocketAddr {
         let stays = self.host.is_none() || old.ip().is_loopback() || old.ip().is_unspecified();
         if stays && !self.shares_machine() { old } else { self.own(old.port()) }

@@ -44,7 +44,7 @@ pub trait Machine {
     /// Why a node's TLS refuses this certificate (DER) whoever signed it, and what to do.
     fn defect(&self, certificate: &[u8], holder: CertificateHolder) -> Option<String>;
 
-    /// Its own host name.
+    /// The machine's host name.
     fn host_name(&self) -> String;
 
     /// Seconds since 1970.

@@ -3,7 +3,7 @@
 //! ```text
 //!   mosquitto.conf ─ lines ─ options ─┬─ general ─────────────────► limits and settings
 //!   and include_dir          plugins  ├─ listeners ┬ addresses, tls, limits ─► listeners, certificates
-//!                                     │            └ rules ── security ──────► users, access list
+//!                                     │            └ rules ── security ──────► users, ACL
 //!                                     └─ bridges ──────┐
 //!   mosquitto.db ─── database ─────────── state ◄──────┘ ─────────► sessions, retained messages, links
 //! ```
@@ -42,7 +42,7 @@ use lines::{Line, Section};
 use options::{Scope, Sections};
 use plugins::Plugins;
 
-/// Largest password file, access list or file of certificates, in bytes. Nodes have lower limits, which the check reports.
+/// Largest password file, ACL or file of certificates, in bytes. Nodes have lower limits, which the check reports.
 const LARGEST_FILE: u64 = 256 << 20;
 
 /// Where the nodes will run.
@@ -50,7 +50,7 @@ const LARGEST_FILE: u64 = 256 << 20;
 pub enum Placement {
     /// All beside Mosquitto's files.
     ThisMachine,
-    /// Some may not have them.
+    /// Some nodes may not have Mosquitto's files.
     Elsewhere,
 }
 
@@ -99,7 +99,7 @@ pub fn read(
 /// An import in progress.
 struct Import<'a> {
     machine: &'a dyn Machine,
-    /// That of the configuration file.
+    /// The directory of the configuration file.
     directory: &'a Path,
     placement: Placement,
     installation: Installation,
@@ -111,8 +111,8 @@ struct Import<'a> {
 
 impl Import<'_> {
     /// Where a file of the configuration is on this machine. In a container Mosquitto had `/mosquitto/config/passwd`, and outside it
-    /// that file is beside the configuration. So the end of a missing path is looked for there, and in the directories above. The same holds
-    /// for a path of Windows.
+    /// that file is beside the configuration. So the end of a missing path is looked for there, and in the directories above. The same
+    /// holds for a path of Windows.
     fn find(&self, named: &str) -> PathBuf {
         let parts: Vec<_> = named.split(['/', '\\']).filter(|part| !part.is_empty()).collect();
         let named = Path::new(named);
@@ -131,7 +131,7 @@ impl Import<'_> {
         self.machine.bytes(&self.find(&line.value), LARGEST_FILE).map_err(|why| line.fault(&why))
     }
 
-    /// Its text.
+    /// The text of the file that a line names.
     fn text(&self, line: &Line) -> Result<String, String> {
         lines::text(&self.find(&line.value), self.file(line)?, self.machine).map_err(|why| line.fault(&why))
     }

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use quartet_access::RuleSubject;
+use quartet_acl::RuleSubject;
 
 /// Whether `%u` or `%c` stands for this name at every level.
 pub(crate) fn is_plain(name: &str) -> bool {

@@ -7,7 +7,7 @@ mod tests {
     use std::net::IpAddr;
     use std::path::{Path, PathBuf};
 
-    use quartet_access::{AccessList, Action, Subject};
+    use quartet_acl::{AccessList, Action, Subject};
     use quartet_broker::{LinkChange, SecretEdit, SecretHash, Settings, Timestamp, invariants};
     use quartet_import::mosquitto::Placement;
     use quartet_import::{CertificateHolder, Installation, Machine, Node, Outcome, mosquitto};

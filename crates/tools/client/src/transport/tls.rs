@@ -21,15 +21,15 @@ const HEADING: &str = "TLS (each of these flags turns it on)";
 /// The TLS flags of a command, named as those of Mosquitto's clients.
 #[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
 pub struct TlsFlags {
-    /// Trust the authorities in this PEM file [default: those of the system]
+    /// Trust the CAs in this PEM file [default: those of the system]
     #[arg(long, value_name = "FILE", help_heading = HEADING)]
     pub cafile: Option<PathBuf>,
 
-    /// Trust the authorities in this directory, prepared with `openssl rehash`
+    /// Trust the CAs in this directory, prepared with `openssl rehash`
     #[arg(long, value_name = "DIRECTORY", help_heading = HEADING)]
     pub capath: Option<PathBuf>,
 
-    /// Trust the authorities of the system, also beside --cafile and --capath
+    /// Trust the CAs of the system, also beside --cafile and --capath
     #[arg(long, help_heading = HEADING)]
     pub tls_use_os_certs: bool,
 
@@ -41,7 +41,7 @@ pub struct TlsFlags {
     #[arg(long, value_name = "FILE", requires = "cert", help_heading = HEADING)]
     pub key: Option<PathBuf>,
 
-    /// Do not check the host name in the broker's certificate; its authority is still checked
+    /// Do not check the host name in the broker's certificate; its CA is still checked
     #[arg(long, help_heading = HEADING)]
     pub insecure: bool,
 
@@ -69,7 +69,7 @@ pub enum TlsVersion {
 #[error("{0}")]
 pub struct TlsError(String);
 
-/// Authorities and credentials, ready for any number of connections.
+/// CAs and credentials, ready for any number of connections.
 #[derive(Clone)]
 pub struct Tls(Arc<ClientConfig>);
 
@@ -79,12 +79,12 @@ impl TlsFlags {
         *self != Self::default()
     }
 
-    /// Reads the files. Without any flag the authorities are those of the system.
+    /// Reads the files. Without any flag the CAs are those of the system.
     pub fn load(&self) -> Result<Tls, TlsError> {
         let uses_system = self.tls_use_os_certs || (self.cafile.is_none() && self.capath.is_none());
         let system = if uses_system { rustls_native_certs::load_native_certs().certs } else { Vec::new() };
         let verifier = Verifier::new(self.authorities()?, system, !self.insecure).ok_or_else(|| {
-            TlsError("no authority for TLS was found; name its certificate with --cafile".to_owned())
+            TlsError("no CA for TLS was found; name its certificate with --cafile".to_owned())
         })?;
         let versions = match self.tls_version {
             Some(TlsVersion::V1_3) => &[&rustls::version::TLS13][..],
@@ -129,7 +129,7 @@ impl TlsFlags {
                 return Err(file_error(
                     "--capath",
                     directory,
-                    "it has no authority; run `openssl rehash` on it, or use --cafile",
+                    "it has no CA; run `openssl rehash` on it, or use --cafile",
                 ));
             }
         }
@@ -200,13 +200,15 @@ fn explain(error: &rustls::Error) -> String {
     let advice = match error {
         InconsistentKeys(_) => return "it does not belong to --key".to_owned(),
         // rustls has no variant for this.
-        InvalidCertificate(other) if format!("{other:?}").contains("UnsupportedCertVersion") => {
+        InvalidCertificate(CertificateError::Other(other))
+            if matches!(other.0.downcast_ref(), Some(webpki::Error::UnsupportedCertVersion)) =>
+        {
             return "the certificate has X.509 version 1, and only version 3 is taken; issue it again with \
                     `openssl x509 -req -extfile` (docs/security.md)"
                 .to_owned();
         }
         InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature) => {
-            "name the authority of the broker's certificate with --cafile"
+            "name the CA of the broker's certificate with --cafile"
         }
         InvalidCertificate(
             CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },

@@ -17,9 +17,9 @@ pub const DEFAULT_WEBSOCKET_PATH: &str = "/mqtt";
 /// What carries MQTT.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Scheme {
-    /// Whether it has TLS.
+    /// Whether the scheme has TLS.
     pub tls: bool,
-    /// Whether it has a WebSocket.
+    /// Whether the scheme has a WebSocket.
     pub websocket: bool,
 }
 

@@ -1,7 +1,7 @@
 //! Verifies a broker's certificate.
 //!
 //! Two kinds of certificate are common on private brokers. Mosquitto's clients take them, and rustls alone does not: a self-signed one
-//! that is its own authority, and one that names its host only as the common name. Both are taken only from authorities that the user named.
+//! that is its own CA, and one that names its host only as the common name. Both are taken only from CAs that the user named.
 
 use quartet_egress::tls::Presented;
 use rustls::pki_types::{CertificateDer, UnixTime};
@@ -13,14 +13,14 @@ use x509_parser::certificate::X509Certificate;
 pub(super) struct Verifier {
     /// The certificates of `--cafile` and `--capath`.
     named: Vec<CertificateDer<'static>>,
-    /// These and the system's.
+    /// The named certificates and the system's CAs.
     roots: RootCertStore,
     uses_system: bool,
     checks_host: bool,
 }
 
 impl Verifier {
-    /// `None` if there is no usable authority.
+    /// `None` if there is no usable CA.
     pub(super) fn new(
         named: Vec<CertificateDer<'static>>,
         system: Vec<CertificateDer<'static>>,

@@ -25,7 +25,7 @@ const ARCHIVE: &str = "the archive";
 /// The most unpacked bytes, since all retained messages are held in memory.
 const MOST_BYTES: u64 = 2 << 30;
 
-/// The most values that are kept of users, rules and bans: more than a password file and an access list take.
+/// The most values that are kept of users, rules and bans: more than a password file and an ACL take.
 const MOST_KEPT: usize = 8 << 20;
 
 /// The most retained messages. Each takes some hundred bytes beside its content.

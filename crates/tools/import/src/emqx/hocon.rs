@@ -38,7 +38,7 @@ impl Value {
         }
     }
 
-    /// Whether it is an object that is not turned off.
+    /// Whether the value is an object that is not turned off.
     pub(super) fn is_enabled(&self) -> bool {
         matches!(self, Self::Object(_)) && self.text("enable").or(self.text("enabled")) != Some("false")
     }

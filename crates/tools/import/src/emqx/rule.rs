@@ -1,10 +1,10 @@
 //! Reads one access rule of EMQX: `{allow | deny, Who, Action, Topics}`.
 //!
-//! Where an access list cannot say the same, an allowance becomes narrower and a denial becomes wider.
+//! Where an ACL cannot say the same, an allowance becomes narrower and a denial becomes wider.
 
 use std::collections::BTreeSet;
 
-use quartet_access::{Action, RuleSubject};
+use quartet_acl::{Action, RuleSubject};
 use quartet_packet::TopicFilter;
 
 use super::term::Term;
@@ -22,7 +22,7 @@ pub(super) struct Rule {
     pub(super) allows: bool,
     /// How its translation differs.
     pub(super) remarks: BTreeSet<&'static str>,
-    /// Whether its translation denies more than it did.
+    /// Whether the translation denies more than the original rule did.
     pub(super) widened: bool,
     /// Whose record of the built-in database it is in.
     owner: RuleSubject,
@@ -73,7 +73,7 @@ impl Rule {
         }
     }
 
-    /// Its entries, as the rule with this number. Adds to its remarks.
+    /// The rule's entries, with `number` as their rule number. Adds to the rule's remarks.
     pub(super) fn entries(
         &mut self,
         number: usize,
@@ -163,11 +163,11 @@ impl Reader<'_> {
                     self.both(&so_far, &next)
                 });
             }
-            Some(("ipaddr" | "ipaddrs", _)) => "access lists have no conditions on addresses",
+            Some(("ipaddr" | "ipaddrs", _)) => "ACLs have no conditions on addresses",
             Some(("security_profile", _)) => {
                 "the backup does not show the security profile; if the rule applied, write `all` for this condition in EMQX and export again"
             }
-            _ => "access lists know clients only by user name and client id",
+            _ => "ACLs know clients only by user name and client id",
         };
         Ok(self.inexact(why, RuleSubject::Everyone).into_iter().collect())
     }
@@ -191,7 +191,7 @@ impl Reader<'_> {
                 self.imported(|name| name.starts_with(&prefix))
             }
             _ => Ok(self
-                .inexact("access lists have no regular expressions or empty names", RuleSubject::Everyone)
+                .inexact("ACLs have no regular expressions or empty names", RuleSubject::Everyone)
                 .into_iter()
                 .collect()),
         }
@@ -206,7 +206,7 @@ impl Reader<'_> {
             found.extend(match pair {
                 (Everyone, subject) | (subject, Everyone) => Some(subject),
                 (User(_), client @ Client(_)) | (client @ Client(_), User(_)) => {
-                    self.inexact("a line of an access list names a user or a client id, not both", client)
+                    self.inexact("a line of an ACL names a user or a client id, not both", client)
                 }
                 (one, other) => (one == other).then_some(one),
             });
@@ -232,7 +232,7 @@ impl Reader<'_> {
                 Some(("retain", flag)) => flag.is("all") || *action == Action::Receive,
                 _ => false,
             });
-            always || self.inexact("access lists have no conditions on QoS or RETAIN", ()).is_some()
+            always || self.inexact("ACLs have no conditions on QoS or RETAIN", ()).is_some()
         });
         actions
     }

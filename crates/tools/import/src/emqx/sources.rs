@@ -1,11 +1,11 @@
-//! Puts all access rules in the order in which EMQX asks them, and writes the access list with a note for each rule.
+//! Puts all access rules in the order in which EMQX asks them, and writes the ACL with a note for each rule.
 //!
 //! The order is: bans, superusers, each of `authorization.sources`, `no_match`. In the built-in database it is: the rules of the client
 //! id, those of the user, those for all.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quartet_access::{AccessList, RuleSubject};
+use quartet_acl::{AccessList, RuleSubject};
 
 use super::archive::{BANS, Backup, CONFIG, RULES, USERS};
 use super::rule::Rule;
@@ -42,7 +42,7 @@ pub(super) fn translate(backup: &Backup, users: &Users, notes: &mut Notes) -> Re
     let mut rules = Vec::new();
     for subject in &users.banned {
         let mut rule = Rule::total(BANS, format!("ban of {subject}"), false, subject.clone());
-        rule.remarks.insert("the access list gives it no rights, and this does not expire");
+        rule.remarks.insert("the ACL gives it no rights, and this does not expire");
         rules.push(rule);
     }
     rules.extend(users.superusers.iter().map(|name| Rule::superuser(USERS, name)));
@@ -62,7 +62,7 @@ pub(super) fn translate(backup: &Backup, users: &Users, notes: &mut Notes) -> Re
         );
     }
     Ok(Some(list(&mut rules, users, notes).unwrap_or_else(|TooMany| {
-        let text = "they are beyond the limits of an access list, so everything is denied; write a list with groups, %u and %c";
+        let text = "they are beyond the limits of an ACL, so everything is denied; write a list with groups, %u and %c";
         notes.add(CONFIG, format!("access rules: {}", rules.len()), Outcome::Missing, text);
         HEAD.to_owned()
     })))
@@ -96,7 +96,7 @@ fn configured(backup: &Backup, notes: &mut Notes) -> Result<(Vec<Rule>, bool), E
                 rules.extend(database(backup)?)
             }
             _ => {
-                let text = "the backup does not show what it decides; write its rules into the access list";
+                let text = "the backup does not show what it decides; write its rules into the ACL";
                 notes.add(CONFIG, &original, Outcome::Missing, text);
                 let mut rule = Rule::total(CONFIG, original, false, RuleSubject::Everyone);
                 rule.remarks.insert("it may have denied anything, so later rules allow nothing");

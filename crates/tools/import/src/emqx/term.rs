@@ -5,7 +5,7 @@ use std::fmt;
 /// The deepest nesting, which bounds the stack. EMQX's records have less than ten levels.
 pub(super) const DEEPEST: usize = 64;
 
-/// The most values in one record or text: 64 MiB of memory, and more rules than an access list takes.
+/// The most values in one record or text: 64 MiB of memory, and more rules than an ACL takes.
 pub(super) const MOST_VALUES: usize = 2 << 20;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quartet_access::{Lookalike, RuleSubject};
+use quartet_acl::{Lookalike, RuleSubject};
 use quartet_packet::Utf8String;
 
 use super::archive::{BANS, Backup, CONFIG, SCRAM_USERS, USERS};

@@ -1,4 +1,4 @@
-//! An `acl_file` becomes the access list, with the settings under which it works as in Mosquitto.
+//! An `acl_file` becomes the ACL, with the settings under which it works as in Mosquitto.
 
 use std::path::Path;
 

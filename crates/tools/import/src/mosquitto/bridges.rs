@@ -16,7 +16,7 @@ use crate::installation::LINK_SECRETS;
 /// Most characters of a link's name that come from the bridge's. The rest is for a number and the kind of a secret.
 const LONGEST_NAME: usize = 30;
 
-/// The authorities of the system, which a link uses by default.
+/// The CAs of the system, which a link uses by default.
 const SYSTEM_AUTHORITIES: [&str; 3] =
     ["/etc/ssl/certs", "/etc/ssl/certs/", "/etc/ssl/certs/ca-certificates.crt"];
 
@@ -166,7 +166,7 @@ fn add_secrets(
     }
     let named = ["bridge_cafile", "bridge_capath"].map(|option| section.get(option));
     for line in named.into_iter().chain([section.turned_on("bridge_tls_use_os_certs")?]).flatten() {
-        line.say(Outcome::Same, "the link trusts the authorities of the node's machine");
+        line.say(Outcome::Same, "the link trusts the CAs of the node's machine");
     }
     let own = named.map(|line| line.filter(|line| !SYSTEM_AUTHORITIES.contains(&line.value.as_str())));
     if let Some(bytes) = certificates::authorities(own, import)? {
@@ -197,7 +197,7 @@ fn add_secrets(
     let no_host_check = is_insecure && named("authority").is_some();
     match insecure {
         Some(line) if is_insecure && !no_host_check => {
-            line.say(Outcome::Differs, "with the authorities of the machine, a link checks the host name")
+            line.say(Outcome::Differs, "with the CAs of the machine, a link checks the host name")
         }
         Some(line) => line.say(Outcome::Same, if no_host_check { "--no-host-check" } else { "the default" }),
         None => {}

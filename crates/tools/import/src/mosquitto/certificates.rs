@@ -38,7 +38,7 @@ pub(super) fn carry(
     Ok(text.to_owned())
 }
 
-/// The same for the [`authorities`] in `bytes`. A node follows no directory.
+/// Carries over the CAs in `bytes` (see [`authorities`]), and returns their path for the configuration. A node follows no directory.
 pub(super) fn carry_authorities(
     named: [Option<&Line>; 2],
     bytes: Vec<u8>,
@@ -64,7 +64,7 @@ pub(super) fn note_defect(line: &Line, file: &[u8], holder: CertificateHolder, i
     }
 }
 
-/// The authorities in a file and in a directory; `None` if neither is named.
+/// The CAs in a file and in a directory; `None` if neither is named.
 pub(super) fn authorities(
     [file, directory]: [Option<&Line>; 2],
     import: &Import<'_>,
@@ -87,7 +87,7 @@ pub(super) fn authorities(
     Ok(all)
 }
 
-/// Whether OpenSSL takes a server's chain from the authorities: its file has only its own certificate, whose issuer is among them and
+/// Whether OpenSSL takes a server's chain from the CAs: its file has only its own certificate, whose issuer is among them and
 /// is no root.
 pub(super) fn lacks_chain(file: &[u8], authorities: &[u8]) -> bool {
     let own = all_in(file);

@@ -10,7 +10,7 @@ use bytes::{Buf, Bytes};
 
 const MAGIC: &[u8] = b"\x00\xb5\x00mosquitto db";
 
-/// So many zeros are no head of a record.
+/// This many zero bytes in a row cannot be the header of a record.
 const ZEROS: usize = 8;
 
 /// Whether a file that begins with these bytes is a database of Mosquitto.
@@ -45,7 +45,7 @@ pub(super) struct StoredMessage {
     pub(super) retain: bool,
     pub(super) topic: Bytes,
     pub(super) payload: Bytes,
-    /// As in a PUBLISH, or empty.
+    /// The properties, encoded as in a PUBLISH, or empty.
     pub(super) properties: Bytes,
 }
 
@@ -58,14 +58,14 @@ pub(super) struct Transfer {
     pub(super) qos: u8,
     pub(super) retain: bool,
     pub(super) step: Step,
-    /// As in a PUBLISH, or empty.
+    /// The properties, encoded as in a PUBLISH, or empty.
     pub(super) properties: Bytes,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
     Queued,
-    /// It may have been sent.
+    /// The message may have been sent.
     Sent,
     /// The client has sent PUBREC.
     Received,

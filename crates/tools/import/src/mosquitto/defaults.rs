@@ -43,7 +43,7 @@ pub(super) fn of_clients(general: &Section<'_>, security: &Security, has_tls: bo
             has_users,
             "any user may continue a session",
             "a session belongs to its user. A device that keeps its id and gets other credentials needs a clean session once, or \
-             `quartet session end ID`: otherwise it is refused",
+             `quartet session delete ID`: otherwise it is refused",
         ),
         (
             security.has_passwords(),

@@ -1,4 +1,4 @@
-//! The file of Mosquitto's plugin for dynamic security: clients become users, and their roles become the access list.
+//! The file of Mosquitto's plugin for dynamic security: clients become users, and their roles become the ACL.
 //!
 //! There the first rule that matches decides, over a client's roles and then those of its groups. Here a denial wins, whichever group has
 //! it. So clients with the same roles in the same order get one group, whose rules are worked out for that order (`roles.rs`).
@@ -8,7 +8,7 @@ mod roles;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use quartet_access::RuleSubject;
+use quartet_acl::RuleSubject;
 use quartet_broker::UserEdit;
 use quartet_packet::Utf8String;
 use serde_json::Value;
@@ -22,17 +22,17 @@ use roles::Roles;
 /// The clients that get one group.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Class<'a> {
-    /// Their own roles and their groups, in words.
+    /// The clients' own roles and their groups, in words.
     label: String,
     roles: Vec<&'a str>,
     /// Whether `%u` cannot stand for their names here.
     has_odd_names: bool,
 }
 
-/// Writes the access list, and returns the users.
+/// Writes the ACL, and returns the users.
 ///
 /// # Errors
-/// The text is no such file, or has more rules than an access list takes.
+/// The text is no such file, or has more rules than an ACL takes.
 pub(super) fn translate(path: &Path, text: &str, import: &mut Import<'_>) -> Result<Vec<UserEdit>, String> {
     let place = path.display().to_string();
     let file: Value = serde_json::from_str(text)
@@ -84,7 +84,7 @@ pub(super) fn translate(path: &Path, text: &str, import: &mut Import<'_>) -> Res
     let subjects = classes.into_iter().map(|(class, group)| (RuleSubject::Group(group), class));
     let list = list(&file, subjects.chain([(RuleSubject::Anonymous, anonymous)]), &place, import);
     let list = list.map_err(|TooMany| {
-        format!("{place}: its roles need more rules than an access list takes; let clients share roles")
+        format!("{place}: its roles need more rules than an ACL takes; let clients share roles")
     })?;
     import.installation.set_access_list(list.into_bytes());
     access_list::judge_late(path, import);

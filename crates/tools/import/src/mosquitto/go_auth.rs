@@ -1,6 +1,6 @@
 //! The files of the plugin mosquitto-go-auth.
 //!
-//! Its access list looks like Mosquitto's, but there every denial wins, `topic` lines before the first user are for everybody, and a leading
+//! Its ACL looks like Mosquitto's, but there every denial wins, `topic` lines before the first user are for everybody, and a leading
 //! wildcard matches `$…` too.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -38,7 +38,7 @@ pub(super) struct GoAuth<'a> {
     has_salts_as_text: bool,
 }
 
-/// One line of the access list.
+/// One line of the ACL.
 #[derive(Clone, PartialEq, Eq)]
 struct Rule {
     access: &'static str,
@@ -46,7 +46,7 @@ struct Rule {
 }
 
 impl<'a> GoAuth<'a> {
-    /// `None` if it has other backends, or options that may keep clients out.
+    /// `None` if the plugin has other backends, or options that may keep clients out.
     pub(super) fn of(lines: Vec<&'a Line>) -> Option<Self> {
         let named = || lines.iter().filter_map(|line| Some((option_name(line)?, *line)));
         // The backend's own option comes before the general one.
@@ -127,7 +127,7 @@ fn is_blank(line: &str) -> bool {
     line.trim().is_empty() || line.starts_with('#')
 }
 
-/// Writes the access list in Mosquitto's format, which has names inside levels.
+/// Writes the ACL in Mosquitto's format, which has names inside levels.
 ///
 /// # Errors
 /// A line that go-auth would refuse.

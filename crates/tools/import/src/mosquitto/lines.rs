@@ -19,12 +19,12 @@ pub(super) struct Line {
     pub(super) option: String,
     /// The rest of the line.
     pub(super) value: String,
-    /// What became of it, if that depends on more than its option.
+    /// What became of the line, if that depends on more than its option.
     said: RefCell<Option<(Outcome, String)>>,
 }
 
 impl Line {
-    /// Notes what became of it, in place of an earlier note.
+    /// Notes what became of the line, in place of an earlier note.
     pub(super) fn say(&self, outcome: Outcome, text: impl Into<String>) {
         self.said.replace(Some((outcome, text.into())));
     }
@@ -33,7 +33,7 @@ impl Line {
         self.said.take().unwrap_or_else(|| options::note(self))
     }
 
-    /// Its text without secrets. Options of plugins may have any.
+    /// The line's text without secrets. Options of plugins may have any.
     pub(super) fn shown(&self) -> String {
         let is_secret = match plugins::option_name(self) {
             Some(name) => {
@@ -65,7 +65,7 @@ impl Line {
         }
     }
 
-    /// Its number; `None` for 0 and less, which mean no limit.
+    /// The line's value as a number; `None` for 0 and less, which mean no limit.
     pub(super) fn limit(&self) -> Result<Option<i64>, String> {
         let number: i64 = self.word().parse().map_err(|_| self.fault("write a whole number"))?;
         Ok((number > 0).then_some(number))

@@ -15,7 +15,7 @@ use crate::installation::{Keys, Listener};
 
 /// Options that keep clients out or apart in a way that Quartet lacks. A listener without them would be open.
 const GUARDS: [(&str, &str); 3] = [
-    ("mount_point", "there are no mount points; give each group of clients a prefix in the access list"),
+    ("mount_point", "there are no mount points; give each group of clients a prefix in the ACL"),
     ("psk_hint", "there is no TLS with pre-shared keys; give the clients certificates or passwords"),
     ("enable_proxy_protocol", "add it with proxy_protocol, and name your balancers in trusted_proxies"),
 ];
@@ -123,7 +123,7 @@ fn obstacle<'a>(listener: &Section<'a>) -> Option<(&'a Line, &'static str)> {
         .or(other.map(|line| (line, "a listener speaks MQTT or WebSocket")))
 }
 
-/// The listeners that can share one password file and one access list. One that lets nobody in would let in the users of the others.
+/// The listeners that can share one password file and one ACL. One that lets nobody in would let in the users of the others.
 fn sharing<'a>(
     listeners: Vec<OldListener<'a>>,
     security: &mut Security,
@@ -163,7 +163,7 @@ fn closed<'a>(listeners: Vec<OldListener<'a>>, import: &mut Import<'_>) -> Vec<O
         import.installation.set_access_list(access_list::DENY_ALL.to_vec());
         guard.say(
             Outcome::Missing,
-            format!("nobody is let in, and the access list denies everything: {UNKNOWN_GUARD}"),
+            format!("nobody is let in, and the ACL denies everything: {UNKNOWN_GUARD}"),
         );
     }
     if listeners.is_empty() {
@@ -180,7 +180,7 @@ impl<'a> OldListener<'a> {
         self.lines.any(&["listener", "port", "bind_address"])
     }
 
-    /// Whether it lets anybody in, by rules that Quartet has too.
+    /// Whether the listener lets anybody in, by rules that Quartet has too.
     fn lets_in(&self) -> bool {
         let Rules { passwords, guards, is_open, .. } = &self.rules;
         guards.is_empty()
@@ -222,7 +222,7 @@ impl<'a> OldListener<'a> {
             keys.push(("use_username_as_client_id", true.into()));
             line.say(Outcome::Same, "use_username_as_client_id = true");
         }
-        // In Mosquitto the access list alone decides about `$SYS`.
+        // In Mosquitto the ACL alone decides about `$SYS`.
         keys.push(("sys", "allow".into()));
         let is_confined = lacks_interface || (sections.is_local_only() && lines.lines().any(opens_default));
         let is_unset = sections.per_listener

@@ -1,4 +1,4 @@
-//! Certificates of clients that Mosquitto takes and a node refuses. Copies of them often lie beside their authority.
+//! Certificates of clients that Mosquitto takes and a node refuses. Copies of them often lie beside their CA.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -56,7 +56,7 @@ pub(super) fn name(listener: &Section<'_>, own: &[u8], authorities: &[u8], impor
         .collect();
     notes.extend((more > 0).then(|| (format!("{more} more"), "their clients are refused too".to_owned())));
     for (original, text) in notes {
-        // Listeners share their authority.
+        // Listeners share their CA.
         if import.notes.0.iter().all(|note| note.original != original) {
             import.notes.add("old certificates", original, Outcome::Differs, text);
         }

@@ -1,4 +1,4 @@
-//! Plugins. Two of Mosquitto 2.1 only read a password file or an access list, and two keep nobody out. Dynamic security and the files
+//! Plugins. Two of Mosquitto 2.1 only read a password file or an ACL, and two keep nobody out. Dynamic security and the files
 //! of go-auth are translated. Any other may be a guard.
 
 use super::go_auth::GoAuth;
@@ -11,13 +11,13 @@ const LOADS: [&str; 4] = ["plugin", "auth_plugin", "global_plugin", "plugin_load
 /// What a plugin does to clients.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Effect<'a> {
-    /// It checks passwords by the file that this line names.
+    /// The plugin checks passwords by the file that this line names.
     Passwords(&'a Line),
-    /// The same for an access list.
+    /// The plugin checks access by the ACL file that this line names.
     AccessList(&'a Line),
-    /// It has users and rights of its own.
+    /// The plugin has users and rights of its own.
     Store(UserStore<'a>),
-    /// It keeps nobody out.
+    /// The plugin keeps nobody out.
     None,
     Unknown,
 }
@@ -106,7 +106,7 @@ pub(super) fn option_name(line: &Line) -> Option<&str> {
     line.option.strip_prefix("plugin_opt_").or_else(|| line.option.strip_prefix("auth_opt_"))
 }
 
-/// The name of the plugin's file, without directory and ending.
+/// The name of the plugin's file, without directory and extension.
 fn library(line: &Line) -> &str {
     let path = match line.option.as_str() {
         "plugin_load" => line.value.split_once(char::is_whitespace).map_or("", |(_, path)| path.trim_start()),

@@ -10,7 +10,7 @@ use crate::Outcome;
 pub(super) struct Rules<'a> {
     /// The lines that name password files: an option, and those of plugins.
     pub(super) passwords: Vec<&'a Line>,
-    /// The same for access lists.
+    /// The lines that name ACL files: an option, and those of plugins.
     pub(super) access_lists: Vec<&'a Line>,
     /// The plugin that reads those files in its own way.
     pub(super) store: Option<UserStore<'a>>,

@@ -1,4 +1,4 @@
-//! Who may connect and what they may do. Quartet has one set of users and one access list for all listeners.
+//! Who may connect and what they may do. Quartet has one set of users and one ACL for all listeners.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -21,7 +21,7 @@ struct SharedFile {
 pub(super) struct Security {
     passwords: Option<SharedFile>,
     access_list: Option<SharedFile>,
-    /// Whether they are those of a plugin with users and rights of its own.
+    /// Whether the password file and the ACL come from a plugin with users and rights of its own.
     has_store: bool,
     /// The names of the users.
     users: BTreeSet<String>,
@@ -120,11 +120,9 @@ impl Security {
             self.has_passwords() && rules.passwords.is_empty(),
             self.has_access_list() && rules.access_lists.is_empty(),
         ) {
-            (true, true) => {
-                Some("the password file and the access list of the other listeners apply here too")
-            }
+            (true, true) => Some("the password file and the ACL of the other listeners apply here too"),
             (true, false) => Some("the password file of the other listeners applies here too"),
-            (false, true) => Some("the access list of the other listeners applies here too"),
+            (false, true) => Some("the ACL of the other listeners applies here too"),
             (false, false) => None,
         }
     }

@@ -43,7 +43,7 @@ impl<'a> Tls<'a> {
         if self.required.is_none() {
             return Some((identity, "without require_certificate it refuses every client"));
         }
-        let why = "here the user is the common name alone, which may have other rights in the access list. Change the names there, \
+        let why = "here the user is the common name alone, which may have other rights in the ACL. Change the names there, \
                    write use_identity_as_username true and import again";
         (identity.option == "use_subject_as_username" && !rules.access_lists.is_empty())
             .then_some((identity, why))

@@ -31,7 +31,7 @@ pub(crate) static FILES: LazyLock<BTreeMap<String, Vec<u8>>> = LazyLock::new(|| 
 pub(crate) fn by_mnesia(algorithm: &str) -> Vec<u8> {
     let directory = tempfile::tempdir().expect("a directory");
     let file = directory.path().join("backup.tar.gz");
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/import/emqx-backup.escript");
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/admin/import/emqx-backup.escript");
     let status = Command::new("escript").arg(script).arg(&file).arg(algorithm).status();
     assert!(status.expect("escript; install erlang-base, erlang-mnesia and erlang-crypto").success());
     std::fs::read(file).expect("the backup")
@@ -74,7 +74,7 @@ pub(crate) fn note<'a>(export: &'a Export, original: &str) -> &'a Note {
     found.unwrap_or_else(|| panic!("no note on {original}: {:#?}", export.notes))
 }
 
-/// The lines of the access list behind `default deny`.
+/// The lines of the ACL behind `default deny`.
 pub(crate) fn lines(export: &Export) -> Vec<&str> {
     let list = export.access_list.as_deref().expect("a list");
     list.split_once("default deny\n").expect("a default").1.lines().collect()

@@ -4,7 +4,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
 use proptest::test_runner::RngSeed;
-use quartet_access::{AccessList, Action, Subject};
+use quartet_acl::{AccessList, Action, Subject};
 use quartet_import::Outcome;
 use quartet_packet::Topic;
 
@@ -15,7 +15,7 @@ struct Request {
     user: &'static str,
     client: &'static str,
     publishes: bool,
-    /// Stands for all that an access list cannot see: address, QoS and RETAIN.
+    /// Stands for all that an ACL cannot see: address, QoS and RETAIN.
     hidden: bool,
     /// Whether a leading wildcard matches `$…`, as in older releases.
     old: bool,

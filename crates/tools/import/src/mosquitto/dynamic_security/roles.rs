@@ -1,4 +1,4 @@
-//! The rules of an access list for a row of roles.
+//! The rules of an ACL for a row of roles.
 //!
 //! A client gets a message if it may subscribe to its topic, and may receive it. Where a list cannot say the same, an allowance becomes
 //! narrower and a denial becomes wider.
@@ -6,7 +6,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use quartet_access::{Action, RuleSubject};
+use quartet_acl::{Action, RuleSubject};
 use quartet_packet::TopicFilter;
 use serde_json::Value;
 
@@ -189,9 +189,7 @@ fn filter(topic: &str, allows: bool, has_names: bool, has_denied: bool) -> Resul
     let filter = match topic.split('/').position(is_text) {
         None => topic.to_owned(),
         Some(_) if allows => {
-            return Err(
-                "left out: Mosquitto takes this %u or %c as plain text, which an access list cannot say",
-            );
+            return Err("left out: Mosquitto takes this %u or %c as plain text, which an ACL cannot say");
         }
         // A name may have several levels.
         Some(at) => topic.split('/').take(at).chain(["#"]).collect::<Vec<_>>().join("/"),
