@@ -1,4 +1,4 @@
-//! See `quartet_hostile::packets`.
+//! See `quartet_fuzz_support::packets`.
 #![no_main]
 
-libfuzzer_sys::fuzz_target!(|bytes: &[u8]| quartet_hostile::packets::judge(bytes));
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| quartet_fuzz_support::packets::judge(bytes));

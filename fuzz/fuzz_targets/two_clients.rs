@@ -1,4 +1,4 @@
-//! See `quartet_hostile::two_clients`.
+//! See `quartet_fuzz_support::two_clients`.
 #![no_main]
 
-libfuzzer_sys::fuzz_target!(|bytes: &[u8]| quartet_hostile::two_clients::judge(bytes));
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| quartet_fuzz_support::two_clients::judge(bytes));

@@ -1,4 +1,4 @@
-//! See `quartet_hostile::websocket`.
+//! See `quartet_fuzz_support::websocket`.
 #![no_main]
 
-libfuzzer_sys::fuzz_target!(|bytes: &[u8]| quartet_hostile::websocket::judge(bytes));
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| quartet_fuzz_support::websocket::judge(bytes));

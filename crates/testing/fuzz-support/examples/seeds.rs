@@ -5,7 +5,7 @@ use std::{fs, io};
 
 fn main() -> io::Result<()> {
     let corpus = Path::new("fuzz/corpus");
-    for target in quartet_hostile::TARGETS {
+    for target in quartet_fuzz_support::TARGETS {
         let directory = corpus.join(target.name);
         fs::create_dir_all(&directory)?;
         for (place, seed) in (target.seeds)().iter().enumerate() {

@@ -8,12 +8,13 @@
 //!
 //! A judge reads its bytes as decisions, by hand and byte by byte. So the same bytes keep their meaning while that code is
 //! unchanged, and a changed byte changes one decision. Packets are built by hand too, since the product's encoder refuses to write
-//! wrong fields. Sockets are left out: `tests/storm.rs` of the workspace sends such bytes to three real nodes.
+//! wrong fields. Sockets are left out: `tests/load/storm.rs` of the workspace sends such bytes to three real nodes.
 
 mod choices;
 pub mod memory;
 pub mod one_connection;
 pub mod packets;
+pub mod sparkplug;
 pub mod two_clients;
 pub mod websocket;
 
@@ -42,4 +43,5 @@ pub const TARGETS: &[FuzzTarget] = &[
     FuzzTarget { name: "one_connection", judge: one_connection::judge, seeds: one_connection::seeds },
     FuzzTarget { name: "two_clients", judge: two_clients::judge, seeds: two_clients::seeds },
     FuzzTarget { name: "websocket", judge: websocket::judge, seeds: websocket::seeds },
+    FuzzTarget { name: "sparkplug", judge: sparkplug::judge, seeds: sparkplug::seeds },
 ];

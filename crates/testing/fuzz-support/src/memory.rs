@@ -8,7 +8,7 @@ mod replica;
 pub use connection::{DrivenConnection, answers_to};
 pub use replica::{MemoryReplica, StoredMessages};
 
-use quartet_access::Subject;
+use quartet_acl::Subject;
 use quartet_broker::{AccessState, Message, ServerPacket};
 use quartet_connection::Input;
 

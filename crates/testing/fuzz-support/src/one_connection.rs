@@ -19,8 +19,8 @@ use quartet_broker::{
     Principal, PublishVerdict, ServerPacket, SessionSlot,
 };
 use quartet_connection::{
-    AdmissionPolicy, AuthenticationResult, Config, ConnectRefusal, Connection, Ending, Input, MAX_PIPELINED,
-    MonotonicTime, Output, Reading, StopReason,
+    AdmissionPolicy, AuthenticationResult, Config, ConnectRefusal, Connection, DisconnectReason, Input,
+    MAX_PIPELINED, MonotonicTime, Output, Reading, StopReason,
 };
 use quartet_packet::{
     Decoder, DecoderRole, Packet, PacketId, PublishProperties, QoS, ReasonCode, Topic, Utf8String, Version,
@@ -358,8 +358,8 @@ impl JudgedConnection {
 
     fn end(mut self) {
         assert!(self.connects <= 1, "{} CONNECTs", self.connects);
-        let fault = Some(Ending::Broken(quartet_connection::Error::Internal));
-        assert_ne!(self.driven.ending, fault, "a client caused an error of the server");
+        let fault = Some(DisconnectReason::Broken(quartet_connection::Error::Internal));
+        assert_ne!(self.driven.disconnect_reason, fault, "a client caused an error of the server");
         self.input(Input::PeerClosed);
         if self.connects == 1 && !self.owned && !self.driven.connection.is_over() {
             self.owned = true;
@@ -372,8 +372,12 @@ impl JudgedConnection {
         }
         assert!(self.driven.connection.is_over(), "the connection outlives its socket");
         let is_taken_away = matches!(
-            self.driven.ending,
-            Some(Ending::Closed(_) | Ending::Refused(_) | Ending::Stopped(StopReason::BootEnded))
+            self.driven.disconnect_reason,
+            Some(
+                DisconnectReason::Closed(_)
+                    | DisconnectReason::Refused(_)
+                    | DisconnectReason::Stopped(StopReason::BootEnded)
+            )
         );
         if self.owned && !is_taken_away {
             assert_eq!(self.disconnects, 1, "Disconnects for one session");

@@ -6,7 +6,7 @@ use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 
-use quartet_hostile::{FuzzTarget, TARGETS};
+use quartet_fuzz_support::{FuzzTarget, TARGETS};
 use rand::rngs::SmallRng;
 use rand::{Rng, RngExt, SeedableRng};
 
@@ -26,7 +26,7 @@ fn judge(target: FuzzTarget, bytes: &[u8], what: &str) {
 
 fn replay(name: &str) {
     let target = target(name);
-    let directory = Path::new("../../fuzz/regressions").join(name);
+    let directory = Path::new("../../../fuzz/regressions").join(name);
     // Without a directory there are no findings.
     for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
         let bytes = fs::read(entry.path()).expect("a file that can be read");
@@ -83,13 +83,18 @@ fn two_clients() {
 }
 
 #[test]
+fn sparkplug() {
+    replay("sparkplug");
+}
+
+#[test]
 fn websocket() {
     replay("websocket");
 }
 
 #[test]
 fn every_directory_of_findings_has_a_target() {
-    let directory = Path::new("../../fuzz/regressions");
+    let directory = Path::new("../../../fuzz/regressions");
     for entry in fs::read_dir(directory).expect("the directory of findings").flatten() {
         let name = entry.file_name().to_string_lossy().into_owned();
         if entry.path().is_dir() {

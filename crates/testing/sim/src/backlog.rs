@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quartet_broker::{BacklogId, BacklogMeasure, Message, MessageHandle, Rows, Weaknesses};
+use quartet_broker::{BacklogId, BacklogMeasure, Message, MessageHandle, Mutants, Rows};
 use quartet_codec::Malformed;
 use quartet_codec::backlog::decode_piece_key;
-use quartet_member::apply::{MessageLocation, MessageStore};
-use quartet_member::backlog::{BacklogSource, Piece, Sweep};
+use quartet_replica_core::apply::{MessageLocation, MessageStore};
+use quartet_replica_core::backlog::{BacklogSource, Piece, Sweep};
 
 use crate::snapshot::Snapshot;
 
@@ -26,11 +26,11 @@ impl StoredBacklogs {
     }
 
     /// Adds what a checkpoint has written, and deletes what its rows do not need.
-    pub(crate) fn write(&mut self, new: Self, rows: &Rows, weaknesses: Weaknesses) {
+    pub(crate) fn write(&mut self, new: Self, rows: &Rows, mutants: Mutants) {
         self.pieces.extend(new.pieces);
         self.messages.extend(new.messages);
         if !self.messages.is_empty() {
-            let mut sweep = begin_sweep(rows, weaknesses);
+            let mut sweep = begin_sweep(rows, mutants);
             self.pieces.retain(|(backlog, last), value| {
                 sweep.piece(*backlog, *last, value).expect("a piece decodes")
             });
@@ -40,7 +40,7 @@ impl StoredBacklogs {
 
     /// The size of what these rows need, or what is missing of it.
     pub(crate) fn measure(&self, rows: &Rows) -> Result<BacklogMeasure, String> {
-        let mut sweep = begin_sweep(rows, Weaknesses::default());
+        let mut sweep = begin_sweep(rows, Mutants::default());
         for ((backlog, last), value) in &self.pieces {
             sweep.piece(*backlog, *last, value).map_err(|error| error.to_string())?;
         }
@@ -80,9 +80,9 @@ impl BacklogSource for Source<'_> {
     }
 }
 
-fn begin_sweep(rows: &Rows, weaknesses: Weaknesses) -> Sweep {
+fn begin_sweep(rows: &Rows, mutants: Mutants) -> Sweep {
     let mut sweep = Sweep::new(Vec::new());
-    sweep.weaknesses = weaknesses;
+    sweep.mutants = mutants;
     rows.iter().for_each(|row| sweep.row(row));
     sweep
 }

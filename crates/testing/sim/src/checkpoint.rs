@@ -11,9 +11,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quartet_broker::{Changes, Message, MessageHandle, RowChange, Weaknesses};
-use quartet_member::Input;
-use quartet_member::backlog::{UnwrittenBacklog, UnwrittenMessage};
+use quartet_broker::{Changes, Message, MessageHandle, Mutants, RowChange};
+use quartet_replica_core::Input;
+use quartet_replica_core::backlog::{UnwrittenBacklog, UnwrittenMessage};
 
 use crate::backlog::StoredBacklogs;
 use crate::cluster::Cluster;
@@ -27,8 +27,8 @@ pub(crate) struct CheckpointChange {
     /// `None` for a message that was released.
     pub(crate) messages: Vec<(MessageHandle, Option<Bytes>)>,
     pub(crate) backlogs: StoredBacklogs,
-    /// Those of the sweep that follows it.
-    pub(crate) weaknesses: Weaknesses,
+    /// The bugs that are planted in the sweep after this checkpoint.
+    pub(crate) mutants: Mutants,
 }
 
 /// A checkpoint that is being taken.
@@ -78,7 +78,7 @@ impl Cluster {
         process.messages.written();
         process.messages.backlog.written();
         let mut change =
-            CheckpointChange { weaknesses: process.broker.weaknesses(), ..CheckpointChange::default() };
+            CheckpointChange { mutants: process.broker.mutants(), ..CheckpointChange::default() };
         change.backlogs.add_pieces(taken.backlogs.pieces());
         for (number, message) in taken.backlogs.messages() {
             let bytes = match message {

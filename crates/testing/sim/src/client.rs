@@ -28,26 +28,26 @@ pub(crate) struct SimulatedClient {
     pub(crate) index: usize,
     pub(crate) plan: ClientPlan,
     pub(crate) socket: Option<SocketId>,
-    /// The step at which it opened that.
+    /// The step at which the client opened its connection.
     opened: u64,
-    /// It has read CONNACK on this connection.
+    /// The client has read CONNACK on this connection.
     pub(crate) connected: bool,
-    /// It has read a CONNACK for this session.
+    /// The client has read a CONNACK for this session.
     known: bool,
     /// The CONNECT of this connection has Clean Start.
     clean: bool,
     pub(crate) publisher: SenderState,
     pub(crate) subscriber: ReceiverState,
-    /// Packets that it will write, in order.
+    /// Packets that the client will write, in order.
     to_write: VecDeque<ClientPacket>,
     /// Unanswered subscriptions by packet identifier. The flag tells SUBSCRIBE from UNSUBSCRIBE.
     asking: BTreeMap<u16, (Filter, QoS, bool)>,
-    /// The subscriptions that it wants to have.
+    /// The subscriptions that the client wants to have.
     wanted: BTreeMap<Filter, QoS>,
     next_ask: u16,
-    /// The number of its wills so far.
+    /// The number of the client's wills so far.
     wills: u32,
-    /// The will of its connection.
+    /// The will of the client's connection.
     pub(crate) will: Option<MessageId>,
 }
 
@@ -104,7 +104,7 @@ impl SimulatedClient {
         }
     }
 
-    /// The will of its next connection. Each will has its own number.
+    /// The will of the client's next connection. Each will has its own number.
     fn next_will(&mut self, random: &mut Random) -> Option<WorkloadWill> {
         let delay = *random.pick(self.plan.will_delays)?;
         self.wills += 1;
@@ -158,7 +158,7 @@ impl SimulatedClient {
         true
     }
 
-    /// Whether it has nothing to do but receive.
+    /// Whether the client has nothing to do but receive.
     pub(crate) fn is_idle(&self) -> bool {
         self.connected
             && self.to_write.is_empty()
@@ -184,7 +184,7 @@ impl SimulatedClient {
         true
     }
 
-    /// Writes its next packet. Only an eager client does so before CONNACK.
+    /// Writes the client's next packet. Only an eager client does so before CONNACK.
     pub(crate) fn write(&mut self, socket: &mut Socket) -> bool {
         if !self.connected && !socket.eager {
             return false;
@@ -197,17 +197,17 @@ impl SimulatedClient {
         true
     }
 
-    /// Whether it has packets to write.
+    /// Whether the client has packets to write.
     pub(crate) fn has_to_write(&self) -> bool {
         !self.to_write.is_empty()
     }
 
-    /// Whether its CONNECT has Clean Start.
+    /// Whether the client's CONNECT has Clean Start.
     pub(crate) fn wants_new_session(&self) -> bool {
         self.clean
     }
 
-    /// Its connection is over.
+    /// The client's connection is over.
     pub(crate) fn offline(&mut self) {
         self.socket = None;
         self.connected = false;

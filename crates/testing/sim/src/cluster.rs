@@ -9,7 +9,7 @@
 
 use std::collections::BTreeSet;
 
-use quartet_broker::{Effects, JobAction, LogIndex, NodeId, Weakness, Weaknesses};
+use quartet_broker::{Effects, JobAction, LogIndex, Mutant, Mutants, NodeId};
 use quartet_packet::QoS;
 
 use crate::checkers;
@@ -36,7 +36,7 @@ use crate::withdrawals::Withdrawals;
 /// Most TCP connections, with half-open ones. Beyond it clients wait.
 pub(crate) const SOCKETS: usize = 24;
 
-/// The access lists that replace each other.
+/// The ACLs that replace each other.
 const LISTS: [&str; 3] = ["", "default allow", "default allow\ndeny everyone receive t/50"];
 
 /// The start of virtual time, in milliseconds since 1970. A start at 0 would hide mistakes.
@@ -88,16 +88,15 @@ impl Cluster {
             options.add_withdrawals(&mut random);
         }
         let is_in_broker = planted.is_some_and(PlantedBug::is_in_broker);
-        if is_in_broker && planted != Some(PlantedBug::Shipped(Weakness::WillKeptAfterDisconnect)) {
+        if is_in_broker && planted != Some(PlantedBug::Shipped(Mutant::WillKeptAfterDisconnect)) {
             // The model of wills depends on the guards that these bugs take away.
             options.clients.iter_mut().for_each(|plan| plan.will_delays = &[]);
         }
-        let weaknesses =
-            planted.and_then(PlantedBug::shipped).into_iter().fold(Weaknesses::default(), Weaknesses::with);
-        options.member.weaknesses =
-            if options.alike { weaknesses.with(Weakness::AlikeContents) } else { weaknesses };
+        let mutants =
+            planted.and_then(PlantedBug::shipped).into_iter().fold(Mutants::default(), Mutants::with);
+        options.member.mutants = if options.alike { mutants.with(Mutant::AlikeContents) } else { mutants };
         let mut broker = fresh_broker(&options.settings);
-        broker.weaken(options.member.weaknesses);
+        broker.set_mutants(options.member.mutants);
         let has_link = planted.map_or(seed.is_multiple_of(3), PlantedBug::needs_link);
         if has_link {
             broker.apply(link::add(&broker), &mut Effects::all());

@@ -26,14 +26,14 @@ pub(crate) const DELAY: u64 = 2;
 
 const ATTEMPTS: u32 = 3;
 
-/// A subscription to one of them.
+/// A subscription to a stream or a work queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Role {
     /// All of `all`, from position 1.
     Everything,
-    /// `t/0` of it, from its oldest message.
+    /// Reads only the topic `t/0` of the stream, from its oldest message.
     OneTopic,
-    /// The last message of each of its topics.
+    /// Reads the last message of each topic of the stream.
     LastOnes,
     /// All of `rest`.
     Rest,
@@ -44,9 +44,9 @@ pub(crate) enum Role {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Told {
     Nothing,
-    /// Its position, and its time in milliseconds.
+    /// The message's position, and its time in milliseconds.
     Position(u64, u64),
-    /// It is no message: those before this position are deleted.
+    /// A notice that the messages before this position are deleted.
     Missed(u64),
     Attempt(u32),
 }

@@ -7,13 +7,15 @@ use core::time::Duration;
 use std::sync::Arc;
 
 use quartet_broker::{
-    CloseReason, Connect, ConnectionCommand, ConnectionId, Disconnect, Message, PublishVerdict, ServerPacket,
-    Weaknesses,
+    CloseReason, Connect, ConnectionCommand, ConnectionId, Disconnect, Message, Mutants, PublishVerdict,
+    ServerPacket,
 };
-use quartet_connection::{Config, ConnectRefusal, Ending, Input, MonotonicTime, Output, Reading, StopReason};
-use quartet_hostile::memory::DrivenConnection;
-use quartet_member::{CloseAllReason, Ticket};
+use quartet_connection::{
+    Config, ConnectRefusal, DisconnectReason, Input, MonotonicTime, Output, Reading, StopReason,
+};
+use quartet_fuzz_support::memory::DrivenConnection;
 use quartet_packet::{ReasonCode, Utf8String, Version};
+use quartet_replica_core::{CloseAllReason, Ticket};
 
 use crate::finding::{ACCOUNTS, Finding};
 use crate::node::NodeProcess;
@@ -36,7 +38,7 @@ pub(crate) struct NodeConnection {
     takes_large: bool,
     has_user: bool,
     driven: DrivenConnection,
-    /// Its CONNECT, until CONNACK.
+    /// The connection's CONNECT, until CONNACK.
     pending: Option<PendingConnect>,
     /// The connection's time. It passes only while the client is held up.
     now: MonotonicTime,
@@ -50,13 +52,13 @@ pub(crate) struct PendingConnect {
     is_held: bool,
     /// The last owner of the session that it has waited for.
     pub(crate) finished: Option<ConnectionId>,
-    /// Its wait for another node.
+    /// The CONNECT's wait for another node.
     pub(crate) ticket: Option<Ticket>,
 }
 
 /// The workload uses four packet identifiers at most, so the Receive Maximum can be exact.
-pub(crate) fn config(weaknesses: Weaknesses) -> Config {
-    Config { receive_maximum: NonZeroU16::new(4).expect("4 is not 0"), weaknesses, ..Config::default() }
+pub(crate) fn config(mutants: Mutants) -> Config {
+    Config { receive_maximum: NonZeroU16::new(4).expect("4 is not 0"), mutants, ..Config::default() }
 }
 
 impl NodeProcess {
@@ -228,7 +230,8 @@ impl NodeProcess {
         for serial in Vec::from_iter(self.connections.keys().copied()) {
             self.end(serial, Input::Stop(stop), sockets)?;
             let has_missed = |orphan: &&NodeConnection| {
-                orphan.driven.ending.is_some() && orphan.driven.connection.may_have_missed_connack()
+                orphan.driven.disconnect_reason.is_some()
+                    && orphan.driven.connection.may_have_missed_connack()
             };
             let Some(client) = self.connections.get(&serial).filter(has_missed).map(|orphan| orphan.client)
             else {
@@ -306,7 +309,7 @@ impl NodeProcess {
         if !faults.is_empty() {
             return Err(Finding::new(ACCOUNTS, format!("{id:?} found {faults}")));
         }
-        if let Some(Ending::Broken(error)) = &driven.ending {
+        if let Some(DisconnectReason::Broken(error)) = &driven.disconnect_reason {
             return Err(Finding::new(
                 "no connection of a correct client is broken",
                 format!("{id:?}: {error}"),
@@ -315,7 +318,7 @@ impl NodeProcess {
         let mut written = core::mem::take(&mut driven.written);
         if let Some(socket) = socket.filter(|socket| socket.node_open) {
             socket.down.extend(packets_of(&mut written, *version));
-            if driven.ending.is_some() {
+            if driven.disconnect_reason.is_some() {
                 socket.node_open = false;
                 socket.up.clear();
             }
@@ -334,12 +337,12 @@ impl NodeProcess {
 }
 
 impl NodeConnection {
-    /// Its CONNECT, if that is held and waits for no other node.
+    /// The connection's CONNECT, if that is held and waits for no other node.
     pub(crate) fn held(&mut self) -> Option<&mut PendingConnect> {
         self.pending.as_mut().filter(|pending| pending.is_held && pending.ticket.is_none())
     }
 
-    /// Ends its wait if that has this ticket. Returns the connection that it has waited for.
+    /// Ends the CONNECT's wait if that has this ticket. Returns the connection that it has waited for.
     pub(crate) fn end_wait(&mut self, ticket: Ticket) -> Option<ConnectionId> {
         let pending = self.pending.as_mut()?;
         pending.ticket.take_if(|own| *own == ticket).and(pending.finished)

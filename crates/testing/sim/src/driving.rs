@@ -1,9 +1,10 @@
-//! Drives each node's [`Member`](quartet_member::Member), as `replica` does in the product: gives it inputs, and carries out its outputs.
+//! Drives each node's [`Member`](quartet_replica_core::Member), as `replica` does in the product: gives it inputs, and carries out its
+//! outputs.
 
 use std::time::Duration;
 
-use quartet_broker::{Boot, LogIndex, NEWEST_BEHAVIOUR, NodeId, Timestamp};
-use quartet_member::{Failure, Input, MemberReport, Output, Report, Sickness, Vitals};
+use quartet_broker::{Boot, LogIndex, NEWEST_CLUSTER_VERSION, NodeId, Timestamp};
+use quartet_replica_core::{Failure, Input, MemberReport, Output, Report, Sickness, Vitals};
 
 use crate::backlog::Source;
 use crate::cluster::{Cluster, index_of};
@@ -131,7 +132,7 @@ impl Cluster {
                 Output::Fail(failure) => {
                     return Err(Finding::new("no node has to stop", format!("node {at}: {failure:?}")));
                 }
-                // All nodes have the newest behaviour.
+                // All nodes have the newest cluster version.
                 Output::Upgrade | Output::Notice(_) => {}
             }
         }
@@ -190,8 +191,9 @@ impl Cluster {
         let member = |node| MemberReport {
             node,
             is_voter: true,
+            rank: Default::default(),
             silent: silent(node),
-            behaviour: Some(NEWEST_BEHAVIOUR),
+            cluster_version: Some(NEWEST_CLUSTER_VERSION),
         };
         let (leader, raft) = (self.leader_known_to(at).1, self.raft.as_ref());
         let ends = raft

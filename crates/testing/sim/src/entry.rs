@@ -6,14 +6,14 @@ use bytes::Bytes;
 use quartet_broker::{Broker, Command, Effect, Effects, LogIndex, NodeId, Origin};
 use quartet_codec::batch::{BatchReader, Segment};
 use quartet_codec::command::decode_connection_command;
-use quartet_member::apply::{EntryContent, EntryOutcome, Host, MessageStore, apply_entry};
+use quartet_replica_core::apply::{EntryContent, EntryOutcome, Host, MessageStore, apply_entry};
 
 use crate::finding::Finding;
 
 /// What a leader proposes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Proposal {
-    /// As the product's log has it.
+    /// The batch, encoded as in the product's log.
     pub(crate) batch: Bytes,
     /// The position of a command that makes `apply` panic, and that all nodes skip.
     pub(crate) poisoned: Option<u32>,
@@ -31,7 +31,7 @@ pub(crate) struct SimulatedEntry {
     pub(crate) index: LogIndex,
     /// `None` in an entry of Raft.
     pub(crate) proposal: Option<Proposal>,
-    /// The members that it removes.
+    /// The members that the entry removes.
     pub(crate) removed: Vec<NodeId>,
 }
 
@@ -68,7 +68,7 @@ impl SimulatedEntry {
         self.proposal.as_ref().map(|proposal| &proposal.batch)
     }
 
-    /// Applies it at the node of the boot `own`. With `sees_all`, also returns the effects on all nodes.
+    /// Applies the entry at the node of the boot `own`. With `sees_all`, also returns the effects on all nodes.
     pub(crate) fn apply(
         &self,
         state: (&mut Broker, &mut MessageStore),

@@ -11,7 +11,7 @@
 //! | a node is declared down | an ended boot, although the node may live |
 //! | a node installs a snapshot | effects that were never performed |
 
-use quartet_broker::{ClusterCommand, NodeDown, NodeUp, Origin, Weaknesses};
+use quartet_broker::{ClusterCommand, Mutants, NodeDown, NodeUp, Origin};
 
 use crate::cluster::{Cluster, index_of};
 use crate::finding::Finding;
@@ -126,7 +126,7 @@ impl Cluster {
             self.step_checkpoint(from)?;
         }
         let snapshot = self.nodes[from].checkpoint.clone();
-        if behind < snapshot.thaw(Weaknesses::default())?.0.index() {
+        if behind < snapshot.thaw(Mutants::default())?.0.index() {
             self.install(to, snapshot)
         } else {
             Ok(())

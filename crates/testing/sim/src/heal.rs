@@ -127,7 +127,7 @@ impl Cluster {
         };
         self.flights.is_empty()
             && !self.log.tip().has_work()
-            && !quartet_member::backlog::is_awaited(self.log.tip())
+            && !quartet_replica_core::backlog::is_awaited(self.log.tip())
             && self.nodes.iter().all(|node| node.process.as_ref().is_none_or(quiet))
             && crate::collectors::are_at_rest(self.log.tip())
             && self.members_run()

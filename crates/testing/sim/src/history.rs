@@ -14,7 +14,7 @@ use crate::socket::{Filter, MessageId, WorkloadMessage};
 #[derive(Clone, Debug)]
 pub(crate) struct MessageRecord {
     pub(crate) message: WorkloadMessage,
-    /// The step at which it was made. No packet with it was sent earlier.
+    /// The step at which the message was made. No packet with it was sent earlier.
     pub(crate) made: u64,
     /// The replicated time then.
     pub(crate) time: u64,
@@ -77,10 +77,10 @@ impl ClientHistory {
 
     /// The publisher gets an answer for its message.
     pub(crate) fn answered(&mut self, step: u64, id: MessageId, refused: bool) {
-        if let Some(fate) = self.messages.get_mut(&id) {
+        if let Some(disposition) = self.messages.get_mut(&id) {
             match refused {
-                true => fate.refused = true,
-                false => fate.acknowledged = fate.acknowledged.or(Some(step)),
+                true => disposition.refused = true,
+                false => disposition.acknowledged = disposition.acknowledged.or(Some(step)),
             }
         }
     }

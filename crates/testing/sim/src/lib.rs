@@ -2,7 +2,8 @@
 //!
 //! Both run the product's code without processes, sockets or disks:
 //!
-//! - [`SimulationRun`] simulates three to five nodes and their clients in virtual time, with the product's member, connection, broker and codecs. One seed decides everything: who publishes and subscribes,
+//! - [`SimulationRun`] simulates three to five nodes and their clients in virtual time, with the product's member, connection,
+//!   broker and codecs. One seed decides everything: who publishes and subscribes,
 //!   when nodes crash, pause or fall behind, when connections are lost, and which proposals are lost, late, repeated or reordered. A
 //!   failure prints its seed.
 //! - [`model`] walks through all interleavings of a tiny cluster around the product's broker, within bounds.
@@ -22,10 +23,12 @@ mod client;
 mod cluster;
 mod collectors;
 mod connections;
+mod direct;
 mod driving;
 mod entry;
 mod faults;
 mod finding;
+pub mod fork;
 mod heal;
 mod history;
 mod link;

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use quartet_broker::{
     Acknowledge, Broker, ChangeLink, ClusterCommand, ConnectionCommand, ConnectionId, LinkChange, LinkView,
-    LogIndex, Relay, RelaySource, ServerPacket, TakeLink, WhenQueueFull, refused_queue_name,
+    LogIndex, Relay, RelaySource, ServerPacket, TakeLink, WhenQueueFull, dead_letter_queue_name,
 };
 use quartet_connection::Input;
-use quartet_link::{Answer, BatchHistory, BatchStep, Batches, Fate, Hint, Record, Rejection};
+use quartet_link::{Answer, BatchHistory, BatchStep, Batches, Disposition, Hint, Record, Rejection};
 use quartet_packet::{QoS, SubscriptionOptions, TopicFilter, Utf8String};
 
 use crate::cluster::Cluster;
@@ -32,15 +32,15 @@ pub(crate) struct Database {
     position: u64,
     /// The runner that has locked the position last.
     runner: LogIndex,
-    /// Each position that it has passed, with its message and whether that was refused.
+    /// Each position that the database has passed, with its message and whether that was refused.
     pub(crate) rows: Vec<(u64, MessageId, bool)>,
-    /// It rejects everything.
+    /// The database rejects everything.
     is_broken: bool,
-    /// It does so from the next runner on.
+    /// The database rejects everything from the next runner on.
     breaks_next: bool,
     /// What an operator is about to do.
     operator: Option<(String, LinkChange)>,
-    /// Whether an operator has dropped refused messages.
+    /// Whether an operator has dropped dead letters.
     was_cleared: bool,
     /// The number of attempts to take the link.
     takes: u64,
@@ -52,15 +52,15 @@ pub(crate) struct SimulatedRunner {
     take: TakeLink,
     link: LinkView,
     phase: RunnerPhase,
-    /// Present once it has read the position.
+    /// Present once the runner has read the position.
     batches: Option<Batches>,
-    /// Records that it has not looked at yet.
+    /// Records that the runner has not looked at yet.
     inbox: Vec<Record>,
-    /// The cluster had no room for its refused messages.
+    /// The cluster had no room for the runner's dead letters.
     has_no_room: bool,
     /// The records of its open transaction.
     staged: Vec<Record>,
-    /// Whether it has met an outage.
+    /// Whether the runner has met an outage.
     saw_outage: bool,
 }
 
@@ -68,8 +68,8 @@ pub(crate) struct SimulatedRunner {
 enum RunnerPhase {
     Taking,
     Ready,
-    /// It waits until the log has so many refused messages.
-    SettingAside(usize),
+    /// The runner waits until the log has this many dead letters.
+    DeadLettering(usize),
     /// The database has committed a batch. Its answer is on the way.
     Written,
 }
@@ -101,15 +101,16 @@ impl Database {
     /// Some runners hear which record has failed, and others only that one has.
     fn stage(&self, records: &[Record], tells_each: bool) -> Answer {
         let rejection = Rejection::new(Hint::Open, "no");
-        let fate = |record: &Record| match self.is_broken || is_bad(from_payload(&record.message.payload).0) {
-            true => Fate::Rejected(rejection.clone()),
-            false => Fate::Written,
-        };
-        let fates: Vec<_> = records.iter().map(fate).collect();
-        if tells_each || fates.iter().all(|fate| *fate == Fate::Written) {
-            Answer::Each(fates)
+        let disposition =
+            |record: &Record| match self.is_broken || is_bad(from_payload(&record.message.payload).0) {
+                true => Disposition::Rejected(rejection.clone()),
+                false => Disposition::Written,
+            };
+        let dispositions: Vec<_> = records.iter().map(disposition).collect();
+        if tells_each || dispositions.iter().all(|disposition| *disposition == Disposition::Written) {
+            Answer::Each(dispositions)
         } else {
-            Answer::Whole(fates.len(), rejection)
+            Answer::Whole(dispositions.len(), rejection)
         }
     }
 }
@@ -134,21 +135,21 @@ impl NodeProcess {
         };
         match input {
             Input::Delivered { packet: ServerPacket::Linked(delivery), message: Some(message) } => {
-                runner.inbox.push(Record { delivery, message: message.into_message() });
+                runner.inbox.push(Record { delivery, message: message.into_message(), birth: None });
             }
             // It dies between the log's commit and the database's, which chance would seldom hit.
             Input::Delivered { packet: ServerPacket::Relayed(_), .. } if to.is_multiple_of(3) => {
                 self.runner = None
             }
             Input::Delivered { packet: ServerPacket::Relayed(relayed), .. } => {
-                runner.has_no_room = runner.phase != RunnerPhase::SettingAside(relayed.steps as usize);
+                runner.has_no_room = runner.phase != RunnerPhase::DeadLettering(relayed.steps as usize);
                 runner.phase = RunnerPhase::Ready;
-                runner.batches.iter_mut().filter(|_| !runner.has_no_room).for_each(Batches::set_aside);
+                runner.batches.iter_mut().filter(|_| !runner.has_no_room).for_each(Batches::dead_letter);
             }
             Input::Delivered { .. } => runner.phase = RunnerPhase::Ready,
             // One that has records is busy with them, and does not read its mailbox.
             _ if runner.phase != RunnerPhase::Taking
-                && !matches!(runner.phase, RunnerPhase::SettingAside(_))
+                && !matches!(runner.phase, RunnerPhase::DeadLettering(_))
                 && runner.batches.as_ref().is_some_and(|batches| !batches.is_empty()) => {}
             _ => self.runner = None,
         }
@@ -197,7 +198,7 @@ impl NodeProcess {
         database.is_broken |= std::mem::take(&mut database.breaks_next);
         let mut batches =
             Batches::new(Some(database.position), link.link.marks, BatchHistory::default(), BATCH);
-        batches.weaken(self.broker.weaknesses());
+        batches.set_mutants(self.broker.mutants());
         self.take_link(database, Some(batches))
     }
 
@@ -206,12 +207,12 @@ impl NodeProcess {
         let runner = self.runner.as_mut()?;
         let batches = match (runner.phase, &mut runner.batches) {
             (RunnerPhase::Taking, _) => return repeats.then(|| runner.take.clone()),
-            (RunnerPhase::SettingAside(_), _) => return None,
+            (RunnerPhase::DeadLettering(_), _) => return None,
             (_, None) => return self.open_target(database),
             (_, Some(batches)) => batches,
         };
         if std::mem::take(&mut runner.has_no_room) {
-            database.operator = Some((refused_queue_name(NAME), LinkChange::Remove));
+            database.operator = Some((dead_letter_queue_name(NAME), LinkChange::Remove));
         }
         let command = if runner.phase == RunnerPhase::Written {
             batches.committed();
@@ -263,8 +264,8 @@ impl SimulatedRunner {
                     }
                 }
                 BatchStep::Undo => self.staged.clear(),
-                BatchStep::SetAside(records) => {
-                    self.phase = RunnerPhase::SettingAside(records.len());
+                BatchStep::DeadLetter(records) => {
+                    self.phase = RunnerPhase::DeadLettering(records.len());
                     let steps = records.iter().map(|(record, refusal)| {
                         refusal.step(record, RelaySource::Position(record.position()))
                     });
@@ -308,14 +309,14 @@ impl Database {
         Some(change_of(broker, &name, change))
     }
 
-    /// Once the link has carried everything, it keeps each refused message once, unless a limit or an operator has dropped some.
+    /// Once the link has carried everything, it keeps each dead letter once, unless a limit or an operator has dropped some.
     fn check_kept(&self, broker: &Broker, link: &LinkView) -> Result<(), Finding> {
         let dropped = broker
             .inspect()
-            .link(&refused_queue_name(NAME))
+            .link(&dead_letter_queue_name(NAME))
             .map_or(0, |queue| queue.overflowed + queue.expired);
         let (kept, refused) = (
-            link.set_aside + dropped,
+            link.dead_letters + dropped,
             self.rows.iter().filter(|(.., is_refused)| *is_refused).count() as u64,
         );
         match kept == refused || (self.was_cleared && kept < refused) {
@@ -350,7 +351,7 @@ impl Cluster {
             _ => return Ok(()),
         };
         self.trace.note(self.step, &("link", node, database.position, &command));
-        command.map_or(Ok(()), |command| self.tell(node, quartet_member::Input::Cluster(&command)))
+        command.map_or(Ok(()), |command| self.tell(node, quartet_replica_core::Input::Cluster(&command)))
     }
 
     /// In the second phase: one runner continues. The link is removed once it has carried everything and the cluster `is_at_rest`. If
@@ -373,8 +374,12 @@ impl Cluster {
             }
             true if link.link.paused => Some(change(tip, LinkChange::Resume)),
             // They may hold the room that publishers wait for.
-            true if !is_at_rest && link.set_aside > 0 && link.queued + link.inflight == 0 && round > 256 => {
-                database.operator = Some((refused_queue_name(NAME), LinkChange::Remove));
+            true if !is_at_rest
+                && link.dead_letters > 0
+                && link.queued + link.inflight == 0
+                && round > 256 =>
+            {
+                database.operator = Some((dead_letter_queue_name(NAME), LinkChange::Remove));
                 database.help(tip)
             }
             _ => database.help(tip),

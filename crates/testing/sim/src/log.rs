@@ -10,11 +10,11 @@ use std::sync::Arc;
 
 use quartet_broker::invariants::{boots_and_cursors_never_go_back, check_all};
 use quartet_broker::{
-    Broker, ClusterCommand, Command, Effect, Effects, LogIndex, NEWEST_BEHAVIOUR, NodeId, Settings, Upgrade,
-    Weaknesses,
+    Broker, ClusterCommand, Command, Effect, Effects, LogIndex, Mutants, NEWEST_CLUSTER_VERSION, NodeId,
+    Settings, Upgrade,
 };
 use quartet_broker::{Message, MessageHandle};
-use quartet_member::apply::{MessageLocation, MessageStore};
+use quartet_replica_core::apply::{MessageLocation, MessageStore};
 
 use crate::entry::{SimulatedEntry, commands_of};
 use crate::finding::Finding;
@@ -52,7 +52,10 @@ pub(crate) struct Log {
 /// The broker of a formatted cluster whose members all run this release.
 pub(crate) fn fresh_broker(settings: &Settings) -> Broker {
     let mut broker = Broker::new(BROKER_SEED, settings.clone());
-    broker.apply(ClusterCommand::Upgrade(Upgrade { behaviour: NEWEST_BEHAVIOUR }), &mut Effects::all());
+    broker.apply(
+        ClusterCommand::Upgrade(Upgrade { cluster_version: NEWEST_CLUSTER_VERSION }),
+        &mut Effects::all(),
+    );
     broker
 }
 
@@ -113,7 +116,7 @@ impl Log {
 
     /// Loads a checkpoint, and compares it with the tip's state at its index.
     pub(crate) fn compare(&self, snapshot: &Snapshot) -> Result<(), Finding> {
-        let (broker, _) = snapshot.thaw(Weaknesses::default())?;
+        let (broker, _) = snapshot.thaw(Mutants::default())?;
         snapshot.measure()?;
         let known = self.get(broker.index()).map(|known| known.applied.digest);
         if known.is_some_and(|digest| digest != broker.digest()) {

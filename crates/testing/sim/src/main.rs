@@ -63,7 +63,7 @@ enum Command {
         /// The first seed.
         #[arg(long, default_value_t = 1)]
         seed: u64,
-        /// Also try the simpler rules, which lose messages (feature `weakened`).
+        /// Also try the simpler rules, which lose messages (feature `mutants`).
         #[arg(long)]
         rules: bool,
     },

@@ -48,7 +48,7 @@ use crate::planted_bug::PlantedBug;
 #[derive(Debug)]
 pub struct HandshakeModel {
     pub(crate) bounds: Bounds,
-    pub(crate) planted: Option<quartet_broker::Weakness>,
+    pub(crate) planted: Option<quartet_broker::Mutant>,
     /// Only violations that an application notices count.
     harms_only: bool,
     /// A violation was found. Later ones are ignored, so that the first and shortest is kept.
@@ -63,7 +63,7 @@ impl HandshakeModel {
         Self { bounds, planted, harms_only: false, found: AtomicBool::new(false) }
     }
 
-    /// The same model, with only the violations that an application notices.
+    /// Returns the model, with only the violations that an application notices.
     #[must_use]
     pub fn harms_only(self) -> Self {
         Self { harms_only: true, ..self }

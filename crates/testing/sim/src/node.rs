@@ -15,8 +15,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quartet_broker::{Boot, Broker, ConnectionCommand, LogIndex, NodeId, Origin, Routes};
-use quartet_member::apply::{ConnectionEffect, DeliveryContent, MessageStore};
-use quartet_member::{AppliedEntry, Config, Input, Member, Moment, Outbox, Output, Ticket, WindowCost};
+use quartet_replica_core::apply::{ConnectionEffect, DeliveryContent, MessageStore};
+use quartet_replica_core::{AppliedEntry, Config, Input, Member, Moment, Outbox, Output, Ticket, WindowCost};
 
 use crate::checkpoint::CheckpointInProgress;
 use crate::connections::{self, NodeConnection};
@@ -90,10 +90,10 @@ impl SimulatedNode {
 
     /// Starts the process from the checkpoint. The end of the log follows entry by entry.
     pub(crate) fn start(&mut self, config: Config, now: u64, has_broadcasts: bool) -> Result<(), Finding> {
-        let (broker, messages) = self.checkpoint.thaw(config.weaknesses)?;
+        let (broker, messages) = self.checkpoint.thaw(config.mutants)?;
         self.process = Some(NodeProcess {
-            connection_config: Arc::new(connections::config(config.weaknesses)),
-            outbox: Outbox::weakened(config.weaknesses),
+            connection_config: Arc::new(connections::config(config.mutants)),
+            outbox: Outbox::mutants(config.mutants),
             has_broadcasts,
             member: Member::new(config, self.boot, &broker),
 
@@ -170,7 +170,8 @@ impl SimulatedNode {
             bytes: entry.batch().map_or(0, |batch| batch.len() as u64),
             is_stamped: entry.proposal.is_some(),
             has_own_gap: outcome.own_gap,
-            backlog_bytes: process.messages.backlog.bytes(),
+            backlog_bytes: process.messages.backlog.bytes(&process.broker),
+            grown_backlogs: process.messages.backlog.grown(),
             released_messages: process.messages.to_delete(),
         };
         let mut outputs = Vec::new();
@@ -181,7 +182,7 @@ impl SimulatedNode {
     /// Replaces the state by that of the checkpoint, which came from another node. Returns the member's outputs.
     pub(crate) fn install(&mut self, now: u64) -> Result<Vec<Output>, Finding> {
         let Some(process) = &mut self.process else { return Ok(Vec::new()) };
-        (process.broker, process.messages) = self.checkpoint.thaw(process.broker.weaknesses())?;
+        (process.broker, process.messages) = self.checkpoint.thaw(process.broker.mutants())?;
         (process.routes, process.taking) = (process.broker.routes(), None);
         let mut outputs = Vec::new();
         process.member.handle(process.moment(now), Input::Installed(&process.broker), &mut outputs);
@@ -205,7 +206,7 @@ impl NodeProcess {
         Moment(Duration::from_millis(now - self.started))
     }
 
-    /// Whether it accepts a CONNECT.
+    /// Whether the process accepts a CONNECT.
     pub(crate) fn serving(&self) -> bool {
         self.is_serving && self.member.last_number(self.origin()).is_some()
     }
@@ -247,7 +248,7 @@ impl NodeProcess {
                 if !is_runner(to) {
                     return self.deliver(to, packet, message, sockets);
                 }
-                self.runner_input(to, quartet_hostile::memory::without_acl(packet, message));
+                self.runner_input(to, quartet_fuzz_support::memory::without_acl(packet, message));
             }
             ConnectionEffect::Close { connection, reason } if is_runner(connection) => {
                 self.runner_input(connection, quartet_connection::Input::Closed(reason));

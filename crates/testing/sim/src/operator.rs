@@ -5,7 +5,7 @@ use quartet_broker::{
     ChangeLink, ClusterCommand, CollectorKind, EndSession, JobAction, JobChange, LinkChange, LoadAccess,
     QueueRule, RemoveRetained, ReportRoom, RuleHolder, SetQueueRule,
 };
-use quartet_member::backlog::{BacklogFind, BacklogRead, BacklogSource};
+use quartet_replica_core::backlog::{BacklogFind, BacklogRead, BacklogSource};
 
 use crate::backlog::Source;
 use crate::cluster::Cluster;

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use quartet_broker::{LogIndex, NodeId, Settings, Weaknesses, WhenQueueFull};
+use quartet_broker::{LogIndex, Mutants, NodeId, Settings, WhenQueueFull};
 use quartet_packet::{QoS, Version};
 
 use crate::checkers::wills::is_will;
@@ -21,7 +21,7 @@ const OVER_RAFT: usize = 40;
 const WITH_CONSUMERS: usize = 30;
 /// Percent of runs with retained messages.
 const KEEPS: usize = 25;
-/// Percent of runs in which the access list changes.
+/// Percent of runs in which the ACL changes.
 const WITH_RIGHTS: u8 = 25;
 /// Percent of runs with an operator, among those in which sessions end or messages are retained.
 const WITH_OPERATOR: u8 = 60;
@@ -29,7 +29,7 @@ const WITH_OPERATOR: u8 = 60;
 const COPIES: u8 = 50;
 /// Percent of runs whose queues keep only a few messages in memory. In the others they keep none.
 const BACKLOGS: u8 = 60;
-/// Percent of runs in which some publishers publish released messages again. With the feature `weakened`, all messages count as equal there
+/// Percent of runs in which some publishers publish released messages again. With the feature `mutants`, all messages count as equal there
 /// when repetitions are looked for.
 const ALIKE: u8 = 25;
 /// Percent of runs in which clients disconnect and reconnect at once, or send everything in one write and close.
@@ -40,31 +40,31 @@ const QUEUES_QOS0: u8 = 30;
 /// The plan of one client.
 #[derive(Clone, Debug)]
 pub(crate) struct ClientPlan {
-    /// The QoS of its messages; empty if it does not publish.
+    /// The QoS of the client's messages; empty if it does not publish.
     pub(crate) publishes: Vec<QoS>,
-    /// It uses the packet identifiers 1 to this. Few, so that they are soon used again.
+    /// The client uses the packet identifiers 1 to this. Few, so that they are soon used again.
     pub(crate) packet_ids: u16,
     pub(crate) picks: Picks,
-    /// After a reconnect it publishes released messages again, against the standard.
+    /// After a reconnect the client publishes released messages again, against the standard.
     pub(crate) publishes_again: bool,
-    /// Its subscriptions from the first connection on.
+    /// The client's subscriptions from the first connection on.
     pub(crate) filters: Vec<(Filter, QoS)>,
     pub(crate) version: Version,
     pub(crate) receive_maximum: u16,
-    /// Percent of its connections on which it sends more than CONNECT before it reads CONNACK.
+    /// Percent of the client's connections on which it sends more than CONNECT before it reads CONNACK.
     pub(crate) eager: usize,
-    /// Whether it accepts large messages. The node discards them otherwise.
+    /// Whether the client accepts large messages. The node discards them otherwise.
     pub(crate) takes_large: bool,
-    /// Percent of its connections with Clean Start.
+    /// Percent of the client's connections with Clean Start.
     pub(crate) clean_start: usize,
     /// Session Expiry Interval in seconds. If it is finite, a client that missed a CONNACK cannot know that it got a new session, and may
     /// send again what the old one had taken. No broker can prevent that, so its messages may come twice.
     pub(crate) session_expiry: u32,
     /// Will Delay Intervals in seconds, one of which is drawn for each connection; empty if it has no wills.
     pub(crate) will_delays: &'static [u32],
-    /// It has a user and an address, which an operator withdraws at times.
+    /// The client has a user and an address, which an operator withdraws at times.
     pub(crate) has_user: bool,
-    /// The step before which it does not connect.
+    /// The step before which the client does not connect.
     pub(crate) begins: u64,
 }
 
@@ -75,24 +75,24 @@ impl ClientPlan {
         self.will_delays = self.will_delays.first().map_or(&[], |_| &[0]);
     }
 
-    /// Whether its QoS 2 messages must come only once: it keeps its session and follows the standard.
+    /// Whether the client's QoS 2 messages must come only once: it keeps its session and follows the standard.
     pub(crate) fn publishes_once(&self) -> bool {
         self.session_expiry == u32::MAX && !self.publishes_again
     }
 
-    /// Whether its session lasts for the whole run.
+    /// Whether the client's session lasts for the whole run.
     pub(crate) fn lasting(&self) -> bool {
         self.clean_start == 0 && self.session_expiry == u32::MAX
     }
 
-    /// Its subscription, if it is a reader or a worker. It then has no other.
+    /// The client's subscription, if it is a reader or a worker. It then has no other.
     pub(crate) fn role(&self) -> Option<(Role, QoS)> {
         self.filters.first().and_then(|(filter, qos)| {
             if let Filter::Collector(role) = filter { Some((*role, *qos)) } else { None }
         })
     }
 
-    /// Whether it is a consumer of the shared subscription. It then subscribes to nothing else.
+    /// Whether the client is a consumer of the shared subscription. It then subscribes to nothing else.
     pub(crate) fn is_consumer(&self) -> bool {
         self.filters.iter().any(|(filter, _)| *filter == Filter::Shared)
     }
@@ -101,11 +101,11 @@ impl ClientPlan {
 /// How a publisher chooses a packet identifier.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Picks {
-    /// Any free one of its few.
+    /// Any free one of the client's few identifiers.
     ByChance,
     /// The lowest free one.
     Lowest,
-    /// The next free one of its few, in a circle.
+    /// The next free one of the client's few identifiers, in a circle.
     GoesRound,
     /// The next free one, counting up.
     CountsUp,
@@ -214,8 +214,8 @@ pub(crate) struct RunOptions {
     pub(crate) topics: u8,
     pub(crate) clients: Vec<ClientPlan>,
     pub(crate) settings: Settings,
-    /// That of every member, except for its id and its log.
-    pub(crate) member: quartet_member::Config,
+    /// The configuration of every member, except for its id and its log.
+    pub(crate) member: quartet_replica_core::Config,
     /// Percent of a node's turns in which its disk takes the next boot.
     pub(crate) stores_boot: usize,
     pub(crate) weights: Weights,
@@ -238,7 +238,7 @@ pub(crate) struct RunOptions {
     pub(crate) slow: Option<usize>,
     /// Most milliseconds of one step of time.
     pub(crate) time_step: usize,
-    /// All messages count as equal when repetitions are looked for, if the build has the feature `weakened`.
+    /// All messages count as equal when repetitions are looked for, if the build has the feature `mutants`.
     pub(crate) alike: bool,
     /// Some messages are retained.
     pub(crate) keeps: bool,
@@ -400,8 +400,8 @@ fn draw_backlogs(random: &mut Random, settings: &mut Settings, (overflows, sessi
 }
 
 /// Entries are small, so that a stream is cut at every place. Checkpoints are frequent.
-fn draw_member(random: &mut Random) -> quartet_member::Config {
-    quartet_member::Config {
+fn draw_member(random: &mut Random) -> quartet_replica_core::Config {
+    quartet_replica_core::Config {
         node: NodeId(0),
         log_at_start: LogIndex(0),
         batch_bytes: *random.pick(&[200, 1 << 20]).unwrap_or(&200),
@@ -416,7 +416,7 @@ fn draw_member(random: &mut Random) -> quartet_member::Config {
         checkpoint_bytes: random.between(200, 5000) as u64,
         backlog_bytes: random.between(500, 5000) as u64,
         log_kept: 0,
-        weaknesses: Weaknesses::default(),
+        mutants: Mutants::default(),
     }
 }
 

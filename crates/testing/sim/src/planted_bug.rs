@@ -4,13 +4,13 @@
 
 use core::fmt::{self, Display};
 
-use quartet_broker::{WEAKENED, Weakness};
+use quartet_broker::{HAS_MUTANTS, Mutant};
 
 /// One guard taken away.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PlantedBug {
-    /// From the product's code. It needs the feature `weakened`.
-    Shipped(Weakness),
+    /// From the product's code. It needs the feature `mutants`.
+    Shipped(Mutant),
     /// From the stand-in for a disk. It shows that the checkers would notice such a disk, and says nothing of the product's code.
     StandIn(StandInBug),
 }
@@ -33,9 +33,14 @@ const STAND_IN: [(StandInBug, u8); 3] = [
     (StandInBug::EmptyUnderOldId, 17),
 ];
 
-/// [`repetitions`](crate::repetitions) has the clients that find the first two. The last is no bug.
-const NOT_PLANTED: [Weakness; 3] =
-    [Weakness::RepeatsByDoubt, Weakness::FreeWithoutOrder, Weakness::AlikeContents];
+/// [`repetitions`](crate::repetitions) has the clients that find the first two. `tests/fork.rs` finds the next two. The last is no bug.
+const NOT_PLANTED: [Mutant; 5] = [
+    Mutant::RepeatsByDoubt,
+    Mutant::FreeWithoutOrder,
+    Mutant::ForkKeepsHeldIds,
+    Mutant::ForkReusesIds,
+    Mutant::AlikeContents,
+];
 
 impl PlantedBug {
     /// All bugs that this build can plant.
@@ -44,14 +49,14 @@ impl PlantedBug {
     }
 
     fn listed() -> impl Iterator<Item = (Self, &'static str, u8)> {
-        let shipped = Weakness::ALL.iter().filter(|(weakness, _, invariant)| {
-            WEAKENED && !Weakness::OF_REFERENCE_MODEL.contains(invariant) && !NOT_PLANTED.contains(weakness)
+        let shipped = Mutant::ALL.iter().filter(|(mutant, _, invariant)| {
+            HAS_MUTANTS && !Mutant::OF_REFERENCE_MODEL.contains(invariant) && !NOT_PLANTED.contains(mutant)
         });
-        let shipped = shipped.map(|&(weakness, home, invariant)| (Self::Shipped(weakness), home, invariant));
+        let shipped = shipped.map(|&(mutant, home, invariant)| (Self::Shipped(mutant), home, invariant));
         shipped.chain(STAND_IN.map(|(bug, invariant)| (Self::StandIn(bug), "stand-in for a disk", invariant)))
     }
 
-    /// The crate that it is planted in, and the number of the invariant in ARCHITECTURE.md that it breaks.
+    /// The crate that the bug is planted in, and the number of the invariant in docs/invariants.md that it breaks.
     #[must_use]
     pub fn place(self) -> (&'static str, u8) {
         Self::listed()
@@ -62,11 +67,11 @@ impl PlantedBug {
     /// Whether the bug needs a run over Raft.
     #[must_use]
     pub fn under_the_log(self) -> bool {
-        matches!(self, Self::StandIn(_) | Self::Shipped(Weakness::PurgeBeforeCheckpoint))
+        matches!(self, Self::StandIn(_) | Self::Shipped(Mutant::PurgeBeforeCheckpoint))
     }
 
     pub(crate) fn needs_link(self) -> bool {
-        self.place().0 == "link" || self == Self::Shipped(Weakness::SetAsideUnmarked)
+        self.place().0 == "link" || self == Self::Shipped(Mutant::DeadLetterUnmarked)
     }
 
     pub(crate) fn needs_withdrawals(self) -> bool {
@@ -74,7 +79,7 @@ impl PlantedBug {
     }
 
     pub(crate) fn needs_broadcasts(self) -> bool {
-        matches!(self, Self::Shipped(Weakness::StepsUncounted | Weakness::TurnOvertaken))
+        matches!(self, Self::Shipped(Mutant::StepsUncounted | Mutant::TurnOvertaken))
     }
 
     pub(crate) fn needs_sick_node(self) -> bool {
@@ -89,8 +94,8 @@ impl PlantedBug {
         self.place().0 == "broker"
     }
 
-    pub(crate) fn shipped(self) -> Option<Weakness> {
-        if let Self::Shipped(weakness) = self { Some(weakness) } else { None }
+    pub(crate) fn shipped(self) -> Option<Mutant> {
+        if let Self::Shipped(mutant) = self { Some(mutant) } else { None }
     }
 
     pub(crate) fn stand_in(self) -> Option<StandInBug> {
@@ -101,7 +106,7 @@ impl PlantedBug {
 impl Display for PlantedBug {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Shipped(weakness) => write!(formatter, "{weakness:?}"),
+            Self::Shipped(mutant) => write!(formatter, "{mutant:?}"),
             Self::StandIn(bug) => write!(formatter, "{bug:?}"),
         }
     }

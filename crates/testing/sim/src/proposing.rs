@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quartet_broker::{ClusterCommand, Command, LogIndex, NodeId};
-use quartet_member::{Input, Proposals, StreamId};
+use quartet_replica_core::{Input, Proposals, StreamId};
 
 use crate::cluster::{Cluster, index_of};
 use crate::entry::{Proposal, SimulatedEntry, commands_of};
@@ -36,7 +36,7 @@ pub(crate) struct ProposalStream {
 /// A batch on its way to the log.
 #[derive(Clone)]
 pub(crate) struct Flight {
-    /// The node that waits for it, and its term; `None` for a repetition.
+    /// The node that waits for the batch, and its term; `None` for a repetition.
     proposer: Option<(usize, u64)>,
     batch: Bytes,
 }

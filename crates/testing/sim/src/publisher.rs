@@ -31,7 +31,7 @@ struct OpenHandshake {
 pub(crate) struct SenderState {
     made: u32,
     open: Vec<OpenHandshake>,
-    /// The identifier that it chose last.
+    /// The identifier that the publisher chose last.
     last: u16,
 }
 

@@ -15,7 +15,7 @@ mod journal;
 mod network;
 mod options;
 // A dependency on `replica` would link RocksDB and gRPC into the simulation.
-#[path = "../../replica/src/raft_rules.rs"]
+#[path = "../../../server/replica/src/raft_rules.rs"]
 mod rules;
 mod runtime;
 mod server;
@@ -123,7 +123,7 @@ impl SimulatedRaft {
         self.servers[at].machine().disk.state.synced().position.last_log_id.index().unwrap_or(0)
     }
 
-    /// A server's process ends. With `power`, its disk loses what was not synced.
+    /// A server's process dies. With `power`, its disk loses what was not synced.
     pub(crate) fn crash(&mut self, at: usize, power: bool, random: &mut Random) {
         let server = &mut self.servers[at];
         self.tally.installs_torn += u64::from(server.machine().is_installing);

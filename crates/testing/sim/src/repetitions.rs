@@ -75,10 +75,10 @@ pub fn kinds() -> impl Iterator<Item = ClientKind> {
 pub enum RepetitionRule {
     /// The rule of the product.
     Real,
-    /// The same with the setting `recognise_repetitions_without_dup`.
+    /// The product's rule with the setting `recognise_repetitions_without_dup`.
     WithoutDup,
     /// The rule of 0.3.0.
-    OfBehaviour3,
+    OfClusterVersion3,
     /// However the client chooses identifiers.
     InDoubt,
     /// The client counts as knowing that an identifier is free as soon as it is free. The other guards cover that in all walks.
@@ -88,28 +88,28 @@ pub enum RepetitionRule {
 impl RepetitionRule {
     /// All rules.
     pub const ALL: [Self; 5] =
-        [Self::Real, Self::WithoutDup, Self::OfBehaviour3, Self::InDoubt, Self::WithoutOrder];
+        [Self::Real, Self::WithoutDup, Self::OfClusterVersion3, Self::InDoubt, Self::WithoutOrder];
 
     /// Whether this build has the rule.
     #[must_use]
     pub fn is_possible(self) -> bool {
-        cfg!(feature = "weakened") || self < Self::InDoubt
+        cfg!(feature = "mutants") || self < Self::InDoubt
     }
 
     /// A core with this rule.
     fn broker(self) -> Broker {
-        if self == Self::OfBehaviour3 {
+        if self == Self::OfClusterVersion3 {
             let mut broker = Broker::new(1, Settings::default());
-            broker.apply(ClusterCommand::Upgrade(Upgrade { behaviour: 3 }), &mut Effects::all());
+            broker.apply(ClusterCommand::Upgrade(Upgrade { cluster_version: 3 }), &mut Effects::all());
             return broker;
         }
         let settings =
             Settings { recognise_repetitions_without_dup: self == Self::WithoutDup, ..Settings::default() };
         let mut broker = fresh_broker(&settings);
         if self == Self::InDoubt {
-            broker.weaken(broker.weaknesses().with(quartet_broker::Weakness::RepeatsByDoubt));
+            broker.set_mutants(broker.mutants().with(quartet_broker::Mutant::RepeatsByDoubt));
         } else if self == Self::WithoutOrder {
-            broker.weaken(broker.weaknesses().with(quartet_broker::Weakness::FreeWithoutOrder));
+            broker.set_mutants(broker.mutants().with(quartet_broker::Mutant::FreeWithoutOrder));
         }
         broker
     }

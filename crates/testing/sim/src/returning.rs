@@ -7,7 +7,7 @@
 //! The members do the waiting. The loop around it is a copy of the node's `connecting.rs`.
 
 use quartet_broker::{ConnectionId, NodeId};
-use quartet_member::{Input, PeerAnswer, Ticket};
+use quartet_replica_core::{Input, PeerAnswer, Ticket};
 
 use crate::cluster::{Cluster, SOCKETS, index_of};
 use crate::finding::Finding;
@@ -72,7 +72,7 @@ impl Cluster {
             None => process.propose_held(serial, &mut self.sockets),
             Some(owner) if owner.origin() != process.member.origin() => {
                 (held.finished, held.ticket) = (Some(owner), Some(ticket));
-                self.tell(at, Input::AwaitLastWords(ticket, owner)).map(|()| true)
+                self.tell(at, Input::AwaitTakeoverDrain(ticket, owner)).map(|()| true)
             }
             Some(owner) => {
                 let is_read = self.read_to_end(at, owner.serial)?;
@@ -113,7 +113,7 @@ impl Cluster {
         Ok(done)
     }
 
-    /// A node asks the node of a connection for its last words.
+    /// A node asks the node of a connection for its last commands.
     pub(crate) fn ask_peer(&mut self, at: usize, ticket: Ticket, connection: ConnectionId) {
         let there = Ticket(self.next_number());
         if let Some(peer) = &mut self.nodes[index_of(connection.node)].process {

@@ -1,8 +1,8 @@
-//! What the access list denies between the log and a socket, as a node's task decides it.
+//! What the ACL denies between the log and a socket, as a node's task decides it.
 
 use std::sync::Arc;
 
-use quartet_access::{Action, Subject};
+use quartet_acl::{Action, Subject};
 use quartet_broker::{Message, ServerPacket, is_notice};
 use quartet_connection::Input;
 

@@ -55,7 +55,7 @@ impl SimulationRun {
         Self { seed, steps: DEFAULT_STEPS, planted: None, trace: false }
     }
 
-    /// The same run with a planted bug.
+    /// Returns the run with a planted bug.
     #[must_use]
     pub fn with_bug(self, planted: PlantedBug) -> Self {
         Self { planted: Some(planted), ..self }
@@ -96,7 +96,7 @@ impl SimulationRun {
     /// The command that repeats this run with its trace.
     #[must_use]
     pub fn replay(self) -> String {
-        let features = if cfg!(feature = "weakened") { " --features weakened" } else { "" };
+        let features = if cfg!(feature = "mutants") { " --features mutants" } else { "" };
         let planted = self.planted.map_or_else(String::new, |planted| format!(" --planted {planted}"));
         format!(
             "cargo run --release -p quartet-sim{features} -- run --seed {} --steps {}{planted} --trace",

@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 
 use bytes::{Bytes, BytesMut};
-use quartet_broker::{BacklogMeasure, Broker, Message, MessageHandle, RowChange, Rows, Weaknesses};
+use quartet_broker::{BacklogMeasure, Broker, Message, MessageHandle, Mutants, RowChange, Rows};
 use quartet_codec::message::{decode_message, encode_message};
 use quartet_codec::rows::{decode_row, put_key, put_row};
-use quartet_member::apply::MessageStore;
+use quartet_replica_core::apply::MessageStore;
 
 use crate::backlog::StoredBacklogs;
 use crate::checkpoint::CheckpointChange;
@@ -34,7 +34,7 @@ impl Snapshot {
     /// Writes changes.
     pub(crate) fn write(&mut self, change: CheckpointChange) {
         change.rows.into_iter().for_each(|row| self.rows.apply(row));
-        self.backlogs.write(change.backlogs, &self.rows, change.weaknesses);
+        self.backlogs.write(change.backlogs, &self.rows, change.mutants);
         for (handle, message) in change.messages {
             match message {
                 Some(message) => self.messages.insert(handle, message),
@@ -53,21 +53,21 @@ impl Snapshot {
         decode_message(found?.clone()).ok()
     }
 
-    /// The size of its backlogs, if nothing of them is missing.
+    /// The size of the snapshot's backlogs, if nothing of them is missing.
     pub(crate) fn measure(&self) -> Result<BacklogMeasure, Finding> {
         self.backlogs.measure(&self.rows).map_err(|missing| Finding::new(PROPERTY, missing))
     }
 
     /// Loads the state, as a starting node does.
-    pub(crate) fn thaw(&self, weaknesses: Weaknesses) -> Result<(Broker, MessageStore), Finding> {
+    pub(crate) fn thaw(&self, mutants: Mutants) -> Result<(Broker, MessageStore), Finding> {
         let mut broker = self.rows.thaw().map_err(|error| Finding::new(PROPERTY, error.to_string()))?;
         let (needed, stored) = (broker.messages().count(), self.messages.len());
         if needed != stored {
             return Err(Finding::new(PROPERTY, format!("it has {stored} messages, its state {needed}")));
         }
         let mut messages = MessageStore::on_disk(broker.next_message());
-        broker.weaken(weaknesses);
-        [messages.weaknesses, messages.backlog.weaknesses] = [weaknesses; 2];
+        broker.set_mutants(mutants);
+        [messages.mutants, messages.backlog.mutants] = [mutants; 2];
         Ok((broker, messages))
     }
 }

@@ -39,7 +39,7 @@ impl MessageId {
 /// The topic of wills. Only wills are published to it, and only [`Filter::All`] matches it.
 pub(crate) const WILL_TOPIC: u8 = 9;
 
-/// The topic that some access lists deny to all. Only [`Filter::All`] matches it.
+/// The topic that some ACLs deny to all. Only [`Filter::All`] matches it.
 pub(crate) const DENIED_TOPIC: u8 = 50;
 
 /// A message as its publisher sends it.
@@ -142,7 +142,7 @@ pub(crate) enum Filter {
 }
 
 impl Filter {
-    /// Whether it matches this topic.
+    /// Whether the filter matches this topic.
     pub(crate) fn matches(self, topic: u8) -> bool {
         match self {
             Self::One(own) => own == topic,

@@ -14,7 +14,7 @@ use std::time::Duration;
 use openraft::type_config::alias::{EntryOf, StoredMembershipOf};
 use openraft::{EntryPayload, LogIdOptionExt};
 use quartet_broker::{Boot, LogIndex, NodeId};
-use quartet_member::Input;
+use quartet_replica_core::Input;
 
 use crate::cluster::{Cluster, index_of};
 use crate::entry::SimulatedEntry;
@@ -60,7 +60,7 @@ impl Cluster {
             node.boot = Boot(node.boot.0 + 1);
         }
         node.start(
-            quartet_member::Config { node: node.id, log_at_start, ..self.options.member },
+            quartet_replica_core::Config { node: node.id, log_at_start, ..self.options.member },
             self.now,
             self.has_broadcasts,
         )?;
@@ -154,7 +154,7 @@ impl Cluster {
                 }
                 RaftMove::Mend => {
                     if let Some(raft) = &mut self.raft {
-                        raft.network.mend();
+                        raft.network.repair();
                         self.trace.note(self.step, &"mended");
                     }
                 }

@@ -41,9 +41,9 @@ pub(crate) struct Withdrawals {
     requests: Vec<ChangeRegistry>,
     /// The last request has no answer yet: its target, and whether it withdraws.
     open: Option<(Target, bool)>,
-    /// Those that may be withdrawn.
+    /// The targets that may be withdrawn.
     perhaps: BTreeSet<Target>,
-    /// Those that surely are, with the step of the answer.
+    /// The targets that are certainly withdrawn, with the step of the answer.
     surely: BTreeMap<Target, u64>,
     /// The step at which each was last let in again.
     lifted: BTreeMap<Target, u64>,
@@ -110,20 +110,23 @@ impl Withdrawals {
             .map(|(_, step)| *step)
             .min();
         let Some(since) = since else { return Ok(()) };
-        let mut own =
-            history.messages.values().filter(|fate| usize::from(fate.message.id.publisher) == client.index);
-        let accepted = match own.find(|fate| fate.made > since && fate.acknowledged.is_some()) {
-            Some(fate) => format!("{fate:?}"),
-            None if client.connected && opened > since => format!("{socket:?}"),
-            None => return Ok(()),
-        };
+        let mut own = history
+            .messages
+            .values()
+            .filter(|disposition| usize::from(disposition.message.id.publisher) == client.index);
+        let accepted =
+            match own.find(|disposition| disposition.made > since && disposition.acknowledged.is_some()) {
+                Some(disposition) => format!("{disposition:?}"),
+                None if client.connected && opened > since => format!("{socket:?}"),
+                None => return Ok(()),
+            };
         Err(Finding::new(
             PROPERTY,
             format!("client {} is withdrawn since step {since}, and {accepted} is accepted", client.index),
         ))
     }
 
-    /// Whether it is a delayed message whose publisher may have been withdrawn when it was due. For a finished run.
+    /// Whether this is a delayed message whose publisher may have been withdrawn when it was due. For a finished run.
     pub(crate) fn may_have_denied(&self, record: &MessageRecord) -> bool {
         let client = usize::from(record.message.id.publisher);
         record.message.topic == DELAYED_TOPIC

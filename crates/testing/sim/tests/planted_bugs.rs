@@ -1,6 +1,6 @@
 //! Every planted bug is found within a number of seeds. `MODEL.md` says how many each took.
 //!
-//! Bugs in the product's code need the feature `weakened`: `cargo test -p quartet-sim --features weakened`.
+//! Bugs in the product's code need the feature `mutants`: `cargo test -p quartet-sim --features mutants`.
 
 use quartet_sim::{PlantedBug, SimulationRun};
 

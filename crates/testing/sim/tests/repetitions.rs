@@ -39,7 +39,7 @@ fn nothing_comes_twice_from_a_client_that_runs_on_and_sends_in_any_order() {
         (kind.choice, kind.resends, kind.restarts)
             == (IdentifierChoice::CountsUp, Resends::PublishInAnyOrder, Restarts::Never)
     };
-    for (rule, recognises_all) in [(RepetitionRule::Real, true), (RepetitionRule::OfBehaviour3, false)] {
+    for (rule, recognises_all) in [(RepetitionRule::Real, true), (RepetitionRule::OfClusterVersion3, false)] {
         let mut sum = RepetitionTally::default();
         tallies(rule, Cuts::UnderSteadyLoad, 200, go).for_each(|(_, _, tally)| sum.add(tally));
         eprintln!("{rule:?}: {sum:?}");
@@ -52,7 +52,7 @@ fn nothing_comes_twice_from_a_client_that_runs_on_and_sends_in_any_order() {
 
 #[test]
 fn the_other_rules_lose_messages() {
-    let rules = [RepetitionRule::WithoutDup, RepetitionRule::OfBehaviour3, RepetitionRule::InDoubt];
+    let rules = [RepetitionRule::WithoutDup, RepetitionRule::OfClusterVersion3, RepetitionRule::InDoubt];
     for rule in rules.into_iter().filter(|rule| rule.is_possible()) {
         let mut tallies = tallies(rule, Cuts::AnyTime, 20, ClientKind::is_safe);
         assert!(tallies.any(|(_, _, tally)| tally.lost > 0), "{rule:?}");

@@ -66,7 +66,7 @@ fn the_same_seed_gives_the_same_trace() {
 
 /// Each kind of trouble that is counted must come, or the simulation shows nothing.
 #[test]
-fn every_trouble_comes() {
+fn every_fault_comes() {
     let (mut superseded, mut fenced, mut poisoned, mut overflowed, mut expired, mut ended, mut boots) =
         (0, 0, 0, 0, 0, 0, 0);
     let mut raft = RaftTally::default();
@@ -81,8 +81,8 @@ fn every_trouble_comes() {
         ended += outcome.counters.sessions_expired;
         boots += outcome.boots;
     }
-    let troubles = [superseded, fenced, poisoned, overflowed, expired, ended];
-    assert!(troubles.iter().all(|trouble| *trouble > 10), "{troubles:?}");
+    let faults = [superseded, fenced, poisoned, overflowed, expired, ended];
+    assert!(faults.iter().all(|fault| *fault > 10), "{faults:?}");
     assert!(boots > 400 * 5, "{boots}");
     let RaftTally { runs, elections, truncated, power_losses, unsynced_gone, .. } = raft;
     let RaftTally { checkpoints, purges, installs, installs_torn, changes, removed, disks_lost, .. } = raft;
@@ -91,6 +91,6 @@ fn every_trouble_comes() {
     assert!(installs > runs / 4 && installs_torn > 5 && disks_lost > 20, "{raft:?}");
     eprintln!("{raft:?}");
     eprintln!(
-        "superseded, fenced, poisoned, overflowed, expired, sessions expired: {troubles:?}; boots {boots}"
+        "superseded, fenced, poisoned, overflowed, expired, sessions expired: {faults:?}; boots {boots}"
     );
 }

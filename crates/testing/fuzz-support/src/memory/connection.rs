@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use quartet_broker::{AckKind, ConnectionCommand, ConnectionId, LogIndex, ServerPacket};
-use quartet_connection::{Config, Connection, Ending, Input, MonotonicTime, Output};
+use quartet_connection::{Config, Connection, DisconnectReason, Input, MonotonicTime, Output};
 use quartet_packet::{QoS, ReasonCode, Utf8String, Version};
 
 /// A connection and what its node keeps beside it.
@@ -21,7 +21,7 @@ pub struct DrivenConnection {
     /// The time at which the connection wants to be woken.
     pub alarm: Option<MonotonicTime>,
     /// Why the connection closed its socket.
-    pub ending: Option<Ending>,
+    pub disconnect_reason: Option<DisconnectReason>,
 }
 
 impl DrivenConnection {
@@ -31,7 +31,8 @@ impl DrivenConnection {
         let mut outputs = Vec::new();
         let connection = Connection::new(id, assigned, config, now, &mut outputs);
         let (buffer, written) = (BytesMut::new(), BytesMut::new());
-        let mut driven = Self { connection, buffer, written, version: None, alarm: None, ending: None };
+        let mut driven =
+            Self { connection, buffer, written, version: None, alarm: None, disconnect_reason: None };
         driven.carry_out(outputs);
         driven
     }
@@ -56,11 +57,13 @@ impl DrivenConnection {
         for output in outputs {
             match output {
                 Output::Write(bytes) => {
-                    assert!(self.ending.is_none(), "bytes are written after the close");
+                    assert!(self.disconnect_reason.is_none(), "bytes are written after the close");
                     self.written.extend_from_slice(&bytes);
                 }
                 Output::WakeAt(alarm) => self.alarm = Some(alarm),
-                Output::Close(ending) => assert!(self.ending.replace(ending).is_none(), "closed twice"),
+                Output::Close(disconnect_reason) => {
+                    assert!(self.disconnect_reason.replace(disconnect_reason).is_none(), "closed twice")
+                }
                 output => {
                     if let Output::Propose(ConnectionCommand::Connect(connect)) = &output {
                         self.version = Some(connect.version);
@@ -69,7 +72,11 @@ impl DrivenConnection {
                 }
             }
         }
-        assert_eq!(self.ending, self.connection.ending(), "a node's task asks for the ending");
+        assert_eq!(
+            self.disconnect_reason,
+            self.connection.disconnect_reason(),
+            "a node's task asks for the ending"
+        );
         left
     }
 }

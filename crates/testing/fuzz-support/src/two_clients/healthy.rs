@@ -141,7 +141,7 @@ impl Healthy {
         self.send(world, &Packet::Publish(publish));
     }
 
-    /// Ends its session. No handshake is open.
+    /// Ends the client's session. No handshake is open.
     pub(super) fn disconnect(&mut self, world: &mut TwoNodes) {
         let mut disconnect = Disconnect::new(ReasonCode::Success);
         disconnect.session_expiry = self.version.is_v5().then_some(0);

@@ -96,7 +96,7 @@ impl TwoNodes {
 
     /// Whether the client may still send.
     pub(super) fn is_open(&self, id: ConnectionId) -> bool {
-        self.connections.get(&id).is_some_and(|connection| connection.ending.is_none())
+        self.connections.get(&id).is_some_and(|connection| connection.disconnect_reason.is_none())
             && !self.left.contains(&id)
     }
 

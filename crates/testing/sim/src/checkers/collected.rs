@@ -40,7 +40,7 @@ pub(crate) fn check(cluster: &Cluster, finished: bool) -> Result<(), Finding> {
 
 struct Run<'a> {
     cluster: &'a Cluster,
-    /// It has finished, and had no limit that drops messages.
+    /// The run has finished, and had no limit that drops messages.
     is_whole: bool,
 }
 
@@ -79,30 +79,37 @@ impl Run<'_> {
                 format!("{role:?} stands at {next} of {:?}", stream.positions()),
             ));
         }
-        for (id, fate) in &self.cluster.history.messages {
+        for (id, disposition) in &self.cluster.history.messages {
             let copies = Vec::from_iter(got.iter().filter(|one| one.message == *id));
             let is_wanted = match role {
                 Role::Everything => {
-                    Filter::All.matches(fate.message.topic) && fate.message.topic != DENIED_TOPIC
+                    Filter::All.matches(disposition.message.topic)
+                        && disposition.message.topic != DENIED_TOPIC
                 }
-                Role::OneTopic => fate.message.topic == 0,
-                Role::Rest => fate.message.topic == DELAYED_TOPIC,
+                Role::OneTopic => disposition.message.topic == 0,
+                Role::Rest => disposition.message.topic == DELAYED_TOPIC,
                 Role::LastOnes | Role::Worker => false,
             };
-            let is_early = |one: &&&Collected| matches!(one.told, Told::Position(_, time) if time < fate.time + DELAY * 1000);
+            let is_early = |one: &&&Collected| matches!(one.told, Told::Position(_, time) if time < disposition.time + DELAY * 1000);
             let wrong = match copies.len() {
-                0 if self.cluster.withdrawals.may_have_denied(fate) => continue,
-                0 if is_wanted && has_all && fate.acknowledged.is_some() && stream.positions().start == 1 => {
+                0 if self.cluster.withdrawals.may_have_denied(disposition) => continue,
+                0 if is_wanted
+                    && has_all
+                    && disposition.acknowledged.is_some()
+                    && stream.positions().start == 1 =>
+                {
                     "a stream loses no message"
                 }
                 1.. if role == Role::OneTopic && !is_wanted => "a reader gets only its topics",
-                2.. if qos == QoS::ExactlyOnce && self.comes_once(*id, fate) => "a stream has a message once",
-                _ if fate.message.topic == DELAYED_TOPIC && copies.iter().any(is_early) => {
+                2.. if qos == QoS::ExactlyOnce && self.comes_once(*id, disposition) => {
+                    "a stream has a message once"
+                }
+                _ if disposition.message.topic == DELAYED_TOPIC && copies.iter().any(is_early) => {
                     "no delayed message comes early"
                 }
                 _ => continue,
             };
-            return Err(Finding::new(wrong, format!("{role:?}: {fate:?} came as {copies:?}")));
+            return Err(Finding::new(wrong, format!("{role:?}: {disposition:?} came as {copies:?}")));
         }
         Ok(())
     }
@@ -111,18 +118,18 @@ impl Run<'_> {
         let history = &self.cluster.history;
         let jobs = history.collected.iter().filter(|one| matches!(one.told, Told::Attempt(_)));
         let jobs = Vec::from_iter(jobs.filter_map(|one| Some((one, history.messages.get(&one.message)?))));
-        for (at, (job, fate)) in jobs.iter().enumerate() {
+        for (at, (job, disposition)) in jobs.iter().enumerate() {
             // At QoS 1 a worker may still read from a connection that the cluster has given up.
             let sent = if job.qos == QoS::ExactlyOnce { job.step } else { job.opened };
-            for (earlier, other) in jobs[..at]
-                .iter()
-                .filter(|(earlier, other)| earlier.step < sent && other.message.topic == fate.message.topic)
-            {
+            for (earlier, other) in jobs[..at].iter().filter(|(earlier, other)| {
+                earlier.step < sent && other.message.topic == disposition.message.topic
+            }) {
                 let is_taken = earlier.qos == QoS::ExactlyOnce && !earlier.told.is_refused(earlier.message);
                 let is_ordered = self.cluster.options.weights.refusal_changes == 0
                     && !is_will(job.message)
                     && !history.taken_jobs.contains(&(job.message, JobAction::Retry));
-                let both_once = self.comes_once(job.message, fate) && self.comes_once(earlier.message, other);
+                let both_once =
+                    self.comes_once(job.message, disposition) && self.comes_once(earlier.message, other);
                 let wrong = match () {
                     () if is_taken && earlier.released.is_none_or(|released| released > job.step) => {
                         "a key has one worker at a time"
@@ -148,12 +155,14 @@ impl Run<'_> {
         let is_over = |one: &&Collected| {
             is_rest(one) || matches!(one.told, Told::Attempt(_)) && !one.told.is_refused(one.message)
         };
-        let is_owed = |fate: &&MessageRecord| {
-            self.is_whole && fate.acknowledged.is_some() && Filter::All.matches(fate.message.topic)
+        let is_owed = |disposition: &&MessageRecord| {
+            self.is_whole
+                && disposition.acknowledged.is_some()
+                && Filter::All.matches(disposition.message.topic)
         };
-        let is_lost = |fate: &&MessageRecord| {
-            !history.collected.iter().filter(is_over).any(|one| one.message == fate.message.id)
-                && !history.taken_jobs.contains(&(fate.message.id, JobAction::Purge))
+        let is_lost = |disposition: &&MessageRecord| {
+            !history.collected.iter().filter(is_over).any(|one| one.message == disposition.message.id)
+                && !history.taken_jobs.contains(&(disposition.message.id, JobAction::Purge))
         };
         match history.messages.values().filter(is_owed).find(is_lost) {
             Some(lost) => Err(Finding::new(
@@ -164,9 +173,9 @@ impl Run<'_> {
         }
     }
 
-    fn comes_once(&self, id: MessageId, fate: &MessageRecord) -> bool {
+    fn comes_once(&self, id: MessageId, disposition: &MessageRecord) -> bool {
         let publisher = self.cluster.clients.get(usize::from(id.publisher));
-        fate.message.qos == QoS::ExactlyOnce
+        disposition.message.qos == QoS::ExactlyOnce
             && (is_will(id) || publisher.is_some_and(|client| client.plan.publishes_once()))
     }
 }

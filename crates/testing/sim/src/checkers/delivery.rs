@@ -73,20 +73,24 @@ fn judge(
         given.entry(delivery.message).or_default().push(delivery);
     }
     let mut missing = 0;
-    for (id, fate) in &history.messages {
+    for (id, disposition) in &history.messages {
         let given = given.get(id).map_or(&[][..], Vec::as_slice);
-        let who = |what: &str| format!("client {} {what} {fate:?}: {given:?}", client.index);
+        let who = |what: &str| format!("client {} {what} {disposition:?}: {given:?}", client.index);
         let publisher = cluster.clients.get(usize::from(id.publisher)).map(|client| &client.plan);
         // The broker publishes a will once.
         let remembers = is_will(*id) || publisher.is_some_and(ClientPlan::publishes_once);
         // A publisher at QoS 1 may send a message twice, at whatever QoS the subscriber gets it.
-        let topic = fate.message.topic;
+        let topic = disposition.message.topic;
         // Each SUBSCRIBE brings retained messages again.
-        let once = remembers && fate.message.qos == QoS::ExactlyOnce && topic < FIRST_RETAINED;
+        let once = remembers && disposition.message.qos == QoS::ExactlyOnce && topic < FIRST_RETAINED;
         if once && given.len() > 1 && given.iter().any(|delivery| delivery.qos != QoS::AtLeastOnce) {
             return Err(Finding::new("no message twice at qos 2", who("got twice")));
         }
-        if remembers && fate.refused && fate.message.qos == QoS::ExactlyOnce && !given.is_empty() {
+        if remembers
+            && disposition.refused
+            && disposition.message.qos == QoS::ExactlyOnce
+            && !given.is_empty()
+        {
             return Err(Finding::new("no refused message", who("got")));
         }
         if client.plan.is_consumer() {
@@ -95,15 +99,15 @@ fn judge(
         }
         // A client that publishes released messages again may do so at any time.
         let repeats = publisher.is_some_and(|plan| plan.publishes_again);
-        let acknowledged = fate.acknowledged.filter(|_| !repeats);
-        let was = subscribed(history, client.index, filters, topic, fate.made, acknowledged);
+        let acknowledged = disposition.acknowledged.filter(|_| !repeats);
+        let was = subscribed(history, client.index, filters, topic, disposition.made, acknowledged);
         if was == Subscribed::Never && topic < FIRST_RETAINED && !given.is_empty() {
             return Err(Finding::new("nothing new after unsubscribe", who("got")));
         }
         if finished
             && was == Subscribed::Surely
             && given.is_empty()
-            && owed(cluster, &client.plan, fate, filters)
+            && owed(cluster, &client.plan, disposition, filters)
         {
             missing += 1;
             if !cluster.options.may_drop(*id, Some(client.index)) {
@@ -115,19 +119,19 @@ fn judge(
 }
 
 /// Whether the broker has promised this message to a client that was surely subscribed.
-fn owed(cluster: &Cluster, plan: &ClientPlan, fate: &MessageRecord, filters: &[Filter]) -> bool {
+fn owed(cluster: &Cluster, plan: &ClientPlan, disposition: &MessageRecord, filters: &[Filter]) -> bool {
     // At QoS 0 an absent client misses it.
     let granted = plan
         .filters
         .iter()
-        .filter(|(filter, _)| filters.contains(filter) && filter.matches(fate.message.topic))
+        .filter(|(filter, _)| filters.contains(filter) && filter.matches(disposition.message.topic))
         .map(|(_, qos)| *qos)
         .min();
-    fate.acknowledged.is_some()
+    disposition.acknowledged.is_some()
         // The right to receive this topic changes during the run.
-        && fate.message.topic != DENIED_TOPIC
+        && disposition.message.topic != DENIED_TOPIC
         && granted.is_some_and(|qos| qos != QoS::AtMostOnce)
-        && fate.message.expiry.is_none()
-        && (plan.takes_large || !fate.message.large)
+        && disposition.message.expiry.is_none()
+        && (plan.takes_large || !disposition.message.large)
         && !cluster.options.sessions_end
 }

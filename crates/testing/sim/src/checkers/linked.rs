@@ -28,22 +28,23 @@ pub(crate) fn check(cluster: &Cluster, finished: bool) -> Result<(), Finding> {
                 format!("row {expected} has {id:?}"),
             ));
         }
-        let Some(fate) = cluster.history.messages.get(id) else {
+        let Some(disposition) = cluster.history.messages.get(id) else {
             return Err(Finding::new(
                 "only published messages are delivered",
                 format!("{id:?} at the link's target"),
             ));
         };
         let publisher = cluster.clients.get(usize::from(id.publisher)).filter(|_| !is_will(*id));
-        let is_once = fate.message.qos == QoS::ExactlyOnce
+        let is_once = disposition.message.qos == QoS::ExactlyOnce
             && publisher.is_some_and(|client| client.plan.publishes_once());
         let is_new = written.insert(id);
-        let is_late = newest.insert((id.publisher, fate.message.topic, fate.message.qos), id.sequence)
+        let is_late = newest
+            .insert((id.publisher, disposition.message.topic, disposition.message.qos), id.sequence)
             > Some(id.sequence);
         if is_once && (!is_new || (keeps_order && is_late)) {
             return Err(Finding::new(
                 "a target has messages once and in order",
-                format!("row {expected} has {fate:?}"),
+                format!("row {expected} has {disposition:?}"),
             ));
         }
     }
@@ -52,15 +53,15 @@ pub(crate) fn check(cluster: &Cluster, finished: bool) -> Result<(), Finding> {
         .history
         .messages
         .iter()
-        .filter(|(_, fate)| fate.acknowledged.is_some() && fate.message.expiry.is_none())
-        .filter(|(_, fate)| !cluster.withdrawals.may_have_denied(fate));
+        .filter(|(_, disposition)| disposition.acknowledged.is_some() && disposition.message.expiry.is_none())
+        .filter(|(_, disposition)| !cluster.withdrawals.may_have_denied(disposition));
     let has_age_limit = cluster.options.settings.maximum_queued_age < u32::MAX;
     match owed.find(|(id, _)| {
         finished && !has_age_limit && !cluster.options.may_drop(**id, None) && !written.contains(id)
     }) {
-        Some((_, fate)) => Err(Finding::new(
+        Some((_, disposition)) => Err(Finding::new(
             "no acknowledged message is lost",
-            format!("the link's target never got {fate:?}"),
+            format!("the link's target never got {disposition:?}"),
         )),
         None => Ok(()),
     }

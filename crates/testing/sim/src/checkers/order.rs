@@ -36,7 +36,7 @@ pub(crate) fn check(cluster: &Cluster) -> Result<(), Finding> {
         let mut seen = BTreeSet::new();
         let mut newest = BTreeMap::new();
         for delivery in deliveries {
-            let Some(fate) = history.messages.get(&delivery.message) else { continue };
+            let Some(disposition) = history.messages.get(&delivery.message) else { continue };
             if is_will(delivery.message) {
                 // Wills come in the order in which connections began and ended, which is not the order of their clients' calls.
                 continue;
@@ -47,14 +47,19 @@ pub(crate) fn check(cluster: &Cluster) -> Result<(), Finding> {
             let due: Vec<Filter> = due.copied().collect();
             let publisher = cluster.clients.get(usize::from(delivery.message.publisher));
             let remembers = publisher.is_some_and(|client| client.plan.publishes_once());
-            let counts = (remembers && fate.message.qos == QoS::ExactlyOnce)
-                || (!is_consumer && first_copy_was_due(cluster, *client, &due, fate, delivery));
+            let counts = (remembers && disposition.message.qos == QoS::ExactlyOnce)
+                || (!is_consumer && first_copy_was_due(cluster, *client, &due, disposition, delivery));
             if !counts || !seen.insert((delivery.message, copy)) {
                 continue;
             }
             // The QoS of the delivery counts too: messages that a changed subscription grants at QoS 0 do not wait in a queue.
-            let stream =
-                (copy, delivery.message.publisher, fate.message.topic, fate.message.qos, delivery.qos);
+            let stream = (
+                copy,
+                delivery.message.publisher,
+                disposition.message.topic,
+                disposition.message.qos,
+                delivery.qos,
+            );
             let sequence = delivery.message.sequence;
             let before = newest.insert(stream, sequence);
             if before.is_some_and(|before| before > sequence) {
@@ -75,10 +80,10 @@ fn first_copy_was_due(
     cluster: &Cluster,
     client: usize,
     filters: &[Filter],
-    fate: &MessageRecord,
+    disposition: &MessageRecord,
     delivery: &Delivery,
 ) -> bool {
-    let (topic, made, acknowledged) = (fate.message.topic, fate.made, fate.acknowledged);
+    let (topic, made, acknowledged) = (disposition.message.topic, disposition.made, disposition.acknowledged);
     delivery.qos != QoS::AtMostOnce
         // The right to receive this topic changes during the run.
         && topic != DENIED_TOPIC

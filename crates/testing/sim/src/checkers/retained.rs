@@ -28,7 +28,11 @@ pub(crate) fn check(cluster: &Cluster) -> Result<(), Finding> {
             let Some(kept) = cluster.log.tip().retained(&topic(number)) else { continue };
             let kept = cluster.log.message(kept.handle).map(|message| from_payload(&message.payload).0);
             let of_topic = |id: &MessageId| {
-                cluster.history.messages.get(id).is_some_and(|fate| fate.message.topic == number)
+                cluster
+                    .history
+                    .messages
+                    .get(id)
+                    .is_some_and(|disposition| disposition.message.topic == number)
             };
             let given: Vec<MessageId> =
                 deliveries.iter().map(|delivery| delivery.message).filter(of_topic).collect();

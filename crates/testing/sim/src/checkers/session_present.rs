@@ -22,7 +22,7 @@ struct SessionRecord {
     owner: Option<ConnectionId>,
     expiry: u32,
     detached: Option<Timestamp>,
-    /// The entry of its last CONNECT.
+    /// The entry of the session's last CONNECT.
     since: LogIndex,
 }
 

@@ -1,8 +1,8 @@
 //! Each acknowledged message of a shared subscription goes to one consumer at QoS 2, and to at least one consumer at QoS 1.
 //!
-//! While sessions last, no message goes to two consumers. When a consumer's session ends, messages that it had not acknowledged at QoS 1 go to
-//! another consumer. Then only a QoS 2 message must not come twice: it may be lost with the session that it was sent to ([MQTT-4.8.2-5]). A
-//! message published at QoS 1 must still reach a consumer if one consumer's session lasts.
+//! While sessions last, no message goes to two consumers. When a consumer's session ends, messages that it had not acknowledged at QoS 1 go
+//! to another consumer. Then only a QoS 2 message must not come twice: it may be lost with the session that it was sent to
+//! ([MQTT-4.8.2-5]). A message published at QoS 1 must still reach a consumer if one consumer's session lasts.
 
 use std::collections::BTreeSet;
 
@@ -21,27 +21,27 @@ pub(crate) fn check(cluster: &Cluster, finished: bool) -> Result<(), Finding> {
     let consumers: Vec<&SimulatedClient> =
         cluster.clients.iter().filter(|client| client.plan.is_consumer()).collect();
     let mut missing = 0;
-    for (id, fate) in &history.messages {
+    for (id, disposition) in &history.messages {
         let given: Vec<(usize, QoS)> =
             consumers.iter().flat_map(|consumer| given(cluster, consumer, *id)).collect();
         let publisher = cluster.clients.get(usize::from(id.publisher)).map(|client| &client.plan);
         let remembers = publisher.is_some_and(crate::options::ClientPlan::publishes_once);
-        if remembers && fate.message.qos == QoS::ExactlyOnce {
+        if remembers && disposition.message.qos == QoS::ExactlyOnce {
             let surely = given.iter().filter(|(_, qos)| *qos == QoS::ExactlyOnce).count();
             let takers: BTreeSet<usize> = given.iter().map(|(consumer, _)| *consumer).collect();
             if surely > 1 || (takers.len() > 1 && !cluster.options.sessions_end) {
-                let detail = format!("{fate:?} went to {given:?}");
+                let detail = format!("{disposition:?} went to {given:?}");
                 return Err(Finding::new("a shared message goes to one member", detail));
             }
         }
         if finished
             && cluster.options.settings.maximum_queued_age == u32::MAX
             && given.is_empty()
-            && consumers.iter().any(|consumer| owed(cluster, &consumers, consumer, fate))
+            && consumers.iter().any(|consumer| owed(cluster, &consumers, consumer, disposition))
         {
             missing += 1;
             if !cluster.options.may_drop(*id, None) {
-                let detail = format!("no member got {fate:?}");
+                let detail = format!("no member got {disposition:?}");
                 return Err(Finding::new("no shared message is lost", detail));
             }
         }
@@ -65,10 +65,10 @@ fn owed(
     cluster: &Cluster,
     consumers: &[&SimulatedClient],
     consumer: &SimulatedClient,
-    fate: &MessageRecord,
+    disposition: &MessageRecord,
 ) -> bool {
-    let message = &fate.message;
-    let (topic, made, acknowledged) = (message.topic, fate.made, fate.acknowledged);
+    let message = &disposition.message;
+    let (topic, made, acknowledged) = (message.topic, disposition.made, disposition.acknowledged);
     let lasts = match cluster.options.sessions_end {
         true => consumer.plan.lasting() && message.qos == QoS::AtLeastOnce,
         false => true,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quartet_broker::Weakness;
+use quartet_broker::Mutant;
 use quartet_broker::invariants::{boots_and_cursors_never_go_back, check_all};
 use quartet_broker::{
     Admission, Boot, CloseReason, ClusterCommand, CommandNumber, ConnectionCommand, Disconnect, Effect,
@@ -141,14 +141,14 @@ impl ModelState {
         }
         match model.planted {
             Some(
-                Weakness::GapsAccepted
-                | Weakness::RepeatsAccepted
-                | Weakness::BootsIgnored
-                | Weakness::BootsForgotten,
+                Mutant::GapsAccepted
+                | Mutant::RepeatsAccepted
+                | Mutant::BootsIgnored
+                | Mutant::BootsForgotten,
             ) => {
                 actions.extend((0..self.proposed.len()).map(ModelAction::Append));
             }
-            Some(Weakness::BootsReopened) => {
+            Some(Mutant::BootsReopened) => {
                 for node in 0..self.nodes.len() {
                     actions.extend(
                         (1..=self.nodes[node].origin.boot.0).map(|boot| ModelAction::AppendUp(node, boot)),
@@ -331,7 +331,7 @@ impl ModelState {
                 self.stored.extend(message.payload.first().copied());
             }
         }
-        if model.planted.is_none_or(|planted| planted == Weakness::BootsReopened) {
+        if model.planted.is_none_or(|planted| planted == Mutant::BootsReopened) {
             let kept =
                 boots_and_cursors_never_go_back::check(self.tip(), &after).and_then(|()| check_all(&after));
             self.sound &= kept.is_ok();
@@ -470,6 +470,7 @@ impl ModelState {
             | ServerPacket::SubAck(..)
             | ServerPacket::UnsubAck(..)
             | ServerPacket::Routed
+            | ServerPacket::FreeId(_)
             | ServerPacket::Replaying
             | ServerPacket::Deferred { .. }
             | ServerPacket::Linked(_)

@@ -16,7 +16,7 @@ pub struct SearchCounts {
     pub generated: usize,
     /// The longest walk, in states.
     pub depth: usize,
-    /// The time that it took.
+    /// The time that the search took.
     pub elapsed: Duration,
     /// Whether every state within the bounds was visited.
     pub complete: bool,

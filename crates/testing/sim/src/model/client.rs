@@ -25,7 +25,7 @@ pub(crate) struct ModelPublisher {
     /// Acknowledged messages, one bit each.
     acknowledged: u16,
     pub(crate) socket: ClientLink,
-    /// It sent packets behind CONNECT.
+    /// The publisher sent packets behind CONNECT.
     pub(crate) eager: bool,
 }
 

@@ -80,7 +80,7 @@ pub(crate) struct ModelNode {
     pub(crate) origin: Origin,
     /// How many of the state's entries it has applied.
     pub(crate) applied: usize,
-    /// The last number of its stream.
+    /// The last number of the node's stream.
     pub(crate) numbers: u64,
     pub(crate) serials: u64,
     pub(crate) connections: Vec<ModelConnection>,

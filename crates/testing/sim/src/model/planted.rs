@@ -1,6 +1,6 @@
 //! The bounds within which the model finds each planted bug. They are small, so that the search in breadth finds the shortest way.
 
-use quartet_broker::Weakness;
+use quartet_broker::Mutant;
 use quartet_packet::QoS;
 
 use crate::model::Bounds;
@@ -23,14 +23,14 @@ pub fn bounds_for(planted: PlantedBug) -> Option<Bounds> {
         repeats: 0,
     };
     match planted.shipped()? {
-        Weakness::InflightNotResent => Some(Bounds { subscriber_cuts: 1, ..none }),
-        Weakness::HeldIdentifierRouted => Some(Bounds { publisher_cuts: 1, ..none }),
-        Weakness::RepeatsAccepted => Some(Bounds { repeats: 1, ..none }),
-        Weakness::GapsAccepted => Some(Bounds { repeats: 1, messages: 2, ..none }),
-        Weakness::NoFencing => Some(Bounds { messages: 2, publisher_cuts: 1, ..none }),
-        Weakness::BootsIgnored => Some(Bounds { downs: 1, repeats: 2, ..none }),
-        Weakness::BootsForgotten | Weakness::BootsReopened => Some(Bounds { downs: 1, repeats: 1, ..none }),
-        Weakness::NoReadAt => Some(Bounds { publisher_cuts: 1, eager: true, ..none }),
+        Mutant::InflightNotResent => Some(Bounds { subscriber_cuts: 1, ..none }),
+        Mutant::HeldIdentifierRouted => Some(Bounds { publisher_cuts: 1, ..none }),
+        Mutant::RepeatsAccepted => Some(Bounds { repeats: 1, ..none }),
+        Mutant::GapsAccepted => Some(Bounds { repeats: 1, messages: 2, ..none }),
+        Mutant::NoFencing => Some(Bounds { messages: 2, publisher_cuts: 1, ..none }),
+        Mutant::BootsIgnored => Some(Bounds { downs: 1, repeats: 2, ..none }),
+        Mutant::BootsForgotten | Mutant::BootsReopened => Some(Bounds { downs: 1, repeats: 1, ..none }),
+        Mutant::NoReadAt => Some(Bounds { publisher_cuts: 1, eager: true, ..none }),
         // The model runs only the product's broker. The simulation covers the others.
         _ => None,
     }
@@ -42,7 +42,7 @@ pub fn bounds_for_harm(planted: PlantedBug) -> Option<Bounds> {
     let bounds = bounds_for(planted)?;
     Some(match planted {
         // The second message overtakes the first, which is sent again.
-        PlantedBug::Shipped(Weakness::GapsAccepted) => Bounds { window: 2, publisher_cuts: 1, ..bounds },
+        PlantedBug::Shipped(Mutant::GapsAccepted) => Bounds { window: 2, publisher_cuts: 1, ..bounds },
         _ => bounds,
     })
 }

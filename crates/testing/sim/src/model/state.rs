@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quartet_broker::Weakness;
+use quartet_broker::Mutant;
 use quartet_broker::{
     Acknowledge, Boot, Broker, ClusterCommand, CommandNumber, Connect, ConnectionCommand, ConnectionId,
     Disconnect, Effect, Effects, FilterRequest, LogIndex, NodeId, NodeUp, Origin, Principal, QueueItem,
@@ -123,12 +123,12 @@ const SUBSCRIBERS_SLOT: SessionSlot = SessionSlot(0);
 
 impl ModelState {
     /// Both nodes are up, the subscriber is subscribed and connected to the second node, and the publisher has never connected.
-    pub(crate) fn first(bounds: Bounds, planted: Option<Weakness>) -> Self {
+    pub(crate) fn first(bounds: Bounds, planted: Option<Mutant>) -> Self {
         let settings = Settings { maximum_inflight: 2, ..Settings::default() };
         let mut base = fresh_broker(&settings);
         // Other content would show that a message is new, and hide what a bug does to equal messages.
         if let Some(planted) = planted {
-            base.weaken(base.weaknesses().with(planted).with(Weakness::AlikeContents));
+            base.set_mutants(base.mutants().with(planted).with(Mutant::AlikeContents));
         }
         let origin = |node| Origin { node: NodeId(node), boot: Boot(1) };
         let home = ConnectionId { node: NodeId(2), boot: Boot(1), serial: 1 };

@@ -88,7 +88,7 @@ impl Image for StateImage {
     }
 }
 
-/// Both files.
+/// A server's simulated disk: the log file and the state file.
 pub(crate) struct ServerDisk {
     pub(crate) log: Journal<LogImage>,
     pub(crate) state: Journal<StateImage>,

@@ -74,7 +74,7 @@ impl<I: Image> Journal<I> {
         self.pending.len()
     }
 
-    /// The process ends. With `power`, most of what was not synced is lost. Returns the number of lost rows.
+    /// The process dies. With `power`, most of what was not synced is lost. Returns the number of lost rows.
     pub(crate) fn crash(&mut self, power: bool, random: &mut Random) -> usize {
         let kept = match power {
             false => self.pending.len(),

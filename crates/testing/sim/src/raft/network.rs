@@ -103,7 +103,7 @@ impl RaftNetwork {
     }
 
     /// Ends all cuts.
-    pub(crate) fn mend(&mut self) {
+    pub(crate) fn repair(&mut self) {
         self.cut.clear();
     }
 
@@ -115,7 +115,7 @@ impl RaftNetwork {
     /// From now on every message arrives, once and in order.
     pub(crate) fn calm(&mut self) {
         self.is_calm = true;
-        self.mend();
+        self.repair();
         self.weather = Weather { lost: 0, repeated: 0, reordered: 0 };
     }
 }

@@ -24,7 +24,7 @@ use openraft_rt_tokio::{TokioMpsc, TokioMutex, TokioOneshot, TokioWatch};
 const ROUNDS: usize = 10_000;
 
 thread_local! {
-    /// Those of the executor that runs.
+    /// The surroundings of the executor that is running.
     static SURROUNDINGS: RefCell<Surroundings> = RefCell::default();
 }
 
@@ -193,6 +193,14 @@ pub(crate) struct VirtualInstant(Duration);
 impl Instant for VirtualInstant {
     fn now() -> Self {
         SURROUNDINGS.with_borrow(|around| around.now)
+    }
+
+    fn checked_add(&self, later: Duration) -> Option<Self> {
+        self.0.checked_add(later).map(Self)
+    }
+
+    fn checked_sub(&self, earlier: Duration) -> Option<Self> {
+        self.0.checked_sub(earlier).map(Self)
     }
 }
 

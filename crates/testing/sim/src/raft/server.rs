@@ -29,9 +29,9 @@ pub(crate) struct RaftServer {
     storage: Storage,
     /// `None` after a crash.
     process: Option<(Raft, Executor)>,
-    /// Its term, and the leader that it knows.
+    /// The server's term, and the leader that it knows.
     pub(crate) leader: (u64, Option<NodeId>),
-    /// The last entry that it knows to be committed.
+    /// The last entry that the server knows to be committed.
     pub(crate) commit: u64,
     /// The disk is lost for good. The server never comes back under this id.
     pub(crate) is_lost: bool,
@@ -60,7 +60,7 @@ impl RaftServer {
         self.storage.lock()
     }
 
-    /// The process ends. With `power`, the disk loses what was not synced. Returns the number of lost rows.
+    /// The process dies. With `power`, the disk loses what was not synced. Returns the number of lost rows.
     pub(super) fn crash(&mut self, power: bool, random: &mut Random) -> usize {
         (self.process, self.leader.1) = (None, None);
         let mut machine = self.machine();
@@ -112,7 +112,7 @@ impl RaftServer {
         });
     }
 
-    /// Lets time pass, and runs its tasks until each waits.
+    /// Lets time pass, and runs the server's tasks until each waits.
     pub(super) fn run(&mut self, passed: Duration) -> Result<(), Finding> {
         let Some((raft, executor)) = &mut self.process else { return Ok(()) };
         executor.run(passed);

@@ -42,7 +42,7 @@ pub(crate) struct Machine {
     pub(super) planted: Option<StandInBug>,
 }
 
-/// A handle to it.
+/// A shared handle to a simulated machine's log and state.
 #[derive(Clone)]
 pub(crate) struct Storage(pub(super) Arc<Mutex<Machine>>);
 
@@ -126,7 +126,7 @@ impl RaftStateMachine<SimulatedTypes> for Storage {
     type SnapshotData = Snapshot;
     type SnapshotBuilder = Self;
 
-    /// Only a start asks.
+    /// openraft calls this only at startup.
     async fn applied_state(
         &mut self,
     ) -> io::Result<(Option<LogIdOf<SimulatedTypes>>, StoredMembershipOf<SimulatedTypes>)> {

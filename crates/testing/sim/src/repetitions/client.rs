@@ -8,13 +8,13 @@
 /// How a client chooses identifiers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum IdentifierChoice {
-    /// The next above its last, up to 65,535.
+    /// The next identifier above the client's last, up to 65,535.
     CountsUp,
-    /// The same from a random first one, as MQTT.js. Here it is below 60, so that the counts of two starts meet.
+    /// Counts up from a random first identifier, as MQTT.js. Here it is below 60, so that the counts of two starts meet.
     CountsFromAnywhere,
-    /// The same, but it starts again at 1 after three times its window and one.
+    /// Counts up, but starts again at 1 after three times its window and one.
     CountsAFew,
-    /// The same, but it starts again at 1 after its window.
+    /// Counts up, but starts again at 1 after its window.
     GoesRound,
     /// The lowest free one.
     Lowest,
@@ -31,18 +31,18 @@ pub enum IdentifierChoice {
 pub enum Resends {
     /// PUBLISH with DUP, and PUBREL for a released message, as the standard asks.
     PubRel,
-    /// The same, but never with DUP: MQTT.js.
+    /// Like `PubRel`, but never with DUP: MQTT.js.
     PubRelWithoutDup,
     /// After some reconnects PUBLISH without DUP for a released message: paho for Python.
     SometimesPublish,
     /// PUBLISH with DUP for all.
     Publish,
-    /// The same in any order, and with new messages in between: `paho.mqtt.golang`.
+    /// Like `Publish`, but in any order, and with new messages in between: `paho.mqtt.golang`.
     PublishInAnyOrder,
 }
 
 impl Resends {
-    /// Whether it never publishes a released message again.
+    /// Whether the client never publishes a released message again.
     #[must_use]
     pub fn is_right(self) -> bool {
         matches!(self, Self::PubRel | Self::PubRelWithoutDup)
@@ -52,11 +52,11 @@ impl Resends {
 /// What a client program remembers when it restarts while its connection is lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Restarts {
-    /// It never restarts.
+    /// The client never restarts.
     Never,
-    /// Its open messages, but not its last identifier.
+    /// The client remembers its open messages, but not its last identifier.
     KeepsMessages,
-    /// Nothing, but it ends only when all is complete, with DISCONNECT or without.
+    /// The client remembers nothing, but exits only when all is complete, with DISCONNECT or without.
     WhenDone,
     /// Nothing. The broker still holds identifiers of the old program.
     ForgetsAll,
@@ -65,15 +65,15 @@ pub enum Restarts {
 /// A kind of client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClientKind {
-    /// How it chooses identifiers.
+    /// How the client chooses identifiers.
     pub choice: IdentifierChoice,
-    /// What it sends again.
+    /// What the client sends again.
     pub resends: Resends,
-    /// What it remembers.
+    /// What the client remembers.
     pub restarts: Restarts,
-    /// Most handshakes that it has open.
+    /// Most handshakes that the client has open.
     pub window: u16,
-    /// It chooses an identifier some time before it sends the packet. Acknowledgements do not wait for that.
+    /// The client chooses an identifier some time before it sends the packet. Acknowledgements do not wait for that.
     pub hesitates: bool,
 }
 
@@ -126,13 +126,13 @@ struct OpenHandshake {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct PublishingClient {
     pub(super) kind: ClientKind,
-    /// The identifier that it chose last.
+    /// The identifier that the client chose last.
     last: u16,
     /// The free identifiers of a client with a list, the next one at the end.
     free: Vec<u16>,
     /// In the order in which they were chosen.
     open: Vec<OpenHandshake>,
-    /// The number of its QoS 2 messages so far.
+    /// The number of the client's QoS 2 messages so far.
     pub(super) made: u16,
 }
 
@@ -161,7 +161,7 @@ impl PublishingClient {
         };
     }
 
-    /// The highest identifier that it uses.
+    /// The highest identifier that the client uses.
     fn highest(&self) -> u16 {
         match self.kind.choice {
             IdentifierChoice::CountsUp | IdentifierChoice::CountsFromAnywhere | IdentifierChoice::Lowest => {
@@ -200,7 +200,7 @@ impl PublishingClient {
         }
     }
 
-    /// Whether it may begin a handshake.
+    /// Whether the client may begin a handshake.
     pub(super) fn has_room(&self) -> bool {
         self.open.len() < usize::from(self.kind.window)
     }
@@ -229,7 +229,7 @@ impl PublishingClient {
         self.open.is_empty()
     }
 
-    /// Whether its program may start again now.
+    /// Whether the client's program may start again now.
     pub(super) fn may_restart(&self) -> bool {
         match self.kind.restarts {
             Restarts::Never => false,
@@ -238,7 +238,7 @@ impl PublishingClient {
         }
     }
 
-    /// Its program starts again. `draw` is the random number.
+    /// The client's program starts again. `draw` is the random number.
     pub(super) fn restart(&mut self, draw: usize) {
         if self.kind.restarts != Restarts::KeepsMessages {
             self.open.clear();

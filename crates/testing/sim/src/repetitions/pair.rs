@@ -8,18 +8,17 @@ use std::sync::Arc;
 
 use quartet_broker::invariants::check_all;
 use quartet_broker::{
-    Ack, AckKind, Acknowledge, Boot, Broker, ClusterCommand, Command, Connect, ConnectionCommand,
-    ConnectionId, Disconnect, Effect, Effects, FilterRequest, LogIndex, Message, NodeId, NodeUp, Principal,
-    Publish, PublishVerdict, ServerPacket, SessionSlot, Subscribe, Timestamp,
+    AckKind, Broker, ClusterCommand, Command, ConnectionCommand, Disconnect, Effect, Effects, FilterRequest,
+    NodeUp, ServerPacket, SessionSlot, Subscribe,
 };
-use quartet_packet::{PublishProperties, QoS, ReasonCode, SubscriptionOptions, Utf8String, Version};
+use quartet_packet::{QoS, ReasonCode};
 
+use crate::direct::{acknowledge, apply_alone, connect, connection, publish, subscribe_to_all};
 use crate::repetitions::RepetitionRule;
 use crate::repetitions::client::{
     AnswerPacket, ClientKind, IdentifierUse, PublisherPacket, PublishingClient, Resends,
 };
-use crate::socket::Filter;
-use crate::wire::{identifier, topic, topic_filter, utf8};
+use crate::wire::identifier;
 
 /// The serial of the subscriber's connection, which is never lost.
 const WATCHER: u64 = 1;
@@ -39,7 +38,7 @@ pub struct RepetitionTally {
     pub lost: u64,
     /// New messages under an identifier that an earlier start of the program had left held.
     pub met_held: u64,
-    /// Those that were taken for the held message and lost.
+    /// The number of new messages that were taken for a held message and lost.
     pub hidden: u64,
 }
 
@@ -62,11 +61,11 @@ impl RepetitionTally {
 pub(super) struct Cut {
     /// The program starts again, if it is of that kind.
     pub(super) restarts: bool,
-    /// It sends DISCONNECT before.
+    /// The client sends DISCONNECT before the cut.
     pub(super) disconnects: bool,
     /// A client that is sometimes wrong is so now.
     pub(super) wrongly: bool,
-    /// The random number for its first identifier.
+    /// The random number for the client's first identifier.
     pub(super) draw: usize,
 }
 
@@ -89,7 +88,7 @@ pub(super) struct PublisherAndBroker {
 }
 
 impl PublisherAndBroker {
-    /// Both are connected.
+    /// Creates a publisher that is connected to a broker.
     pub(super) fn new(kind: ClientKind, rule: RepetitionRule) -> Self {
         let broker = rule.broker();
         let mut pair = Self {
@@ -107,46 +106,19 @@ impl PublisherAndBroker {
         pair.apply(ClusterCommand::NodeUp(NodeUp { origin: connection(WATCHER).origin() }));
         pair.open("watcher");
         // At QoS 0 it leaves nothing in the state.
-        pair.apply(ConnectionCommand::Subscribe(Subscribe {
-            connection: connection(WATCHER),
-            session: pair.session,
-            packet_id: identifier(1),
-            subscription_identifier: None,
-            filters: vec![FilterRequest::Admit(
-                topic_filter(Filter::All),
-                SubscriptionOptions::new(QoS::AtMostOnce),
-            )],
-        }));
+        pair.apply(subscribe_to_all((WATCHER, pair.session), QoS::AtMostOnce));
         pair.serial += 1;
         pair.open("publisher");
         pair
     }
 
     fn apply(&mut self, command: impl Into<Command>) -> Effects {
-        let broker = Arc::make_mut(&mut self.broker);
-        let mut effects = Effects::all();
-        broker.begin_entry(LogIndex(broker.index().0 + 1), Timestamp(0));
-        broker.apply(command, &mut effects);
-        broker.end_entry(&mut effects);
-        effects
+        apply_alone(Arc::make_mut(&mut self.broker), command)
     }
 
     /// Connects under the present serial.
     fn open(&mut self, client_id: &str) {
-        let effects = self.apply(ConnectionCommand::Connect(Connect {
-            connection: connection(self.serial),
-            read_at: self.broker.index(),
-            client_id: utf8(client_id),
-            principal: Principal(Utf8String::default()),
-            version: Version::V5,
-            clean_start: false,
-            session_expiry: u32::MAX,
-            receive_maximum: u16::MAX,
-            will: None,
-            address: None,
-            maximum_packet_size: None,
-            login: Default::default(),
-        }));
+        let effects = self.apply(connect(self.serial, client_id, &self.broker));
         for effect in effects {
             if let Effect::Send { packet: ServerPacket::ConnAck { session, .. }, .. } = effect {
                 self.session = session;
@@ -247,13 +219,7 @@ impl PublisherAndBroker {
             }
             PublisherPacket::PubRel(packet_id) => {
                 self.held.remove(&packet_id);
-                let acks = vec![Ack {
-                    kind: AckKind::PubRel,
-                    packet_id: identifier(packet_id),
-                    reason: ReasonCode::Success,
-                }];
-                let (connection, session) = (connection(self.serial), self.session);
-                self.apply(ConnectionCommand::Acknowledge(Acknowledge { connection, session, acks }))
+                self.apply(acknowledge((self.serial, self.session), AckKind::PubRel, packet_id))
             }
         };
         self.down.extend(effects.iter().filter_map(answer));
@@ -261,22 +227,7 @@ impl PublisherAndBroker {
     }
 
     fn publish(&mut self, packet_id: u16, qos: QoS, dup: bool) -> Effects {
-        self.apply(ConnectionCommand::Publish(Publish {
-            connection: connection(self.serial),
-            session: self.session,
-            packet_id: Some(identifier(packet_id)),
-            message: Message {
-                topic: topic(0),
-                qos,
-                retain: false,
-                message_expiry: None,
-                properties: PublishProperties::default(),
-                payload: bytes::Bytes::from_static(b"the same"),
-                published_by: None,
-            },
-            verdict: PublishVerdict::Admit,
-            dup,
-        }))
+        self.apply(publish((self.serial, self.session), packet_id, qos, dup))
     }
 
     fn judge(&mut self, packet_id: u16, message: u16, effects: &[Effect]) {
@@ -303,10 +254,6 @@ impl PublisherAndBroker {
         }
         check_all(&self.broker).err().map(|finding| finding.to_string())
     }
-}
-
-fn connection(serial: u64) -> ConnectionId {
-    ConnectionId { node: NodeId(1), boot: Boot(1), serial }
 }
 
 fn answer(effect: &Effect) -> Option<AnswerPacket> {

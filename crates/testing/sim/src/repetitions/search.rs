@@ -28,7 +28,7 @@ pub struct Searched {
     pub states: usize,
     /// Steps that recognised a repetition.
     pub recognised: u64,
-    /// The time that it took.
+    /// The time that the search took.
     pub elapsed: Duration,
 }
 

@@ -19,7 +19,7 @@ const CUTS: usize = 3;
 pub enum Cuts {
     /// At any step.
     AnyTime,
-    /// Not among the first messages of the session, and only when the client has sent its open messages again, and a new one.
+    /// Cuts never come among the first messages of the session, and only when the client has sent its open messages again, and a new one.
     UnderSteadyLoad,
 }
 

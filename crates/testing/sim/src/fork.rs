@@ -1,0 +1,176 @@
+//! A publisher and a subscriber outlive their site: the real core goes back to the older state of a standby, again and again.
+//!
+//! All messages are equal, and the publisher takes the lowest free identifier, so nothing but the fork's rules tells new from old. Each
+//! message that the surviving state has acknowledged must reach the subscriber (invariant 35).
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use quartet_broker::invariants::check_all;
+use quartet_broker::{
+    AckKind, Broker, ClusterCommand, ConnectionCommand, Effect, Mutant, NodeUp, ServerPacket, SessionSlot,
+    Settings, Timestamp,
+};
+use quartet_packet::QoS;
+
+use crate::direct::{Sender, acknowledge, apply_alone, connect, connection, publish, subscribe_to_all};
+use crate::log::fresh_broker;
+use crate::seed::Random;
+
+const STEPS: u32 = 600;
+const PUBLISHER: usize = 0;
+const SUBSCRIBER: usize = 1;
+
+/// The core, and what the judge knows of it. A message is named by the step that has made it.
+#[derive(Clone)]
+struct SiteState {
+    broker: Broker,
+    acknowledged: BTreeSet<u32>,
+    /// By the core's number.
+    stored: BTreeMap<u64, u32>,
+}
+
+struct ForkRun {
+    main: SiteState,
+    standby: SiteState,
+    senders: [Sender; 2],
+    /// The packets to the core, each with its message if it is a PUBLISH.
+    up: [VecDeque<(ConnectionCommand, Option<u32>)>; 2],
+    down: [VecDeque<ServerPacket>; 2],
+    /// The publisher's identifiers, each with its message until PUBREC.
+    open: BTreeMap<u16, Option<u32>>,
+    /// The subscriber's identifiers until PUBREL.
+    held: BTreeSet<u16>,
+    delivered: BTreeSet<u32>,
+}
+
+/// Runs one seed, and returns how many messages were delivered.
+///
+/// # Errors
+/// A message is lost, a handshake never ends, or an invariant of the core is broken.
+pub fn run(seed: u64, planted: Option<Mutant>) -> Result<usize, String> {
+    let (mut random, mut run) = (Random::new(seed), ForkRun::new(planted));
+    for step in 0..STEPS {
+        match random.below(100) {
+            0 => run.promote(),
+            1..4 => run.standby = run.main.clone(),
+            4..6 => run.reconnect(random.below(2)),
+            6..16 => run.begin(step),
+            way => _ = run.carry(way % 4),
+        }
+    }
+    while (0..4).any(|way| run.carry(way)) {}
+    check_all(&run.main.broker).map_err(|finding| finding.to_string())?;
+    match run.main.acknowledged.difference(&run.delivered).next() {
+        Some(message) => Err(format!("the message of step {message} is lost")),
+        None if !run.open.is_empty() || run.main.broker.statistics().waiting > 0 => {
+            Err("a handshake never ends".to_owned())
+        }
+        None => Ok(run.delivered.len()),
+    }
+}
+
+impl ForkRun {
+    fn new(planted: Option<Mutant>) -> Self {
+        let mut broker = fresh_broker(&Settings::default());
+        planted.into_iter().for_each(|bug| broker.set_mutants(broker.mutants().with(bug)));
+        apply_alone(&mut broker, ClusterCommand::NodeUp(NodeUp { origin: connection(0).origin() }));
+        let main = SiteState { broker, acknowledged: BTreeSet::new(), stored: BTreeMap::new() };
+        let mut run = Self {
+            standby: main.clone(),
+            main,
+            senders: [(0, SessionSlot(0)); 2],
+            up: Default::default(),
+            down: Default::default(),
+            open: BTreeMap::new(),
+            held: BTreeSet::new(),
+            delivered: BTreeSet::new(),
+        };
+        run.reconnect(PUBLISHER);
+        run.reconnect(SUBSCRIBER);
+        run.apply(subscribe_to_all(run.senders[SUBSCRIBER], QoS::ExactlyOnce), None);
+        Self { standby: run.main.clone(), ..run }
+    }
+
+    fn promote(&mut self) {
+        self.standby.broker.fork(Timestamp(0));
+        self.main = self.standby.clone();
+        self.reconnect(PUBLISHER);
+        self.reconnect(SUBSCRIBER);
+    }
+
+    fn reconnect(&mut self, client: usize) {
+        self.senders[client].0 = self.senders[PUBLISHER].0.max(self.senders[SUBSCRIBER].0) + 1;
+        self.up[client].clear();
+        self.down[client].clear();
+        self.apply(connect(self.senders[client].0, &client.to_string(), &self.main.broker), None);
+        for (&id, &message) in self.open.iter().filter(|_| client == PUBLISHER) {
+            let sender = self.senders[client];
+            let again = if message.is_some() {
+                publish(sender, id, QoS::ExactlyOnce, true)
+            } else {
+                acknowledge(sender, AckKind::PubRel, id)
+            };
+            self.up[client].push_back((again, message));
+        }
+    }
+
+    fn begin(&mut self, message: u32) {
+        let Some(id) = (1..=3).find(|id| !self.open.contains_key(id)) else { return };
+        self.open.insert(id, Some(message));
+        self.up[PUBLISHER]
+            .push_back((publish(self.senders[PUBLISHER], id, QoS::ExactlyOnce, false), Some(message)));
+    }
+
+    /// Carries one packet on one of the four ways. Returns false if there is none.
+    fn carry(&mut self, way: usize) -> bool {
+        match way {
+            PUBLISHER | SUBSCRIBER => {
+                self.up[way].pop_front().map(|(command, message)| self.apply(command, message)).is_some()
+            }
+            _ => self.down[way % 2].pop_front().map(|packet| self.receive(way % 2, &packet)).is_some(),
+        }
+    }
+
+    fn apply(&mut self, command: ConnectionCommand, message: Option<u32>) {
+        for effect in apply_alone(&mut self.main.broker, command) {
+            let Effect::Send { to, packet } = effect else { continue };
+            match (self.senders.iter().position(|(serial, _)| *serial == to.serial), packet) {
+                (Some(client), ServerPacket::ConnAck { session, .. }) => self.senders[client].1 = session,
+                (Some(client), packet) => self.down[client].push_back(packet),
+                (None, _) => {}
+            }
+        }
+        if let Some(message) = message {
+            self.main.acknowledged.insert(message);
+            self.main
+                .broker
+                .messages()
+                .for_each(|handle| _ = self.main.stored.entry(handle.number()).or_insert(message));
+        }
+    }
+
+    fn receive(&mut self, client: usize, packet: &ServerPacket) {
+        let (kind, id) = match packet {
+            ServerPacket::PubRec(id, _) => {
+                self.open.insert(id.get(), None);
+                (AckKind::PubRel, id)
+            }
+            ServerPacket::PubComp(id, _) => {
+                self.open.remove(&id.get());
+                return;
+            }
+            ServerPacket::Publish { handle, packet_id: Some(id), .. } => {
+                if self.held.insert(id.get()) {
+                    self.delivered.insert(self.main.stored[&handle.number()]);
+                }
+                (AckKind::PubRec, id)
+            }
+            ServerPacket::PubRel(id, _) | ServerPacket::FreeId(id) => {
+                self.held.remove(&id.get());
+                (AckKind::PubComp, id)
+            }
+            _ => return,
+        };
+        self.up[client].push_back((acknowledge(self.senders[client], kind, id.get()), None));
+    }
+}
