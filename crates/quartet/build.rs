@@ -2,7 +2,7 @@
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
-    println!("cargo::rustc-check-cfg=cfg(quick_build)");
+    println!("cargo::rustc-check-cfg=cfg(quick_build, pgo_build)");
     // Cargo says `debug` for the profile `dev`, and for each profile that inherits from it.
     if std::env::var("PROFILE").is_ok_and(|profile| profile == "debug") {
         println!("cargo::rustc-cfg=quick_build");

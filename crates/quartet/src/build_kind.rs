@@ -1,4 +1,4 @@
-//! Which of the two builds this program is. The quick build compiles in a fraction of the time, and is slower than a release build.
+//! Which build this program is. The quick build compiles in a fraction of the time, and is slower than a release build.
 
 /// Whether this is the quick build.
 pub(crate) const IS_QUICK: bool = cfg!(quick_build);
@@ -6,5 +6,7 @@ pub(crate) const IS_QUICK: bool = cfg!(quick_build);
 /// What `--version` prints behind the name. Scripts read its first word.
 pub(crate) const VERSION: &str = match IS_QUICK {
     true => concat!(env!("CARGO_PKG_VERSION"), " (quick build, not fully optimised)"),
+    // `scripts/rustc-for-pgo.sh` sets this.
+    false if cfg!(pgo_build) => concat!(env!("CARGO_PKG_VERSION"), " (profile-guided build)"),
     false => env!("CARGO_PKG_VERSION"),
 };

@@ -30,6 +30,7 @@ mod init;
 mod link;
 mod log;
 mod man;
+mod new_directory;
 mod ownership;
 mod pages;
 mod passwd;
@@ -42,6 +43,7 @@ mod server;
 mod session;
 mod settings;
 pub(crate) mod shell;
+mod site;
 mod stream;
 pub(crate) mod style;
 mod subscribe;
@@ -67,7 +69,7 @@ use clap::{CommandFactory, Parser, Subcommand};
 ///   quartet sub -i alice -c -q 2 -t 'demo/#'   subscribe, in a second terminal
 ///   quartet pub -q 2 -t demo/hello -m hello    publish, in a third
 ///
-/// Exit codes: 0 done, or yes; 1 not done, or no; 2 wrong usage. `quartet COMMAND --help` says more.
+/// Exit codes: 0 success, or yes; 1 failure, or no; 2 wrong usage. See `quartet COMMAND --help` for details.
 #[derive(Debug, Parser)]
 #[command(name = "quartet", version = crate::build_kind::VERSION, verbatim_doc_comment)]
 pub(crate) struct Arguments {
@@ -85,6 +87,8 @@ enum Command {
     Chaos(quartet_chaos::Arguments),
     #[command(subcommand)]
     Cluster(cluster::Command),
+    #[command(subcommand)]
+    Site(site::Command),
     Drain(drain::Arguments),
     Reload(reload::Arguments),
     Healthcheck(healthcheck::Arguments),
@@ -163,6 +167,7 @@ impl Arguments {
             Command::Status(arguments) => block_on(cluster::status::run(arguments)),
             Command::Chaos(arguments) => block_on(chaos::run(arguments)),
             Command::Cluster(command) => block_on(cluster::run(command)),
+            Command::Site(command) => block_on(site::run(command)),
             Command::Drain(arguments) => block_on(drain::run(arguments)),
             Command::Reload(arguments) => block_on(reload::run(arguments)),
             Command::Healthcheck(arguments) => block_on(healthcheck::run(arguments)),
@@ -304,6 +309,26 @@ mod tests {
         ] {
             let parsed = Arguments::try_parse_from(line.split(' '));
             assert!(parsed.is_ok(), "{line}: {}", parsed.err().map(|e| e.to_string()).unwrap_or_default());
+        }
+    }
+
+    /// clap checks that only with debug assertions.
+    #[test]
+    fn no_command_has_a_flag_twice() {
+        let mut commands = vec![Arguments::command()];
+        while let Some(command) = commands.pop() {
+            let mut seen = std::collections::BTreeSet::new();
+            for argument in command.get_arguments() {
+                for name in argument
+                    .get_long()
+                    .map(|long| format!("--{long}"))
+                    .into_iter()
+                    .chain([argument.get_id().to_string()])
+                {
+                    assert!(seen.insert(name.clone()), "{} has {name} twice", command.get_name());
+                }
+            }
+            commands.extend(command.get_subcommands().cloned());
         }
     }
 }

@@ -11,7 +11,6 @@
 //! from another terminal. It then belongs to that terminal, and is only watched here. This is for trying things out, not for production.
 
 mod banner;
-mod child;
 pub(crate) mod directory;
 mod plan;
 mod supervisor;
@@ -25,6 +24,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use clap::Args;
+use quartet_chaos::cluster::SiteLayout;
 use quartet_node::configuration::{Config, Overrides};
 use quartet_node::edge::limits::open_files;
 use tokio::net::TcpListener;
@@ -42,7 +42,7 @@ use supervisor::{DevNode, Supervisor};
 ///   PORT+1 …      MQTT of each node
 ///   PORT+1001 …   connections between the nodes
 ///   PORT+6200     MQTT over WebSocket: ws://127.0.0.1:8083/mqtt
-///   PORT+6201 …   the same of each node
+///   PORT+6201 …   MQTT over WebSocket of each node
 ///   PORT+8000     the console: http://127.0.0.1:9883/console/
 ///   PORT+8001 …   console and metrics of each node
 ///
@@ -59,7 +59,10 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "N")]
     nodes: Option<u16>,
 
-    /// Port for clients, from which the nodes' ports follow [default: as before in this directory, else 1883]
+    /// Spread a new cluster over sites: 3 or 5 nodes for rooms, 4 or 6 with a standby
+    #[arg(long, value_name = "LAYOUT")]
+    sites: Option<SiteLayout>,
+    /// Port for clients, from which the nodes' ports are derived [default: as before in this directory, else 1883]
     #[arg(short, long, value_name = "PORT")]
     port: Option<u16>,
 
@@ -67,7 +70,7 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "DIR", default_value = directory::DEFAULT)]
     dir: PathBuf,
 
-    /// Start a node again this number of seconds after it ended
+    /// Restart a node this many seconds after it exits
     #[arg(long, value_name = "SECONDS", value_parser = quartet_units::parse_seconds::<u32>)]
     respawn_after: Option<u32>,
 }
@@ -78,7 +81,10 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let directory = ClusterDirectory::new(&arguments.dir);
     let _lock = directory.lock()?;
     let before = directory.plan()?;
-    let plan = ClusterPlan::settle(arguments.nodes, arguments.port, before, &arguments.dir)?;
+    let nodes =
+        arguments.nodes.or(arguments.sites.filter(|_| before.is_none()).map(|layout| layout.sizes()[0]));
+    let plan = ClusterPlan::settle(nodes, arguments.port, before, &arguments.dir)?
+        .with_sites(arguments.sites, before.is_none())?;
     if before.is_none() {
         // Checked before the files are written that bind the directory to these ports.
         plan.claim_all(&|| plan.other_ports(false))?;
@@ -112,9 +118,11 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
 /// three nodes.
 fn claim_ports(plan: ClusterPlan, nodes: &[DevNode]) -> anyhow::Result<Vec<(TcpListener, Vec<SocketAddr>)>> {
     let advice = || plan.other_ports(true);
+    // A witness is the last node, so the others keep their places at the balancer.
+    let brokers = || nodes.iter().filter(|node| !node.is_witness);
     let plain = plan::claim(plan.balancer(), "the balancer", &advice)?;
-    let mut listeners = vec![(plain, nodes.iter().map(|node| node.listener).collect())];
-    if let Some(addresses) = nodes.iter().map(|node| node.websocket).collect() {
+    let mut listeners = vec![(plain, brokers().map(|node| node.listener).collect())];
+    if let Some(addresses) = brokers().map(|node| node.websocket).collect() {
         let framed = plan::claim(plan.websocket_balancer(), "the balancer, WebSocket", &advice)?;
         listeners.push((framed, addresses));
     }

@@ -1,20 +1,22 @@
-//! A small private certificate authority: a certificate and its key, which sign those of nodes, operators and clients.
+//! A small private CA: a certificate and its key, which sign those of nodes, operators and clients.
 
 use std::net::IpAddr;
 use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, anyhow, bail};
+use base64::prelude::{BASE64_STANDARD, Engine};
 use quartet_node::edge::tls::holder::{HolderNames, HolderRole, alternative_names, host};
 use rcgen::{
     BasicConstraints, Certificate, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose,
     IsCa, Issuer, KeyPair, KeyUsagePurpose, PublicKeyData, SanType, SerialNumber, date_time_ymd,
 };
+use x509_parser::pem::Pem;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 use super::files::{self, CertificateFiles};
 
-/// File name of the authority's certificate and key.
+/// File name of the CA's certificate and key.
 const NAME: &str = "authority";
 
 /// Certificates are valid from this long before they were made, since the clocks of machines differ.
@@ -41,10 +43,10 @@ pub(crate) struct Holder {
 }
 
 impl Authority {
-    /// Makes an authority in `dir`, which must not have one.
+    /// Makes a CA in `dir`, which must not have one.
     pub(crate) fn make(dir: &Path, days: u32) -> anyhow::Result<CertificateFiles> {
         let key = KeyPair::generate()?;
-        // Authorities have different names, so that they can be told apart in errors and in `cert show`.
+        // CAs have different names, so that they can be told apart in errors and in `cert show`.
         let mut params = named(&format!("quartet authority {:08x}", rand::random::<u32>()));
         set_validity(&mut params, days)?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
@@ -58,19 +60,22 @@ impl Authority {
     pub(crate) fn open(dir: &Path) -> anyhow::Result<Self> {
         let pair = CertificateFiles::new(dir, NAME);
         let text = read(&pair.certificate, || {
-            format!(
-                "there is no authority here; make one with quartet cert authority --dir {}",
-                dir.display()
-            )
+            format!("there is no CA here; make one with quartet cert authority --dir {}", dir.display())
         })?;
         let key = read(&pair.key, || {
-            "the authority's key is not here, and certificates cannot be made without it; run this where quartet cert \
+            "the CA's key is not here, and certificates cannot be made without it; run this where quartet cert \
              authority was run"
                 .to_owned()
         })?;
         let key = KeyPair::from_pem(&key)
             .with_context(|| format!("{}: it is no key in PEM", pair.key.display()))?;
-        let certificate = der(&pair.certificate, &text)?;
+        // While a CA is replaced, the file has both.
+        let has_key = |pem: &Pem| {
+            pem.parse_x509()
+                .is_ok_and(|one| one.public_key().subject_public_key.data.as_ref() == key.der_bytes())
+        };
+        let own = Pem::iter_from_buffer(text.as_bytes()).flatten().find(has_key);
+        let certificate = own.map_or_else(|| der(&pair.certificate, &text), |pem| Ok(pem.contents))?;
         let (_, parsed) = X509Certificate::from_der(&certificate)
             .with_context(|| format!("{}: it is no certificate", pair.certificate.display()))?;
         if parsed.public_key().subject_public_key.data.as_ref() != key.der_bytes() {
@@ -84,7 +89,7 @@ impl Authority {
         Ok(Self { pair, certificate, issuer })
     }
 
-    /// The certificate file, for all that are to trust this authority.
+    /// The certificate file, for all that are to trust this CA.
     pub(crate) fn certificate(&self) -> &Path {
         &self.pair.certificate
     }
@@ -92,7 +97,7 @@ impl Authority {
     /// Makes a key and its certificate for `holder`, in `dir`.
     pub(crate) fn issue(&self, dir: &Path, holder: &Holder, days: u32) -> anyhow::Result<CertificateFiles> {
         if holder.name == NAME {
-            bail!("{NAME} is the authority's own name here; choose another");
+            bail!("{NAME} is the CA's own name here; choose another");
         }
         let key = KeyPair::generate()?;
         let pair = CertificateFiles::new(dir, &holder.name);
@@ -100,20 +105,20 @@ impl Authority {
         Ok(pair)
     }
 
-    /// Refuses a certificate that this authority has not made, and the authority's own.
+    /// Refuses a certificate that this CA has not made, and the CA's own.
     pub(super) fn check_made(&self, certificate: &X509Certificate<'_>, file: &Path) -> anyhow::Result<()> {
         if certificate.issuer().as_raw() == self.subject()? && !certificate.is_ca() {
             return Ok(());
         }
         bail!(
-            "{}: it was not made by the authority in {}; name the right directory with --dir DIR",
+            "{}: it was not made by the CA in {}; name the right directory with --dir DIR",
             file.display(),
             self.certificate().display()
         )
     }
 
-    /// Replaces the certificate in `file` by a new one for the same holder and key.
-    pub(crate) fn renew(&self, file: &Path, days: u32) -> anyhow::Result<()> {
+    /// Replaces the certificate in `file` by a new one for the same holder and key. A node also gets the `further_hosts`.
+    pub(crate) fn renew(&self, file: &Path, days: u32, further_hosts: &[String]) -> anyhow::Result<()> {
         let pair = CertificateFiles::of_certificate(file);
         let old = der(file, &read(file, || "there is no such certificate".to_owned())?)?;
         let (_, old) = X509Certificate::from_der(&old)
@@ -122,10 +127,41 @@ impl Authority {
         let key = read(&pair.key, || "its key is not here; make a new certificate in its place".to_owned())?;
         let key = KeyPair::from_pem(&key)
             .with_context(|| format!("{}: it is no key in PEM", pair.key.display()))?;
-        let new = self.sign(&Holder::of(&old), &key, days)?;
+        let mut holder = Holder::of(&old);
+        let new_hosts = Vec::from_iter(
+            further_hosts
+                .iter()
+                .filter(|host| holder.role == HolderRole::Node && !holder.hosts.contains(host))
+                .cloned(),
+        );
+        holder.hosts.extend(new_hosts);
+        let new = self.sign(&holder, &key, days)?;
         // The old certificate is valid until its end and may have to be revoked, so it is recorded before it is replaced.
         self.keep_replaced(&old)?;
         pair.renew(&new.pem())
+    }
+
+    /// The holder of the certificate in `file`, and whether this CA has made it.
+    pub(crate) fn examine(&self, file: &Path) -> anyhow::Result<(Holder, bool)> {
+        let bytes = der(file, &read(file, || "there is no such certificate".to_owned())?)?;
+        let (_, certificate) = X509Certificate::from_der(&bytes)
+            .with_context(|| format!("{}: it is no certificate", file.display()))?;
+        Ok((Holder::of(&certificate), self.check_made(&certificate, file).is_ok()))
+    }
+
+    /// Gives the holder of another CA's certificate one of this CA, with a new key: the old one may have been stolen.
+    pub(crate) fn take_over(&self, file: &Path, days: u32) -> anyhow::Result<()> {
+        let (holder, false) = self.examine(file)? else { return Ok(()) };
+        let (pair, key) = (CertificateFiles::of_certificate(file), KeyPair::generate()?);
+        // The certificate is last, so that a second run repeats both.
+        files::rewrite(&pair.key, &key.serialize_pem())?;
+        pair.renew(&self.sign(&holder, &key, days)?.pem())
+    }
+
+    /// The CA's own certificate, as [`make`](Self::make) has written it.
+    pub(crate) fn pem(&self) -> String {
+        let lines = self.certificate.chunks(48).map(|line| BASE64_STANDARD.encode(line) + "\n");
+        format!("-----BEGIN CERTIFICATE-----\n{}-----END CERTIFICATE-----\n", String::from_iter(lines))
     }
 
     pub(super) fn der(&self) -> &[u8] {
@@ -140,8 +176,8 @@ impl Authority {
     fn sign(&self, holder: &Holder, key: &KeyPair, days: u32) -> anyhow::Result<Certificate> {
         let mut params = named(&holder.name);
         set_validity(&mut params, days)?;
-        let (_, own) = X509Certificate::from_der(&self.certificate).context("the authority's certificate")?;
-        // After the end of the authority the certificate would be refused.
+        let (_, own) = X509Certificate::from_der(&self.certificate).context("the CA's certificate")?;
+        // After the end of the CA the certificate would be refused.
         params.not_after = params.not_after.min(own.validity().not_after.to_datetime());
         params.is_ca = IsCa::ExplicitNoCa;
         params.use_authority_key_identifier_extension = true;
@@ -163,12 +199,12 @@ impl Authority {
             });
         }
         let certificate = params.signed_by(key, &self.issuer)?;
-        // The issuer is written with its common name alone. An authority made by another tool may have a longer name, and its certificates
+        // The issuer is written with its common name alone. A CA made by another tool may have a longer name, and its certificates
         // would match no issuer.
         let (_, made) = X509Certificate::from_der(certificate.der()).context("the new certificate")?;
         if made.issuer().as_raw() != self.subject()? {
             bail!(
-                "{}: quartet cert did not make this authority; sign with the tool that did, and see docs/security.md for \
+                "{}: quartet cert did not make this CA; sign with the tool that did, and see docs/security.md for \
                  what a certificate has to say",
                 self.certificate().display()
             );
@@ -177,7 +213,7 @@ impl Authority {
     }
 
     pub(super) fn subject(&self) -> anyhow::Result<&[u8]> {
-        let (_, own) = X509Certificate::from_der(&self.certificate).context("the authority's certificate")?;
+        let (_, own) = X509Certificate::from_der(&self.certificate).context("the CA's certificate")?;
         Ok(own.tbs_certificate.subject.as_raw())
     }
 }
@@ -228,7 +264,7 @@ fn read(path: &Path, missing: impl FnOnce() -> String) -> anyhow::Result<String>
 
 /// The first certificate in a text in PEM.
 fn der(path: &Path, text: &str) -> anyhow::Result<Vec<u8>> {
-    let pem = x509_parser::pem::Pem::iter_from_buffer(text.as_bytes()).flatten();
+    let pem = Pem::iter_from_buffer(text.as_bytes()).flatten();
     let certificate = pem.into_iter().find(|pem| pem.label == "CERTIFICATE");
     Ok(certificate.with_context(|| format!("{}: there is no certificate in it", path.display()))?.contents)
 }

@@ -16,19 +16,20 @@ use super::files;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct CertificateDescription {
-    /// Its subject, as `CN=node-1`.
+    /// The certificate's subject, as `CN=node-1`.
     subject: String,
-    /// What it can be used for in Quartet.
+    /// What the certificate can be used for in Quartet.
     good_for: Vec<String>,
-    /// Why every peer refuses it, no matter who has signed it, and the uses for which it may have been made: each has its own remedy.
+    /// Why every peer refuses the certificate, no matter who has signed it, and the uses for which it may have been made: each has its own
+    /// remedy.
     defect: Option<(CertificateDefect, Vec<CertificateUse>)>,
-    /// Whether it is signed with its own key.
+    /// Whether the certificate is signed with its own key.
     is_root: bool,
     /// First and last day of its validity, as 2026-12-18.
     days: (String, String),
-    /// Full days until it ends; negative after that.
+    /// Full days until the certificate expires; negative after that.
     left: i64,
-    /// Whether its validity has begun.
+    /// Whether the certificate's validity has begun.
     began: bool,
     issuer: String,
     fingerprint: String,
@@ -135,9 +136,9 @@ impl fmt::Display for CertificateDescription {
         match defect {
             None => writeln!(f, "  good for     {}", good_for.join(", "))?,
             Some((defect, uses)) => {
-                // A root certificate need not say that it is an authority: it is trusted because its file is configured.
+                // A root certificate need not say that it is a CA: it is trusted because its file is configured.
                 let but = match (defect, is_root) {
-                    (CertificateDefect::Version1, true) => "an authority, and nothing else",
+                    (CertificateDefect::Version1, true) => "a CA, and nothing else",
                     _ => "nothing",
                 };
                 writeln!(f, "  good for     {but}: {defect}")?;

@@ -1,6 +1,7 @@
-//! Certificates and keys as files: `NAME.pem` and `NAME.key` in one directory. A key is never overwritten.
+//! Certificates and keys as files: `NAME.pem` and `NAME.key` in one directory.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
@@ -57,13 +58,21 @@ impl CertificateFiles {
 
     /// Replaces the certificate, completely or not at all, since a node may read it at any time.
     pub(crate) fn renew(&self, certificate: &str) -> anyhow::Result<()> {
-        replace(&self.certificate, certificate)
+        rewrite(&self.certificate, certificate)
     }
 }
 
 /// Writes a public file, completely or not at all. It may exist already.
-pub(super) fn replace(path: &Path, text: &str) -> anyhow::Result<()> {
+pub(crate) fn replace(path: &Path, text: &str) -> anyhow::Result<()> {
     new_file::replace(path, text, PUBLIC).with_context(|| unwritable(path))
+}
+
+/// Atomically replaces an existing file. It keeps its mode whatever the umask is, since a container may read it as another user.
+pub(crate) fn rewrite(path: &Path, text: &str) -> anyhow::Result<()> {
+    let write = |mode: fs::Permissions| {
+        new_file::replace(path, text, mode.mode() & 0o777).and_then(|()| fs::set_permissions(path, mode))
+    };
+    fs::metadata(path).and_then(|about| write(about.permissions())).with_context(|| unwritable(path))
 }
 
 fn unwritable(path: &Path) -> String {

@@ -1,6 +1,6 @@
-//! The revocation list of an authority: `authority.crl` beside its certificate, for listeners with `client_revocation_list`.
+//! The revocation list of a CA: `authority.crl` beside its certificate, for listeners with `client_revocation_list`.
 //!
-//! A renewed certificate does not end the one before it, which may have been copied. So the authority keeps a list of replaced certificates
+//! A renewed certificate does not end the one before it, which may have been copied. So the CA keeps a list of replaced certificates
 //! (`authority.replaced`, a line each: serial number, end in seconds since 1970, holder), and revokes all certificates of a holder at once.
 
 use std::fmt;
@@ -18,7 +18,7 @@ use super::files;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RevocationList {
     pub(crate) list: PathBuf,
-    /// Number of certificates on it.
+    /// Number of certificates on the list.
     pub(crate) count: usize,
 }
 
@@ -44,7 +44,7 @@ impl Authority {
             }
         }
         let count = revoked.len();
-        let (_, own) = X509Certificate::from_der(self.der()).context("the authority's certificate")?;
+        let (_, own) = X509Certificate::from_der(self.der()).context("the CA's certificate")?;
         let made = CertificateRevocationListParams {
             this_update: now.to_datetime(),
             // The next list is made when another certificate is revoked, and nodes notice that the file has changed. So this date does not
@@ -55,8 +55,7 @@ impl Authority {
             revoked_certs: revoked,
             key_identifier_method: KeyIdMethod::Sha256,
         };
-        let made =
-            made.signed_by(self.issuer()).context("the list cannot be signed; has the authority expired?")?;
+        let made = made.signed_by(self.issuer()).context("the list cannot be signed; has the CA expired?")?;
         files::replace(&list, &made.pem()?)?;
         Ok(RevocationList { list, count })
     }
@@ -95,7 +94,7 @@ impl Authority {
             format!("{}: it is no revocation list; put the right one in its place", path.display())
         })?;
         if list.issuer().as_raw() != self.subject()? {
-            bail!("{}: it is the list of another authority; move it to another place", path.display());
+            bail!("{}: it is the list of another CA; move it to another place", path.display());
         }
         let number = list.crl_number().and_then(|number| u64::try_from(number).ok()).unwrap_or_default();
         let revoked = list.iter_revoked_certificates();

@@ -1,4 +1,4 @@
-//! An authority on disk: its certificates have the right content, and no file is overwritten.
+//! A CA on disk: its certificates have the right content, and no file is overwritten.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -48,7 +48,7 @@ fn each_kind_of_certificate_names_its_uses() {
     );
     let client = authority.issue(dir.path(), &holder(HolderRole::Client, "alice", &[]), 30).expect("one");
     assert_eq!(names(&client.certificate), HolderNames::default());
-    // No certificate is valid longer than its authority.
+    // No certificate is valid longer than its CA.
     let long = authority.issue(dir.path(), &holder(HolderRole::Client, "bob", &[]), 5000).expect("one");
     let text = described(&long.certificate);
     assert!(text.contains(", 99 days left\n") || text.contains(", 100 days left\n"), "{text}");
@@ -76,7 +76,7 @@ fn a_renewed_certificate_keeps_its_holder_and_its_key() {
     let node = holder(HolderRole::Node, "node-1", &["::1", "localhost"]);
     let pair = authority.issue(dir.path(), &node, 3).expect("made");
     let (before, key) = (described(&pair.certificate), fs::read(&pair.key).expect("there"));
-    authority.renew(&pair.certificate, 50).expect("renewed");
+    authority.renew(&pair.certificate, 50, &[]).expect("renewed");
     let after = described(&pair.certificate);
     let line = |text: &str, head: &str| {
         text.lines().find(|line| line.trim_start().starts_with(head)).map(str::to_owned).expect("a line")
@@ -87,8 +87,8 @@ fn a_renewed_certificate_keeps_its_holder_and_its_key() {
     assert_ne!(line(&before, "holds"), line(&after, "holds"));
     assert_eq!(fs::read(&pair.key).expect("there"), key);
     let (_elsewhere, other) = self::authority();
-    let error = other.renew(&pair.certificate, 50).expect_err("another authority's").to_string();
-    assert!(error.contains("was not made by the authority"), "{error}");
+    let error = other.renew(&pair.certificate, 50, &[]).expect_err("another CA's").to_string();
+    assert!(error.contains("was not made by the CA"), "{error}");
 }
 
 #[test]

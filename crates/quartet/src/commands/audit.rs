@@ -12,8 +12,8 @@ use super::target::Target;
 
 /// List the newest changes by operators: who, when, from where, and what
 ///
-/// The cluster keeps the last 10,000. With the setting events each is also a message under $events/audit/,
-/// so a link can keep all of them.
+/// The cluster keeps the last 10,000 changes. If the setting `events` is on, each change is also published
+/// under $events/audit/, so a link can archive all of them.
 ///
 /// Examples:
 ///   quartet audit
@@ -21,7 +21,7 @@ use super::target::Target;
 #[derive(Args, Debug)]
 #[command(verbatim_doc_comment)]
 pub(crate) struct Arguments {
-    /// How many changes
+    /// Number of changes to list
     #[arg(long, short = 'n', value_name = "COUNT", default_value_t = 50)]
     last: u32,
 

@@ -8,7 +8,7 @@ use std::process::ExitCode;
 
 use clap::Subcommand;
 
-/// Show the room for waiting messages, and limit single queues.
+/// Show the disk usage of queued messages, and limit individual queues.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     Show(show::Arguments),

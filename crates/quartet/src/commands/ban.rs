@@ -11,10 +11,10 @@ use super::pages;
 use super::table::{Align, Cell, Table, escaped_name};
 use super::target::Target;
 
-/// Keep clients out by their client id, their user or their address.
+/// Ban clients by client id, user name or IP address.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Refuse clients on all nodes, and close those that are connected; their sessions stay
+    /// Ban clients on all nodes and disconnect them; their sessions are kept
     ///
     /// MQTT 5.0 clients get reason code 0x8A, banned. Behind a load balancer a node knows a client's address
     /// only by the PROXY protocol.
@@ -27,11 +27,11 @@ pub(crate) enum Command {
         #[command(flatten)]
         whom: Whom,
 
-        /// Why, for other operators
+        /// Reason for the ban, shown to other operators
         #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
         reason: String,
 
-        /// When the ban ends: 1h, 2027-03-31, 2027-03-31T18:00:00Z, or never
+        /// When the ban expires: 1h, 2027-03-31, 2027-03-31T18:00:00Z, or never
         #[arg(long, value_name = "WHEN")]
         until: Option<String>,
 

@@ -11,7 +11,7 @@ use quartet_admin::nodes::{GetMetrics, GetNode};
 use quartet_admin::sessions::FindSession;
 use quartet_admin::streams::{AddStream, StreamValues};
 use quartet_admin::work_queues::{AddWorkQueue, WorkValues};
-use quartet_broker::COLLECTORS_SINCE;
+use quartet_broker::Capability;
 use quartet_chaos::{
     Arguments, COLLECTED, COLLECTOR, Passage, QuartetBinary, SessionInspector, SessionRemains,
 };
@@ -59,9 +59,9 @@ impl SessionInspector for AdminService {
                     };
                     node.ask(AddWorkQueue { name, body }).await.map(drop)
                 }
-                // A new cluster gets the newest behaviour a moment after it serves.
+                // A new cluster gets the newest cluster version a moment after it serves.
                 Passage::Delay => match node.ask(GetNode {}).await {
-                    Ok(status) if status.behaviour < COLLECTORS_SINCE.into() => {
+                    Ok(status) if status.cluster_version < Capability::Collectors.since().into() => {
                         return Err("it has no delayed messages yet".to_owned());
                     }
                     asked => asked.map(drop),

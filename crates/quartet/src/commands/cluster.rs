@@ -1,8 +1,8 @@
 //! `quartet cluster …`: the state of a cluster, and changes of its members.
 
 mod add;
-mod behaviour;
 pub(crate) mod change;
+mod cluster_version;
 mod recover;
 mod remove;
 mod replace;

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use clap::{Args, CommandFactory};
 use clap_complete::Shell;
 
-/// Print the completions of this command line for a shell
+/// Print a shell completion script
 ///
 /// Examples:
 ///   source <(quartet completions bash)

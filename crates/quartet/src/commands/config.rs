@@ -16,7 +16,7 @@ use super::{ownership, style};
 pub(crate) enum Command {
     /// Check whether a node would start with this configuration
     ///
-    /// Every fault is one line: file:line:column, key, what is wrong, and what to write. Exit codes: 0 it would start; 1 it would not.
+    /// Every error is one line: file:line:column, key, what is wrong, and what to write. Exit codes: 0 it would start; 1 it would not.
     Check(Arguments),
     /// Print all settings of a node, defaults included, and where each comes from
     ///
@@ -44,7 +44,7 @@ pub(crate) struct Arguments {
     #[command(flatten)]
     config: ConfigFile,
 
-    /// Override a setting of the file and the environment, as limits.receive_maximum=100
+    /// Override a setting of the file and the environment, such as limits.receive_maximum=100
     #[arg(long, value_name = "SECTION.KEY=VALUE")]
     set: Vec<String>,
 }

@@ -10,7 +10,7 @@ use clap::Args;
 use super::ownership;
 use crate::dev::directory::{self, ClusterDirectory};
 
-/// Where the package installs it.
+/// Where the package installs the configuration file.
 pub(super) const INSTALLED: &str = "/etc/quartet/quartet.toml";
 
 /// The flag of commands that work on one node.

@@ -18,7 +18,7 @@ use quartet_client::{Extras, Login, Options, PacketObserver, Password};
 use quartet_packet::{QoS, Topic, Utf8String, Version, Will};
 use quartet_units::parse_seconds;
 
-use super::dialect::{Dialect, Ending, wrong_usage};
+use super::dialect::{Dialect, ExitStyle, wrong_usage};
 use super::style::WARNING;
 use packet_log::PacketLog;
 use properties::Properties;
@@ -42,7 +42,7 @@ pub(crate) struct ConnectFlags {
     #[arg(short = 'I', long, value_name = "PREFIX", conflicts_with_all = ["id", "persistent"])]
     id_prefix: Option<String>,
 
-    /// Continue the session of this client id, and keep it when the command ends; needs -i
+    /// Resume the session of this client id, and keep it when the command exits; needs -i
     #[arg(short = 'c', long = "disable-clean-session", requires = "id")]
     persistent: bool,
 
@@ -115,18 +115,18 @@ pub(super) struct ClientPlan {
     /// The topic in `-L`.
     pub(super) topic: Option<String>,
     pub(super) persistent: bool,
-    /// In seconds. `None` leaves it to the command.
+    /// The session expiry interval in seconds. `None` leaves it to the command.
     pub(super) session_expiry: Option<u32>,
     pub(super) quiet: bool,
 }
 
 impl ConnectFlags {
     /// How the command reports its result.
-    pub(super) fn ending(&self, dialect: Dialect) -> Ending {
-        Ending { dialect, quiet: self.quiet, version: self.version(dialect) }
+    pub(super) fn exit_style(&self, dialect: Dialect) -> ExitStyle {
+        ExitStyle { dialect, quiet: self.quiet, version: self.version(dialect) }
     }
 
-    /// The same flags, with MQTT 5.0 unless they name another version.
+    /// These flags, with MQTT 5.0 unless they name another version.
     pub(super) fn preferring_v5(self) -> Self {
         Self { version: self.version.or(Some(Version::V5)), ..self }
     }

@@ -17,7 +17,7 @@ use super::target::Target;
 pub(crate) enum Command {
     /// List the delayed messages, in the order in which they are due
     List {
-        /// Only those whose real topic matches this
+        /// Only messages whose destination topic matches this filter
         #[arg(long)]
         filter: Option<String>,
         #[command(flatten)]
@@ -28,17 +28,17 @@ pub(crate) enum Command {
     },
     /// Cancel delayed messages
     ///
-    /// Exit codes: 0 cancelled; 1 none of them waits, or the change was not confirmed.
+    /// Exit codes: 0 cancelled; 1 no such message is pending, or the change was not confirmed.
     ///
     /// Examples:
     ///   quartet delayed cancel 17 18
     ///   quartet delayed cancel --filter 'lamps/7/#'
     #[command(verbatim_doc_comment, group = ArgGroup::new("which").args(["numbers", "filter"]).required(true))]
     Cancel {
-        /// Their numbers in the list
+        /// Numbers of the messages, as shown by `quartet delayed list`
         #[arg(value_name = "NUMBER")]
         numbers: Vec<u64>,
-        /// All whose real topic matches this
+        /// Cancel all messages whose destination topic matches this filter
         #[arg(long, value_parser = clap::builder::NonEmptyStringValueParser::new())]
         filter: Option<String>,
         #[command(flatten)]

@@ -102,13 +102,13 @@ fn default_flags(text: &str, has_url: bool) -> Vec<OsString> {
 }
 
 /// How `pub`, `sub` and `rr` report their result.
-pub(super) struct Ending {
+pub(super) struct ExitStyle {
     pub(super) dialect: Dialect,
     pub(super) quiet: bool,
     pub(super) version: Version,
 }
 
-impl Ending {
+impl ExitStyle {
     /// An error that is returned is printed by `main`, and ends the program with 1.
     pub(super) fn exit_code(&self, result: anyhow::Result<()>) -> anyhow::Result<ExitCode> {
         let Err(error) = result else { return Ok(ExitCode::SUCCESS) };

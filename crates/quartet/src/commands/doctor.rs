@@ -24,10 +24,10 @@ use finding::{Finding, Severity};
 
 /// Check whether this machine is fit to run a node with this configuration
 ///
-/// It checks the configuration and its files, the clock, open files, the disk (synced writes, for a
-/// second), certificates, ports, and the other nodes, and reports all findings at once. Run it as the
-/// node's user, before the first start or while the node runs. Root checks as the owner of node.data_dir.
-/// It changes nothing.
+/// It checks the configuration and its files, the clock, the open file limit, the disk (synced writes, for a
+/// second), certificates, ports, and the other nodes, and reports all findings at once. Run it as the node's
+/// user, before the first start or while the node runs. If run as root, it checks as the owner of
+/// node.data_dir. It changes nothing.
 ///
 /// Exit codes: 0 all is well; 1 something should be fixed, or the configuration is wrong.
 ///
@@ -46,7 +46,7 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
 
-    /// Override a setting of the file and the environment, as limits.maximum_connections=100000
+    /// Override a setting of the file and the environment, such as limits.maximum_connections=100000
     #[arg(long, value_name = "SECTION.KEY=VALUE")]
     set: Vec<String>,
 

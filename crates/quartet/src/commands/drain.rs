@@ -17,12 +17,12 @@ use super::target::Target;
 /// Stop a node gracefully, as SIGTERM does
 ///
 /// The node reports that it is not ready, and serves its clients until load balancers have noticed
-/// (node.drain_wait). Then it hands over the leadership, disconnects its clients little by little, and
-/// ends. It stays a member: start it again, and it continues. Without NODE the command stops the node
-/// of --address or --config, or the installed one.
+/// (node.drain_wait). Then it hands over the leadership, disconnects its clients gradually, and exits. It
+/// stays a member: start it again, and it continues. Without NODE the command stops the node of --address or
+/// --config, or the node installed on this machine.
 ///
-/// The command refuses if the other voters that serve are no majority, since nothing could be
-/// acknowledged then. The only node of a cluster is stopped without that check.
+/// The command refuses if the other voters that serve are not a majority, since nothing could be acknowledged
+/// then. The only node of a cluster is stopped without that check.
 ///
 /// Exit codes: 0 it has stopped (with --no-wait: it has begun to stop); 1 refused, it does not answer,
 /// or it has not stopped in time.
@@ -44,7 +44,7 @@ pub(crate) struct Arguments {
     #[arg(long)]
     no_wait: bool,
 
-    /// Stop it even if the other voters could then acknowledge nothing
+    /// Stop the node even if the cluster loses its quorum and cannot acknowledge messages
     #[arg(long)]
     force: bool,
 }

@@ -21,7 +21,7 @@ use super::config_file::ConfigFile;
 /// It requests /readyz, or with --live /livez, from the HTTP address of the node (`address` under
 /// `[http]`).
 ///
-/// Exit codes: 0 yes; 1 no, or no answer, with each fault on standard error.
+/// Exit codes: 0 yes; 1 no, or no answer, with each error on standard error.
 ///
 /// Examples:
 ///   quartet healthcheck --config /etc/quartet/quartet.toml

@@ -6,6 +6,8 @@ mod readers;
 mod report;
 mod retained;
 
+use super::new_directory::{self, check_unused};
+
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -16,19 +18,19 @@ use clap::{ArgGroup, Args};
 use quartet_import::mosquitto::Placement;
 use quartet_import::{Installation, Node, emqx, mosquitto};
 
-pub(super) use directory::{STATE, check_unused, unwritable};
+pub(super) use directory::{STATE, unwritable};
 use machine::ThisMachine;
 
-/// Move from another broker: its configuration, users, rights, retained messages and sessions
+/// Migrate from another broker: its configuration, users, ACL, retained messages and sessions
 ///
 /// FILE is a mosquitto.conf, or a backup of EMQX (emqx ctl data export). The command writes a checked
 /// configuration with its files into a new directory, and says what became of each line. Stop Mosquitto
 /// first, so that its database is complete. Nothing of the old broker is changed.
 ///
-/// With --from, it copies the retained messages of any running broker to a running cluster. It may be
-/// repeated: what the cluster has is not published again.
+/// With --from, it copies the retained messages of any running broker to a running cluster. You can run it
+/// again: messages that the cluster already has are not published again.
 ///
-/// Exit codes: 0 done; 1 a file has a fault, or messages are missing.
+/// Exit codes: 0 done; 1 a file has an error, or messages are missing.
 ///
 /// Examples:
 ///   quartet import /etc/mosquitto/mosquitto.conf
@@ -71,7 +73,9 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let nodes = nodes(&arguments.node)?;
     check_unused(&arguments.into)?;
     let installation = read(file, arguments.database.as_deref(), &nodes)?;
-    let written = directory::write(&arguments.into, installation, &nodes, arguments.data_dir.as_deref())?;
+    let written = new_directory::fill(&arguments.into, || {
+        directory::write(&arguments.into, installation, &nodes, arguments.data_dir.as_deref())
+    })?;
     let text = report::text(&written);
     let saved = anstream::adapter::strip_str(&text).to_string();
     directory::write_file(&arguments.into.join(report::FILE), saved.as_bytes())?;

@@ -11,14 +11,17 @@ use std::process::ExitCode;
 
 use anyhow::{Context, anyhow, ensure};
 use clap::{Args, Subcommand};
-use quartet_admin::links::{ChangeLink, ChangedLink, Link, LinkAction, Links, LinksHere, SkipMessages};
+use quartet_admin::links::{
+    ChangeLink, ChangedLink, DismissLosses, Link, LinkAction, Links, LinksHere, SkipMessages,
+};
 use quartet_admin::members::{self, Member};
 use quartet_admin::{Error, Operation, everywhere};
+use quartet_broker::Capability;
 use serde_json::json;
 
 use crate::commands::target::Target;
 
-/// Carry messages to PostgreSQL, Kafka, an HTTP server, another broker or other topics.
+/// Forward messages to PostgreSQL, Kafka, an HTTP server, another broker or other topics.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     Add(Box<add::Arguments>),
@@ -39,7 +42,7 @@ pub(crate) enum Command {
     ///   quartet link show readings --json
     #[command(verbatim_doc_comment)]
     Show(NamedLink),
-    /// Stop a link; its messages wait, within the limits of a session's queue
+    /// Pause a link; its messages are queued, within the limits of a session's queue
     ///
     /// Exit codes: 0 paused; 1 there is no such link, or this was not committed.
     ///
@@ -47,7 +50,7 @@ pub(crate) enum Command {
     ///   quartet link pause readings
     #[command(verbatim_doc_comment)]
     Pause(NamedLink),
-    /// Let a paused link continue
+    /// Resume a paused link
     ///
     /// Exit codes: 0 resumed; 1 there is no such link, or this was not committed.
     ///
@@ -56,9 +59,9 @@ pub(crate) enum Command {
     #[command(verbatim_doc_comment)]
     Resume(NamedLink),
     Refused(refused::Arguments),
-    /// Send the messages again that a link has set aside; they get new positions
+    /// Retry a link's dead letters; they are queued again with new positions
     ///
-    /// Exit codes: 0 they wait for the link again; 1 there is no such link, or its queue is full.
+    /// Exit codes: 0 the messages are queued again; 1 there is no such link, or its queue is full.
     ///
     /// Examples:
     ///   quartet link retry readings
@@ -66,13 +69,13 @@ pub(crate) enum Command {
     Retry {
         #[command(flatten)]
         link: NamedLink,
-        /// Only the oldest so many
+        /// Retry only this many dead letters, oldest first
         #[arg(long)]
         count: Option<u64>,
     },
-    /// Set aside the message at which a link stands, so that it goes on
+    /// Move the message that blocks a link to its dead letters, so that the link continues
     ///
-    /// Exit codes: 0 it is set aside once the link is connected; 1 no message waits, or there is no such link.
+    /// Exit codes: 0 the message is skipped once the link is connected; 1 no message is queued, or there is no such link.
     ///
     /// Examples:
     ///   quartet link skip readings
@@ -80,13 +83,21 @@ pub(crate) enum Command {
     Skip {
         #[command(flatten)]
         link: NamedLink,
-        /// So many positions
+        /// Number of positions to skip
         #[arg(long, default_value_t = 1)]
         count: u64,
     },
+    /// Clear the alarm about messages that a link's target or source has lost
+    ///
+    /// Exit codes: 0 dismissed, or nothing was lost; 1 there is no such link, or this was not committed.
+    ///
+    /// Examples:
+    ///   quartet link dismiss readings
+    #[command(verbatim_doc_comment)]
+    Dismiss(NamedLink),
     /// Remove a link; nothing at its target is changed
     ///
-    /// Exit codes: 0 removed; 1 messages wait, there is no such link, or this was not committed.
+    /// Exit codes: 0 removed; 1 the link still has messages, there is no such link, or this was not committed.
     ///
     /// Examples:
     ///   quartet link remove readings
@@ -94,7 +105,7 @@ pub(crate) enum Command {
     Remove {
         #[command(flatten)]
         link: NamedLink,
-        /// Remove it although messages wait or are set aside; they are dropped
+        /// Remove the link even if it has queued messages or dead letters, and delete them
         #[arg(long)]
         force: bool,
     },
@@ -136,6 +147,10 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
                 &changed.link,
                 format!("the link {0} skips {messages}; see quartet link refused {0}", link.name),
             )
+        }
+        Command::Dismiss(link) => {
+            let changed = link.ask(DismissLosses { name: link.name.clone() }).await?;
+            link.text(&changed.link, format!("the losses of the link {} are dismissed", link.name))
         }
         Command::Add(arguments) => add::run(*arguments).await?,
         Command::List(flags) => {
@@ -181,7 +196,10 @@ async fn all(members: &[Member]) -> anyhow::Result<Vec<Link>> {
 
 /// Whether a node runs a release from before links.
 fn lacks_links(member: &Member) -> bool {
-    member.status.as_ref().is_ok_and(|status| status.newest_behaviour < quartet_broker::LINKS_SINCE.into())
+    member
+        .status
+        .as_ref()
+        .is_ok_and(|status| status.newest_cluster_version < Capability::Links.since().into())
 }
 
 impl NamedLink {
@@ -197,10 +215,10 @@ impl NamedLink {
         force: bool,
     ) -> anyhow::Result<ChangedLink> {
         let member = self.flags.target.newest().await?;
-        let behaviour = quartet_broker::LINKS_SINCE;
+        let cluster_version = Capability::Links.since();
         ensure!(
             !lacks_links(&member),
-            "links wait for behaviour {behaviour}: {} runs an older release; upgrade every member",
+            "links wait for behaviour {cluster_version}: {} runs an older release; upgrade every member",
             member.name
         );
         let request = ChangeLink { name: self.name.clone(), action: action.into(), definition, force };

@@ -66,7 +66,7 @@ pub(crate) struct Arguments {
     #[arg(long, short = 'U')]
     update: bool,
 
-    /// Begin a new FILE: the users that it has are removed
+    /// Create a new FILE; if it exists, its users are deleted
     #[arg(long, short, conflicts_with_all = ["update", "delete", "list"])]
     create: bool,
 

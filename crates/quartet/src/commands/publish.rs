@@ -20,11 +20,11 @@ use super::dialect::{Dialect, wrong_usage};
 
 /// Publish messages, and wait until the broker has acknowledged them
 ///
-/// A lost connection does not matter at QoS 1 and 2: the command connects
-/// again, to any node, and continues the handshake.
+/// At QoS 1 and 2 the command survives a lost connection: it reconnects, to any node, and continues the
+/// handshake.
 ///
-/// It takes the flags of mosquitto_pub. Through a link of that name it also
-/// has its defaults and exit codes (docs/pub-sub.md).
+/// It takes the flags of mosquitto_pub. When run through a symlink of that name, it also uses that program's
+/// defaults and exit codes (docs/pub-sub.md).
 ///
 /// Exit codes: 0 all messages were acknowledged; 1 some were refused, or there
 /// is no connection.
@@ -77,7 +77,7 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "SECONDS", default_value = "0", value_parser = parse_delay)]
     repeat_delay: Duration,
 
-    /// Most messages of -l in flight; 0 is as many as the broker takes [default: 100]
+    /// With -l: maximum number of messages in flight; 0 is as many as the broker allows [default: 100]
     #[arg(short = 'M', long, value_name = "COUNT")]
     max_inflight: Option<u16>,
 
@@ -99,8 +99,8 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
 }
 
 pub(super) async fn run_as(arguments: Arguments, dialect: Dialect) -> anyhow::Result<ExitCode> {
-    let ending = arguments.connect.ending(dialect);
-    ending.exit_code(publish(arguments, dialect).await)
+    let exit_style = arguments.connect.exit_style(dialect);
+    exit_style.exit_code(publish(arguments, dialect).await)
 }
 
 async fn publish(arguments: Arguments, dialect: Dialect) -> anyhow::Result<()> {

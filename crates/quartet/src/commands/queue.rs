@@ -40,7 +40,7 @@ pub(crate) enum Command {
     Purge(jobs::Purge),
     /// Remove a work queue
     Remove {
-        /// Also if it has jobs
+        /// Remove the queue even if it has jobs, and delete them
         #[arg(long)]
         force: bool,
         #[command(flatten)]
@@ -49,26 +49,30 @@ pub(crate) enum Command {
 }
 
 #[derive(Args, Debug)]
+// Here `--key` is the ordering key of jobs, so the flag for the TLS key is renamed.
+#[command(mut_arg("key", |of_tls| of_tls.long("certificate-key")))]
 pub(crate) struct Values {
-    /// Topic filter of its jobs
+    /// Topic filter of the messages that become jobs
     #[arg(long)]
     filter: Option<String>,
-    /// Jobs with one key are worked on in order, one at a time: publisher, topic, a level as in topic.2, or all; a new queue has none
-    #[arg(long)]
+    /// Ordering key: publisher, topic, a topic level such as topic.2, or all. Jobs with the same key run in order, one at a time. A new
+    /// queue has no key
+    #[arg(long = "key", id = "job_key", value_name = "KEY")]
     key: Option<String>,
-    /// Most jobs at one worker: 1 for slow jobs, hundreds for quick ones; a new queue has 20, but 1 at QoS 2 with a clean session
+    /// Maximum number of jobs in flight per worker: 1 for slow jobs, hundreds for quick ones. A new queue allows 20, or 1 for a worker at
+    /// QoS 2 with a clean session
     #[arg(long, value_name = "COUNT")]
     window: Option<String>,
-    /// How often a job is tried, or unlimited; a new queue has 5 with --dead-letters, and else unlimited
+    /// Maximum number of attempts per job, or unlimited. A new queue allows 5 with --dead-letters, and is otherwise unlimited
     #[arg(long, value_name = "COUNT")]
     attempts: Option<String>,
-    /// The wait before the second attempt, which doubles six times at most; a new queue has 1s
+    /// Delay before the first retry; it doubles with each attempt, up to 64 times this value. A new queue uses 1s
     #[arg(long, value_name = "SPAN")]
     pause: Option<String>,
-    /// The time in which a worker at QoS 1 has to answer, or never; a new queue has 5min
+    /// How long a worker at QoS 1 may take to acknowledge a job, or never. A new queue uses 5min
     #[arg(long, value_name = "SPAN")]
     timeout: Option<String>,
-    /// Where a job is published after its last attempt; if nobody takes it there, the queue keeps it
+    /// Dead-letter topic, on which a job is published after its last attempt; if nobody receives it there, the queue keeps the job
     #[arg(long, value_name = "TOPIC")]
     dead_letters: Option<String>,
     #[command(flatten)]

@@ -13,11 +13,11 @@ use super::target::Target;
 
 /// Make a node read its configuration again, as SIGHUP does
 ///
-/// The command prints a line for each change, with when it takes effect, and for each password file
-/// that was read. If the configuration has a fault, nothing changes, and each fault has its line.
-/// Without NODE it is the node of --address or --config, or the installed one.
+/// The command prints a line for each change, with when it takes effect, and for each password file that was
+/// read. If the configuration has an error, nothing changes, and each error is printed. Without NODE the
+/// command reloads the node of --address or --config, or the node installed on this machine.
 ///
-/// Exit codes: 0 the configuration is read; 1 it has a fault, or the node does not answer.
+/// Exit codes: 0 the configuration was reloaded; 1 it has an error, or the node does not answer.
 ///
 /// Examples:
 ///   quartet reload node-2

@@ -17,12 +17,11 @@ use super::subscribe::{EXPIRY_OF_OTHERS, Interruption, Printer, interruption};
 
 /// Publish a request, and print its response
 ///
-/// The command subscribes to the topic of -e, publishes the request, and ends
-/// with the first message there. With MQTT 5.0 the request names that topic as
-/// its response topic.
+/// The command subscribes to the topic of -e, publishes the request, and exits after the first message on
+/// that topic. With MQTT 5.0 the request names that topic as its response topic.
 ///
-/// It takes the flags of mosquitto_rr. Through a link of that name it also
-/// has its defaults and exit codes (docs/pub-sub.md).
+/// It takes the flags of mosquitto_rr. When run through a symlink of that name, it also uses that program's
+/// defaults and exit codes (docs/pub-sub.md).
 ///
 /// Exit codes: 0 the response has come; 1 it has not.
 ///
@@ -57,11 +56,11 @@ pub(crate) struct Arguments {
     #[arg(short, long, value_name = "FILE")]
     file: Option<PathBuf>,
 
-    /// Quality of service of the request, and the highest of the response: 0, 1 or 2
+    /// Quality of service of the request, and the maximum for the response: 0, 1 or 2
     #[arg(short, long, value_name = "QOS", default_value = "0", value_parser = parse_qos)]
     qos: QoS,
 
-    /// Do not take a retained message for the response
+    /// Ignore retained messages on the response topic
     #[arg(short = 'R', long)]
     skip_retained: bool,
 
@@ -72,7 +71,7 @@ pub(crate) struct Arguments {
     #[command(flatten)]
     printer: Printer,
 
-    /// Without effect; mosquitto_rr takes it too
+    /// Ignored; accepted for compatibility with mosquitto_rr
     #[arg(short = 'M', hide = true)]
     max_inflight: Option<u16>,
 
@@ -86,8 +85,8 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
 
 pub(super) async fn run_as(mut arguments: Arguments, dialect: Dialect) -> anyhow::Result<ExitCode> {
     arguments.connect = arguments.connect.preferring_v5();
-    let ending = arguments.connect.ending(dialect);
-    ending.exit_code(request(arguments, dialect).await)
+    let exit_style = arguments.connect.exit_style(dialect);
+    exit_style.exit_code(request(arguments, dialect).await)
 }
 
 async fn request(arguments: Arguments, dialect: Dialect) -> anyhow::Result<()> {

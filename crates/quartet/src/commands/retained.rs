@@ -8,7 +8,7 @@ use std::process::ExitCode;
 
 use clap::Subcommand;
 
-/// List, show and remove retained messages.
+/// List, show and delete retained messages.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     List(list::Arguments),

@@ -1,5 +1,7 @@
 //! `quartet server`.
 
+mod preparation;
+
 use std::fs;
 use std::future::pending;
 use std::io::{ErrorKind, Read, stdin};
@@ -21,6 +23,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::oneshot;
 use tracing::{info, warn};
 
+use self::preparation::Preparation;
 use super::config_file::ConfigFile;
 use super::{import, ownership};
 use crate::{port_holder, test_aids};
@@ -36,9 +39,9 @@ use crate::{port_holder, test_aids};
 /// After SIGHUP it reads its configuration again; the log says what has changed, and what needs a
 /// restart.
 ///
-/// Exit codes: 0 it was stopped; 1 it could not start, or stopped because of a fault, with one line
-/// that says why. If the disk delays the end beyond limits.shutdown_timeout, the node kills itself, as
-/// after a second signal (137 in a shell).
+/// Exit codes: 0 it was stopped; 1 it could not start, or stopped because of an error, with one line that
+/// says why. If the disk delays the shutdown beyond limits.shutdown_timeout, the node kills itself, as after
+/// a second signal (137 in a shell).
 ///
 /// Examples:
 ///   quartet server --config /etc/quartet/quartet.toml
@@ -49,11 +52,11 @@ pub(crate) struct Arguments {
     #[command(flatten)]
     config: ConfigFile,
 
-    /// Accept connections from other machines even where anybody could then read or change something
+    /// Accept connections from other machines even if that lets anybody read or change data
     #[arg(long)]
     insecure: bool,
 
-    /// Override a setting of the file and the environment, as limits.receive_maximum=100
+    /// Override a setting of the file and the environment, such as limits.receive_maximum=100
     #[arg(long, value_name = "SECTION.KEY=VALUE")]
     set: Vec<String>,
 
@@ -110,9 +113,18 @@ pub(crate) fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
             reload.attach(Arc::clone(&handle.context), Arc::clone(&handle.certificates));
             admin::services(handle, reload)
         };
-        let mut config = config.for_node();
+        if let Some(preparation) = Preparation::due() {
+            preparation.run(&config, &first_state).await?;
+        }
+        let (site, mut config) = (&config.node.site, config.for_node());
         config.replica.first_state = Some(first_state);
-        server::run(config, services, stop).await.map_err(with_holder)?;
+        server::run(config, services, stop).await.map_err(|error| {
+            let next = match &error {
+                server::Error::Replica(error) => Preparation::after(error, site),
+                _ => None,
+            };
+            next.map_or_else(|| with_holder(error), Preparation::start_anew)
+        })?;
         info!("stopped");
         Ok(ExitCode::SUCCESS)
     });

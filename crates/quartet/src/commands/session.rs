@@ -9,7 +9,7 @@ use clap::Subcommand;
 
 use super::client::list;
 
-/// List sessions, show one, or end it.
+/// List, show and delete sessions.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// List all sessions, connected or not; short for `client list --all`

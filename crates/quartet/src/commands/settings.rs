@@ -48,7 +48,7 @@ enum SettingsCommand {
         #[command(flatten)]
         show: ShowArguments,
     },
-    /// Change settings; the others stay
+    /// Change the named settings, and leave the others unchanged
     ///
     /// When the command returns, the change is in force on all nodes. A lower limit applies to what comes from now on; nothing that exists
     /// is removed. A lower budget is the exception: if it would delete stored messages, the command says which, and changes nothing.
@@ -57,7 +57,7 @@ enum SettingsCommand {
         #[arg(value_name = "KEY=VALUE", required = true, value_parser = assignment)]
         assignments: Vec<String>,
 
-        /// Lower the budget although that deletes stored messages
+        /// Lower the budget even if that deletes stored messages
         #[arg(long)]
         force: bool,
 

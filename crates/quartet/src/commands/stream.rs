@@ -13,13 +13,13 @@ use serde_json::json;
 use super::table::{Align, Cell, Table, facts};
 use super::target::Target;
 
-/// Keep the history of topics, so that clients and links can read from the past.
+/// Keep the history of topics, so that clients and links can replay it.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Add a stream, which keeps all messages that match its filters from now on
     ///
-    /// Each message gets a position. A client reads from the past with a filter such as
-    /// $stream/plant@1h/plant/#, or with quartet sub --stream (docs/streams.md).
+    /// Each message gets a position. A client replays the history with a filter such as $stream/plant@1h/plant/#, or with quartet sub
+    /// --stream (docs/streams.md).
     ///
     /// Examples:
     ///   quartet stream add plant --filter 'plant/#' --keep 7d --maximum 50GiB
@@ -29,7 +29,7 @@ pub(crate) enum Command {
     List(Shown),
     /// Show a stream: its rules, its positions and its size
     Show(Named),
-    /// Change the filters or the limits of a stream; what is beyond new limits is deleted at once
+    /// Change the filters or the limits of a stream; messages beyond the new limits are deleted at once
     ///
     /// Examples:
     ///   quartet stream change plant --keep 30d
@@ -37,7 +37,7 @@ pub(crate) enum Command {
     Change(Values),
     /// Remove a stream
     Remove {
-        /// Also if it has messages
+        /// Remove the stream even if it has messages, and delete them
         #[arg(long)]
         force: bool,
         #[command(flatten)]
@@ -45,7 +45,7 @@ pub(crate) enum Command {
     },
 }
 
-/// Where a command asks, and how it answers.
+/// The cluster that a command queries, and the command's output format.
 #[derive(Args, Debug)]
 pub(crate) struct Shown {
     #[command(flatten)]
@@ -57,7 +57,7 @@ pub(crate) struct Shown {
 
 #[derive(Args, Debug)]
 pub(crate) struct Named {
-    /// Its name
+    /// Name of the stream or work queue
     pub(super) name: String,
     #[command(flatten)]
     pub(super) shown: Shown,
@@ -65,13 +65,13 @@ pub(crate) struct Named {
 
 #[derive(Args, Debug)]
 pub(crate) struct Values {
-    /// Topic filter of the messages that it keeps; may be repeated
+    /// Topic filter of the messages to keep; may be repeated
     #[arg(long)]
     filter: Vec<String>,
-    /// How long it keeps a message: a span, or forever; a new stream has 7d
+    /// Retention time: a duration, or forever. A new stream uses 7d
     #[arg(long, value_name = "SPAN")]
     keep: Option<String>,
-    /// Its largest size, or unlimited; beyond it the oldest messages go
+    /// Maximum size of the stream, or unlimited; beyond it the oldest messages are deleted
     #[arg(long, value_name = "SIZE")]
     maximum: Option<String>,
     #[command(flatten)]

@@ -3,6 +3,7 @@
 mod format;
 mod history;
 mod json;
+mod metrics;
 mod printer;
 
 use std::io;
@@ -12,6 +13,7 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use clap::Args;
 use quartet_client::subscriber::{self, AfterMessage, SubscribeOptions};
+use quartet_packet::sparkplug::certificates_of;
 use quartet_packet::{Publish, QoS, TopicFilter, matches};
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -22,16 +24,15 @@ pub(super) use printer::Printer;
 
 /// Subscribe to topics, and print the payload of each message on a line
 ///
-/// A lost connection does not matter with MQTT 5.0, or with -c: the command
-/// connects again, to any node, and the session continues. With -c the broker
-/// also keeps the session when the command ends: messages wait for the next
-/// one with the same -i.
+/// With MQTT 5.0 or with -c, the command survives a lost connection: it reconnects, to any node, and resumes
+/// the session. With -c the broker also keeps the session after the command exits, and queues messages for
+/// the next run with the same -i.
 ///
-/// It takes the flags of mosquitto_sub. Through a link of that name it also
-/// has its defaults and exit codes (docs/pub-sub.md).
+/// It takes the flags of mosquitto_sub. When run through a symlink of that name, it also uses that program's
+/// defaults and exit codes (docs/pub-sub.md).
 ///
-/// Exit codes: 0 ended as asked, by Ctrl-C or by a closed pipe; 1 refused, no
-/// connection, or the time of -W was over before -C or -E.
+/// Exit codes: 0 ended as asked, by Ctrl-C or by a closed pipe; 1 refused, no connection, or -W timed out
+/// before -C or -E was satisfied.
 ///
 /// Examples:
 ///   quartet sub -t 'demo/#' -q 2 -v
@@ -61,11 +62,11 @@ pub(crate) struct Arguments {
     #[arg(short = 'R', long, conflicts_with = "retained_only")]
     skip_retained: bool,
 
-    /// Print retained messages, and end at the first other one
+    /// Print retained messages, and exit at the first message that is not retained
     #[arg(long)]
     retained_only: bool,
 
-    /// Remove each retained message that arrives from the broker, except those of -T
+    /// Delete each retained message that arrives from the broker, except those of -T
     #[arg(long)]
     remove_retained: bool,
 
@@ -77,22 +78,25 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "PERCENT", value_parser = parse_share)]
     random_filter: Option<f64>,
 
-    /// End when the broker has acknowledged -t and -U
+    /// Exit when the broker has acknowledged -t and -U
     #[arg(short = 'E', long)]
     exit_when_subscribed: bool,
 
-    /// End after this number of messages
+    /// Exit after this number of messages
     #[arg(short = 'C', long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
 
-    /// End after this number of seconds; an error if -C is not reached by then
+    /// Exit after this number of seconds; an error if -C is not reached by then
     #[arg(short = 'W', long, value_name = "SECONDS", value_parser = quartet_units::parse_seconds::<u32>)]
     wait: Option<u32>,
 
+    /// Payload decoder: sparkplug prints each Sparkplug B metric as NAME = VALUE; with -F the metric's JSON is the payload
+    #[arg(long, value_name = "FORMAT", value_parser = ["sparkplug"], hide_possible_values = true)]
+    decode: Option<String>,
     #[command(flatten)]
     printer: Printer,
 
-    /// Without effect; mosquitto_sub takes it too
+    /// Ignored; accepted for compatibility with mosquitto_sub
     #[arg(short = 'M', hide = true)]
     max_inflight: Option<u16>,
 
@@ -110,8 +114,8 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
 }
 
 pub(super) async fn run_as(arguments: Arguments, dialect: Dialect) -> anyhow::Result<ExitCode> {
-    let ending = arguments.connect.ending(dialect);
-    ending.exit_code(subscribe(arguments, dialect).await)
+    let exit_style = arguments.connect.exit_style(dialect);
+    exit_style.exit_code(subscribe(arguments, dialect).await)
 }
 
 async fn subscribe(arguments: Arguments, dialect: Dialect) -> anyhow::Result<()> {
@@ -120,8 +124,15 @@ async fn subscribe(arguments: Arguments, dialect: Dialect) -> anyhow::Result<()>
     let of_url = of_url.map_err(|why| wrong_usage(format!("-L: {why}")))?;
     let (filters, mut history) =
         arguments.history.plan(of_url.into_iter().chain(arguments.topic).collect(), plan.options.version)?;
+    // Certificates name the aliases of today: not those in a stream or in a queue.
+    let is_live = history.is_none() && !plan.persistent && !arguments.remove_retained;
+    let optional = Vec::from_iter(
+        filters.iter().filter_map(certificates_of).filter(|_| is_live && arguments.decode.is_some()),
+    );
+    let mut births = arguments.decode.is_some().then(metrics::NewestBirths::default);
     let subscribe = SubscribeOptions {
-        filters,
+        optional: optional.len(),
+        filters: [&filters[..], &optional].concat(),
         qos: arguments.qos,
         persistent: plan.persistent,
         session_expiry: plan.session_expiry.unwrap_or(EXPIRY_OF_OTHERS),
@@ -149,15 +160,25 @@ async fn subscribe(arguments: Arguments, dialect: Dialect) -> anyhow::Result<()>
             }
             Step::End => return Ok(AfterMessage::Stop),
         }
+        let metrics = births.as_mut().map(|births| births.metrics(publish, arguments.printer.has_format()));
+        let is_among = |filters: &[TopicFilter]| {
+            publish.topic.as_ref().is_some_and(|topic| filters.iter().any(|filter| matches(filter, topic)))
+        };
+        if is_among(&optional) && !is_among(&filters) {
+            return Ok(AfterMessage::Continue);
+        }
         if arguments.retained_only && !publish.retain {
             return Ok(AfterMessage::Finish);
         }
-        let is_filtered = |topic| arguments.filter_out.iter().any(|filter| matches(filter, topic));
-        if (arguments.skip_retained && publish.retain) || publish.topic.as_ref().is_some_and(is_filtered) {
+
+        if (arguments.skip_retained && publish.retain) || is_among(&arguments.filter_out) {
             return Ok(AfterMessage::Continue);
         }
         if arguments.random_filter.is_none_or(rand::random_bool) {
-            match arguments.printer.print(publish, dialect, plan.quiet) {
+            let metrics = metrics
+                .map(|metrics| metrics.inspect_err(|why| reporter(plan.quiet)(why)).unwrap_or_default());
+            let shown = metrics.as_deref().unwrap_or(std::slice::from_ref(publish));
+            match shown.iter().try_for_each(|publish| arguments.printer.print(publish, dialect, plan.quiet)) {
                 // The reader of this pipe has ended, as `head` does.
                 Err(error) if error.kind() == io::ErrorKind::BrokenPipe => return Ok(AfterMessage::Stop),
                 printed => printed?,

@@ -27,7 +27,7 @@ pub(crate) struct Target {
     #[arg(long, value_name = "FILE", env = "QUARTET_KEY", hide_env_values = true)]
     key: Option<PathBuf>,
 
-    /// Certificate (PEM) of the authority that signed the certificates of the nodes
+    /// Certificate (PEM) of the CA that signed the certificates of the nodes
     #[arg(long, value_name = "FILE", env = "QUARTET_AUTHORITY", hide_env_values = true)]
     authority: Option<PathBuf>,
 }
@@ -42,7 +42,7 @@ struct ClusterLocation {
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
 
-    /// Address of a node of the cluster (cluster.address); it names the other nodes
+    /// Address of any node of the cluster (cluster.address); the other nodes are discovered from it
     #[arg(long, value_name = "HOST:PORT")]
     address: Option<String>,
 
@@ -167,6 +167,13 @@ impl Target {
         } else {
             format!("start the node of {INSTALLED} with sudo -u quartet quartet server")
         }
+    }
+
+    /// A line about the certificate of the flags, if it ends soon.
+    pub(super) fn own_end(&self) -> Option<String> {
+        let path = self.certificate.as_ref()?;
+        let validity = tls::ends::near_end(path, x509_parser::time::ASN1Time::now())?;
+        Some(format!("notice: your certificate {} is {validity}; see quartet cert renew", path.display()))
     }
 
     /// The three files, if they are given.

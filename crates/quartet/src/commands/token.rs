@@ -14,32 +14,34 @@ use super::target::Target;
 /// Make, list and remove the tokens of the HTTP API and the console.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Make a token for all nodes, and print it once
+    /// Create a token that is valid on all nodes, and print it once
     ///
-    /// The token alone goes to standard output. With the first one, each node that has http.address serves
-    /// the API and the console.
+    /// Only the token goes to standard output. Once a token exists, each node that has http.address serves the API and the console.
     ///
     /// Examples:
     ///   quartet token add alice --role write
-    ///   quartet token add factory --role users --until 90d
+    ///   quartet token add factory --role users --group presses --until 90d
     #[command(verbatim_doc_comment)]
     Add {
-        /// The name of its operator, as the audit trail has it
+        /// Name of the token's operator, as shown in the audit trail
         #[arg(value_name = "NAME")]
         name: String,
 
-        /// What it may do
+        /// What the token may do
         #[arg(long, value_name = "ROLE")]
         role: Role,
 
-        /// When it ends: 90d, 2027-03-31, or never
+        /// When the token expires: 90d, 2027-03-31, or never
         #[arg(long, value_name = "WHEN")]
         until: Option<String>,
+        /// With the role `users`: let the token manage only the users of this group; may be repeated
+        #[arg(long = "group", value_name = "NAME")]
+        groups: Vec<String>,
 
         #[command(flatten)]
         target: Target,
     },
-    /// List the tokens of the cluster, without those of http.api.tokens
+    /// List the tokens of the cluster, except those configured in http.api.tokens
     List {
         #[command(flatten)]
         target: Target,
@@ -50,7 +52,7 @@ pub(crate) enum Command {
     },
     /// Remove a token; whoever has signed in with it is signed out
     Remove {
-        /// The name of its operator
+        /// Name of the token's operator
         #[arg(value_name = "NAME")]
         name: String,
 
@@ -61,9 +63,9 @@ pub(crate) enum Command {
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub(crate) enum Role {
-    /// Everything that changes nothing
+    /// Read-only access
     Read,
-    /// Everything
+    /// Full access
     Write,
     /// Manage users, and nothing else
     Users,
@@ -72,13 +74,19 @@ pub(crate) enum Role {
 pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
     let mut out = anstream::stdout();
     match command {
-        Command::Add { name, role, until, target } => {
+        Command::Add { name, role, until, groups, target } => {
+            if matches!(role, Role::Users) && groups.is_empty() {
+                writeln!(
+                    anstream::stderr(),
+                    "Without --group, it can reset the secret of any user, also that of a service."
+                )?;
+            }
             let role = match role {
                 Role::Read => TokenRole::Read,
                 Role::Write => TokenRole::Write,
                 Role::Users => TokenRole::Users,
             };
-            let added = target.ask(AddToken { body: NewToken { name, role, until } }).await?;
+            let added = target.ask(AddToken { body: NewToken { name, role, until, groups } }).await?;
             writeln!(
                 anstream::stderr(),
                 "This is the token of {}; it is not shown again:",
@@ -98,12 +106,18 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
 }
 
 fn table(page: &Tokens) -> Table {
-    let mut table = Table::new(&["name", "role", "since", "until"].map(|name| (name, Align::Left)));
+    let mut table = Table::new(&["name", "role", "since", "until", "groups"].map(|name| (name, Align::Left)));
     for token in &page.tokens {
         table.row(
-            [&token.name, &name_of(token.role), &token.since, token.until.as_deref().unwrap_or("-")]
-                .map(Cell::plain)
-                .into(),
+            [
+                &token.name,
+                &name_of(token.role),
+                &token.since,
+                token.until.as_deref().unwrap_or("-"),
+                &token.groups.join(", "),
+            ]
+            .map(Cell::plain)
+            .into(),
         );
     }
     table

@@ -15,11 +15,11 @@ use super::calendar::time_of_day;
 use super::style::FAINT;
 use super::target::Target;
 
-/// Watch the packets of one client, on whatever node it is
+/// Watch the packets of one client, whichever node it is connected to
 ///
-/// Each packet is a line: ← from the client, → to the client. A line with · says what else happens, as
-/// that a message is denied or dropped. Payloads are not shown, nor packets that have no meaning for the
-/// cluster, as PINGREQ.
+/// Each packet is a line: ← from the client, → to the client. A line with · shows another event, such as a
+/// denied or dropped message. Payloads are not shown, nor packets that have no meaning for the cluster, such
+/// as PINGREQ.
 ///
 /// Exit codes: 0 ended by --for; 1 no node answers.
 ///
@@ -36,7 +36,7 @@ pub(crate) struct Arguments {
     #[command(flatten)]
     target: Target,
 
-    /// End after this time, as 30s or 5min [default: until Ctrl-C]
+    /// End after this time, such as 30s or 5min [default: until Ctrl-C]
     #[arg(long = "for", value_name = "TIME", value_parser = parse_span)]
     span: Option<Span>,
 }

@@ -17,9 +17,9 @@ const INDENT: usize = 9;
 
 /// Explain why a client is not connected, or does not get a message
 ///
-/// It says how the client's last connection ended, what it was refused, whether a subscription matches,
-/// which access rule decides, what waits for it, and what it has missed. It works afterwards, and for a
-/// client without a session. Each node remembers some 15,000 clients, until it stops.
+/// The command shows why the client was last disconnected, what it was refused, whether a subscription
+/// matches, which ACL rule decides, what is queued for it, and what it has missed. It works after the fact,
+/// even for a client without a session. Each node remembers about 15,000 clients until that node stops.
 ///
 /// Exit codes: 0 there is an answer; 1 no node answers.
 ///
@@ -29,14 +29,17 @@ const INDENT: usize = 9;
 #[derive(Args, Debug)]
 #[command(verbatim_doc_comment)]
 pub(crate) struct Arguments {
-    /// Client id
+    /// Client id, or the name of a user
     #[arg(value_name = "CLIENT_ID")]
     client_id: String,
 
-    /// A topic that it should receive or publish to
+    /// A topic that the client should receive or publish to
     #[arg(value_name = "TOPIC")]
     topic: Option<String>,
 
+    /// Treat the argument as a user name, even if a client has that id
+    #[arg(long)]
+    user: bool,
     #[command(flatten)]
     target: Target,
 
@@ -46,8 +49,9 @@ pub(crate) struct Arguments {
 }
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
-    let Arguments { client_id, topic, target, json } = arguments;
-    let answer = target.ask(ExplainClient { client_id, topic: topic.unwrap_or_default() }).await?;
+    let Arguments { client_id, topic, user, target, json } = arguments;
+    let answer =
+        target.ask(ExplainClient { client_id, is_user: user, topic: topic.unwrap_or_default() }).await?;
     let mut out = anstream::stdout().lock();
     if json {
         writeln!(out, "{:#}", json!(answer))?;

@@ -50,7 +50,7 @@ fn text(
         "  clients   {STRONG}{}{STRONG:#}  each connection goes to the next live node",
         plan.balancer()
     )?;
-    if nodes.iter().all(|node| node.websocket.is_some()) {
+    if nodes.iter().all(|node| node.websocket.is_some() || node.is_witness) {
         let address = plan.websocket_balancer();
         writeln!(text, "  browsers  {STRONG}ws://{address}/mqtt{STRONG:#}  the same over WebSocket")?;
     }
@@ -63,7 +63,9 @@ fn text(
     }
     for node in nodes {
         let http = node.http.map(|http| format!("  http://{http}/metrics")).unwrap_or_default();
-        writeln!(text, "  {:<8}  {}  {FAINT}gRPC {}{http}{FAINT:#}", node.name, node.listener, node.cluster)?;
+        let listener = if node.is_witness { "no clients    ".to_owned() } else { node.listener.to_string() };
+        let site = if node.site.is_empty() { String::new() } else { format!("  site {}", node.site) };
+        writeln!(text, "  {:<8}  {listener}  {FAINT}gRPC {}{http}{FAINT:#}{site}", node.name, node.cluster)?;
     }
     // The last node, since the first one is often the leader.
     let last = format!("{dir}/node-{}", plan.nodes);

@@ -10,6 +10,9 @@
 //!   DIR/node-K/data/          its disk
 //! ```
 
+use clap::ValueEnum;
+use quartet_chaos::cluster::SiteLayout;
+
 use std::fmt::Write as _;
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io;
@@ -107,7 +110,8 @@ impl ClusterDirectory {
         };
         let table: Option<toml::Table> = text.parse().ok();
         let plan = table.and_then(|table| {
-            Some(ClusterPlan { nodes: number(&table, "nodes")?, port: number(&table, "port")? })
+            let sites = table.get("sites").and_then(|name| SiteLayout::from_str(name.as_str()?, false).ok());
+            Some(ClusterPlan { sites, nodes: number(&table, "nodes")?, port: number(&table, "port")? })
         });
         match plan {
             Some(plan) => Ok(Some(plan)),
@@ -120,11 +124,14 @@ impl ClusterDirectory {
 
     /// Creates the files that are missing for this plan. Existing ones stay as they are.
     pub(crate) fn prepare(&self, plan: ClusterPlan) -> anyhow::Result<()> {
-        let ClusterPlan { nodes, port } = plan;
+        let ClusterPlan { nodes, port, sites } = plan;
+        let sites = sites
+            .and_then(|layout| Some(format!("sites = {:?}\n", layout.to_possible_value()?.get_name())))
+            .unwrap_or_default();
         let about = "# Made by `quartet dev`: size and port of this cluster. Do not change them: its data depends on them.";
         write_if_missing(
             &self.root.join("dev.toml"),
-            &format!("{about}\nnodes = {nodes}\nport = {port}\n"),
+            &format!("{about}\nnodes = {nodes}\nport = {port}\n{sites}"),
             SHARED,
         )?;
         write_if_missing(
@@ -181,6 +188,21 @@ fn rename_long_log(log: &Path) -> anyhow::Result<()> {
 
 /// The configuration of node `number`. Paths are relative to the file, so that the directory can be moved.
 fn configuration(plan: ClusterPlan, number: u16) -> anyhow::Result<String> {
+    let listeners = format!(
+        "\n\
+         # Where MQTT clients connect. They need no password.\n\
+         [[listener]]\n\
+         address = \"{}\"\n\
+         anonymous = \"allow\"\n\
+         \n\
+         # The same for web pages on this machine, at ws://HOST:PORT/mqtt.\n\
+         [[listener]]\n\
+         address = \"{}\"\n\
+         protocol = \"websocket\"\n\
+         anonymous = \"allow\"\n",
+        plan.listener(number),
+        plan.websocket(number)
+    );
     let mut text = String::new();
     writeln!(
         text,
@@ -191,18 +213,7 @@ fn configuration(plan: ClusterPlan, number: u16) -> anyhow::Result<String> {
          name = \"node-{number}\"\n\
          data_dir = \"data\"\n\
          pid_file = \"pid\"\n\
-         \n\
-         # Where MQTT clients connect. They need no password.\n\
-         [[listener]]\n\
-         address = \"{}\"\n\
-         anonymous = \"allow\"\n\
-         \n\
-         # The same for web pages on this machine, at ws://HOST:PORT/mqtt.\n\
-         [[listener]]\n\
-         address = \"{}\"\n\
-         protocol = \"websocket\"\n\
-         anonymous = \"allow\"\n\
-         \n\
+         {}\n\
          # For probes and Prometheus: /readyz?verbose, /metrics.\n\
          [http]\n\
          address = \"{}\"\n\
@@ -220,8 +231,7 @@ fn configuration(plan: ClusterPlan, number: u16) -> anyhow::Result<String> {
          address = \"{}\"\n\
          seeds = [",
         plan.nodes,
-        plan.listener(number),
-        plan.websocket(number),
+        SiteLayout::configuration(plan.sites, number.into(), plan.nodes.into(), &listeners),
         plan.http(number),
         plan.cluster(number),
     )?;
@@ -237,7 +247,7 @@ mod tests {
     use super::*;
     use quartet_node::configuration::{Config, Overrides};
 
-    const PLAN: ClusterPlan = ClusterPlan { nodes: 3, port: 1883 };
+    const PLAN: ClusterPlan = ClusterPlan { nodes: 3, port: 1883, sites: None };
 
     #[test]
     fn new_configurations_are_valid() {

@@ -6,6 +6,8 @@
 //!   PORT + 1000 + k gRPC of node k              PORT + 8000 + k   HTTP of node k: probes and metrics
 //! ```
 
+use quartet_chaos::cluster::SiteLayout;
+
 use std::fs;
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
@@ -36,6 +38,7 @@ pub(crate) struct ClusterPlan {
     pub(crate) nodes: u16,
     /// Port of the balancer, from which all others follow.
     pub(crate) port: u16,
+    pub(crate) sites: Option<SiteLayout>,
 }
 
 impl ClusterPlan {
@@ -64,7 +67,8 @@ impl ClusterPlan {
             }
             return Ok(before);
         }
-        let plan = Self { nodes: nodes.unwrap_or(DEFAULT_NODES), port: port.unwrap_or(DEFAULT_PORT) };
+        let plan =
+            Self { nodes: nodes.unwrap_or(DEFAULT_NODES), port: port.unwrap_or(DEFAULT_PORT), sites: None };
         if !(1..=MAXIMUM_NODES).contains(&plan.nodes) {
             bail!("--nodes {}: a local cluster has 1 to {MAXIMUM_NODES} nodes", plan.nodes);
         }
@@ -77,6 +81,18 @@ impl ClusterPlan {
             );
         }
         Ok(plan)
+    }
+
+    /// This plan with the sites that were requested, if any.
+    pub(crate) fn with_sites(self, sites: Option<SiteLayout>, is_new: bool) -> anyhow::Result<Self> {
+        match sites.map(SiteLayout::sizes) {
+            None => Ok(self),
+            Some(_) if !is_new && sites != self.sites => bail!(
+                "this cluster has another layout; leave out --sites, or use another --dir for a new cluster"
+            ),
+            Some(sizes) if sizes.contains(&self.nodes) => Ok(Self { sites, ..self }),
+            Some([few, many]) => bail!("--nodes {}: this layout has {few} or {many} nodes", self.nodes),
+        }
     }
 
     /// Checks that all ports are free. The error names the process that has one.
@@ -203,7 +219,7 @@ mod tests {
     #[test]
     fn ports_follow_from_one() {
         let plan = settle(None, None, None).expect("the usual");
-        assert_eq!(plan, ClusterPlan { nodes: 3, port: 1883 });
+        assert_eq!(plan, ClusterPlan { nodes: 3, port: 1883, sites: None });
         assert_eq!(plan.balancer().to_string(), "127.0.0.1:1883");
         assert_eq!(plan.listener(1).to_string(), "127.0.0.1:1884");
         assert_eq!(plan.listener(3).to_string(), "127.0.0.1:1886");
@@ -230,7 +246,7 @@ mod tests {
 
     #[test]
     fn a_directory_keeps_its_size_and_ports() {
-        let before = ClusterPlan { nodes: 5, port: 4000 };
+        let before = ClusterPlan { nodes: 5, port: 4000, sites: None };
         assert_eq!(settle(None, None, Some(before)), Ok(before));
         assert_eq!(settle(Some(5), Some(4000), Some(before)), Ok(before));
         assert_eq!(

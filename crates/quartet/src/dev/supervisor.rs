@@ -8,19 +8,17 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::Context;
-use futures::future::join_all;
+use futures::future::{join_all, select_all};
 use nix::sys::signal::Signal;
 use quartet_admin::members::{Health, Member};
 use quartet_admin::nodes::{GetNode, Node, Role};
 use quartet_admin::{Address, Error};
-use quartet_chaos::cluster::send_signal;
+use quartet_chaos::cluster::{STOP_TIMEOUT, ServerProcess, describe_exit, send_signal};
 use quartet_node::configuration::Config;
 use quartet_node::operation::admin::address;
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::sync::mpsc;
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
+use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
-use super::child::{self, Child, ChildExit};
 use super::directory::ClusterDirectory;
 use super::view::{ClusterView, NodeView};
 use crate::balancer::{Balancer, BalancerCounts};
@@ -31,36 +29,32 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// How long a node may take to answer. The balancer tries a node last that does not.
 const ANSWER: Duration = Duration::from_secs(1);
 
-/// How long nodes may take to stop in order before they are killed. It is longer than the limit that a node has for itself.
-const STOP: Duration = Duration::from_secs(20);
-
-/// Limit of ends of processes that wait to be handled. Each node has one process, which ends once between two checks.
-const ENDS: usize = 16;
-
 #[derive(Debug)]
 pub(crate) struct DevNode {
-    /// From 1.
+    /// The node's number, from 1.
     pub(crate) number: u16,
     pub(crate) name: String,
-    /// Its MQTT address.
+    pub(crate) site: String,
+    pub(crate) is_witness: bool,
+    /// The node's MQTT address.
     pub(crate) listener: SocketAddr,
-    /// Its address for MQTT over WebSocket, if it has one.
+    /// The node's address for MQTT over WebSocket, if it has one.
     pub(crate) websocket: Option<SocketAddr>,
-    /// Its gRPC address.
+    /// The node's gRPC address.
     pub(crate) cluster: SocketAddr,
-    /// Its address for probes and metrics, if it has one.
+    /// The node's address for probes and metrics, if it has one.
     pub(crate) http: Option<SocketAddr>,
-    /// Its file of tokens, if it has a console.
+    /// The node's file of tokens, if it has a console.
     pub(crate) tokens: Option<PathBuf>,
     /// The gRPC address, with the certificate to log in with.
     admin_address: Address,
     configuration: PathBuf,
     log: PathBuf,
     directory: ClusterDirectory,
-    child: Option<Child>,
+    child: Option<ServerProcess>,
     /// When its process ended.
     down_since: Option<Instant>,
-    /// Whether it has answered since its start.
+    /// Whether the node has answered since its start.
     answered: bool,
     view: NodeView,
 }
@@ -74,6 +68,8 @@ impl DevNode {
         Ok(Self {
             number,
             name: config.node.name.clone(),
+            site: config.node.site.clone(),
+            is_witness: config.listeners.is_empty(),
             listener: plain.next().map_or(unusable, |listener| listener.address),
             websocket: framed.next().map(|listener| listener.address),
             cluster: config.cluster.address,
@@ -90,27 +86,27 @@ impl DevNode {
         })
     }
 
-    fn start(&mut self, ended: &mpsc::Sender<ChildExit>) -> anyhow::Result<()> {
-        self.child = Some(Child::start(self.number, &self.configuration, &self.log, ended.clone())?);
+    fn start(&mut self) -> anyhow::Result<()> {
+        let command =
+            tokio::process::Command::new(std::env::current_exe().context("the path of this program")?);
+        self.child = Some(ServerProcess::start(self.number.into(), command, &self.configuration, &self.log)?);
         self.down_since = None;
         self.answered = false;
         self.view = NodeView::Starting;
         Ok(())
     }
 
-    /// Handles the end of a process.
-    fn ended(&mut self, ended: ChildExit) {
-        if self.child.as_ref().is_none_or(|child| child.pid != ended.pid) {
-            return;
-        }
+    /// Waits until the node's process has exited, and notes how. Without a process it waits for ever.
+    async fn exit(&mut self) {
+        let Some(child) = &mut self.child else { return std::future::pending().await };
+        let status = child.exit().await;
         self.child = None;
         self.down_since = Some(Instant::now());
-        let last_log_line =
-            self.directory.last_log_line(self.number).filter(|_| ended.how.starts_with("exit code"));
-        let how = match last_log_line {
-            Some(words) => format!("{} ({words}); its log is {}", ended.how, self.log.display()),
-            None => ended.how,
-        };
+        let has_failed = status.as_ref().is_ok_and(|status| status.code().is_some_and(|code| code != 0));
+        let mut how = status.map_or_else(|error| error.to_string(), describe_exit);
+        if has_failed && let Some(line) = self.directory.last_log_line(self.number) {
+            how = format!("{how} ({line}); its log is {}", self.log.display());
+        }
         self.view = NodeView::Down { how };
     }
 
@@ -119,7 +115,7 @@ impl DevNode {
         match answer {
             Ok(status) => {
                 self.answered = true;
-                let ours = self.child.as_ref().is_some_and(|child| child.pid == status.process_id);
+                let ours = self.child.as_ref().is_some_and(|child| child.pid() == status.process_id);
                 self.view = match status.serving {
                     true => NodeView::Serving { by_hand: (!ours).then_some(status.process_id) },
                     false => NodeView::Unready { why: status.not_serving_reason.clone() },
@@ -147,10 +143,9 @@ impl DevNode {
 /// All nodes of a local cluster, and their balancers.
 pub(crate) struct Supervisor {
     nodes: Vec<DevNode>,
-    /// One for MQTT, and one for MQTT over WebSocket.
+    /// One balancer for MQTT, and one for MQTT over WebSocket.
     balancers: Vec<Arc<Balancer>>,
     respawn_after: Option<Duration>,
-    ended: (mpsc::Sender<ChildExit>, mpsc::Receiver<ChildExit>),
     scene: ClusterView,
     started: Instant,
 }
@@ -164,19 +159,11 @@ impl Supervisor {
         balancers: Vec<Arc<Balancer>>,
         respawn_after: Option<Duration>,
     ) -> anyhow::Result<Self> {
-        let ended = mpsc::channel(ENDS);
         let mut nodes = nodes;
         for node in &mut nodes {
-            node.start(&ended.0)?;
+            node.start()?;
         }
-        Ok(Self {
-            nodes,
-            balancers,
-            respawn_after,
-            ended,
-            scene: ClusterView::default(),
-            started: Instant::now(),
-        })
+        Ok(Self { nodes, balancers, respawn_after, scene: ClusterView::default(), started: Instant::now() })
     }
 
     /// Watches the nodes until a signal arrives, then stops them.
@@ -184,6 +171,7 @@ impl Supervisor {
         let mut interrupt = signal(SignalKind::interrupt()).context("signals")?;
         let mut terminate = signal(SignalKind::terminate()).context("signals")?;
         let mut hang_up = signal(SignalKind::hangup()).context("signals")?;
+        let addresses = Vec::from_iter(self.nodes.iter().map(|node| node.admin_address.clone()));
         let mut ticks = interval(CHECK_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
@@ -191,8 +179,8 @@ impl Supervisor {
                 _ = interrupt.recv() => break,
                 _ = terminate.recv() => break,
                 _ = hang_up.recv() => break,
-                Some(ended) = self.ended.1.recv() => self.child_ended(ended),
-                answers = async { ticks.tick().await; ask_all(&self.nodes).await } => self.handle_answers(&answers)?,
+                () = self.next_exit() => {}
+                answers = async { ticks.tick().await; ask_all(&addresses).await } => self.handle_answers(&answers)?,
             }
         }
         tokio::select! {
@@ -201,16 +189,15 @@ impl Supervisor {
             _ = terminate.recv() => {}
         }
         for child in self.nodes.iter().filter_map(|node| node.child.as_ref()) {
-            send_signal(child.pid, Signal::SIGKILL);
+            send_signal(child.pid(), Signal::SIGKILL);
         }
         self.print("killed; nothing that was acknowledged is lost")
     }
 
-    fn child_ended(&mut self, ended: ChildExit) {
-        if let Some(index) = self.nodes.iter().position(|node| node.number == ended.number) {
-            self.balancers.iter().for_each(|balancer| balancer.set_serving(index, false));
-            self.nodes[index].ended(ended);
-        }
+    /// Waits until a process exits, and takes its node out of the balancers.
+    async fn next_exit(&mut self) {
+        let ((), index, _) = select_all(self.nodes.iter_mut().map(|node| Box::pin(node.exit()))).await;
+        self.balancers.iter().for_each(|balancer| balancer.set_serving(index, false));
     }
 
     fn handle_answers(&mut self, answers: &Answers) -> anyhow::Result<()> {
@@ -220,7 +207,7 @@ impl Supervisor {
             let serving = matches!(node.view, NodeView::Serving { .. });
             self.balancers.iter().for_each(|balancer| balancer.set_serving(index, serving));
             if node.due(self.respawn_after) {
-                node.start(&self.ended.0)?;
+                node.start()?;
             }
             members.push(Member {
                 name: node.name.clone(),
@@ -229,6 +216,7 @@ impl Supervisor {
                 status: answer.clone(),
             });
         }
+        quartet_admin::members::reconcile(&mut members);
         let scene = ClusterView {
             nodes: self.nodes.iter().map(|node| (node.name.clone(), node.view.clone())).collect(),
             leader: leader(answers),
@@ -244,7 +232,8 @@ impl Supervisor {
     /// The health in one sentence. It is empty until all nodes have served for the first time, since it would only alarm people before.
     fn health(&self, members: &[Member]) -> String {
         let starting = self.nodes.iter().any(|node| node.view == NodeView::Starting);
-        if self.scene.health.is_empty() && (starting || !members.iter().all(Member::serving)) {
+        if self.scene.health.is_empty() && (starting || members.iter().any(|member| member.fault().is_some()))
+        {
             return String::new();
         }
         Health::of(members).sentence()
@@ -263,7 +252,7 @@ impl Supervisor {
     /// Stops all nodes of this cluster, also those started by hand: in order, or by force if that takes too long.
     async fn stop(&mut self) -> anyhow::Result<()> {
         let processes = join_all(self.nodes.iter().map(async |node| {
-            let child = node.child.as_ref().map(|child| child.pid);
+            let child = node.child.as_ref().map(|child| child.pid());
             let status = node.admin_address.ask_within(GetNode {}, ANSWER).await.ok();
             let answers = status.filter(|status| status.name == node.name).map(|status| status.process_id);
             [child, answers.filter(|pid| Some(*pid) != child)]
@@ -279,19 +268,19 @@ impl Supervisor {
             send_signal(*pid, Signal::SIGCONT);
         }
         let gone = async {
-            while all.iter().any(|pid| child::exists(*pid)) {
-                // An ended process exists until its parent has read its exit code. The task that waits for it does so.
-                while let Ok(ended) = self.ended.1.try_recv() {
-                    self.child_ended(ended);
-                }
-                sleep(Duration::from_millis(20)).await;
+            while all.iter().any(|pid| send_signal(*pid, None)) {
+                // An ended process exists until its parent has read its exit code. Nodes that were started by hand are polled.
+                let _exited = timeout(Duration::from_millis(20), self.next_exit()).await;
             }
         };
-        if timeout(STOP, gone).await.is_err() {
-            for pid in all.iter().filter(|pid| child::exists(**pid)) {
+        if timeout(STOP_TIMEOUT, gone).await.is_err() {
+            for pid in all.iter().filter(|pid| send_signal(**pid, None)) {
                 send_signal(*pid, Signal::SIGKILL);
             }
-            self.print(&format!("some nodes did not stop within {} s and were killed", STOP.as_secs()))?;
+            self.print(&format!(
+                "some nodes did not stop within {} s and were killed",
+                STOP_TIMEOUT.as_secs()
+            ))?;
         }
         let sum = |of: fn(&BalancerCounts) -> &AtomicU64| -> u64 {
             self.balancers.iter().map(|balancer| of(&balancer.counts).load(Ordering::Relaxed)).sum()
@@ -305,8 +294,8 @@ impl Supervisor {
     }
 }
 
-async fn ask_all(nodes: &[DevNode]) -> Answers {
-    join_all(nodes.iter().map(async |node| node.admin_address.ask_within(GetNode {}, ANSWER).await)).await
+async fn ask_all(nodes: &[Address]) -> Answers {
+    join_all(nodes.iter().map(|node| node.ask_within(GetNode {}, ANSWER))).await
 }
 
 /// The leader of the highest term. A former leader may not know of its successor yet.

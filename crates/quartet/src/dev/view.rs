@@ -10,21 +10,21 @@
 /// The state of a node, as the supervisor sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum NodeView {
-    /// Its process runs, but has not answered yet.
+    /// The node's process runs, but has not answered yet.
     Starting,
-    /// It serves clients.
+    /// The node serves clients.
     Serving {
-        /// Its process id, if it was started from another terminal.
+        /// The node's process id, if it was started from another terminal.
         by_hand: Option<u32>,
     },
-    /// It answers, but does not serve clients.
+    /// The node answers, but does not serve clients.
     Unready {
         /// The reason, in words.
         why: String,
     },
-    /// Its process exists, but does not answer.
+    /// The node's process exists, but does not answer.
     Silent,
-    /// It has no process, as far as we know.
+    /// The node has no process, as far as we know.
     Down {
         /// How its process ended.
         how: String,

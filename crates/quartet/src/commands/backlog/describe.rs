@@ -36,7 +36,7 @@ pub(super) fn details(backlog: &Backlog) -> String {
         ),
     };
     let facts = format!(
-        "waiting  {}, {} of them on disk\nused     {}\nbudget   {budget}\noutlook  {}\n",
+        "waiting  {}, {} of them on disk only, the others in memory too\nused     {}\nbudget   {budget}\noutlook  {}\n",
         words::count(backlog.messages, "message"),
         backlog.messages_on_disk,
         words::size(backlog.used_bytes),
@@ -146,7 +146,7 @@ mod tests {
     fn the_backlog_is_described() {
         assert_eq!(
             anstream::adapter::strip_str(&details(&backlog())).to_string(),
-            "waiting  9000 messages, 8000 of them on disk\n\
+            "waiting  9000 messages, 8000 of them on disk only, the others in memory too\n\
              used     1.5 GiB\n\
              budget   10 GiB: 50 % of the 20 GiB that node-2 had above its reserve\n\
              outlook  growing by 1 MiB/s, so the room lasts 2 h 5 min\n\

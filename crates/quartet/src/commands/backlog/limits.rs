@@ -15,10 +15,10 @@ use crate::commands::target::Target;
 
 /// Set limits for the queues of one user, or for the queue of one session, link or work queue
 ///
-/// Limits that are not named stay. The value `default` removes one. A session's limits come before
-/// those of its user, and these before the settings of the cluster. A user's messages and bytes count
-/// for all its sessions together. Limits of a session may be set before it exists, and outlive it.
-/// Those of a link go with the link.
+/// Limits that you do not name are unchanged, and the value `default` removes a limit. A session's limits
+/// override its user's, which override the cluster settings. A user's message and byte limits apply to all
+/// its sessions together. A session's limits may be set before the session exists, and outlive it. A link's
+/// limits are removed with the link.
 ///
 /// Exit codes: 0 the limits are in force; 1 refused, or no node answers.
 ///
@@ -39,9 +39,9 @@ pub(crate) struct Change {
     flags: Flags,
 }
 
-/// List the limits that are set for single users, sessions and links
+/// List the limits that are set for individual users, sessions and links
 ///
-/// `quartet settings` shows those of the cluster, and `quartet session show` those in force for a client.
+/// `quartet settings` shows the cluster-wide limits, and `quartet session show` the limits that apply to a client.
 ///
 /// Exit codes: 0 listed; 1 no node answers.
 ///
@@ -54,7 +54,7 @@ pub(crate) struct List {
     flags: Flags,
 }
 
-/// Remove all limits of one user, session or link, so that the settings of the cluster hold for it
+/// Remove all limits of one user, session or link, so that the cluster settings apply to it
 ///
 /// Exit codes: 0 removed; 1 it had none, or no node answers.
 ///
@@ -89,19 +89,19 @@ struct Whose {
     queue: Option<String>,
 }
 
-/// The node reads them, so that the API has the same spellings and errors.
+/// The node parses these values, so that the API has the same spellings and errors.
 #[derive(Args, Debug)]
 #[group(required = true, multiple = true)]
 struct Values {
-    /// Most waiting messages, or `unlimited`
+    /// Maximum number of queued messages, or `unlimited`
     #[arg(long, value_name = "N")]
     messages: Option<String>,
 
-    /// Most bytes of them, as 10GiB, or `unlimited`
+    /// Maximum total size of the queued messages, such as 10GiB, or `unlimited`
     #[arg(long, value_name = "SIZE")]
     bytes: Option<String>,
 
-    /// How long a message that is queued from now on may wait, as 7d, or `never` to expire
+    /// Time after which newly queued messages expire, such as 7d, or `never`
     #[arg(long, value_name = "SPAN")]
     age: Option<String>,
 

@@ -9,11 +9,11 @@ use serde_json::json;
 use super::describe;
 use crate::commands::target::Target;
 
-/// Show how much disk waiting messages use, how long the room lasts, and the longest queues
+/// Show the disk usage of queued messages, the time until the budget is full, and the longest queues
 ///
-/// The head of a queue is in memory. The rest, its backlog, waits on the disks of all nodes, within a
-/// budget. A message for many receivers counts once for the budget, and in full for each queue. Rates
-/// are those of the last half minute, or of the last six minutes if messages come in bursts.
+/// The head of a queue is in memory. The rest, its backlog, waits on the disks of all nodes, within a budget.
+/// A message for many receivers counts once for the budget, and in full for each queue. Rates are averaged
+/// over the last half minute, or over the last six minutes if messages come in bursts.
 ///
 /// Exit codes: 0 shown; 1 no node answers.
 ///

@@ -12,7 +12,7 @@ use crate::commands::pages;
 use crate::commands::table::{Align, Cell, Table};
 use crate::commands::target::Target;
 
-/// List the connections of clients with their addresses, or those that read too slowly
+/// List client connections with their addresses, or only slow consumers
 ///
 /// Exit codes: 0 listed; 1 no node answers.
 ///
@@ -22,7 +22,7 @@ use crate::commands::target::Target;
 #[derive(Args, Debug)]
 #[command(verbatim_doc_comment)]
 pub(crate) struct Arguments {
-    /// Only clients whose address has this text
+    /// Only clients whose address contains this text
     #[arg(value_name = "TEXT", default_value = "", hide_default_value = true)]
     text: String,
 

@@ -32,11 +32,11 @@ pub(crate) struct Arguments {
     #[arg(long)]
     all: bool,
 
-    /// Only those whose client id or user has this text, in upper or lower case
+    /// Only clients whose client id or user name contains this text, ignoring case
     #[arg(long, value_name = "TEXT")]
     search: Option<String>,
 
-    /// Only the 50 that are furthest behind
+    /// List only the top 50 clients by this measure
     #[arg(long, value_name = "BY")]
     sort: Option<Sort>,
 
@@ -46,7 +46,7 @@ pub(crate) struct Arguments {
 }
 
 impl Arguments {
-    /// The same with `--all`.
+    /// These arguments with `--all` set.
     pub(crate) fn for_all(self) -> Self {
         Self { all: true, ..self }
     }
@@ -66,7 +66,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let member = arguments.target.newest().await?;
     let selects = arguments.search.is_some() || arguments.sort.is_some();
     // An older node would ignore both, and list all.
-    let is_older = member.status.as_ref().is_ok_and(|status| status.newest_behaviour < 3);
+    let is_older = member.status.as_ref().is_ok_and(|status| status.newest_cluster_version < 3);
     ensure!(!(selects && is_older), "--search and --sort need 0.3.0 on {}; upgrade it first", member.name);
     let wanted = ListSessions {
         connected: !arguments.all,

@@ -16,8 +16,8 @@ use crate::commands::target::Target;
 /// for it. The node becomes a learner, copies the state and the log, and gets a vote when it has caught
 /// up. If the command is interrupted, run it again: it continues.
 ///
-/// Exit codes: 0 it serves, with a vote unless --learner; 1 refused, or not in time (the node goes on
-/// by itself).
+/// Exit codes: 0 the node serves clients, and votes unless --learner is given; 1 refused, or timed out (the
+/// node continues to join).
 ///
 /// Examples:
 ///   quartet cluster add node-4 10.0.0.4:2884 --address 10.0.0.1:2884
@@ -33,11 +33,11 @@ pub(crate) struct Arguments {
     #[arg(value_name = "HOST:PORT")]
     at: String,
 
-    /// Let it serve clients but never vote
+    /// Add the node as a learner, which serves clients but never votes
     #[arg(long)]
     learner: bool,
 
-    /// How long to wait until it serves, as 500ms, 60s or 2min
+    /// How long to wait until the node serves clients, such as 500ms, 60s or 2min
     #[arg(long, value_name = "TIME", default_value = "5min", value_parser = parse_span)]
     timeout: Span,
 
@@ -51,7 +51,13 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let reply = change_with_node(&target, change, timeout).await?;
     let mut out = anstream::stdout();
     writeln!(out, "{name} is a member (node id {}) and catches up", reply.node_id)?;
-    until_serves(&target, &name, !learner, timeout).await?;
-    writeln!(out, "{name} serves clients{}", if learner { " as a learner" } else { " and has a vote" })?;
+    match until_serves(&target, &name, !learner, timeout).await? {
+        true => writeln!(
+            out,
+            "{name} serves clients{}",
+            if learner { " as a learner" } else { " and has a vote" }
+        )?,
+        false => writeln!(out, "{name} stands by")?,
+    }
     Ok(ExitCode::SUCCESS)
 }

@@ -105,19 +105,23 @@ fn warn(warnings: &[String]) {
     }
 }
 
-/// Waits until `name` serves clients. It must have a vote too, unless it stays a learner.
+/// Waits until `name` serves clients. It must have a vote too, unless it stays a learner. Returns false for a standby, which only has
+/// to follow the log.
 pub(super) async fn until_serves(
     target: &Target,
     name: &str,
     voter: bool,
     timeout: Span,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<bool> {
     let until = Instant::now() + timeout.0;
     loop {
         let members = target.members().await?;
         let member = members.iter().find(|member| member.name == name);
         if member.is_some_and(|member| member.serving() && (member.voter || !voter)) {
-            return Ok(());
+            return Ok(true);
+        }
+        if member.is_some_and(|member| member.status.as_ref().is_ok_and(|node| node.standing_by)) {
+            return Ok(false);
         }
         if Instant::now() + PAUSE >= until {
             let fault = member.map_or_else(

@@ -1,13 +1,13 @@
-//! The behaviour of the replicated state in force, and why a newer one is not in force yet.
+//! The cluster version in force, and why a newer one is not in force yet.
 
 use quartet_admin::members::Member;
 use quartet_admin::nodes::Node;
 use quartet_broker::release_with;
 use quartet_node::words;
 
-/// The behaviour as all nodes report it.
+/// The cluster version as all nodes report it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Behaviour {
+pub(super) struct ClusterVersion {
     /// The newest that any node has in force.
     pub(super) in_force: u32,
     /// The newest that any node knows.
@@ -20,12 +20,12 @@ pub(super) struct Behaviour {
     within: Option<u64>,
 }
 
-/// The newest behaviour that a node knows. 0.1.0 knows 1, and does not report it.
+/// The newest cluster version that a node knows. 0.1.0 knows 1, and does not report it.
 fn known(status: &Node) -> u32 {
-    status.newest_behaviour.max(1)
+    status.newest_cluster_version.max(1)
 }
 
-impl Behaviour {
+impl ClusterVersion {
     /// `None` while no node answers.
     pub(super) fn of(members: &[Member]) -> Option<Self> {
         let answers = || members.iter().filter_map(|member| member.status.as_ref().ok());
@@ -36,7 +36,7 @@ impl Behaviour {
         });
         let silent = members.iter().filter(|member| member.status.is_err());
         Some(Self {
-            in_force: answers().map(|status| status.behaviour.max(1)).max()?,
+            in_force: answers().map(|status| status.cluster_version.max(1)).max()?,
             newest,
             old: old.collect(),
             silent: silent.map(|member| format!("{} does not answer", member.name)).collect(),
@@ -80,18 +80,18 @@ mod tests {
     fn knowing(number: u64, role: Role, newest: u32) -> Member {
         let mut member = member(number, role);
         if let Ok(status) = &mut member.status {
-            (status.behaviour, status.newest_behaviour) = (newest.min(1), newest);
+            (status.cluster_version, status.newest_cluster_version) = (newest.min(1), newest);
         }
         member
     }
 
     fn sentence(members: &[Member]) -> String {
-        Behaviour::of(members).expect("a node answers").sentence()
+        ClusterVersion::of(members).expect("a node answers").sentence()
     }
 
     #[test]
-    fn the_sentence_says_why_a_newer_behaviour_waits() {
-        // 0.1.0 reports no behaviour.
+    fn the_sentence_says_why_a_newer_cluster_version_waits() {
+        // 0.1.0 reports no cluster version.
         let old = knowing(3, Role::Follower, 0);
         assert_eq!(sentence(std::slice::from_ref(&old)), "behaviour: 1, known since 0.1.0");
         let mut leader = knowing(1, Role::Leader, 2);
@@ -101,7 +101,7 @@ mod tests {
         );
         let mut upgraded = leader.clone();
         if let Ok(status) = &mut upgraded.status {
-            status.behaviour = 2;
+            status.cluster_version = 2;
         }
         assert_eq!(
             sentence(&[upgraded, old]),

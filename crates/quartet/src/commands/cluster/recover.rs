@@ -11,15 +11,15 @@ use crate::commands::config_file::ConfigFile;
 use crate::commands::style::WARNING;
 use crate::commands::{calendar, ownership};
 
-/// Continue from one disk after the disks of a majority are lost for good
+/// Recover a cluster from one node's disk after a majority of the disks is permanently lost
 ///
-/// Use this only if the majority will never return. Stop every node first. Look at each disk that is
-/// left (without --accept-loss nothing is changed), and choose the one with the highest term and entry
-/// (the term counts elections, the entry is the position in the log).
-/// It becomes a new cluster of one node, with all sessions and handshakes on it. Messages that the
-/// other nodes acknowledged after its last entry are lost. All other disks of the old cluster are
-/// refused from then on: empty them, and add their nodes again. Nodes with empty disks ask
-/// cluster.seeds before they form a cluster, so the node that continues must be among them.
+/// Use this only if the majority will never return. Stop every node first. Run this command on each remaining
+/// disk (without --accept-loss nothing is changed), and choose the one with the highest term and entry (the
+/// term counts elections, the entry is the position in the log). That disk becomes a new cluster of one node,
+/// with all sessions and handshakes on it. Messages that the other nodes acknowledged after its last entry
+/// are lost. All other disks of the old cluster are refused from then on, and their nodes stop when they meet
+/// this one: run `quartet site rejoin` on them or empty them, and add their nodes again. Nodes with empty
+/// disks ask cluster.seeds before they form a cluster, so the recovered node must be one of the seeds.
 ///
 /// Exit codes: 0 recovered; 1 refused, or nothing was changed.
 ///

@@ -9,12 +9,12 @@ use quartet_admin::membership::{RemoveMember, TransferLeader};
 use super::change::{change_members, leader};
 use crate::commands::target::Target;
 
-/// Remove a node from a running cluster for good
+/// Permanently remove a node from a running cluster
 ///
-/// Its process ends by itself, its clients connect to other nodes, and its disk is refused from then
-/// on. To use the node again, empty its data directory and add it. A leader first hands over to another
-/// node. The command refuses if the remaining voters that answer are no majority, since nothing could
-/// be acknowledged then.
+/// The node's process exits, its clients connect to other nodes, and its disk is refused from then on. To use
+/// the node again, empty its data directory and add it. A leader first hands over to another node. The
+/// command refuses if the remaining voters that answer are not a majority, since nothing could be
+/// acknowledged then.
 ///
 /// Exit codes: 0 removed; 1 refused.
 ///
@@ -28,7 +28,7 @@ pub(crate) struct Arguments {
     #[arg(value_name = "NAME")]
     name: String,
 
-    /// Remove it even if the remaining voters could then acknowledge nothing, nor change the members again
+    /// Remove the node even if the cluster loses its quorum, and can then neither acknowledge messages nor change its members
     #[arg(long)]
     force: bool,
 

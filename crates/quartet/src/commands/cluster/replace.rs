@@ -16,7 +16,7 @@ use crate::commands::target::Target;
 /// gets a new Raft id. The old id is removed for good, since the votes and entries that it promised to
 /// keep are lost.
 ///
-/// Exit codes: 0 it serves; 1 refused, or not in time (the node goes on by itself).
+/// Exit codes: 0 the node serves clients; 1 refused, or timed out (the node continues to join).
 ///
 /// Examples:
 ///   quartet cluster replace node-2
@@ -32,11 +32,11 @@ pub(crate) struct Arguments {
     #[arg(value_name = "HOST:PORT")]
     at: Option<String>,
 
-    /// Replace it even if the remaining voters could then acknowledge nothing
+    /// Replace the node even if the cluster loses its quorum and cannot acknowledge messages
     #[arg(long)]
     force: bool,
 
-    /// How long to wait until it serves, as 500ms, 60s or 2min
+    /// How long to wait until the node serves clients, such as 500ms, 60s or 2min
     #[arg(long, value_name = "TIME", default_value = "5min", value_parser = parse_span)]
     timeout: Span,
 
@@ -52,7 +52,9 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let reply = change_with_node(&target, change, timeout).await?;
     let mut out = anstream::stdout();
     writeln!(out, "{name} is node id {} now and catches up", reply.node_id)?;
-    until_serves(&target, &name, voter, timeout).await?;
-    writeln!(out, "{name} serves clients")?;
+    match until_serves(&target, &name, voter, timeout).await? {
+        true => writeln!(out, "{name} serves clients")?,
+        false => writeln!(out, "{name} stands by")?,
+    }
     Ok(ExitCode::SUCCESS)
 }

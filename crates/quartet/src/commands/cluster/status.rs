@@ -5,35 +5,38 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use clap::Args;
-use quartet_admin::members::{Health, Member, advice, backlog, committed, overview, verdict};
+use quartet_admin::members::{Health, Member, advice, backlog, committed, overview, sites, verdict};
 use quartet_admin::name_of;
 use quartet_admin::nodes::{Digests, Node, Role, Verdict};
 use quartet_node::words;
 use serde_json::json;
 
-use super::behaviour::Behaviour;
+use super::cluster_version::ClusterVersion;
 use crate::commands::backlog::describe;
 use crate::commands::style::{self, FAINT, WARNING};
 use crate::commands::table::{Align, Cell, Table};
 use crate::commands::target::Target;
 
-/// Show every node of a cluster, and its health in one sentence
+/// Show every node of a cluster, and the cluster's health in one sentence
 ///
-/// Every change is an entry in a log that all nodes share. The words of the output:
+/// Every change is an entry in a log that all nodes share. The output uses these terms:
 ///   role       the leader writes the log, the others copy it
-///   serves     whether the node accepts clients; full: it keeps those that it has
+///   serves     whether the node accepts clients; full: it accepts no new ones
 ///   term       the number of the last election of a leader
-///   applied    how many log entries the node has carried out
-///   lag        how many it has yet to carry out
-///   state      whether it has the same sessions and messages as the majority
-///   behaviour  the version of the rules that all nodes follow
+///   applied    how many log entries the node has applied
+///   lag        how many log entries the node has yet to apply
+///   state      whether the node has the same sessions and messages as the majority
+///   behaviour  the cluster version: the feature level that all nodes use
 ///
 /// The cluster is degraded while a node does not serve, messages are refused or dropped, clients are
-/// kept out, a link is stuck, the room for waiting messages lasts less than an hour, or the nodes have
-/// different password files. Each trouble has a line with its cause and what to do. A refusal or a drop
-/// is shown for a minute after the last one. To wait for the nodes in a script, use `quartet cluster wait`.
+/// rejected, a link is stuck, the space for queued messages will run out within an hour, or the nodes have
+/// different password files. Each alarm has a line with its cause and what to do. A refusal or a drop is
+/// shown for a minute after the last one. To wait for the nodes in a script, use `quartet cluster wait`.
 ///
-/// Exit codes: 0 healthy; 1 degraded; 2 nothing is acknowledged, or no node answers.
+/// A notice does not make the cluster degraded. It reports a single client's mistake, a stored dead letter,
+/// or an early warning.
+///
+/// Exit codes: 0 healthy; 1 degraded; 2 the cluster cannot acknowledge messages, or no node answers.
 ///
 /// Examples:
 ///   quartet cluster status
@@ -49,7 +52,7 @@ pub(crate) struct Arguments {
     json: bool,
 }
 
-/// It has none of the words that scripts search the table for, such as "leader".
+/// The legend of the status table. It has none of the words that scripts search the table for, such as "leader".
 const LEGEND: &[(&str, &str)] =
     &[("term", "elections so far"), ("applied", "log entries carried out"), ("lag", "entries behind")];
 
@@ -66,17 +69,24 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
                 writeln!(out, "{} {error}", member.name)?;
             }
         }
+        for site in sites(&members) {
+            writeln!(out, "{site}")?;
+        }
         for line in backlog(&members).and_then(describe::summary).into_iter().chain(access_list(&members)) {
             writeln!(out, "{line}")?;
         }
-        if let Some(behaviour) = Behaviour::of(&members) {
-            writeln!(out, "{}", behaviour.sentence())?;
+        if let Some(cluster_version) = ClusterVersion::of(&members) {
+            writeln!(out, "{}", cluster_version.sentence())?;
             writeln!(
                 out,
                 "{FAINT}(the version of the rules that all nodes follow; an upgrade raises it){FAINT:#}"
             )?;
         }
-        for line in test_switches(&members).into_iter().chain(advice(&members, &health)) {
+        for line in test_switches(&members)
+            .into_iter()
+            .chain(arguments.target.own_end())
+            .chain(advice(&members, &health))
+        {
             writeln!(out, "{WARNING}{line}{WARNING:#}")?;
         }
         if health == Health::Unreachable {
@@ -92,7 +102,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     Ok(health.exit_code())
 }
 
-/// A line about the access list, from the node that has applied most.
+/// A line about the ACL, from the node that has applied most.
 fn access_list(members: &[Member]) -> Option<String> {
     let known = members.iter().filter_map(|member| member.status.as_ref().ok());
     let newest = known.filter(|status| status.serving).max_by_key(|status| status.applied)?;
@@ -143,8 +153,10 @@ fn table(members: &[Member]) -> Table {
     .dropping(&["term", "applied", "uptime", "version", "sessions", "connections", "state"]);
     for member in members {
         table.row(match &member.status {
-            Err(_) => {
-                let mut row = vec![Cell::plain(&member.name), Cell::styled("down", style::BAD)];
+            Err(error) => {
+                let role =
+                    if matches!(error, quartet_admin::Error::OtherCluster(_)) { "foreign" } else { "down" };
+                let mut row = vec![Cell::plain(&member.name), Cell::styled(role, style::BAD)];
                 row.resize(11, Cell::plain("-"));
                 row
             }
@@ -152,6 +164,8 @@ fn table(members: &[Member]) -> Table {
                 let role = status.role();
                 let role_style = if role == Role::Leader { style::STRONG } else { style::PLAIN };
                 let serves = match status.serving {
+                    true if status.is_witness() => Cell::plain("witness"),
+                    false if status.standing_by => Cell::plain("standby"),
                     true if status.is_full() => Cell::styled("full", WARNING),
                     true => Cell::styled("yes", style::GOOD),
                     false => Cell::styled("no", WARNING),

@@ -14,7 +14,7 @@ use crate::commands::target::Target;
 /// Connections stay open; acknowledgements are delayed by some milliseconds. Without NAME the voter
 /// with the longest log becomes leader.
 ///
-/// Exit codes: 0 it leads; 1 refused, or it did not take over.
+/// Exit codes: 0 the node is the leader; 1 refused, or it did not take over.
 ///
 /// Examples:
 ///   quartet cluster transfer-leader

@@ -7,17 +7,17 @@ use anyhow::bail;
 use clap::Args;
 use quartet_admin::membership::Upgrade;
 
-use super::behaviour::Behaviour;
 use super::change::ask_leader;
+use super::cluster_version::ClusterVersion;
 use crate::commands::target::Target;
 
-/// Turn on what is new in the release that all nodes run
+/// Raise the cluster version (behaviour), which enables the features of the release that all nodes run
 ///
-/// The leader does this by itself, cluster.upgrade_after after the last node was upgraded. From then on
-/// no node can go back to the release before. The version of the rules that all nodes follow is called
-/// the behaviour; `quartet cluster status` shows it.
+/// The leader does this automatically once cluster.upgrade_after has passed since the last node was upgraded.
+/// After that, no node can be downgraded to the previous release. `quartet cluster status` shows the cluster
+/// version as "behaviour".
 ///
-/// Exit codes: 0 it is turned on; 1 refused, with the nodes that run an older release.
+/// Exit codes: 0 the new cluster version is in force; 1 refused, and the error names the nodes that run an older release.
 ///
 /// Examples:
 ///   quartet cluster upgrade
@@ -33,7 +33,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let target = arguments.target;
     // A leader of release 0.1.0 does not know this request.
     let members = target.members().await?;
-    if let Some(Behaviour { in_force, newest, old, .. }) = Behaviour::of(&members)
+    if let Some(ClusterVersion { in_force, newest, old, .. }) = ClusterVersion::of(&members)
         && newest > in_force
         && !old.is_empty()
     {
@@ -44,6 +44,6 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     }
     let reply = ask_leader(&target, Upgrade {}).await?;
     let already = if reply.changed { "" } else { " already" };
-    writeln!(anstream::stdout(), "behaviour {} is in force{already}", reply.behaviour)?;
+    writeln!(anstream::stdout(), "behaviour {} is in force{already}", reply.cluster_version)?;
     Ok(ExitCode::SUCCESS)
 }

@@ -14,11 +14,11 @@ use crate::commands::target::Target;
 
 /// Wait until all nodes of a cluster serve clients
 ///
-/// It also waits for a --dir that does not exist yet, so a script can run it right after `quartet dev`,
-/// and for the votes of new members, as after a restore. It does not wait for troubles to end that
-/// `quartet status` shows, such as a full queue.
+/// The command also waits for --dir to be created, so a script can run it right after `quartet dev`, and for
+/// new members to become voters, for example after a restore. It ignores the alarms that `quartet status`
+/// shows, such as a full queue. A standby node counts as ready once it replicates the log.
 ///
-/// Exit codes: 0 all nodes serve; 1 some do not in time.
+/// Exit codes: 0 all nodes serve; 1 timed out.
 ///
 /// Examples:
 ///   quartet cluster wait --dir ./quartet-dev
@@ -29,7 +29,7 @@ pub(crate) struct Arguments {
     #[command(flatten)]
     target: Target,
 
-    /// How long to wait, as 500ms, 60s or 2min
+    /// How long to wait, such as 500ms, 60s or 2min
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = parse_span)]
     timeout: Span,
 }
@@ -44,10 +44,14 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
         last = match arguments.target.addresses() {
             Err(error) => Err(error),
             Ok(addresses) => match timeout_at(deadline, members::ask(&addresses)).await {
-                Ok(members) if members.iter().all(Member::serving) && without_vote(&members).is_empty() => {
+                Ok(members)
+                    if members.iter().all(|member| member.fault().is_none())
+                        && without_vote(&members).is_empty() =>
+                {
                     let mut out = anstream::stdout().lock();
-                    let plural = if members.len() == 1 { "node serves" } else { "nodes serve" };
-                    writeln!(out, "{} {plural}", members.len())?;
+                    let serving = members.iter().filter(|member| member.serving()).count();
+                    let plural = if serving == 1 { "node serves" } else { "nodes serve" };
+                    writeln!(out, "{serving} {plural}")?;
                     return Ok(ExitCode::SUCCESS);
                 }
                 Ok(members) => Ok(members),

@@ -42,7 +42,7 @@ pub(super) struct RouteFlags {
     #[arg(long, value_name = "URL")]
     proxy: Option<String>,
 
-    /// Always on
+    /// Has no effect, since Nagle's algorithm is always disabled
     #[arg(long, hide = true)]
     nodelay: bool,
 

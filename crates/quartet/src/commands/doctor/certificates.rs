@@ -1,4 +1,4 @@
-//! Checks whether certificates, keys, authorities and revocation lists can be used, and for how long.
+//! Checks whether certificates, keys, CAs and revocation lists can be used, and for how long.
 
 use quartet_node::configuration::Config;
 use quartet_node::edge::tls::{self, TlsConfigs};

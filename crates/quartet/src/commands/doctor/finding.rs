@@ -11,7 +11,7 @@ use crate::commands::style::{BAD, GOOD, WARNING};
 pub(super) enum Severity {
     /// All is well.
     Good,
-    /// It cannot be found out on this machine.
+    /// The check cannot be made on this machine.
     Unknown,
     /// A node runs, but not as well as it could.
     Poor,

@@ -11,7 +11,7 @@ use tokio::time::timeout;
 
 use super::finding::{Finding, Severity};
 
-/// Checks all of them at once.
+/// Checks all peers at once.
 pub(super) async fn check(config: &Config) -> Vec<Finding> {
     // A fault of this node's certificate has been reported by another check.
     let own = address::of(config).ok();
@@ -51,7 +51,7 @@ fn remedy(error: &Error) -> &'static str {
         Error::Refused(_) => "start it: a new cluster is formed when all seeds answer",
         Error::Silent(..) => "open its port in the firewalls between the two machines",
         Error::Tls(_) | Error::NoTls(_) | Error::Untrusted(..) | Error::CertificateRefused(..) => {
-            "give all nodes certificates of one authority, or none"
+            "give all nodes certificates of one CA, or none"
         }
         _ => "check whether a quartet node of this release listens there",
     }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   one node:   DIR/quartet.toml, passwords, access-list, tls/, link-secrets/, state.backup
-//!   with hosts: DIR/node-1/ … each the same with its certificate; state.backup in the first; DIR/certs/ has their authority
+//!   with hosts: DIR/node-1/ … each the same with its certificate; state.backup in the first; DIR/certs/ has their CA
 //! ```
 
 use std::collections::BTreeSet;
@@ -11,7 +11,7 @@ use std::io::{self, BufWriter, Write};
 use std::os::unix::fs::{DirBuilderExt, symlink};
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, ensure};
+use anyhow::Context;
 use quartet_broker::{SecretEdit, SecretHash};
 use quartet_import::{CLUSTER_AUTHORITY, Installation, Node, Note};
 use quartet_node::authentication::password_hash::PasswordHash;
@@ -37,7 +37,7 @@ const INSTALLED_DATA: &str = "/var/lib/quartet";
 /// The directory of the configuration in the container image.
 const IMAGE_CONFIGURATION: &str = "/etc/quartet/config";
 
-/// Days that the certificates of the nodes and their authority are valid.
+/// Days that the certificates of the nodes and their CA are valid.
 const DAYS: u32 = 3650;
 
 /// What an import has written.
@@ -62,15 +62,6 @@ pub(super) struct Written {
     /// Why a node would not start.
     pub(super) faults: Vec<String>,
     pub(super) warnings: Vec<String>,
-}
-
-pub(crate) fn check_unused(directory: &Path) -> anyhow::Result<()> {
-    ensure!(
-        !directory.exists() || fs::read_dir(directory).is_ok_and(|mut entries| entries.next().is_none()),
-        "{} exists, and nothing is written over; remove it, or name a new directory with --into DIR",
-        directory.display()
-    );
-    Ok(())
 }
 
 pub(super) fn write(
@@ -149,7 +140,7 @@ pub(super) fn write(
     Ok(Written { notes: installation.notes, ..written })
 }
 
-/// Makes an authority, and a certificate for each node that other machines reach.
+/// Makes a CA, and a certificate for each node that other machines reach.
 fn certify(written: &Written) -> anyhow::Result<()> {
     if written.nodes.iter().all(|(node, _)| node.host.is_none()) {
         return Ok(());

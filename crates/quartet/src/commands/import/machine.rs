@@ -20,7 +20,7 @@ pub(super) fn open(path: &Path) -> Result<File, String> {
 fn unreadable(path: &Path, error: &io::Error) -> String {
     let why = match error.kind() {
         ErrorKind::NotFound => {
-            "there is no such file; mend the path, or put a copy beside the configuration".to_owned()
+            "there is no such file; fix the path, or put a copy beside the configuration".to_owned()
         }
         ErrorKind::PermissionDenied => {
             format!("user {} may not read it; write sudo before the command", ownership::this_user())

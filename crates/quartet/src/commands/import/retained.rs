@@ -22,8 +22,8 @@ pub(super) const FLAGS: [&str; 8] =
 
 #[derive(Args, Debug)]
 pub(super) struct Flags {
-    /// The old broker, as mqtt://USER@HOST:PORT, or with mqtts, ws or wss. The TLS flags are for it, and the password may be
-    /// in QUARTET_FROM_PASSWORD
+    /// The old broker, as mqtt://USER@HOST:PORT, or with mqtts, ws or wss. The TLS flags apply to this broker, and the password may be in
+    /// QUARTET_FROM_PASSWORD
     #[arg(long, value_name = "URL", help_heading = HEADING)]
     from: Option<String>,
 
@@ -39,7 +39,7 @@ pub(super) struct Flags {
     #[arg(long, help_heading = HEADING)]
     replace: bool,
 
-    /// A broker that sends nothing for so many seconds has sent all; raise it for a slow line
+    /// Assume that a broker has sent all retained messages after this many seconds of silence; raise it for a slow network
     #[arg(long, value_name = "SECONDS", default_value_t = 2, value_parser = parse_quiet, help_heading = HEADING)]
     quiet: u64,
 

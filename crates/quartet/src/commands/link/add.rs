@@ -12,7 +12,7 @@ use super::definition::DefinitionFlags;
 const FIRST_ATTEMPT: Duration = Duration::from_secs(15);
 const POLL: Duration = Duration::from_millis(50);
 
-/// Add a link, which carries all messages that match its filters from now on
+/// Add a link, which forwards all messages that match its filters from now on
 ///
 /// One node runs the link, and another takes over if it dies. PostgreSQL and Kafka get each message
 /// exactly once, another broker at the message's QoS, an HTTP server at least once.
@@ -21,7 +21,7 @@ const POLL: Duration = Duration::from_millis(50);
 /// position, time, or an expression of jq such as .air["PM2.5"]. A TEMPLATE is text with {FIELD}s.
 /// A SECRET is a name: each node reads QUARTET_SECRET_NAME, or the file NAME in links.secrets.
 ///
-/// Exit codes: 0 added, also if the target cannot be used yet; 1 not added.
+/// Exit codes: 0 added, even if the target cannot be used yet; 1 not added.
 ///
 /// Examples:
 ///   quartet link add readings --filter 'plant/#' --to postgresql://app@db/plant --password-secret db
@@ -33,7 +33,7 @@ const POLL: Duration = Duration::from_millis(50);
 #[derive(Args, Debug)]
 #[command(verbatim_doc_comment, group = ArgGroup::new("where_to").args(["to", "from"]).required(true))]
 pub(crate) struct Arguments {
-    /// Replace the definition if the link exists; its waiting messages and its position stay
+    /// Replace the definition if the link exists; its queued messages and its position are kept
     #[arg(long)]
     replace: bool,
 

@@ -1,16 +1,18 @@
 //! The flags that define a link.
 
+use std::time::Duration;
+
 use anyhow::anyhow;
 use clap::Args;
 use quartet_link::{LinkDefinition, LinkPlan};
 
 #[derive(Args, Debug)]
 pub(super) struct DefinitionFlags {
-    /// The target: postgresql://, kafka://, kafkas://, mqtt://, mqtts://, ws://, wss://, http://, https://, or local:// for topics here
+    /// Target URL: postgresql://, kafka://, kafkas://, mqtt://, mqtts://, ws://, wss://, http://, https://, or local:// for this cluster
     #[arg(long, value_name = "URL")]
     to: Option<String>,
 
-    /// In place of --to: a Kafka whose records are published here
+    /// Instead of --to: URL of a Kafka cluster whose records the link publishes in this cluster
     #[arg(long, value_name = "URL")]
     from: Option<String>,
 
@@ -18,57 +20,63 @@ pub(super) struct DefinitionFlags {
     #[arg(long)]
     filter: Vec<String>,
 
-    /// Take them from this stream, beginning in the past
+    /// Read the messages from this stream, including its history
     #[arg(long, value_name = "NAME")]
     stream: Option<String>,
-    /// Where in that stream: earliest (the default), position:N, last:N, 1h, or 2027-03-31T18:00:00Z
+    /// Where to start in the stream: earliest (the default), position:N, last:N, 1h, or 2027-03-31T18:00:00Z
     #[arg(long, value_name = "START")]
     since: Option<String>,
-    /// Carry only messages for which this is true, as in '.celsius > 90'
+    /// Payload decoder: sparkplug forwards each Sparkplug B metric separately, with the name and type from its birth message
+    #[arg(long, value_name = "FORMAT")]
+    decode: Option<String>,
+    /// Forward only messages for which this jq expression is true, such as '.celsius > 90'
     #[arg(long = "where", value_name = "JQ")]
     condition: Option<String>,
 
-    /// Carry each element of this array on its own, as in .readings
+    /// Forward each element of this array separately; a jq expression such as .readings
     #[arg(long, value_name = "JQ")]
     each: Option<String>,
 
-    /// Send this in place of the payload, as in '{topic: $topic, celsius}'
+    /// Send the result of this jq expression instead of the payload, such as '{topic: $topic, celsius}'
     #[arg(long, value_name = "JQ")]
     body: Option<String>,
 
-    /// With local:// or --from: the topic on which messages are published here
+    /// With local:// or --from: the topic on which messages are published in this cluster
     #[arg(long, value_name = "TEMPLATE")]
     topic: Option<String>,
 
-    /// Most messages in one transaction or request; by default 4096, for PostgreSQL 1024, for HTTP 100
+    /// Maximum messages per transaction or request; by default 4096, for PostgreSQL 1024, for local:// and --from 256, for HTTP 100
     #[arg(long, value_name = "COUNT")]
     batch: Option<u16>,
+    /// How long to wait for a batch to fill, such as 1s; at most 20s
+    #[arg(long, value_name = "TIME", value_parser = quartet_units::parse_duration)]
+    linger: Option<Duration>,
 
     /// TABLE or SCHEMA.TABLE, created if it is missing; by default the link's name
     #[arg(long, help_heading = "PostgreSQL")]
     table: Option<String>,
 
-    /// A further column, as in celsius:numeric=json.temperature; may be repeated
+    /// An additional column, such as celsius:numeric=json.temperature; may be repeated
     #[arg(long, value_name = "NAME[:TYPE]=FIELD", help_heading = "PostgreSQL")]
     column: Vec<String>,
 
-    /// Keep only the latest row for each value of these columns, with commas between them
+    /// Keep only the latest row for each value of these comma-separated key columns
     #[arg(long, value_name = "KEY", help_heading = "PostgreSQL")]
     upsert: Vec<String>,
 
-    /// The zone of times that name none, as in Europe/Berlin; by default the database's
+    /// Time zone for timestamps that have none, such as Europe/Berlin; by default the database's
     #[arg(long, value_name = "ZONE", help_heading = "PostgreSQL")]
     time_zone: Option<String>,
 
-    /// The topic; by default the link's name. With --from: the topics to read, with commas between them
+    /// Kafka topic to write to; by default the link's name. With --from: the comma-separated topics to read
     #[arg(long, value_name = "TEMPLATE", help_heading = "Kafka")]
     kafka_topic: Option<String>,
 
-    /// The key, which chooses the partition; by default {topic}
+    /// Record key, which chooses the partition; by default {topic}
     #[arg(long, value_name = "TEMPLATE", help_heading = "Kafka")]
     kafka_key: Option<String>,
 
-    /// gzip, snappy, lz4 or zstd; by default none
+    /// Compression codec: gzip, snappy, lz4 or zstd; by default none
     #[arg(long, value_name = "CODEC", help_heading = "Kafka")]
     kafka_compression: Option<String>,
 
@@ -76,7 +84,7 @@ pub(super) struct DefinitionFlags {
     #[arg(long, help_heading = "Kafka")]
     kafka_tombstones: bool,
 
-    /// Write all but letters and digits of a field as -XX in the topic, so that no two values share one
+    /// In the fields of the Kafka topic, escape every byte except letters and digits as -XX, so that different values get different topics
     #[arg(long, help_heading = "Kafka")]
     kafka_escape: bool,
 
@@ -88,11 +96,11 @@ pub(super) struct DefinitionFlags {
     #[arg(long, value_name = "FILTER", help_heading = "Other brokers")]
     remote_filter: Vec<String>,
 
-    /// The beginning of topics here, which the other broker does not see
+    /// Topic prefix in this cluster; it is removed from outgoing messages and added to incoming ones
     #[arg(long, value_name = "PREFIX", help_heading = "Other brokers")]
     local_prefix: Option<String>,
 
-    /// The beginning of topics there, which this cluster does not see
+    /// Topic prefix at the other broker; it is added to outgoing messages and removed from incoming ones
     #[arg(long, value_name = "PREFIX", help_heading = "Other brokers")]
     remote_prefix: Option<String>,
 
@@ -100,47 +108,47 @@ pub(super) struct DefinitionFlags {
     #[arg(long, value_name = "ID", help_heading = "Other brokers")]
     client_id: Option<String>,
 
-    /// The highest QoS; the brokers of AWS and Azure need 1
+    /// Maximum QoS of forwarded messages; the brokers of AWS and Azure need 1
     #[arg(long, value_name = "QOS", help_heading = "Other brokers")]
     maximum_qos: Option<u8>,
 
-    /// Send no message with RETAIN
+    /// Clear the RETAIN flag of outgoing messages
     #[arg(long, help_heading = "Other brokers")]
     no_retain: bool,
 
-    /// A topic at the other broker that has 1 while the link is connected, and otherwise 0
+    /// Topic at the other broker that is set to 1 while the link is connected, and to 0 otherwise
     #[arg(long, value_name = "TOPIC", help_heading = "Other brokers")]
     state_topic: Option<String>,
 
-    /// The protocol that TLS names, as in x-amzn-mqtt-ca
+    /// Application protocol to request in the TLS handshake (ALPN), such as x-amzn-mqtt-ca
     #[arg(long, value_name = "PROTOCOL", help_heading = "Other brokers")]
     alpn: Option<String>,
 
-    /// Accept a certificate of --authority-secret for any host
+    /// Do not check the host name in the broker's certificate; it must still be signed by a CA of --authority-secret
     #[arg(long, help_heading = "Other brokers")]
     no_host_check: bool,
 
-    /// batch: many messages as JSON; single: one for each request, the default with --body or fields; lines: one on each line
+    /// Request format: batch (many messages as JSON), single (one per request; the default with --body or fields) or lines (one per line)
     #[arg(long, help_heading = "HTTP")]
     format: Option<String>,
 
-    /// POST (the default), PUT, PATCH, DELETE or GET
+    /// HTTP method: POST (the default), PUT, PATCH, DELETE or GET
     #[arg(long, help_heading = "HTTP")]
     method: Option<String>,
 
-    /// The type of the body
+    /// Content type of the request body
     #[arg(long, value_name = "TYPE", help_heading = "HTTP")]
     content_type: Option<String>,
 
-    /// A header; may be repeated
+    /// A request header; may be repeated
     #[arg(long, value_name = "HEADER=TEMPLATE", help_heading = "HTTP")]
     header: Vec<String>,
 
-    /// A header whose value is a secret; may be repeated
+    /// A request header whose value is a secret; may be repeated
     #[arg(long, value_name = "HEADER=SECRET", help_heading = "HTTP")]
     header_secret: Vec<String>,
 
-    /// The whole URL, if it has a key; --to then names only its host
+    /// The full URL, for URLs that contain a credential; --to then names only the host
     #[arg(long, value_name = "SECRET", help_heading = "HTTP")]
     url_secret: Option<String>,
 
@@ -148,15 +156,15 @@ pub(super) struct DefinitionFlags {
     #[arg(long, value_name = "SECRET", help_heading = "Secrets")]
     password_secret: Option<String>,
 
-    /// The authorities (PEM) for the target's certificate; by default those of the node's machine
+    /// The CAs (PEM) for the target's certificate; by default those of the node's machine
     #[arg(long, value_name = "SECRET", help_heading = "Secrets")]
     authority_secret: Option<String>,
 
-    /// A certificate (PEM) that the link shows to the target
+    /// Client certificate (PEM) that the link presents to the target
     #[arg(long, value_name = "SECRET", help_heading = "Secrets")]
     certificate_secret: Option<String>,
 
-    /// The key (PEM) of that certificate
+    /// Private key (PEM) of the client certificate
     #[arg(long, value_name = "SECRET", help_heading = "Secrets")]
     key_secret: Option<String>,
 }
@@ -174,6 +182,8 @@ impl DefinitionFlags {
             body: self.body,
             topic: self.topic,
             batch: self.batch,
+            linger: self.linger.map(|linger| format!("{}ms", linger.as_millis())),
+            decode: self.decode,
             table: self.table,
             columns: self.column,
             upsert: self.upsert,
@@ -212,7 +222,7 @@ impl DefinitionFlags {
     }
 }
 
-/// It is checked here too, so that a password in the URL does not leave this machine.
+/// Checks a definition before it is sent to a node, so that a password in the URL does not leave this machine.
 pub(super) fn check(name: &str, definition: LinkDefinition) -> anyhow::Result<LinkDefinition> {
     let plan = LinkDefinition::from_json(&definition.to_json()).and_then(|read| LinkPlan::new(name, read));
     plan.map(|plan| plan.definition).map_err(|why| anyhow!(why))

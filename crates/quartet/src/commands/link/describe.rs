@@ -39,14 +39,16 @@ pub(super) fn list(links: &[Link]) -> String {
         ]);
     }
     let errors = links.iter().filter_map(|link| Some(format!("\n{}, {}", link.name, last_error(link)?)));
-    let kept = links.iter().filter(|link| link.set_aside > 0).map(|link| {
+    let kept = links.iter().filter(|link| link.dead_letters > 0).map(|link| {
         format!(
             "\n{0} keeps {1}; see quartet link refused {0}",
             link.name,
-            words::count(link.set_aside, "refused message")
+            words::count(link.dead_letters, "refused message")
         )
     });
-    format!("{table}{}", errors.chain(kept).collect::<String>())
+    let lost =
+        links.iter().filter_map(|link| Some(format!("\n{}, lost: {}", link.name, escaped(&loss(link)?))));
+    format!("{table}{}", errors.chain(kept).chain(lost).collect::<String>())
 }
 
 /// One line for each fact.
@@ -79,12 +81,16 @@ pub(super) fn details(link: &Link) -> String {
         ("rate", rate(link)),
         ("dropped", format!("{} (by its full queue)", link.dropped)),
         ("refused", format!("{} (by the target, since its node took it)", link.refused)),
-        ("set aside", format!("{} (kept; see quartet link refused)", link.set_aside)),
+        ("set aside", format!("{} (kept; see quartet link refused)", link.dead_letters)),
         ("expired", format!("{} (in its queue)", link.expired)),
         ("filtered", format!("{} (by its definition, since its node took it)", link.filtered)),
         ("last error", last_error(link).unwrap_or_else(|| "-".to_owned())),
     ];
     text.extend(facts.iter().map(|(name, fact)| line(name, fact)));
+    text.extend(loss(link).map(|loss| line("lost", &loss)));
+    text.extend(link.stands_at.as_ref().map(|at| {
+        line("stands at", &format!("offset {} in partition {} of {}", at.offset, at.partition, at.topic))
+    }));
     text.extend(link.limits.as_ref().map(|limits| line("limits", &describe::limits(limits))));
     text
 }
@@ -111,4 +117,9 @@ fn rate(link: &Link) -> String {
 
 fn last_error(link: &Link) -> Option<String> {
     Some(format!("{} ago: {}", words::span(link.last_error_milliseconds_ago?), escaped(link.last_error())))
+}
+
+fn loss(link: &Link) -> Option<String> {
+    let count = if link.lost > 0 { link.lost.to_string() } else { "unknown".to_owned() };
+    Some(format!("{count} ({}; see quartet link dismiss)", link.last_loss.as_ref()?))
 }

@@ -17,7 +17,7 @@ const PAGE: u64 = 1000;
 /// Characters of a payload in a line for people.
 const SHOWN: usize = 80;
 
-/// List the messages that a link has set aside, the oldest first
+/// List a link's dead letters (messages that it could not deliver), oldest first
 ///
 /// With --json each line is one message, with the first 1,024 bytes of its payload.
 ///
@@ -30,15 +30,15 @@ const SHOWN: usize = 80;
 #[derive(Args, Debug)]
 #[command(verbatim_doc_comment)]
 pub(crate) struct Arguments {
-    /// List so many
+    /// Maximum number of dead letters to list
     #[arg(long, value_name = "COUNT", default_value_t = 20)]
     limit: u64,
 
-    /// List all
+    /// List all dead letters
     #[arg(long, conflicts_with = "limit")]
     all: bool,
 
-    /// Drop them all for good
+    /// Permanently delete all dead letters of the link
     #[arg(long, conflicts_with_all = ["limit", "all"])]
     clear: bool,
 
@@ -46,7 +46,7 @@ pub(crate) struct Arguments {
     link: NamedLink,
 }
 
-/// Prints each page when it comes. Returns the last words.
+/// Prints each page when it comes. Returns the closing line.
 pub(super) async fn run(Arguments { limit, all, clear, link }: Arguments) -> anyhow::Result<String> {
     let (name, is_json) = (&link.name, link.flags.json);
     if clear {

@@ -13,10 +13,11 @@ use crate::commands::table::escaped;
 
 /// Check a link's target, and show what a message would become; nothing is written
 ///
-/// With --to or --from, these flags define the link, and it need not exist. With only some flags,
-/// they replace those of the link for this test. A node connects to the target, with its secrets.
+/// With --to or --from, the flags define the whole link, which need not exist. Otherwise they override the
+/// options of the existing link for this test. One of the nodes connects to the target, using that node's
+/// secrets.
 ///
-/// Exit codes: 0 the target works, and the message would not be set aside; 1 otherwise.
+/// Exit codes: 0 the target works, and the message would not become a dead letter; 1 otherwise.
 ///
 /// Examples:
 ///   quartet link test readings
@@ -28,19 +29,19 @@ pub(crate) struct Arguments {
     #[arg(short = 't', long, value_name = "TOPIC")]
     message_topic: Option<String>,
 
-    /// Its payload
+    /// The payload of the message
     #[arg(short = 'm', long, value_name = "TEXT", requires = "message_topic", allow_hyphen_values = true)]
     message: Option<String>,
 
-    /// One of its user properties; may be repeated
+    /// A user property of the message; may be repeated
     #[arg(long, value_name = "NAME=VALUE", requires = "message_topic")]
     message_property: Vec<String>,
 
-    /// The client id of its publisher
+    /// The client id of the message's publisher
     #[arg(long, value_name = "ID", requires = "message_topic")]
     message_client: Option<String>,
 
-    /// The user of its publisher
+    /// The user of the message's publisher
     #[arg(long, value_name = "USER", requires = "message_topic")]
     message_user: Option<String>,
 
@@ -92,7 +93,7 @@ fn describe(tested: &LinkTested, has_message: bool) -> String {
         _ if !has_message => return target,
         _ if !tested.matches_filters => "matches no filter of the link".to_owned(),
         (Some(why), _) => format!("would be set aside: {}", escaped(why)),
-        (None, []) => "is left out by --where or --each".to_owned(),
+        (None, []) => "is left out by --where, --each or --body".to_owned(),
         (None, outputs) => {
             format!("becomes\n{}", outputs.iter().map(Value::to_string).collect::<Vec<_>>().join("\n"))
         }

@@ -21,7 +21,7 @@ pub(super) fn describe(command: &ClusterCommand) -> String {
         }
         ClusterCommand::AdvanceTime(_) => "· the time advances".to_owned(),
         ClusterCommand::Configure(_) => "· new settings".to_owned(),
-        ClusterCommand::Upgrade(upgrade) => format!("· behaviour {}", upgrade.behaviour),
+        ClusterCommand::Upgrade(upgrade) => format!("· behaviour {}", upgrade.cluster_version),
         ClusterCommand::VoteDigest(vote) => {
             format!("· node {} reports digest {:016x} of entry {}", vote.node.0, vote.digest, vote.index.0)
         }

@@ -32,7 +32,7 @@ pub(crate) struct Arguments {
     #[command(flatten)]
     source: LogSource,
 
-    /// Begin with this entry, or at this time in UTC, as 14:02 or 2026-12-18T14:02:05
+    /// Begin with this entry, or at this time in UTC, such as 14:02 or 2026-12-18T14:02:05
     #[arg(long, value_name = "INDEX|TIME", value_parser = LogPoint::parse)]
     from: Option<LogPoint>,
 
@@ -40,7 +40,7 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "INDEX|TIME", value_parser = LogPoint::parse)]
     to: Option<LogPoint>,
 
-    /// Only commands of this client, through all of its connections, and the ends of the nodes it was connected to
+    /// Only this client's commands, across all its connections, and the stops or failures of the nodes it was connected to
     #[arg(long, value_name = "CLIENT_ID")]
     client: Option<String>,
 

@@ -83,7 +83,9 @@ fn of_cluster(command: &ClusterCommand) -> Value {
         ClusterCommand::NodeDown(down) => of_node("node-down", down.origin),
         ClusterCommand::AdvanceTime(_) => json!({ "kind": "advance-time" }),
         ClusterCommand::Configure(_) => json!({ "kind": "configure" }),
-        ClusterCommand::Upgrade(upgrade) => json!({ "kind": "upgrade", "behaviour": upgrade.behaviour }),
+        ClusterCommand::Upgrade(upgrade) => {
+            json!({ "kind": "upgrade", "behaviour": upgrade.cluster_version })
+        }
         ClusterCommand::VoteDigest(vote) => json!({
             "kind": "vote-digest", "node_id": vote.node.0, "of": vote.index.0, "digest": digest(vote.digest),
         }),
@@ -183,6 +185,7 @@ pub(super) fn sent(packet: &ServerPacket, content: Option<&Message>, payloads: b
         ServerPacket::Deferred { publish, .. } => {
             json!({ "kind": "deferred", "packet_id": id(publish.packet_id) })
         }
+        ServerPacket::FreeId(of) => answer("to-client-pubrel", of, &ReasonCode::Success),
         ServerPacket::Replaying => json!({ "kind": "written" }),
     }
 }

@@ -135,7 +135,7 @@ impl LogLine {
                 (text, json::sent(packet, message, payloads))
             }
             ConnectionAction::Closed(reason) => {
-                let why = quartet_connection::Ending::Closed(*reason).to_string();
+                let why = quartet_connection::DisconnectReason::Closed(*reason).to_string();
                 (format!("→ closed: {why}"), json!({ "kind": "closed", "why": why }))
             }
         };

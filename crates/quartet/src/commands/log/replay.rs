@@ -16,13 +16,13 @@ use crate::commands::style::FAINT;
 
 /// Show the state right after an entry, and the effects of that entry
 ///
-/// The command loads the newest checkpoint on the disk, and applies the log behind it as the nodes did.
-/// It changes nothing, and the node may run. It prints the commands of the last entry, the packets that
-/// they sent to clients (→), and then the state. With --client it shows this client's session and open
-/// handshakes, as session show does. With --from it prints every entry from there on; together with
-/// --client that is a trace of what the client sent and received.
+/// The command loads the newest checkpoint on the disk, and applies the later log entries as the nodes did.
+/// It changes nothing, and the node may run. It prints the commands of the last entry, the packets that they
+/// sent to clients (→), and then the state. With --client it shows this client's session and open handshakes,
+/// as session show does. With --from it prints every entry from there on; together with --client that is a
+/// trace of what the client sent and received.
 ///
-/// The term counts elections of a leader. The behaviour is the version of the rules that all nodes follow.
+/// The term counts leader elections. In the output, "behaviour" is the cluster version.
 ///
 /// Exit codes: 0 shown; 1 this disk does not have what is needed; the error says why.
 ///

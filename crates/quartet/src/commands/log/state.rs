@@ -25,7 +25,7 @@ pub(super) struct ReplayedState {
     time: Timestamp,
     /// Whether the disk does not show that the entry is committed.
     is_open: bool,
-    behaviour: u16,
+    cluster_version: u16,
     digest: u64,
     /// The digests that nodes found after the same entry.
     votes: Vec<(NodeId, u64)>,
@@ -54,7 +54,7 @@ impl ReplayedState {
             term,
             time: broker.time(),
             is_open: index > look.committed(),
-            behaviour: broker.behaviour(),
+            cluster_version: broker.cluster_version(),
             digest: broker.digest(),
             votes: votes(look, index),
             statistics: broker.statistics(),
@@ -98,7 +98,7 @@ impl ReplayedState {
         let members =
             self.members.iter().map(|member| format!("{} ({})", escaped(&member.name), member.node.0));
         writeln!(text, "members     {}", members.collect::<Vec<_>>().join(", "))?;
-        writeln!(text, "behaviour   {}", self.behaviour)?;
+        writeln!(text, "behaviour   {}", self.cluster_version)?;
         writeln!(text, "digest      {}{}", digest(self.digest), self.voted())?;
         match &self.session {
             None => {}
@@ -140,7 +140,7 @@ impl ReplayedState {
             .map(|(_, session)| session.clone().map(|state| Session { applied: self.index.0, state }));
         json!({
             "kind": "state", "index": self.index.0, "term": self.term, "time": self.time.0,
-            "committed": !self.is_open, "behaviour": self.behaviour, "digest": digest(self.digest),
+            "committed": !self.is_open, "behaviour": self.cluster_version, "digest": digest(self.digest),
             "votes": votes.collect::<Vec<_>>(), "members": members.collect::<Vec<_>>(),
             "sessions": statistics.sessions, "connected": statistics.connected,
             "inflight": statistics.inflight, "unreleased": statistics.unreleased,

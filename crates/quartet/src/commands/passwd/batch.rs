@@ -4,7 +4,7 @@
 //! first password is hashed.
 
 use anyhow::{anyhow, bail, ensure};
-use quartet_access::Lookalike;
+use quartet_acl::Lookalike;
 use quartet_node::authentication::password_file::lines;
 use quartet_node::authentication::password_hash::{PasswordHash, kind};
 

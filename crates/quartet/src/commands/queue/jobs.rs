@@ -24,15 +24,15 @@ pub(crate) struct List {
     /// Begin with this job
     #[arg(long, value_name = "ID")]
     from: Option<String>,
-    /// Most jobs to list
+    /// Maximum number of jobs to list
     #[arg(long, value_name = "COUNT", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=1000))]
     limit: u32,
 }
 
-/// Repeat jobs
+/// Retry jobs
 ///
-/// A failed job goes to the end of the queue. A paused job, or one that an absent worker holds, is
-/// handed out at once. At QoS 2 the first worker may have done it already.
+/// A failed job goes to the end of the queue. A job that waits for a retry, or one that a disconnected worker
+/// holds, is handed out at once. At QoS 2 the first worker may have done it already.
 ///
 /// Examples:
 ///   quartet queue retry orders --failed
@@ -53,7 +53,7 @@ pub(crate) struct Retry {
 pub(crate) struct Purge {
     #[command(flatten)]
     chosen: Chosen,
-    /// All jobs, failed or waiting, but those at connected workers
+    /// All failed and waiting jobs, except those that connected workers hold
     #[arg(long, group = "which")]
     all: bool,
 }
@@ -62,7 +62,7 @@ pub(crate) struct Purge {
 struct Chosen {
     #[command(flatten)]
     queue: Named,
-    /// Jobs as `quartet queue jobs` names them
+    /// Job ids, as shown by `quartet queue jobs`
     #[arg(value_name = "ID", group = "which")]
     ids: Vec<String>,
     /// All failed jobs

@@ -12,7 +12,7 @@ use quartet_node::words;
 use crate::commands::pages;
 use crate::commands::target::Target;
 
-/// Remove the retained message of a topic, or all that match a filter
+/// Delete the retained message of a topic, or all that match a filter
 ///
 /// New subscribers do not get these messages any more; clients that are subscribed already are not
 /// notified. Messages that are published meanwhile stay. Topics that begin with $ are matched only by
@@ -74,7 +74,9 @@ fn messages(count: u64) -> String {
 /// The number of messages that match now.
 async fn count(member: &Member, filter: &str) -> anyhow::Result<u64> {
     let mut found = 0;
-    let ask = async |from| member.ask(ListRetained { filter: filter.to_owned(), from, limit: 0 }).await;
+    let ask = async |from| {
+        member.ask(ListRetained { filter: filter.to_owned(), from, limit: 0, values: false }).await
+    };
     pages::each(ask, |page, _| {
         found += u64::try_from(page.messages.len())?;
         Ok(())

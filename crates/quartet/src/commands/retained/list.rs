@@ -34,8 +34,9 @@ pub(crate) struct Arguments {
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let member = arguments.target.newest().await?;
-    let ask =
-        async |from| member.ask(ListRetained { filter: arguments.filter.clone(), from, limit: 0 }).await;
+    let ask = async |from| {
+        member.ask(ListRetained { filter: arguments.filter.clone(), from, limit: 0, values: false }).await
+    };
     pages::print(ask, arguments.json, table).await?;
     Ok(ExitCode::SUCCESS)
 }

@@ -9,13 +9,13 @@ use quartet_admin::sessions::EndSession;
 
 use crate::commands::target::Target;
 
-/// End a session and remove all it has: subscriptions, queued messages and open handshakes
+/// Delete a session with its subscriptions, queued messages and open handshakes
 ///
 /// The client is disconnected (0x98, administrative action), and its will is published. Messages of
 /// shared subscriptions whose handshake has not begun go to other members. The client may connect
 /// again, with a new session. To keep it out, remove its password or its rights.
 ///
-/// Exit codes: 0 the session has ended on all nodes; 1 there was none, or this was not committed.
+/// Exit codes: 0 the session is deleted on all nodes; 1 there was none, or this was not committed.
 ///
 /// Examples:
 ///   quartet session delete alice

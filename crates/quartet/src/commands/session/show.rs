@@ -18,7 +18,7 @@ use crate::commands::target::Target;
 
 /// Show the session of a client: its connection, subscriptions, queue and open handshakes
 ///
-/// All nodes have the same sessions; the command asks the node that has applied most.
+/// All nodes have the same sessions; the command asks the most up-to-date node.
 ///
 /// Exit codes: 0 there is such a session; 1 there is none, or no node answers.
 ///

@@ -13,7 +13,7 @@ use crate::commands::dialect::wrong_usage;
 
 #[derive(Args, Debug)]
 pub(super) struct HistoryFlags {
-    /// Read from this stream, and then live; -t chooses among its topics
+    /// Replay this stream, then continue with live messages; -t selects among its topics
     #[arg(long, value_name = "NAME", value_parser = parse_name, help_heading = "History")]
     stream: Option<String>,
     /// Begin at: 1h (ago), 2027-03-31T18:00:00Z, earliest, position:N, or last:N of each topic; by default now

@@ -43,6 +43,10 @@ pub(crate) struct Printer {
 }
 
 impl Printer {
+    pub(super) fn has_format(&self) -> bool {
+        self.format.is_some()
+    }
+
     pub(crate) fn print(&self, publish: &Publish, dialect: Dialect, quiet: bool) -> io::Result<()> {
         // Payloads may be any bytes. They are written as they are, not through `anstream`, which would drop colour codes.
         let mut out = io::stdout().lock();

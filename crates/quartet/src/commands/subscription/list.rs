@@ -11,8 +11,8 @@ use crate::commands::target::Target;
 
 /// List all subscriptions by client, or those that match a topic
 ///
-/// Of a shared subscription ($share/…) one member gets each message. The access list may still forbid
-/// that a client receives it.
+/// In a shared subscription ($share/…), each message goes to one member. The ACL may still prevent a listed
+/// client from receiving a message.
 ///
 /// Exit codes: 0 listed; 1 no node answers, or TOPIC is not valid.
 ///
@@ -27,7 +27,7 @@ pub(crate) struct Arguments {
     #[arg(value_name = "TOPIC", default_value = "", hide_default_value = true)]
     topic: String,
 
-    /// Say for each whether the access list lets it receive TOPIC, and by which rule
+    /// Show for each subscription whether the ACL lets its client receive TOPIC, and by which rule
     #[arg(long, requires = "topic")]
     access: bool,
 

@@ -5,7 +5,7 @@ pub(crate) fn escaped(text: &str) -> String {
     with_escapes(text, |_, letter| is_hidden(letter))
 }
 
-/// The same for an id or a topic, which must also differ from one that looks alike.
+/// Escapes an id or a topic, so that it can also be told from one that looks alike.
 pub(crate) fn escaped_name(name: &str) -> String {
     let inner = name.len() - name.trim_start_matches(' ').len()..name.trim_end_matches(' ').len();
     with_escapes(name, |at, letter| match letter {
