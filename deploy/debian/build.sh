@@ -29,7 +29,7 @@ install -D -m 0755 "$binary" "$root/usr/bin/quartet"
 "${strip[@]}" --strip-unneeded "$root/usr/bin/quartet"
 install -D -m 0644 quartet.toml "$root/etc/quartet/quartet.toml"
 install -D -m 0644 sysusers.conf "$root/usr/lib/sysusers.d/quartet.conf"
-install -D -m 0644 ../systemd/quartet.service "$root/lib/systemd/system/quartet.service"
+install -D -m 0644 -t "$root/lib/systemd/system" ../systemd/*
 ../release/manual.py "$root/usr/share/doc/quartet"
 install -D -m 0644 ../../LICENSE "$root/usr/share/doc/quartet/copyright"
 ../release/components.py "$root/usr/bin/quartet" "$root/usr/share/doc/quartet" "${foreign[@]}"

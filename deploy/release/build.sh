@@ -19,7 +19,7 @@ cd "$work"
 dpkg-deb --extract "$package" .
 mv usr "$name"
 mv lib/systemd "$name/lib"
-sed -i 's#=/usr/bin/quartet #=/usr/local/bin/quartet #' "$name/lib/systemd/system/quartet.service"
+sed -i 's#=/usr/bin/quartet #=/usr/local/bin/quartet #' "$name"/lib/systemd/system/*.service
 mv "$name"/share/zsh/{vendor-completions,site-functions}
 mv "$name"/share/doc/quartet/{copyright,LICENSE}
 sed 's#/usr/share/#/usr/local/share/#' etc/quartet/quartet.toml >"$name/share/doc/quartet/one-node.toml"

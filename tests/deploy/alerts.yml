@@ -27,6 +27,23 @@ tests:
       - {alertname: QuartetSlowDisk, eval_time: 20m, exp_alerts: []}
       - {alertname: QuartetMessagesNotQueued, eval_time: 20m, exp_alerts: []}
 
+  - name: a standby is cut off
+    interval: 15s
+    input_series:
+      - {series: 'quartet_serving{job="q", instance="d"}', values: "0x40"}
+      - {series: 'quartet_standby{job="q", instance="d"}', values: "1x40"}
+      - {series: 'quartet_standby_lag_seconds{job="q", instance="a", peer="d"}', values: "0x20 15+15x20"}
+    alert_rule_test:
+      - {alertname: QuartetNodeNotServing, eval_time: 5m, exp_alerts: []}
+      - {alertname: QuartetStandbyBehind, eval_time: 5m, exp_alerts: []}
+      - alertname: QuartetStandbyBehind
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: q, peer: d}
+            exp_annotations:
+              summary: The standby d of the cluster q is behind.
+              description: What it lacks would be lost with the main site. Check its process, its disk and the line to it.
+
   - name: one of three is gone, then the leader too
     interval: 15s
     input_series:
@@ -215,6 +232,20 @@ tests:
             exp_annotations:
               summary: Messages have not reached the target of the link db of the cluster q.
               description: Its queue was full, or the target refused them. See quartet link show.
+
+  - name: a database loses rows, and an operator dismisses that
+    interval: 15s
+    input_series:
+      - {series: 'quartet_link_lost_messages{job="q", instance="a", link="db"}', values: "3x20 0x20"}
+    alert_rule_test:
+      - {alertname: QuartetLinkHasLosses, eval_time: 8m, exp_alerts: []}
+      - alertname: QuartetLinkHasLosses
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: q, link: db}
+            exp_annotations:
+              summary: The target or source of the link db of the cluster q has lost messages.
+              description: quartet link show says which, and quartet link dismiss ends this alert.
 
   - name: a worker is away for a moment, and then for good
     interval: 15s

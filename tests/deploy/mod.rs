@@ -9,7 +9,7 @@
 //! | `release` | tar, sha256sum, the schema of CycloneDX | a bill of materials that fits the program |
 //!
 //! `containers.sh`, for the long runs, builds the image and runs the Compose project. What the manifests do on a Kubernetes is tested in
-//! `tests/kubernetes`, and installing on bare systems in `tests/install`.
+//! `tests/deploy/kubernetes`, and installing on bare systems in `tests/deploy/install`.
 
 mod alerts;
 mod balancers;

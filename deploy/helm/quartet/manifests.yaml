@@ -73,6 +73,19 @@ metadata:
   name: quartet
 value: 1000000
 ---
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  annotations:
+    helm.sh/resource-policy: keep
+  name: quartet-backup
+spec:
+  accessModes:
+  - ReadWriteOnce
+  resources:
+    requests:
+      storage: 80Gi
+---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -220,6 +233,72 @@ spec:
       resources:
         requests:
           storage: 20Gi
+---
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: quartet-backup
+spec:
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    spec:
+      activeDeadlineSeconds: 72000
+      template:
+        metadata:
+          labels:
+            app.kubernetes.io/name: quartet-backup
+        spec:
+          automountServiceAccountToken: false
+          containers:
+          - command:
+            - sh
+            - -c
+            - 'if [ -e tls.crt ]; then set tls.crt tls.key ca.crt; else set quartet-0.pem quartet-0.key authority.pem; fi
+
+              exec quartet backup create /backups --keep "$KEEP" --address quartet-headless:2883 --certificate "$1" --key "$2" --authority "$3"
+
+              '
+            env:
+            - name: KEEP
+              value: '7'
+            image: quartet:0.5.0
+            name: backup
+            resources:
+              requests:
+                cpu: 100m
+                memory: 128Mi
+            securityContext:
+              allowPrivilegeEscalation: false
+              capabilities:
+                drop:
+                - ALL
+              readOnlyRootFilesystem: true
+            volumeMounts:
+            - mountPath: /etc/quartet/cluster
+              name: cluster-certificate
+              readOnly: true
+            - mountPath: /backups
+              name: backups
+            workingDir: /etc/quartet/cluster
+          enableServiceLinks: false
+          restartPolicy: OnFailure
+          securityContext:
+            fsGroup: 10001
+            fsGroupChangePolicy: OnRootMismatch
+            runAsGroup: 10001
+            runAsNonRoot: true
+            runAsUser: 10001
+            seccompProfile:
+              type: RuntimeDefault
+          volumes:
+          - name: cluster-certificate
+            secret:
+              defaultMode: 288
+              secretName: quartet-cluster
+          - name: backups
+            persistentVolumeClaim:
+              claimName: quartet-backup
+  schedule: 0 3 * * *
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -369,8 +448,16 @@ spec:
       annotations:
         description: Its `/readyz?verbose` says why.
         summary: '{{ $labels.instance }} takes no clients.'
-      expr: quartet_serving == 0
+      expr: quartet_serving == 0 unless quartet_standby == 1
       for: 2m
+      labels:
+        severity: warning
+    - alert: QuartetStandbyBehind
+      annotations:
+        description: What it lacks would be lost with the main site. Check its process, its disk and the line to it.
+        summary: The standby {{ $labels.peer }} of the cluster {{ $labels.job }} is behind.
+      expr: max by (job, peer) (quartet_standby_lag_seconds) > 10
+      for: 1m
       labels:
         severity: warning
     - alert: QuartetElectionsRepeat
@@ -501,6 +588,13 @@ spec:
       expr: max by (job, link) (increase(quartet_link_dropped_total[10m]) + increase(quartet_link_refused_total[10m])) > 0
       labels:
         severity: warning
+    - alert: QuartetLinkHasLosses
+      annotations:
+        description: quartet link show says which, and quartet link dismiss ends this alert.
+        summary: The target or source of the link {{ $labels.link }} of the cluster {{ $labels.job }} has lost messages.
+      expr: max by (job, link) (quartet_link_lost_messages) > 0
+      labels:
+        severity: warning
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -525,6 +619,24 @@ spec:
           kubernetes.io/metadata.name: monitoring
     ports:
     - port: http
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: quartet
+  policyTypes:
+  - Ingress
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: quartet-backup
+spec:
+  ingress:
+  - from:
+    - podSelector:
+        matchLabels:
+          app.kubernetes.io/name: quartet-backup
+    ports:
+    - port: cluster
   podSelector:
     matchLabels:
       app.kubernetes.io/name: quartet

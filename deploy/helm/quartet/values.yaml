@@ -1,11 +1,51 @@
 # Changes to ../../kubernetes/production, which has the defaults and their reasons. One cluster for each namespace: names do not depend on
 # the release.
 
-# Pods. Beyond the first three a pod waits until it is added: docs/kubernetes.md.
+# Pods. With 1 the cluster is that pod alone. Beyond the first three a pod waits until it is added: docs/kubernetes.md.
 replicas: 3
 
-# The image with its registry and version; empty: quartet and the chart's own.
-image: ""
+# The image: all of it as one text, or some of its parts. What is left out is quartet with the chart's own version.
+#   image: {registry: registry.example.org, repository: quartet, tag: 0.5.0, digest: "", pullPolicy: IfNotPresent}
+image: null
+imagePullSecrets: []
+
+# The access list (ACL). A change restarts one pod after the other, and replaces the list of the cluster.
+acl: ""
+
+# The name of a secret of yours, with a key for each password or token that links name.
+linkSecrets: ""
+
+# Of the pods, as Kubernetes has them. `affinity` is laid over the rule that gives each pod a machine of its own.
+nodeSelector: {}
+tolerations: []
+affinity: {}
+podAnnotations: {}
+podLabels: {}
+extraEnv: []
+extraEnvFrom: []
+extraVolumes: []
+extraVolumeMounts: []
+
+# Whether each node takes the zone of its pod as its site. Kubernetes gives pods that label from 1.35 on.
+siteFromZone: false
+
+# With a name, the pods also get the token of that service account.
+serviceAccountName: ""
+
+# Laid over those of the manifests.
+podSecurityContext: {}
+securityContext: {}
+
+# Leaves out the ids of user and group, for OpenShift, which assigns them.
+assignedIds: false
+
+# A CronJob, with a volume that `helm uninstall` keeps.
+backup:
+  enabled: false
+  schedule: "0 3 * * *"
+  keep: 7
+  size: 80Gi
+  class: ""
 
 # quartet.toml as a whole; empty: that of ../../kubernetes/production.
 configuration: ""

@@ -35,13 +35,21 @@ spec:
         summary: One more failure, and the cluster {{ $labels.job }} acknowledges nothing.
         description: Bring the missing nodes back, or replace them, before anything is restarted or updated.
     - alert: QuartetNodeNotServing
-      expr: quartet_serving == 0
+      expr: quartet_serving == 0 unless quartet_standby == 1
       for: 2m
       labels:
         severity: warning
       annotations:
         summary: '{{ $labels.instance }} takes no clients.'
         description: Its `/readyz?verbose` says why.
+    - alert: QuartetStandbyBehind
+      expr: max by (job, peer) (quartet_standby_lag_seconds) > 10
+      for: 1m
+      labels:
+        severity: warning
+      annotations:
+        summary: The standby {{ $labels.peer }} of the cluster {{ $labels.job }} is behind.
+        description: What it lacks would be lost with the main site. Check its process, its disk and the line to it.
     - alert: QuartetElectionsRepeat
       expr: delta(max by (job) (quartet_raft_term)[15m:30s]) > 5
       labels:
@@ -170,3 +178,10 @@ spec:
       annotations:
         summary: Messages have not reached the target of the link {{ $labels.link }} of the cluster {{ $labels.job }}.
         description: Its queue was full, or the target refused them. See quartet link show.
+    - alert: QuartetLinkHasLosses
+      expr: max by (job, link) (quartet_link_lost_messages) > 0
+      labels:
+        severity: warning
+      annotations:
+        summary: The target or source of the link {{ $labels.link }} of the cluster {{ $labels.job }} has lost messages.
+        description: quartet link show says which, and quartet link dismiss ends this alert.

@@ -6,7 +6,7 @@ set -euo pipefail
 native=$(realpath "$1")
 work=$(mktemp -d)
 arm64=$work/arm64
-"$(dirname "$0")/../../scripts/arm64.sh" wrap "$2" "$arm64"
+"$(dirname "$0")/../../../scripts/arm64.sh" wrap "$2" "$arm64"
 shift 2
 fail() { echo "quartet: $1; the files are in $work" >&2; exit 1; }
 

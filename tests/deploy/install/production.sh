@@ -4,8 +4,8 @@
 # The machines are containers of systemd-nspawn, on a network of their own. Their system is Debian 12, bootstrapped once into
 # ~/.cache/quartet/systems. All their traffic is recorded, and must not show a secret. It needs root.
 set -euo pipefail
-package=$(realpath "${1:?usage: tests/install/production.sh PACKAGE}")
-cd "$(dirname "$0")/../.."
+package=$(realpath "${1:?usage: tests/deploy/install/production.sh PACKAGE}")
+cd "$(dirname "$0")/../../.."
 system=$HOME/.cache/quartet/systems/debian-12-server
 
 if [ $$ != 1 ]; then

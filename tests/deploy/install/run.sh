@@ -8,10 +8,10 @@
 #
 # Exit codes: 3 if this machine cannot run what was asked for, with the reason; else 0 or 1 as usual.
 set -euo pipefail
-[ -f "${1:-}/SHA256SUMS" ] || { echo "usage: tests/install/run.sh DIRECTORY [SYSTEM…]; \`make release\` makes the directory" >&2; exit 2; }
+[ -f "${1:-}/SHA256SUMS" ] || { echo "usage: tests/deploy/install/run.sh DIRECTORY [SYSTEM…]; \`make release\` makes the directory" >&2; exit 2; }
 files=$(realpath "$1")
 shift
-cd "$(dirname "$0")/../.."
+cd "$(dirname "$0")/../../.."
 cache=$HOME/.cache/quartet/systems
 declare -A suites=([debian-12]=bookworm [debian-13]=trixie [ubuntu-24.04]=noble)
 systems=("$@")
@@ -50,14 +50,14 @@ install_on() { # system, package or archive
   cp -a "$cache/$1" "$root"
   cp -r "$files" "$root/release"
   mkdir "$root/clone"
-  cp --parents README.md docs/install.md tests/install/inside.sh "$root/clone"
+  cp --parents README.md docs/install.md tests/deploy/install/inside.sh "$root/clone"
   # Five minutes end a run that hangs; a good one takes seconds.
   # shellcheck disable=SC2016 # the inner shell expands them
   timeout --foreground --signal=KILL 300 "${isolated[@]}" sh -ec '
     ip link set lo up
     mount --bind "$1" "$1"
     mount -t proc proc "$1/proc"
-    exec env -i HOME=/root PATH=/usr/local/bin:/usr/sbin:/usr/bin chroot "$1" /clone/tests/install/inside.sh "$2"
+    exec env -i HOME=/root PATH=/usr/local/bin:/usr/sbin:/usr/bin chroot "$1" /clone/tests/deploy/install/inside.sh "$2"
   ' sh "$root" "$2" </dev/null | sed "s/^/$1, $2: /"
   rm -rf --one-file-system "$root"
 }

@@ -14,7 +14,7 @@ import pathlib
 import re
 import subprocess
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
+ROOT = pathlib.Path(__file__).resolve().parents[3]
 PAGE = ROOT / "docs/kubernetes.md"
 
 # The longest that a section may take on a loaded machine: seconds.

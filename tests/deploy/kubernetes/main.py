@@ -204,6 +204,8 @@ def chart(story):
     guide.follow("Without cert-manager")
     guide.follow("With Helm")
     story.clients(story.home / "certs/authority.pem")
+    story.step("service accounts, an ACL and the job for backups")
+    guide.follow("Service accounts as clients")
     story.judged()
 
 

@@ -9,7 +9,7 @@
 # Everything happens in namespaces of its own, so it meets nothing that runs here, and the kernel ends it with its first process. It needs
 # root, since kubelet and containerd do.
 set -euo pipefail
-QUARTET_BIN=$(realpath "${QUARTET_BIN:-${CARGO_TARGET_DIR:-$(dirname "$0")/../../target}/debug/quartet}")
+QUARTET_BIN=$(realpath "${QUARTET_BIN:-${CARGO_TARGET_DIR:-$(dirname "$0")/../../../target}/debug/quartet}")
 export QUARTET_BIN
 cd "$(dirname "$0")"
 
@@ -26,7 +26,7 @@ refused=$("${new[@]}" ip link add machines type bridge 2>&1) || {
 packages=(iproute2 nftables openssl python3-venv)
 dpkg -s "${packages[@]}" >/dev/null 2>&1 || { apt-get update -qq && apt-get install -y -qq --no-install-recommends "${packages[@]}" >/dev/null; }
 programs=$(./setup.sh)
-python=$(../clients/setup.sh python)
+python=$(../../clients/setup.sh python)
 
 directory=$(mktemp -d "${programs%/*}/run-XXXXXX")
 cgroup=quartet-${directory##*-}

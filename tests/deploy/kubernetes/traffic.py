@@ -21,6 +21,9 @@ KEEP_ALIVE = 5
 # Seconds until messages pass again after an act, on a loaded machine.
 SOON = 90
 
+# A wait of more seconds is printed with its parts.
+EXPLAINED = 3
+
 
 def connected(name, service):
     """A client that keeps its session and comes back by itself."""
@@ -40,10 +43,17 @@ class Publisher:
         self.client = connected(name, service)
         self.client.on_publish = self.complete
         self.client.on_disconnect = self.lost
+        self.events = collections.deque(maxlen=50)
+        self.client.on_pre_connect = lambda *_: self.note("dials")
+        self.client.on_connect_fail = lambda *_: self.note("no TCP or TLS")
+        self.client.on_connect = lambda *_: self.note("CONNACK")
         self.client.connect_async(service.host, service.port, keepalive=KEEP_ALIVE)
         self.client.loop_start()
         self.thread = threading.Thread(target=self.work, daemon=True)
         self.thread.start()
+
+    def note(self, what):
+        self.events.append((time.monotonic(), what))
 
     def complete(self, _client, _data, mid, *_):
         with self.change:
@@ -52,13 +62,18 @@ class Publisher:
     def settle(self, mid, now):
         """Called at PUBLISH and at PUBCOMP: the second of both ends a wait. A PUBCOMP can be told before `publish` has returned."""
         if mid in self.open:
-            self.longest = max(self.longest, abs(now - self.open.pop(mid)))
+            since = self.open.pop(mid)
+            if now - since > max(EXPLAINED, self.longest + 1):
+                events = ", ".join(f"{at - since:.1f} s {what}" for at, what in [*self.events, (now, "PUBCOMP")] if at > since)
+                print(f"{self.topic} after a PUBLISH: {events}", flush=True)
+            self.longest = max(self.longest, abs(now - since))
             self.settling = self.settling and bool(self.open)
             self.change.notify_all()
         else:
             self.open[mid] = now
 
     def lost(self, *_):
+        self.note("connection lost")
         with self.change:
             self.reconnects += 1
             # The library would send what is published now before what it still holds.

@@ -2,6 +2,7 @@
 
 import sys
 
+import chart_values
 import composed
 import made
 import observed
@@ -11,7 +12,7 @@ import rules
 import schemas
 import planted_faults
 
-faults = [*made.faults(), *observed.faults(), *composed.faults(), *released.faults()]
+faults = [*made.faults(), *observed.faults(), *composed.faults(), *released.faults(), *chart_values.faults()]
 renderings = rendered.everything()
 for name, documents in renderings.items():
     faults += [f"{name}: {fault}" for fault in (*schemas.faults(documents), *rules.faults(documents))]

@@ -27,7 +27,7 @@ def alerts():
 def chart():
     """The manifests under the chart's values: all but the dashboard, which is Grafana's own file."""
     documents = rendered.kustomized(
-        rendered.KUBERNETES / "production", rendered.KUBERNETES / "tls", rendered.KUBERNETES / "monitoring"
+        rendered.KUBERNETES / "production", rendered.KUBERNETES / "tls", rendered.KUBERNETES / "monitoring", rendered.KUBERNETES / "backup"
     )
     kept = [document for document in documents if document["metadata"]["name"] != "quartet-dashboard"]
     return HEAD.format("deploy/kubernetes") + yaml.safe_dump_all(kept, sort_keys=False, width=140)

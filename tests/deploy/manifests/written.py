@@ -25,7 +25,8 @@ with tempfile.TemporaryDirectory() as name:
         faults.append(f"the image is {container['image']}")
     if {mount["name"] for mount in container["volumeMounts"]} != {"data", *(volume["name"] for volume in pod["volumes"])}:
         faults.append("volumes and their mounts differ")
-    for volume in pod["volumes"]:
+    # The operator creates the secret of links, so it must be optional.
+    for volume in (volume for volume in pod["volumes"] if not volume.get("secret", {}).get("optional")):
         if "secret" in volume:
             if "authority.key" in documents.the("Secret", volume["secret"]["secretName"])["data"]:
                 faults.append("the pods get the key of the CA")
