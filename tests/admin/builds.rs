@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use quartet_tests::{Connect, LIMIT, Subscriber, Version, quartet_binary, story, until};
 use tokio::process::Command;
 
-use crate::backlog_operator::{SHORT_HEADS, leave, one_node, publish_many};
+use crate::storage::backlog_operator::{SHORT_HEADS, leave, one_node, publish_many};
 
 #[test]
 fn only_the_quick_build_says_so_in_its_version_and_in_a_benchmark() -> Result<()> {

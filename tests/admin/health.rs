@@ -11,8 +11,8 @@ use serde_json::Value;
 const ANN: &str = "ann:$6$c2FsdA==$E491yrR9AdCoE7rbOPYS3EZgSuZpVE65AD9xko08s6floNesY/Zpe9zMVvLix4S2FiQSJ99RIkNvhHomNO9uLw==\n";
 const BOB: &str = "bob:$6$c2FsdA==$E491yrR9AdCoE7rbOPYS3EZgSuZpVE65AD9xko08s6floNesY/Zpe9zMVvLix4S2FiQSJ99RIkNvhHomNO9uLw==\n";
 
-/// Waits until the status has these troubles and no others, and is healthy only without any.
-async fn troubles_become(cluster: &Cluster, kinds: &[&str]) -> Result<()> {
+/// Waits until the status has these alarms and no others, and is healthy only without any.
+async fn alarms_become(cluster: &Cluster, kinds: &[&str]) -> Result<()> {
     until(&format!("the troubles are {kinds:?}"), || async {
         let status =
             cluster.command(&["status", "--json"]).await?.expect_code((!kinds.is_empty()).into())?.json()?;
@@ -33,14 +33,14 @@ async fn one_node(toml: &str) -> Result<Cluster> {
 }
 
 #[test]
-fn a_full_queue_is_a_trouble_that_holds_up_nothing() -> Result<()> {
+fn a_full_queue_is_an_alarm_that_holds_up_nothing() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = one_node("[settings]\nmaximum_queued_messages = 2\n").await?;
         let mut away = Client::connect(cluster.address(0), &Connect::kept(Version::V311, "away")).await?;
         away.subscribe(1, &[("t", 1)]).await?;
         drop(away);
         cluster.has_left("away").await?;
-        troubles_become(&cluster, &[]).await?;
+        alarms_become(&cluster, &[]).await?;
         let mut publisher =
             Client::connect(cluster.address(0), &Connect::clean(Version::V311, "sender")).await?;
         for id in 1..=5 {
@@ -66,7 +66,7 @@ fn a_full_queue_is_a_trouble_that_holds_up_nothing() -> Result<()> {
 fn a_node_above_its_memory_mark_is_not_ready() -> Result<()> {
     story(LIMIT, async {
         let cluster = one_node("[limits]\nmemory_mark = \"1 MiB\"\n").await?;
-        troubles_become(&cluster, &["memory-mark", "publishers-slowed"]).await?;
+        alarms_become(&cluster, &["memory-mark", "publishers-slowed"]).await?;
         let told = http::get(cluster.http_address(0), "/readyz").await?;
         ensure!(told.status == 503 && told.body.contains("room: memory is above its mark"), "{told:?}");
         Ok(())
@@ -74,7 +74,7 @@ fn a_node_above_its_memory_mark_is_not_ready() -> Result<()> {
 }
 
 #[test]
-fn a_login_server_that_is_down_is_a_trouble() -> Result<()> {
+fn a_login_server_that_is_down_is_an_alarm() -> Result<()> {
     story(LIMIT, async {
         // It takes connections and never answers.
         let server = TcpListener::bind("127.0.0.1:0")?;
@@ -85,7 +85,7 @@ fn a_login_server_that_is_down_is_a_trouble() -> Result<()> {
         let cluster = one_node(&toml).await?;
         let connect = Connect::clean(Version::V5, "device").with_login("ann", "secret");
         ensure!(Client::connect_once(cluster.address(0), &connect).await.is_err());
-        troubles_become(&cluster, &["login-server-down"]).await?;
+        alarms_become(&cluster, &["login-server-down"]).await?;
         cluster.logs(0, &["the login server is down, so this login was not checked"]).await.map(drop)
     })
 }
@@ -105,14 +105,47 @@ fn nodes_with_different_users_are_not_healthy() -> Result<()> {
         cluster.command(&["status"]).await?.expect_code(0)?;
 
         fs::write(&files[0], ANN)?;
-        troubles_become(&cluster, &["login-files-differ"]).await?;
+        alarms_become(&cluster, &["login-files-differ"]).await?;
         cluster
             .command(&["status"])
             .await?
             .says(&["one on node-1 (1 user) and another on node-2 (2 users)"])?;
         fs::write(&files[1], "ann\n")?;
-        troubles_become(&cluster, &["login-files-differ", "login-file-refused"]).await?;
+        alarms_become(&cluster, &["login-files-differ", "login-file-refused"]).await?;
         fs::write(&files[1], ANN)?;
-        troubles_become(&cluster, &[]).await
+        alarms_become(&cluster, &[]).await
+    })
+}
+
+#[test]
+fn files_that_differ_are_notices_and_an_ending_certificate_is_an_alarm() -> Result<()> {
+    story(LIMIT, async {
+        let mut cluster = one_node("[settings]\nmaximum_queued_messages = 2\n").await?;
+        cluster.run(0, &["settings", "set", "maximum_queued_messages=3"]).await?.expect_code(0)?;
+        let status = cluster.command(&["status", "--json"]).await?.expect_code(0)?.json()?;
+        ensure!(status["notices"][0]["kind"] == "settings-differ", "{status}");
+        cluster.kill(0)?;
+
+        let (key, mut wanted) =
+            (rcgen::KeyPair::generate()?, rcgen::CertificateParams::new(["localhost".to_owned()])?);
+        wanted.not_after = (std::time::SystemTime::now() + std::time::Duration::from_secs(20)).into();
+        let file = cluster.directory().join("ending.pem").display().to_string();
+        fs::write(&file, wanted.self_signed(&key)?.pem() + &key.serialize_pem())?;
+        let config = cluster.node_directory(0).join("quartet.toml");
+        fs::write(
+            &config,
+            fs::read_to_string(&config)?.replace(
+                "[[listener]]",
+                &format!("[[listener]]\ntls = true\ncertificate = {file:?}\nkey = {file:?}"),
+            ),
+        )?;
+        cluster.restart(0)?;
+        alarms_become(&cluster, &["certificate-ends"]).await?;
+        until("it is not ready", || async {
+            Ok(http::get(cluster.http_address(0), "/readyz?verbose").await?.body.contains("have expired"))
+        })
+        .await?;
+        ensure!(http::get(cluster.http_address(0), "/readyz?full=404").await?.status == 404);
+        Ok(())
     })
 }

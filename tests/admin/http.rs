@@ -107,7 +107,7 @@ fn metrics_are_documented() -> Result<()> {
         ensure!(told.body.ends_with("# EOF\n"), "it is cut");
         let path = quartet_tests::package().join("../docs/metrics.md");
         let document = std::fs::read_to_string(&path).unwrap_or_default();
-        let (begin, end) = ("<!-- made by tests/http.rs -->\n", "<!-- to here -->\n");
+        let (begin, end) = ("<!-- made by tests/admin/http.rs -->\n", "<!-- to here -->\n");
         let (before, rest) =
             document.split_once(begin).context("docs/metrics.md has no place for the table")?;
         let (kept, after) = rest.split_once(end).context("the table of docs/metrics.md has no end")?;

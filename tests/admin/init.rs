@@ -43,3 +43,37 @@ fn wrong_requests_write_nothing_and_nothing_is_written_over() -> Result<()> {
         Ok(())
     })
 }
+
+#[test]
+fn listeners_get_the_public_certificate_and_renewal_leaves_it() -> Result<()> {
+    story(LIMIT, async {
+        let home = tempfile::tempdir()?;
+        let public = quartet_tests::Authority::new(home.path().join("ca"))
+            .await?
+            .issue("web", "/CN=web", "DNS:*.example.org")
+            .await?;
+        for (name, platform, copy) in
+            [("m", NODES, "a"), ("c", "--compose", "node-1"), ("k", "--kubernetes", "certs")]
+        {
+            let into = home.path().join(name);
+            let init = format!(
+                "init --into {} {platform} --certificate {} --key {} --host a.example.org --host",
+                into.display(),
+                public.certificate.display(),
+                public.key.display()
+            );
+            quartet(init.split(' ').chain(["b.example"])).await?.expect_code(1)?;
+            quartet(init.split(' ').chain(["b.example.org"])).await?.expect_code(0)?;
+            let authority = fs::read_to_string(into.join("certs/authority.pem"))?;
+            for step in ["renew", "rotate add", "rotate switch", "rotate finish", "renew"] {
+                quartet(format!("cert {step} --cluster {}", into.display()).split(' '))
+                    .await?
+                    .expect_code(0)?;
+            }
+            ensure!(fs::read(into.join(copy).join("public.pem"))? == fs::read(&public.certificate)?);
+            ensure!(!fs::read_to_string(into.join(copy).join("authority.pem"))?.contains(&authority));
+        }
+        ensure!(fs::read_to_string(home.path().join("m/a/quartet.toml"))?.matches("public.pem").count() == 2);
+        Ok(())
+    })
+}

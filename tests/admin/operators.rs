@@ -11,7 +11,7 @@ use quartet_tests::{
 };
 use serde_json::Value;
 
-use crate::answers::description::Description;
+use crate::admin::answers::description::Description;
 
 const LIMIT: Duration = Duration::from_secs(240);
 

@@ -25,7 +25,7 @@ fn denied_and_dropped_messages_are_shown_as_such() -> Result<()> {
         let mut client = Client::connect(cluster.address(0), &Connect::clean(Version::V311, "old")).await?;
         while !lines.next_line().await?.context("the trace has ended")?.contains("CONNACK") {}
 
-        let denied = "· denied by the access list";
+        let denied = "· denied by the ACL";
         for (topic, id, expected) in [
             ("shut", None, &["← PUBLISH QoS 0 \"shut\", 3 B", denied][..]),
             ("shut", Some(1), &["← PUBLISH 1 QoS 1 \"shut\", 3 B", denied, "→ PUBACK 1"]),

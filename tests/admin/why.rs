@@ -68,7 +68,12 @@ fn each_cause_gets_its_answer() -> Result<()> {
         let _silent =
             subscriber(&cluster, Connect { keep_alive: 1, ..Connect::clean(Version::V311, "silent") }, "a")
                 .await?;
-        says(&cluster, &["silent"], &["has no session", "Its last connection ended", "keep alive"]).await?;
+        says(
+            &cluster,
+            &["silent"],
+            &["has no session", "Its last connection ended", "keep alive", "messages were dropped"],
+        )
+        .await?;
 
         let _small =
             subscriber(&cluster, Connect { maximum_packet_size: Some(100), ..kept("small") }, "large")
@@ -118,5 +123,48 @@ fn each_cause_gets_its_answer() -> Result<()> {
         says(&cluster, &["away"], &["Its queue keeps 1 message", "No node remembers", "node-2 is down"])
             .await
             .map(drop)
+    })
+}
+
+#[test]
+fn everyday_causes_are_found_and_leave_the_cluster_healthy() -> Result<()> {
+    story(LIMIT, async {
+        let plant = crate::security::users::Plant::start().await?;
+        let (cluster, kept) = (&plant.cluster, |id| Connect::kept(Version::V5, id));
+        plant.ask(0, "PUT access", serde_json::json!({"text": RULES}), 200).await?;
+        subscriber(cluster, kept("member"), "$share/crew/t").await?;
+        cluster.has_left("member").await?;
+        let mut sender = plant.connect(1, &Connect::clean(Version::V311, "old")).await?;
+        sender.publish("t", "x", 1, 1).await?;
+        says(cluster, &["member"], &["\"$share/crew/t\" keeps 1 message"]).await?;
+        says(cluster, &["old", "typo"], &["Nobody subscribes to \"typo\""]).await?;
+        ensure!(!says(cluster, &["old", "t"], &[]).await?.contains("Nobody"));
+
+        plant.run("queue add jobs --filter jobs/#").await?;
+        let mut slow = plant.connect(1, &kept("slow")).await?;
+        slow.subscribe(1, &[("$queue/jobs", 0), ("camera", 0)]).await?;
+        let picture = frame::publish(Version::V311, "camera", vec![0; 60_000], 0, None, false);
+        for _ in 0..1000 {
+            sender.send(&picture).await?;
+        }
+        says(cluster, &["slow"], &["a worker at QoS 0", "read too slowly"]).await?;
+        drop(slow);
+        says(cluster, &["slow"], &["Its last connection ended", "read too slowly"]).await?;
+
+        plant.run("user add press-7").await?;
+        ensure!(
+            Client::connect_once(cluster.address(2), &kept("random").with_login("press-7", "wrong"))
+                .await
+                .is_err()
+        );
+        for question in [&["press-7"][..], &["--user", "press-7"]] {
+            says(cluster, question, &["\"random\"", "Its CONNECT"]).await?;
+        }
+        sender.publish("orders/1", "x", 1, 2).await?;
+        cluster
+            .run(0, &["status"])
+            .await?
+            .expect_code(0)?
+            .says(&["notice: messages acknowledged and dropped"])
     })
 }

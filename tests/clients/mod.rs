@@ -28,6 +28,7 @@ mod across_a_death;
 mod answers;
 mod beside;
 mod bridge;
+pub(crate) mod browser;
 mod features;
 mod go_java_c;
 mod installed;

@@ -72,7 +72,7 @@ async fn start(broker: SocketAddr, client_id: &str, filters: &[String], home: &P
 #[test]
 fn node_red_reads_streams_and_queues_as_shared_subscriptions() -> Result<()> {
     story(LIMIT, async {
-        let (plant, home) = (crate::users::Plant::start().await?, tempfile::tempdir()?);
+        let (plant, home) = (crate::security::users::Plant::start().await?, tempfile::tempdir()?);
         let mut publisher = plant.connect(0, &Connect::kept(Version::V5, "publisher")).await?;
         for (kind, name) in [("stream", "a"), ("queue", "b"), ("stream", "c"), ("queue", "d")] {
             plant.run(&format!("{kind} add {name} --filter {name}/#")).await?;

@@ -5,6 +5,7 @@
 #   tests/clients/setup.sh node-red  Node-RED; prints the directory of its modules
 #   tests/clients/setup.sh browser   Playwright without its browsers, axe and MQTT.js; prints the directory for NODE_PATH
 #   tests/clients/setup.sh oidc      oidc-provider, a certified OpenID Connect server; prints the directory for NODE_PATH
+#   tests/clients/setup.sh tahu      Eclipse Tahu's host and edge node for Sparkplug; prints the directory of the jars and of node_modules
 # These also build the programs of docs/examples and of answers/, and print their directory:
 #   tests/clients/setup.sh go        paho.mqtt.golang, paho.golang; needs Go 1.19 or newer, and fetches a later one if they ask for it
 #   tests/clients/setup.sh java      Paho's two clients and HiveMQ's; needs a JDK and Maven
@@ -15,7 +16,7 @@
 set -euo pipefail
 cd "$(dirname "$0")"
 
-sort=${1:?usage: tests/clients/setup.sh python|node|node-red|browser|oidc|go|java|c}
+sort=${1:?usage: tests/clients/setup.sh python|node|node-red|browser|oidc|tahu|go|java|c}
 cache=${QUARTET_CLIENTS:-$HOME/.cache/quartet/clients}
 examples=$PWD/../../docs/examples
 go_release=1.26.8
@@ -46,8 +47,9 @@ case $sort in
   node-red) pins="node-red@4.1.18 --before=2026-12-01" ;;
   browser) pins="playwright-core@1.64.1 axe-core@4.11.0 mqtt@5.16.0 --before=2026-12-24" ;;
   oidc) pins="oidc-provider@8.8.1 --before=2026-12-24" ;;
+  tahu) cd ../links/sparkplug; edge=(sparkplug-client@3.2.4 --before=2026-12-24); pins="${edge[*]} $(cat pom.xml Host.java)" ;;
   go | java | c) cd "answers/$sort"; pins=$(find . -type f | sort | xargs cat; for file in "${files[@]}"; do cat "$examples/$file"; done) ;;
-  *) echo "quartet: $sort is no sort of client: python, node, node-red, browser, oidc, go, java or c" >&2; exit 1 ;;
+  *) echo "quartet: $sort is no sort of client: python, node, node-red, browser, oidc, tahu, go, java or c" >&2; exit 1 ;;
 esac
 quietly=(--silent --omit=dev --omit=optional --ignore-scripts --no-audit --no-fund)
 directory=$cache/$sort-$(cksum <<<"$pins" | cut -d' ' -f1)
@@ -71,6 +73,12 @@ if [ ! -e "$directory/installed" ]; then
       node-red | browser | oidc)
         # shellcheck disable=SC2086 # several words
         npm install --prefix "$directory" $pins --no-package-lock "${quietly[@]}" >&2
+        ;;
+      tahu)
+        npm install --prefix "$directory" "${edge[@]}" --no-package-lock "${quietly[@]}" >&2
+        cp pom.xml "$directory"
+        mvn --quiet --batch-mode --file "$directory/pom.xml" dependency:copy-dependencies -DoutputDirectory="$directory" >&2
+        javac -cp "$directory/*" -d "$directory" Host.java >&2
         ;;
       go)
         # tests/guides builds with the same Go and the same caches, without a network.

@@ -12,7 +12,8 @@ use anyhow::{Context, Result, ensure};
 /// Those that lead nowhere.
 pub(crate) fn lead_somewhere() -> Result<()> {
     let root = quartet_tests::package().join("..");
-    let mut documents = Vec::from(["crates/sim/MODEL.md", "fuzz/README.md"].map(|path| root.join(path)));
+    let mut documents =
+        Vec::from(["crates/testing/sim/MODEL.md", "fuzz/README.md"].map(|path| root.join(path)));
     for directory in ["", "docs", "deploy"] {
         for entry in fs::read_dir(root.join(directory))? {
             documents.extend(Some(entry?.path()).filter(|path| is_document(path)));

@@ -24,8 +24,11 @@ use guide::Guide;
 /// Guides that are followed at once: they wait most of their time.
 const AT_ONCE: usize = 4;
 
-/// It is followed on a real Kubernetes, by `tests/kubernetes`.
+/// It is followed on a real Kubernetes, by `tests/deploy/kubernetes`.
 const ON_KUBERNETES: &str = "docs/kubernetes.md";
+
+/// What follows `docs/production.md`.
+const TWO_YEARS: &str = "```sh\nexport PATH=/tmp/bin/production:$PATH; machines\ntwo_years.py\n```\n";
 
 /// Guides outside `docs/`.
 const ELSEWHERE: &[&str] = &["README.md", "CONTRIBUTING.md", "deploy/README.md"];
@@ -38,6 +41,9 @@ fn main() -> Result<ExitCode> {
     let mut trials = planted::trials();
     trials.push(trial("links_lead_somewhere", links::lead_somewhere));
     trials.push(trial("alerts_have_their_sections", alerts_have_their_sections));
+    trials.push(trial("two_years_in_production", || {
+        story(LIMIT, stage::play(&Guide::read("two_years", TWO_YEARS)?))
+    }));
     trials.push(Trial::test("left_out", move || {
         tell(format!("{} blocks of the guides are not run:\n  {}", left_out.len(), left_out.join("\n  ")));
         Ok(())

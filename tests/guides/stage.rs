@@ -20,7 +20,7 @@ use tokio::process::Command;
 use crate::guide::{Guide, How, exchanges, missing};
 
 /// Longest that one guide may take on a loaded machine.
-const LONGEST: Duration = Duration::from_secs(150);
+const LONGEST: Duration = Duration::from_secs(360);
 
 /// Follows a guide from its beginning to its end.
 ///
@@ -63,6 +63,9 @@ pub(crate) async fn play(guide: &Guide) -> Result<()> {
         if guide.calls(program) {
             machine.env(variable, installed(&root, "clients/setup.sh", &[sort]).await?);
         }
+    }
+    if guide.calls("two_years.py") {
+        machine.env("LAST_RELEASE", installed(&root, "upgrade/setup.sh", &[]).await?);
     }
     let mut machine = machine.spawn().context("starting unshare, of util-linux")?;
     let ended = tokio::time::timeout(LONGEST, machine.wait()).await;

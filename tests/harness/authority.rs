@@ -8,7 +8,7 @@ use tokio::process::Command;
 /// No extensions but the requested ones.
 const CONFIGURATION: &str = "[req]\ndistinguished_name = name\n[name]\n";
 
-/// An authority, in a directory of its own.
+/// A CA, in a directory of its own.
 #[derive(Debug)]
 pub struct Authority {
     directory: PathBuf,

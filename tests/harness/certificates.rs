@@ -26,14 +26,14 @@ subjectAltName = URI:quartet:node:NAME
 distinguished_name = names
 ";
 
-/// A directory with an authority and its certificates.
+/// A directory with a CA and its certificates.
 #[derive(Clone, Debug)]
 pub struct Certificates {
     directory: PathBuf,
 }
 
 impl Certificates {
-    /// Makes an authority in this directory.
+    /// Makes a CA in this directory.
     ///
     /// # Errors
     ///

@@ -11,7 +11,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::process_size::descriptors;
-use crate::story::{keep_fault, keep_last_words};
+use crate::story::{keep_fault, keep_log_tail};
 use crate::{
     Certificates, Client, Connect, Finished, Loopback, NodeProcess, SOON, Version, eventually, http, quartet,
     until,
@@ -176,7 +176,7 @@ impl Cluster {
         name(node)
     }
 
-    /// The authority of a cluster with certificates.
+    /// The CA of a cluster with certificates.
     ///
     /// # Errors
     ///
@@ -493,7 +493,7 @@ impl Cluster {
             };
             let only_past = status["health"] == "degraded"
                 && all("nodes", |node| node["serving"] == true)
-                && all("troubles", |trouble| trouble["ends_in_milliseconds"].is_u64());
+                && all("troubles", |alarm| alarm["ends_in_milliseconds"].is_u64());
             asked.expect_code(only_past.into()).map(|_| true)
         })
         .await
@@ -591,8 +591,8 @@ impl Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        let words: Vec<String> = self.nodes.iter().map(NodeProcess::last_words).collect();
-        keep_last_words(words.join("\n"));
+        let words: Vec<String> = self.nodes.iter().map(NodeProcess::log_tail).collect();
+        keep_log_tail(words.join("\n"));
         self.nodes.iter().flat_map(NodeProcess::faults).for_each(keep_fault);
         for node in &mut self.nodes {
             if node.is_started() {

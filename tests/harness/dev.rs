@@ -10,7 +10,7 @@ use nix::errno::Errno;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use crate::story::keep_last_words;
+use crate::story::keep_log_tail;
 use crate::{Finished, PortBlock, SOON, eventually, quartet, quartet_binary, until};
 
 /// A running `quartet dev`, ended by Ctrl-C when dropped.
@@ -227,7 +227,7 @@ fn gone(pid: i32) -> bool {
 
 impl Drop for Dev {
     fn drop(&mut self) {
-        keep_last_words(format!("--- quartet dev said ---\n{}", self.output().unwrap_or_default()));
+        keep_log_tail(format!("--- quartet dev said ---\n{}", self.output().unwrap_or_default()));
         let pids: Vec<i32> =
             (1..=3).filter_map(|node| self.node_pid(node).ok()).filter(|pid| self.runs(*pid)).collect();
         if let Some(mut child) = self.child.take() {

@@ -70,7 +70,7 @@ pub use process_size::resident;
 pub use publisher::{Publisher, Step};
 pub use quartet::{Finished, quartet, quartet_binary};
 pub use read::decode;
-pub use story::{LIMIT, SOON, eventually, keep_last_words, size, story, tell, tell_last_words, until};
+pub use story::{LIMIT, SOON, eventually, keep_log_tail, print_log_tails, size, story, tell, until};
 pub use subscriber::{Delivery, Subscriber};
 pub use traffic::{Judged, Traffic};
 pub use tunnel::{Tunnel, TunnelOptions};

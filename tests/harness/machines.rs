@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use anyhow::Result;
 use tempfile::TempDir;
 
-use crate::story::{keep_fault, keep_last_words};
+use crate::story::{keep_fault, keep_log_tail};
 use crate::{Loopback, NodeProcess};
 
 /// Some machines; what runs on them ends with them.
@@ -80,8 +80,8 @@ impl Machines {
 
 impl Drop for Machines {
     fn drop(&mut self) {
-        let words: Vec<String> = self.nodes.iter().flatten().map(NodeProcess::last_words).collect();
-        keep_last_words(words.join("\n"));
+        let words: Vec<String> = self.nodes.iter().flatten().map(NodeProcess::log_tail).collect();
+        keep_log_tail(words.join("\n"));
         self.nodes.iter().flatten().flat_map(NodeProcess::faults).for_each(keep_fault);
     }
 }

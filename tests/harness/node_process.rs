@@ -183,7 +183,7 @@ impl NodeProcess {
     }
 
     /// The end of its log, for a failing test.
-    pub fn last_words(&self) -> String {
+    pub fn log_tail(&self) -> String {
         let log = self.log().unwrap_or_default();
         let mut start = log.len().saturating_sub(LAST_BYTES);
         while !log.is_char_boundary(start) {

@@ -17,7 +17,7 @@ pub const SOON: Duration = Duration::from_secs(90);
 
 thread_local! {
     /// Ends of the logs of the clusters that this test's thread has dropped.
-    static LAST_WORDS: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
+    static LOG_TAILS: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
     /// The faults that their nodes have found in themselves.
     static FAULTS: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
 }
@@ -45,23 +45,23 @@ pub fn story(limit: Duration, told: impl Future<Output = Result<()>>) -> Result<
         false => bail!("nodes have found errors of their own:\n{}", faults.join("\n")),
     });
     if outcome.is_err() {
-        tell_last_words();
+        print_log_tails();
     }
-    LAST_WORDS.with_borrow_mut(Vec::clear);
+    LOG_TAILS.with_borrow_mut(Vec::clear);
     outcome
 }
 
 /// Shows the ends of the logs of the clusters that this thread has dropped.
-pub fn tell_last_words() {
-    LAST_WORDS.with_borrow(|words| words.iter().for_each(tell));
+pub fn print_log_tails() {
+    LOG_TAILS.with_borrow(|words| words.iter().for_each(tell));
 }
 
 /// Keeps the text that would explain a failure. Call it from the test's own thread.
-pub fn keep_last_words(words: String) {
+pub fn keep_log_tail(words: String) {
     if std::thread::panicking() {
         tell(words);
     } else {
-        LAST_WORDS.with_borrow_mut(|kept| kept.push(words));
+        LOG_TAILS.with_borrow_mut(|kept| kept.push(words));
     }
 }
 

@@ -19,7 +19,7 @@ use crate::{Issued, SOON, eventually};
 /// How a tunnel speaks TLS.
 #[derive(Clone, Copy, Debug)]
 pub struct TunnelOptions<'a> {
-    /// The authority that it trusts: a PEM file.
+    /// The CA that it trusts: a PEM file.
     pub authority: &'a Path,
     /// Its certificate.
     pub certificate: Option<&'a Issued>,

@@ -158,8 +158,9 @@ fn delayed_messages_are_clean() -> Result<()> {
 fn clients_are_served_beside_a_sick_node_and_a_broadcast() -> Result<()> {
     story(LIMIT, async {
         let root = tempfile::tempdir()?;
-        for scenario in ["sick", "broadcast"] {
-            chaos(root.path(), &["--scenario", scenario, "--faults", "1", "--seed", "1"])
+        // Seed 2 draws a node that cannot be called.
+        for (scenario, seed) in [("sick", "2"), ("broadcast", "1")] {
+            chaos(root.path(), &["--scenario", scenario, "--faults", "1", "--seed", seed])
                 .await?
                 .expect_code(0)?
                 .says(&["1 fault"])?;
@@ -186,5 +187,33 @@ fn power_cuts_lose_nothing_unless_syncs_are_off() -> Result<()> {
         // Messages are lost, or a node finds its disk damaged.
         ensure!(control.code == Some(1) || control.stderr.contains("it ended by itself"), "{control:?}");
         Ok(())
+    })
+}
+
+#[test]
+fn a_lost_site_returns_and_no_message_is_missing() -> Result<()> {
+    story(LIMIT, async {
+        let root = tempfile::tempdir()?;
+        let run = async |scenario| {
+            chaos(
+                root.path(),
+                &[
+                    "--scenario",
+                    scenario,
+                    "--faults",
+                    "3",
+                    "--duration",
+                    "4m",
+                    "--rate",
+                    "100",
+                    "--seed",
+                    "1",
+                ],
+            )
+            .await?
+            .expect_code(0)
+        };
+        run("rooms").await?.says(&["site room-"])?;
+        run("standby").await?.says(&["the sites change places", "after a promotion"])
     })
 }

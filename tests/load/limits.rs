@@ -17,7 +17,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::{Instant, timeout};
 
-use crate::credentials::scram;
+use crate::security::credentials::scram;
 
 const LIMIT: Duration = Duration::from_secs(300);
 

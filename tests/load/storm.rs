@@ -11,7 +11,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use quartet_hostile::hostile_packet;
+use quartet_fuzz_support::hostile_packet;
 use quartet_tests::{Cluster, HealthyPair, resident, size, story, tell, until};
 use rand::rngs::SmallRng;
 use rand::{Rng, RngExt, SeedableRng};

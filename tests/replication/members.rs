@@ -297,7 +297,7 @@ fn one_disk_goes_on_after_the_others_are_lost() -> Result<()> {
         publisher.finish_down_to(0).await?;
         cluster.restart(old)?;
         let line = cluster.fails(old).await?;
-        ensure!(line.contains("belongs to cluster"), "an old disk takes part: {line}");
+        ensure!(line.contains("is fenced"), "an old disk takes part: {line}");
         fs::remove_dir_all(cluster.data_directory(old))?;
         for node in [empty, old] {
             cluster.restart(node)?;

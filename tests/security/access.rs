@@ -1,6 +1,6 @@
-//! The access list over real sockets: it is loaded through one node, and all nodes apply it to every kind of message.
+//! The ACL over real sockets: it is loaded through one node, and all nodes apply it to every kind of message.
 //!
-//! `crates/access` tests the rules, `crates/broker/scripts/access` the state's questions. These tests check that
+//! `crates/core/acl` tests the rules, `crates/core/broker/scripts/access` the state's questions. These tests check that
 //! nothing denied leaves a socket.
 
 use std::fs;
@@ -204,7 +204,7 @@ fn the_last_change_wins() -> Result<()> {
         load(&cluster, "default deny\n").await?;
         cluster.kill(0)?;
         cluster.restart(0)?;
-        cluster.logs(0, &["this stays so until the file changes again"]).await?;
+        cluster.logs(0, &["this stays so until the file is edited"]).await?;
         in_force(&cluster, "default deny\n").await?;
         let cleared = acl(&cluster, 0, &["clear"]).await?.expect_code(0)?;
         ensure!(cleared.stdout.contains("there is no access list"), "{cleared:?}");

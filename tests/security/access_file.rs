@@ -1,4 +1,4 @@
-//! An access list file protects from the first client on: in a new cluster, also if only one node names it; after a
+//! An ACL file protects from the first client on: in a new cluster, also if only one node names it; after a
 //! restart; and on a node that joins. A faulty file stops the start, or leaves the list in force.
 
 use std::fs;
@@ -84,12 +84,16 @@ fn nobody_is_served_before_the_list_is_in_force() -> Result<()> {
         cluster.restart(1)?;
         knocking.was_never_let_in().await?;
 
-        // The same for a node that joins with a list of its own.
+        // The file of a node that joins is merely there. Its edit counts.
         cluster.configure(3, NAMES_IT)?;
-        fs::write(file(3, &cluster), "allow everyone all third/#\n")?;
-        let knocking = Knocking::at(cluster.address(3), "second/x");
+        fs::write(file(3, &cluster), "allow everyone all first/#\n")?;
+        let knocking = Knocking::at(cluster.address(3), "first/x");
         cluster.add(3).await?.expect_code(0)?;
         knocking.was_never_let_in().await?;
+        cluster.run(3, &["status"]).await?.says(&["its access.file differs"])?;
+        fs::write(file(3, &cluster), "allow everyone all third/#\n")?;
+        until("the edit is in force", || async { Ok(publish(cluster.address(1), "third/x").await? < 0x80) })
+            .await?;
 
         // A restart is no change, even if another node's file has other rules.
         cluster.kill(1)?;
@@ -143,7 +147,7 @@ fn a_file_that_cannot_be_used_stops_a_start_or_keeps_the_list() -> Result<()> {
             ensure!(reloaded.stderr.contains("access.file"), "{reloaded:?}");
         }
         cluster
-            .logs(0, &["acl: there is no such file; write it, or mend the path; the list in force stays"])
+            .logs(0, &["acl: there is no such file; write it, or fix the path; the list in force stays"])
             .await?;
         ensure!(publish(cluster.address(0), "a/x").await? >= 0x80, "the list is gone with its file");
 

@@ -1,6 +1,6 @@
 //! Enhanced authentication over sockets (MQTT 5.0, section 4.12), with SCRAM.
 //!
-//! `crates/connection` tests the order of the packets, and a mechanism that never answers. These tests check that nodes
+//! `crates/core/connection` tests the order of the packets, and a mechanism that never answers. These tests check that nodes
 //! follow that order, that a session belongs to its user on every node, and that no client keeps them waiting for ever.
 
 use std::net::SocketAddr;
@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::{Result, bail, ensure};
 use quartet_tests::{Client, Cluster, ClusterOptions, Connect, Packet, Version, eventually, story, unique};
 
-use crate::credentials::scram::{self, Exchange, METHOD, PASSWORD, auth, says};
+use crate::security::credentials::scram::{self, Exchange, METHOD, PASSWORD, auth, says};
 
 const LIMIT: Duration = Duration::from_secs(180);
 

@@ -20,7 +20,7 @@ fn options() -> ClusterOptions {
     ClusterOptions { joining: 1, certificates: true, ..ClusterOptions::default() }
 }
 
-/// QoS 2 continues when the leader dies, and while every node moves to another authority, in the steps of
+/// QoS 2 continues when the leader dies, and while every node moves to another CA, in the steps of
 /// docs/security.md.
 #[test]
 fn a_cluster_loses_nothing_while_nodes_die_and_certificates_change() -> Result<()> {
@@ -60,7 +60,7 @@ fn a_cluster_loses_nothing_while_nodes_die_and_certificates_change() -> Result<(
         reload(&mut cluster).await?;
         load.acknowledged(load.count() + 100).await?;
 
-        // All connections of this node are new and use the new authority only.
+        // All connections of this node are new and use the new CA only.
         let leader = cluster.leader().await?;
         cluster.kill(leader)?;
         load.acknowledged(load.count() + 100).await?;
@@ -95,7 +95,7 @@ async fn reload(cluster: &mut Cluster) -> Result<()> {
     Ok(())
 }
 
-/// Commands without a certificate, with one of another authority, and with one that is not an operator's; and nodes
+/// Commands without a certificate, with one of another CA, and with one that is not an operator's; and nodes
 /// with the wrong name. The cluster continues, and logs whom it refused.
 #[test]
 fn nodes_and_commands_without_a_right_certificate_are_refused() -> Result<()> {
@@ -155,7 +155,7 @@ async fn no_other_node(cluster: &mut Cluster, own: &Certificates, foreign: &Cert
     let good = fs::read_to_string(&file)?;
     let at = cluster.peer_address(3).to_string();
 
-    // A node with another authority waits to be added, and cannot be.
+    // A node with another CA waits to be added, and cannot be.
     fs::write(&file, good.replace(&own.toml("node-4"), &foreign.toml("node-4")))?;
     cluster.restart(3)?;
     let add = async |cluster: &Cluster| {

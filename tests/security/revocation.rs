@@ -16,7 +16,7 @@ use tokio::time::timeout;
 
 const PORT: u16 = 8893;
 
-/// One node whose third listener requires certificates of an authority of `quartet cert`.
+/// One node whose third listener requires certificates of a CA of `quartet cert`.
 struct Plant {
     cluster: Cluster,
     certificates: Certificates,
@@ -115,13 +115,13 @@ fn a_revoked_certificate_is_refused() -> Result<()> {
         let refused = plant.publishes(Some("press-8"), &[]).await?;
         ensure!(refused.is_none(), "press-8: {refused:?}");
 
-        // Half a list, and another authority's list: the good one stays in force.
+        // Half a list, and another CA's list: the good one stays in force.
         let good = fs::read(plant.list())?;
         let other = Certificates::begin(&plant.cluster.directory().join("other"))?;
         other.cert(&["revoke"])?;
         for (bad, words) in [
             (good[..good.len() / 2].to_vec(), "listener.2.client_revocation_list"),
-            (fs::read(other.file("authority.crl"))?, "it has no revocation list of the authority"),
+            (fs::read(other.file("authority.crl"))?, "it has no revocation list of the CA"),
         ] {
             fs::write(plant.list(), bad)?;
             plant.reload("the configuration is not reloaded").await?;

@@ -23,7 +23,7 @@ const WSS: u16 = 8443;
 const MUTUAL: u16 = 8893;
 const OPTIONAL: u16 = 8903;
 
-/// Nodes with certificates, and their authority.
+/// Nodes with certificates, and their CA.
 struct Secured {
     cluster: Cluster,
     authority: Authority,
@@ -158,9 +158,9 @@ fn a_certificate_says_who_a_client_is() -> Result<()> {
         for version in ["TLSv1_2", "TLSv1_3"] {
             let refused: [(&str, u16, &Path, Option<&Issued>, &str); 5] = [
                 ("no certificate", MUTUAL, &believed, None, "alert"),
-                ("one of another authority of the same name", MUTUAL, &believed, Some(&stranger), "alert"),
+                ("one of another CA of the same name", MUTUAL, &believed, Some(&stranger), "alert"),
                 ("the same where none is needed", OPTIONAL, &believed, Some(&stranger), "alert"),
-                ("a node of another authority", TLS, &unknown, None, "certificate verify failed"),
+                ("a node of another CA", TLS, &unknown, None, "certificate verify failed"),
                 ("two names", MUTUAL, &believed, Some(&two), "agreed"),
             ];
             for (what, port, authority, certificate, said) in refused {

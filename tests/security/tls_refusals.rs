@@ -16,7 +16,7 @@ use tokio::time::timeout;
 const MUTUAL: u16 = 8893;
 const TLS: u16 = 8883;
 
-/// One node, an authority made with `openssl`, and its certificates.
+/// One node, a CA made with `openssl`, and its certificates.
 struct Plant {
     cluster: Cluster,
     authority: Authority,
@@ -55,7 +55,7 @@ impl Plant {
         openssl(&self.directory, words).await
     }
 
-    /// `NAME.crt` and `NAME.key`, signed by the authority with these arguments for `openssl x509 -req` and these
+    /// `NAME.crt` and `NAME.key`, signed by the CA with these arguments for `openssl x509 -req` and these
     /// extensions.
     async fn sign(&self, name: &str, key: &str, how: &str, extensions: &str) -> Result<()> {
         self.openssl(&format!(
@@ -107,7 +107,7 @@ fn a_refused_certificate_is_told_with_its_cause() -> Result<()> {
         plant.sign("sub-authority", EC, "-days 9", "basicConstraints=critical,CA:TRUE\n").await?;
         plant.sign("hashed-with-sha-1", EC, "-days 9 -sha1", OF_CLIENT).await?;
         plant.sign("short", "rsa:1024", "-days 9", OF_CLIENT).await?;
-        // Certificates of other authorities: one with another name, and one with the same name.
+        // Certificates of other CAs: one with another name, and one with the same name.
         Authority::new(plant.directory.join("namesake-of")).await?;
         fs::create_dir(plant.directory.join("stranger-of"))?;
         let files = "-keyout stranger-of/authority.key -out stranger-of/authority.crt";
@@ -125,8 +125,8 @@ fn a_refused_certificate_is_told_with_its_cause() -> Result<()> {
             ("sub-authority", &["CA:TRUE", "quartet cert client"]),
             ("hashed-with-sha-1", &["SHA-1", "-sha256"]),
             ("short", &["has 1024 bits", "2048"]),
-            ("stranger", &["is not signed by an authority in listener.2.client_authority"]),
-            ("namesake", &["another authority of the same name"]),
+            ("stranger", &["is not signed by a CA in listener.2.client_authority"]),
+            ("namesake", &["another CA of the same name"]),
         ];
         for (name, words) in cases {
             // OpenSSL itself refuses to use some of them.
@@ -175,12 +175,7 @@ fn other_failed_handshakes_are_told_too() -> Result<()> {
         let other = Authority::new(plant.directory.join("other")).await?;
         let other = other.certificate();
         plant.connect(TLS, &format!("-verify_return_error -CAfile {}", other.display())).await?;
-        plant
-            .says(
-                "a client of another authority",
-                &["does not trust the authority of listener.3.certificate"],
-            )
-            .await?;
+        plant.says("a client of another CA", &["does not trust the CA of listener.3.certificate"]).await?;
         let own = plant.authority.certificate();
         let host = "-verify_return_error -verify_hostname mqtt.example.org";
         plant.connect(TLS, &format!("{host} -CAfile {}", own.display())).await?;

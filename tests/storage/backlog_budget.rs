@@ -5,8 +5,8 @@ use quartet_tests::{Cluster, ClusterOptions, Connect, LIMIT, Version, story, unt
 use serde_json::json;
 use tempfile::NamedTempFile;
 
-use crate::backlog_operator::{SHORT_HEADS, backlog, leave, one_node, publish_many, run, says};
-use crate::users::Plant;
+use crate::security::users::Plant;
+use crate::storage::backlog_operator::{SHORT_HEADS, backlog, leave, one_node, publish_many, run, says};
 
 /// Half of what the small disk has above its reserve.
 const BUDGET: u64 = 50_000_000;

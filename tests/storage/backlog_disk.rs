@@ -1,4 +1,4 @@
-//! Backlogs on the disks of real nodes: a node that is far behind catches up, disk comes back, backups have them, damage is mended.
+//! Backlogs on the disks of real nodes: a node that is far behind catches up, disk comes back, backups have them, damage is fixed.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -308,8 +308,8 @@ fn damaged_and_missing_files_are_mended_from_a_peer() -> Result<()> {
             if is_read {
                 waiting.read(cluster.address(1)).await?;
             } else {
-                until("both are mended", || async {
-                    Ok(cluster.log(1)?.matches("were mended from").count() == 2)
+                until("both are repaired", || async {
+                    Ok(cluster.log(1)?.matches("were repaired from").count() == 2)
                 })
                 .await?;
             }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use quartet_tests::{Client, Cluster, ClusterOptions, Connect, Event, LIMIT, Version, http, story, until};
 
-use crate::backlog_operator::{leave, publish_many};
+use crate::storage::backlog_operator::{leave, publish_many};
 
 /// Every process is far above it.
 const TINY_MARK: &str = "[limits]\nmemory_mark = \"1 MiB\"\n";

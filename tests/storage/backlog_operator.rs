@@ -8,7 +8,7 @@ use quartet_tests::{
 };
 use serde_json::{Value, json};
 
-use crate::answers::description::Description;
+use crate::admin::answers::description::Description;
 
 const TOKEN: &str = "Authorization: Bearer 0f1e2d3c4b5a69788796a5b4";
 

@@ -113,7 +113,7 @@ impl Stopped {
     }
 }
 
-/// State from operators: a retained message, a setting, an access list.
+/// State from operators: a retained message, a setting, an ACL.
 async fn furnish(cluster: &Cluster) -> Result<()> {
     let mut keeper = Publisher::new(Connect::clean(Version::V5, unique("keeper")));
     keeper.join(cluster.address(0)).await?;

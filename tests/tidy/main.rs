@@ -19,7 +19,7 @@ fn root() -> PathBuf {
 /// All files with this ending: their paths from the root, and their texts.
 fn sources(ending: &str) -> Result<Vec<(String, String)>> {
     let mut found = Vec::new();
-    for directory in ["crates", "stand-ins", "tests", "fuzz"] {
+    for directory in ["crates", "tests", "fuzz"] {
         collect(&root().join(directory), ending, &mut found)?;
     }
     ensure!(!found.is_empty(), "no file that ends in {ending} was found");
@@ -93,24 +93,26 @@ fn every_name_has_a_meaning() -> Result<()> {
 /// Dependencies point only down; what is not listed is not allowed.
 #[test]
 fn crates_depend_only_downwards() -> Result<()> {
-    let allowed: [(&str, &[&str]); 23] = [
+    let allowed: [(&str, &[&str]); 25] = [
+        ("kafka-ffi", &[]),
+        ("sparkplug", &["packet"]),
         ("egress", &[]),
         ("units", &[]),
         ("packet", &[]),
-        ("access", &["packet"]),
-        ("broker", &["access", "packet"]),
-        ("codec", &["access", "broker", "packet"]),
-        ("connection", &["access", "broker", "packet"]),
-        ("member", &["broker", "codec", "packet"]),
+        ("acl", &["packet"]),
+        ("broker", &["acl", "packet"]),
+        ("codec", &["acl", "broker", "packet"]),
+        ("connection", &["acl", "broker", "packet"]),
+        ("replica-core", &["broker", "codec", "packet"]),
         ("raft-log", &[]),
-        ("import", &["access", "broker", "link", "packet"]),
-        ("link", &["broker", "packet"]),
-        ("link-runner", &["broker", "link", "packet", "egress"]),
-        ("replica", &["access", "broker", "codec", "member", "packet", "raft-log"]),
+        ("import", &["acl", "broker", "link", "packet"]),
+        ("link", &["broker", "packet", "sparkplug"]),
+        ("link-runner", &["kafka-ffi", "broker", "link", "packet", "egress"]),
+        ("replica", &["acl", "broker", "codec", "replica-core", "packet", "raft-log"]),
         (
             "node",
             &[
-                "access",
+                "acl",
                 "admin",
                 "codec",
                 "connection",
@@ -127,9 +129,10 @@ fn crates_depend_only_downwards() -> Result<()> {
         ("admin", &[]),
         ("client", &["packet", "egress"]),
         (
-            "cli",
+            "quartet",
             &[
-                "access",
+                "sparkplug",
+                "acl",
                 "admin",
                 "bench",
                 "broker",
@@ -147,8 +150,8 @@ fn crates_depend_only_downwards() -> Result<()> {
         ),
         ("websocket", &[]),
         ("chaos", &["client", "packet", "units"]),
-        ("sim", &["access", "codec", "connection", "member", "broker", "hostile", "link", "packet"]),
-        ("hostile", &["access", "connection", "broker", "packet", "websocket"]),
+        ("sim", &["acl", "codec", "connection", "replica-core", "broker", "fuzz-support", "link", "packet"]),
+        ("fuzz-support", &["sparkplug", "acl", "connection", "broker", "packet", "websocket"]),
         ("tests", &[]),
         ("bench", &["client", "packet", "units"]),
     ];
@@ -190,14 +193,14 @@ const FOLDERS: [(&str, &[&str]); 2] = [
             "status",
             "state",
             "view",
-            "fate",
+            "shutdown",
             "disk",
             "proposing",
             "peers",
             "applying",
             "formed",
             "members",
-            "upkeep",
+            "maintenance",
             "driving",
             "start",
             "service",
@@ -228,7 +231,7 @@ fn folders_use_only_those_below_them() -> Result<()> {
     let mut faults = Vec::new();
     for (name, folders) in FOLDERS {
         let place = |folder: &str| folders.iter().position(|known| *known == folder);
-        let source = format!("crates/{name}/src/");
+        let source = format!("crates/server/{name}/src/");
         let inside = files.iter().filter_map(|(path, text)| Some((path, path.strip_prefix(&source)?, text)));
         let lib = fs::read_to_string(root().join(&source).join("lib.rs"))?;
         let mut seen = BTreeSet::new();
@@ -245,7 +248,7 @@ fn folders_use_only_those_below_them() -> Result<()> {
                 }
             }
         }
-        ensure!(seen.len() == folders.len(), "crates/{name}: only {seen:?} were found");
+        ensure!(seen.len() == folders.len(), "{name}: only {seen:?} were found");
     }
     none(faults)
 }
@@ -280,11 +283,11 @@ fn home_of<'a>(word: &'a str, lib: &'a str) -> &'a str {
 #[test]
 fn the_core_crates_are_no_std() -> Result<()> {
     let mut faults = Vec::new();
-    for name in ["packet", "access", "broker", "codec", "connection", "member"] {
-        let path = root().join("crates").join(name).join("src/lib.rs");
+    for name in ["packet", "acl", "broker", "codec", "connection", "replica-core"] {
+        let path = root().join("crates/core").join(name).join("src/lib.rs");
         let text = fs::read_to_string(&path).with_context(|| format!("reading {}", path.display()))?;
         if !["#![no_std]", "#![cfg_attr(not(test), no_std)]"].iter().any(|line| text.contains(line)) {
-            faults.push(format!("crates/{name}/src/lib.rs: no `#![no_std]`"));
+            faults.push(format!("crates/core/{name}/src/lib.rs: no `#![no_std]`"));
         }
     }
     none(faults)
@@ -293,7 +296,7 @@ fn the_core_crates_are_no_std() -> Result<()> {
 /// Every cited statement exists.
 #[test]
 fn every_cited_statement_exists() -> Result<()> {
-    let list = fs::read_to_string(quartet_tests::package().join("statement-ids.txt"))?;
+    let list = fs::read_to_string(quartet_tests::package().join("tidy/statement-ids.txt"))?;
     let known: BTreeSet<&str> = list.lines().filter(|line| !line.starts_with('#')).collect();
     let mut faults = Vec::new();
     let mut cited = 0;
@@ -373,23 +376,27 @@ fn hostile_input_is_tested() -> Result<()> {
 /// `autotests` is off, so a test file that is no module and no program never runs.
 #[test]
 fn every_test_file_is_listed() -> Result<()> {
-    let here = quartet_tests::package();
-    let lists = ["Cargo.toml", "../crates/cli/Cargo.toml", "cluster.rs", "exactly_once.rs", "tidy.rs"]
-        .map(|file| fs::read_to_string(here.join(file)));
-    let lists = lists.into_iter().collect::<Result<String, _>>()?;
     let mut faults = Vec::new();
-    for entry in fs::read_dir(here)? {
-        let path = entry?.path();
-        let file = path.file_name().unwrap_or_default().to_string_lossy();
-        let is_test =
-            file.ends_with(".rs") || ["mod.rs", "main.rs"].iter().any(|top| path.join(top).exists());
-        let name = file.trim_end_matches(".rs");
-        if is_test
-            && ![format!("\nmod {name};"), format!("\nname = \"{name}\"")]
-                .iter()
-                .any(|line| lists.contains(line))
-        {
-            faults.push(format!("tests/{file} is no module of tests/cluster.rs"));
+    for (path, _) in sources(".rs")?.into_iter().filter(|(path, _)| path.starts_with("tests/")) {
+        let module = ["/mod.rs", "/main.rs", ".rs"].iter().find_map(|ending| path.strip_suffix(ending));
+        let (parent, name) = module.and_then(|module| module.rsplit_once('/')).unwrap_or_default();
+        let lists = [
+            "/mod.rs",
+            "/main.rs",
+            "/lib.rs",
+            ".rs",
+            "/cluster.rs",
+            "/Cargo.toml",
+            "/../crates/quartet/Cargo.toml",
+            "/../../crates/quartet/Cargo.toml",
+        ];
+        let lists: String = lists
+            .iter()
+            .flat_map(|list| fs::read_to_string(root().join(format!("{parent}{list}"))))
+            .collect();
+        let lines = [format!("mod {name};"), format!("name = \"{name}\""), format!("path = \"{name}/")];
+        if name != "lib" && !lines.iter().any(|line| lists.contains(line)) {
+            faults.push(format!("{path} is no module of {parent}"));
         }
     }
     none(faults)
@@ -417,4 +424,46 @@ fn make_test_all_runs_what_cargo_test_leaves_out() -> Result<()> {
             .map(|name| format!("scripts/test-all.sh does not run the test program {name}"))
             .collect(),
     )
+}
+
+/// docs/commands.md is generated from the program, so it has every command.
+#[test]
+fn every_command_that_a_page_or_an_error_names_exists() -> Result<()> {
+    /// After these words, "quartet" is the user, the release or the product.
+    const BEFORE_A_NAME: [&str; 6] = [" a ", " of ", "-u ", "install ", "upgrade ", "-"];
+    /// These words go on with a sentence.
+    const PROSE: [&str; 6] = ["version", "authority", "did", "and", "shows", "lists"];
+    let reference = fs::read_to_string(root().join("docs/commands.md"))?;
+    let headings = reference
+        .lines()
+        .filter_map(|line| line.strip_prefix("##")?.split_once("`quartet ")?.1.strip_suffix('`'));
+    let commands: Vec<Vec<&str>> = headings.map(|command| command.split(' ').collect()).collect();
+    let mut texts = vec![("README.md".to_owned(), fs::read_to_string(root().join("README.md"))?)];
+    for (directory, ending) in [("docs", ".md"), ("deploy", ".md"), ("crates", ".rs"), ("crates", ".js")] {
+        collect(&root().join(directory), ending, &mut texts)?;
+    }
+    let mut faults = Vec::new();
+    for (path, text) in &texts {
+        for (at, name) in text.match_indices("quartet ") {
+            let (before, after) = (&text[..at], &text[at + name.len()..]);
+            let after = after
+                .split(|letter: char| !letter.is_ascii_lowercase() && !" -".contains(letter))
+                .next()
+                .unwrap_or_default();
+            let is_word = |word: &&str| word.starts_with(char::is_alphabetic) && !PROSE.contains(word);
+            let typed: Vec<&str> = after.split(' ').take_while(is_word).collect();
+            let is_name =
+                before.ends_with(['/', '.', '_']) || BEFORE_A_NAME.iter().any(|word| before.ends_with(word));
+            let is_group = |command: &[&str]| {
+                commands.iter().any(|other| other.len() > command.len() && other.starts_with(command))
+            };
+            let fits = |command: &Vec<&str>| {
+                command.starts_with(&typed) || typed.starts_with(command) && !is_group(command)
+            };
+            if !is_name && !commands.iter().any(fits) {
+                faults.push(format!("{path}: there is no `quartet {}`", typed.join(" ")));
+            }
+        }
+    }
+    none(faults)
 }

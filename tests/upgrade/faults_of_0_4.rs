@@ -4,8 +4,10 @@ use anyhow::{Result, ensure};
 use quartet_tests::{Client, Cluster, ClusterOptions, Connect, LIMIT, Version, story};
 
 use super::{release, start, stop, upgrade};
-use crate::backlog_budget::{fill_the_small_disk, finds_its_budget, nothing_is_lost, with_a_small_disk};
-use crate::backlog_operator::{publish_many, run};
+use crate::storage::backlog_budget::{
+    fill_the_small_disk, finds_its_budget, nothing_is_lost, with_a_small_disk,
+};
+use crate::storage::backlog_operator::{publish_many, run};
 
 const RULES: &str =
     "allow everyone publish #\nallow everyone receive jobs/%c/#\nallow client crew receive jobs/#\n";

@@ -84,7 +84,7 @@ async fn forgotten(cluster: &Cluster) -> Result<()> {
 }
 
 /// The behaviour in force, as all nodes that run say.
-async fn behaviour(cluster: &Cluster) -> Result<Vec<u64>> {
+async fn cluster_version(cluster: &Cluster) -> Result<Vec<u64>> {
     let status = cluster.status_from(0).await?;
     let said = status.iter().map(|node| node.all["behaviour"].as_u64());
     said.collect::<Option<_>>().context("a node says nothing of its behaviour")
@@ -98,7 +98,7 @@ async fn upgrade(cluster: &Cluster) -> Result<()> {
 
 async fn upgraded(cluster: &Cluster) -> Result<()> {
     until("all nodes have the newest behaviour", || async {
-        Ok(behaviour(cluster).await? == vec![NEWEST; cluster.size()])
+        Ok(cluster_version(cluster).await? == vec![NEWEST; cluster.size()])
     })
     .await
 }
@@ -167,7 +167,7 @@ fn a_cluster_is_upgraded_under_load_and_goes_back_while_it_can() -> Result<()> {
                 ensure!(refused.stderr.contains(&who), "nobody is named: {refused:?}");
             }
         }
-        ensure!(behaviour(&cluster).await? == [LAST; 3], "a newer behaviour is in force by itself");
+        ensure!(cluster_version(&cluster).await? == [LAST; 3], "a newer behaviour is in force by itself");
         upgrade(&cluster).await?;
         let took = begun.elapsed();
         set_sessions(&cluster, 6000).await?;
@@ -233,7 +233,7 @@ fn a_mixed_cluster_forms_and_the_leader_upgrades_it() -> Result<()> {
             start(&mut cluster, node, binary)?;
         }
         cluster.serves().await?;
-        ensure!(behaviour(&cluster).await? == [LAST; 3], "one of them does not know more");
+        ensure!(cluster_version(&cluster).await? == [LAST; 3], "one of them does not know more");
         has_sessions(&cluster, 1111).await?;
         packets::large_packets_pass(cluster.address(0), cluster.address(1)).await?;
         cluster.node(1).set_environment(vec![after]);

@@ -26,14 +26,14 @@ ask_for_present_features() {
   touch "$source/crates/features/src/lib.rs"
   {
     printf '[package]\nname = "features"\nedition = "2024"\n[dependencies]\n'
-    grep -hE '^(proptest|bolero|roaring|schemars) =' "$clone/Cargo.toml" "$clone/crates/member/Cargo.toml"
+    grep -hE '^(proptest|bolero|roaring|schemars) =' "$clone/Cargo.toml" "$clone/crates/core/replica-core/Cargo.toml"
   } >"$source/crates/features/Cargo.toml"
 }
 
 # The shared RocksDB may be the prebuilt one, which releases before 0.5.0 do not know.
 link_rocksdb_as_at_present() {
   [ ! -f "$source/crates/raft-log/build.rs" ] || return 0
-  cp "$clone/crates/raft-log/build.rs" "$source/crates/raft-log"
+  cp "$clone/crates/server/raft-log/build.rs" "$source/crates/raft-log"
   sed -i "/^\[dependencies\]/a $(grep '^librocksdb-sys =' "$clone/Cargo.toml")" "$source/crates/raft-log/Cargo.toml"
 }
 
@@ -47,7 +47,7 @@ build() {
   # Dependencies are shared only under the same profile.
   sed -i '/^\[profile\.\(dev\|test\)[].]/,/^$/d' "$source/Cargo.toml"
   sed -n '/^\[profile\.dev[].]/,/^$/p' "$clone/Cargo.toml" | grep -vE '^(quartet|openraft)' >>"$source/Cargo.toml"
-  # Its own crates are compiled for this test alone: unoptimised, which also keeps its stand-ins apart from the present ones.
+  # Its own crates are compiled for this test alone, so they are not optimised.
   for manifest in "$source"/crates/*/Cargo.toml; do
     printf '%s = { incremental = false, codegen-units = 4 }\n' "$(sed -n '0,/^name = /s///p' "$manifest")"
   done >>"$source/Cargo.toml"

@@ -21,7 +21,7 @@ use quartet_tests::{
 use serde_json::Value;
 
 use super::handshakes::Handshakes;
-use super::{FORGETFUL, NEWEST, behaviour, packets, release, start, stored_since_0_4, upgrade};
+use super::{FORGETFUL, NEWEST, cluster_version, packets, release, start, stored_since_0_4, upgrade};
 
 /// Where the state is when the node is killed.
 const PARTS: [&str; 2] = ["checkpoint", "tail"];
@@ -70,7 +70,7 @@ async fn checkpoint(cluster: &Cluster) -> Result<f64> {
 
 struct Release {
     version: &'static str,
-    behaviour: u64,
+    cluster_version: u64,
 }
 
 impl Release {
@@ -90,7 +90,7 @@ impl Release {
             ensure!(output.status.success(), "{words}: {output:?}");
             Ok(())
         };
-        if self.behaviour >= 3 {
+        if self.cluster_version >= 3 {
             run(&format!("link add out --filter kept/# --to mqtt://{}:1", address.ip())).await?;
             run("link pause out").await?;
         } else {
@@ -110,7 +110,7 @@ impl Release {
             for version in BOTH {
                 connected.push(Handshakes::new(part, version).begin(address).await?);
             }
-            if self.behaviour >= 4 {
+            if self.cluster_version >= 4 {
                 stored_since_0_4::leave(address, part, &run).await?;
             }
             if index.is_none() {
@@ -121,7 +121,7 @@ impl Release {
         let mut archive =
             tar::Builder::new(GzEncoder::new(File::create(self.archive())?, Compression::best()));
         archive.mode(tar::HeaderMode::Deterministic);
-        if self.behaviour >= 2 {
+        if self.cluster_version >= 2 {
             run("backup create backup").await?;
             archive.append_path_with_name(directory.join("backup"), "backup")?;
         }
@@ -133,7 +133,13 @@ impl Release {
 
     /// A node with the archive in its directory, not started.
     fn unpack(&self) -> Result<Cluster> {
-        let cluster = prepare()?;
+        let mut cluster = prepare()?;
+        // The stored budget is half of the recording machine's disk. With less room a node is rightly not healthy.
+        let room = cluster.directory().join("room");
+        fs::write(&room, (1_u64 << 40).to_string())?;
+        cluster
+            .node(0)
+            .set_environment(vec![("QUARTET_TEST_DISK_ROOM".to_owned(), room.display().to_string())]);
         tar::Archive::new(GzDecoder::new(File::open(self.archive())?)).unpack(cluster.node_directory(0))?;
         Ok(cluster)
     }
@@ -143,7 +149,10 @@ impl Release {
         cluster.restart(0)?;
         cluster.serves().await?;
         cluster.healthy().await?;
-        ensure!(behaviour(cluster).await? == [self.behaviour], "a newer behaviour is in force by itself");
+        ensure!(
+            cluster_version(cluster).await? == [self.cluster_version],
+            "a newer behaviour is in force by itself"
+        );
         self.check(cluster, 2).await
     }
 
@@ -152,17 +161,17 @@ impl Release {
         let all: Value = serde_json::from_str(&run(cluster, &["settings", "--json"]).await?)?;
         let all = all["settings"].as_array().context("no settings")?;
         // A cluster keeps the policies with which it was formed.
-        let denied = ("when_publish_denied", if self.behaviour < 3 { "close" } else { "acknowledge" });
+        let denied = ("when_publish_denied", if self.cluster_version < 3 { "close" } else { "acknowledge" });
         for (key, value) in SETTINGS[..changed].iter().chain([&denied, &("work_per_entry", "256")]) {
             let now = all.iter().find(|one| one["key"] == *key).and_then(|one| one["value"].as_str());
             ensure!(now.map(|now| now.trim_matches('"')) == Some(value), "{key} is {now:?}, not {value}");
         }
 
         let list = run(cluster, &["acl", "show"]).await?;
-        ensure!(list.contains(&rules("tail")), "the access list is {list}");
+        ensure!(list.contains(&rules("tail")), "the ACL is {list}");
         let mut client = Client::connect(cluster.address(0), &Connect::clean(Version::V5, "checker")).await?;
         client.send(&frame::publish(Version::V5, "secret/tail", "x", 1, Some(1), false)).await?;
-        ensure!(client.receive_ack(AckKind::PubAck, 1).await? == 0x87, "the access list does not hold");
+        ensure!(client.receive_ack(AckKind::PubAck, 1).await? == 0x87, "the ACL does not hold");
 
         for part in PARTS {
             client.subscribe(2, &[(&format!("kept/{part}"), 1)]).await?;
@@ -171,7 +180,7 @@ impl Release {
             ensure!(is_whole, "{kept} was retained for {part}");
         }
 
-        if self.behaviour >= 3 {
+        if self.cluster_version >= 3 {
             let link: Value = serde_json::from_str(&run(cluster, &["link", "show", "out", "--json"]).await?)?;
             let is_whole = link["waiting_messages"] == 2 && link["definition"]["filters"][0] == "kept/#";
             ensure!(is_whole && link["state"] == "paused", "the link is {link}");
@@ -189,8 +198,8 @@ impl Release {
         cluster.kill(0)?;
         cluster.restart(0)?;
         cluster.serves().await?;
-        ensure!(behaviour(cluster).await? == [NEWEST], "the behaviour went back");
-        for part in PARTS.into_iter().filter(|_| self.behaviour >= 4) {
+        ensure!(cluster_version(cluster).await? == [NEWEST], "the behaviour went back");
+        for part in PARTS.into_iter().filter(|_| self.cluster_version >= 4) {
             stored_since_0_4::take(cluster, part).await?;
         }
         self.check(cluster, SETTINGS.len()).await
@@ -209,7 +218,7 @@ impl Release {
             }
             let nowhere = format!("mqtt://{}:1", cluster.address(0).ip());
             let link = ["link", "add", "late", "--filter", "late", "--to", &nowhere];
-            if self.behaviour < 3 {
+            if self.cluster_version < 3 {
                 let refused = cluster.run(0, &["settings", "set", "when_queue_full=refuse"]).await?;
                 let refused = refused.expect_code(1)?;
                 ensure!(refused.stderr.contains("quartet cluster upgrade"), "nobody says why: {refused:?}");
@@ -264,10 +273,10 @@ fn append(archive: &mut tar::Builder<GzEncoder<File>>, root: &Path, path: &Path)
     Ok(())
 }
 
-const FIRST: Release = Release { version: "0.1.0", behaviour: 1 };
-const SECOND: Release = Release { version: "0.2.0", behaviour: 2 };
-const THIRD: Release = Release { version: "0.3.0", behaviour: 3 };
-const FOURTH: Release = Release { version: "0.4.0", behaviour: 4 };
+const FIRST: Release = Release { version: "0.1.0", cluster_version: 1 };
+const SECOND: Release = Release { version: "0.2.0", cluster_version: 2 };
+const THIRD: Release = Release { version: "0.3.0", cluster_version: 3 };
+const FOURTH: Release = Release { version: "0.4.0", cluster_version: 4 };
 
 /// That release made no backups.
 #[test]

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use anyhow::{Result, ensure};
 use quartet_tests::{Client, Cluster, Connect, Version};
 
-use crate::backlog_operator::says;
+use crate::storage::backlog_operator::says;
 
 /// More than a queue keeps in memory with the setting below.
 const MESSAGES: u16 = 20;

@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 use quartet_tests::{Client, Cluster, ClusterOptions, Connect, LIMIT, SOON, Version, http, story};
 
 use super::{release, start, stop, upgrade};
-use crate::credentials::{answer, passwd};
+use crate::security::credentials::{answer, passwd};
 
 const TOKEN: &str = "0f1e2d3c4b5a69788796a5b4";
 

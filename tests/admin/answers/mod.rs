@@ -53,7 +53,7 @@ fn nodes_of_the_last_release_give_these_answers() -> Result<()> {
 async fn follow(file: &str, nodes: Option<PathBuf>, commands: PathBuf) -> Result<()> {
     let is_older = commands != quartet_binary()?;
     let blesses = std::env::var_os("QUARTET_BLESS").is_some() && nodes.is_none() && !is_older;
-    let path = package().join("answers").join(file);
+    let path = package().join("admin/answers").join(file);
     let (mut plant, golden) = (Plant::start(nodes, commands).await?, fs::read_to_string(&path)?);
     let (mut lines, mut recorded) = (golden.lines().peekable(), String::new());
     while let Some(step) = lines.next() {
@@ -121,11 +121,11 @@ fn steady_json(key: &str, value: &mut Value) {
         Value::Object(fields) => {
             // Only nodes under test have them.
             fields.remove("test_switches");
-            // 0.3.0 lacks them. `tests/backlog_operator.rs` and `tests/browser` check them.
+            // 0.3.0 lacks them. `tests/storage/backlog_operator.rs` and `tests/clients/browser` check them.
             fields.retain(|key, value| {
                 !(["backlog", "limits", "machine"].contains(&key.as_str()) && value.is_object())
             });
-            // 0.3.0 lacks these too. `tests/users` and `tests/collectors` check them.
+            // 0.3.0 lacks these too. `tests/security/users` and `tests/storage/collectors` check them.
             if fields.contains_key("made_milliseconds") || fields.contains_key("removed") {
                 fields.retain(|key, _| {
                     !["users", "tokens", "stream_messages", "delayed_messages", "empty_groups", "loaded"]
@@ -134,7 +134,16 @@ fn steady_json(key: &str, value: &mut Value) {
             }
             if fields.contains_key("definition") {
                 fields.retain(|key, _| {
-                    !["messages_on_disk", "set_aside", "expired", "filtered"].contains(&key.as_str())
+                    ![
+                        "messages_on_disk",
+                        "set_aside",
+                        "expired",
+                        "filtered",
+                        "lost",
+                        "last_loss",
+                        "stands_at",
+                    ]
+                    .contains(&key.as_str())
                 });
             }
             // A link's runner starts and stops by itself. The size of a backup depends on its release.

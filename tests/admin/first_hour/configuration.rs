@@ -6,7 +6,7 @@ use std::net::TcpListener;
 use anyhow::{Result, ensure};
 use quartet_tests::{LIMIT, Loopback, quartet, story};
 
-use crate::first_hour::says;
+use crate::admin::first_hour::says;
 
 #[test]
 fn errors_of_toml_name_their_likely_cause() -> Result<()> {

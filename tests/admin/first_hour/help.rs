@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use quartet_tests::{LIMIT, quartet, story};
 
-use crate::first_hour::{at_terminal, fits, into_closed_pipe, says};
+use crate::admin::first_hour::{at_terminal, fits, into_closed_pipe, says};
 
 #[test]
 fn the_help_of_every_command_fits_80_columns() -> Result<()> {
@@ -48,7 +48,7 @@ fn wrong_guesses_are_answered() -> Result<()> {
             ("start", "'quartet dev'"),
             ("users", "'quartet user list'"),
             ("clients", "'quartet client list'"),
-            ("link delete x", "skip, remove"),
+            ("link delete x", "dismiss, remove"),
             ("doctr", "'doctor'"),
             ("subscription list --access", "--access <TOPIC>"),
         ] {

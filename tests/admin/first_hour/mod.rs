@@ -16,7 +16,7 @@ async fn finish(command: &mut Command) -> Result<Finished> {
 
 /// Runs `quartet` at a terminal, and types `keys` at its first prompt.
 async fn at_terminal(columns: usize, keys: &str, words: &[&str]) -> Result<Finished> {
-    let script = package().join("first_hour/terminal.py");
+    let script = package().join("admin/first_hour/terminal.py");
     finish(
         Command::new("python3")
             .arg(script)
@@ -62,7 +62,7 @@ fn fits(text: &str, columns: usize) -> Result<()> {
 fn commands_find_the_installed_node() -> Result<()> {
     story(LIMIT, async {
         let directory = tempfile::tempdir()?;
-        let mut script = Command::new(package().join("first_hour/installed.sh"));
+        let mut script = Command::new(package().join("admin/first_hour/installed.sh"));
         script.arg(quartet_binary()?).arg(package().join("../deploy/debian/quartet.toml"));
         finish(script.current_dir(&directory).env_remove("QUARTET_CONFIG")).await?.expect_code(0).map(drop)
     })

@@ -7,7 +7,7 @@ use quartet_tests::{Client, Connect, LIMIT, Loopback, Version, quartet, quartet_
 use tempfile::TempDir;
 use tokio::process::{Child, Command};
 
-use crate::first_hour::{at_terminal, finish, fits, into_closed_pipe, says};
+use crate::admin::first_hour::{at_terminal, finish, fits, into_closed_pipe, says};
 
 /// One node with a password file. Its log goes into a closed pipe, which must not stop it.
 struct Node {

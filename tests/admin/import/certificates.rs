@@ -5,13 +5,13 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use quartet_tests::until;
 
-use crate::import::stage::on_stage;
+use crate::admin::import::stage::on_stage;
 
 /// Defines `new NAME [ARGUMENTS]`, which makes NAME.pem and NAME.key.
 const NEW: &str = "new() { name=$1; shift; openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=$name \
                    -keyout $name.key -out $name.pem \"$@\"; }";
 
-/// As certbot does it: links to new files, from another authority below the same root.
+/// As certbot does it: links to new files, from another CA below the same root.
 #[test]
 fn a_running_node_serves_what_is_renewed_in_mosquittos_place() -> Result<()> {
     on_stage(async |stage| {

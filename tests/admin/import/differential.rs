@@ -20,7 +20,7 @@ use anyhow::{Context, Result, ensure};
 use quartet_tests::{Authority, quartet, size, tell};
 use tokio::process::Command;
 
-use crate::import::stage::{Stage, on_stage};
+use crate::admin::import::stage::{Stage, on_stage};
 use device::{Broker, CERTIFIED};
 use judge::Report;
 use setup::{PASSWORDS, Setup};

@@ -4,12 +4,12 @@ use anyhow::{Result, ensure};
 use quartet_tests::{Client, Connect, Version};
 use tokio::process::Command;
 
-use crate::import::stage::on_stage;
+use crate::admin::import::stage::on_stage;
 
 #[test]
 fn users_keep_their_passwords_and_rights() -> Result<()> {
     on_stage(async |stage| {
-        let script = quartet_tests::package().join("import/emqx-backup.escript");
+        let script = quartet_tests::package().join("admin/import/emqx-backup.escript");
         ensure!(
             Command::new("escript").arg(script).arg(stage.file("export.tar.gz")).status().await?.success()
         );

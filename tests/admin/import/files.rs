@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 use quartet_tests::{Authority, quartet};
 use tokio::process::Command;
 
-use crate::import::stage::on_stage;
+use crate::admin::import::stage::on_stage;
 
 /// As with Let's Encrypt: `certfile` has the server's certificate alone, and OpenSSL finds the next one in `cafile`.
 #[test]

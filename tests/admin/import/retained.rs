@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpSocket};
 
-use crate::import::stage::on_stage;
+use crate::admin::import::stage::on_stage;
 
 async fn client(address: SocketAddr) -> Result<Client> {
     Client::connect(address, &Connect::clean(Version::V5, unique("client"))).await

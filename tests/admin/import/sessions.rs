@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use quartet_tests::{AckKind, Client, Connect, SOON, Version, frame, quartet, until};
 use tokio::process::Command;
 
-use crate::import::stage::{Stage, on_stage};
+use crate::admin::import::stage::{Stage, on_stage};
 
 const PERSISTENT: &str = "persistence true\nallow_anonymous true\npassword_file passwords\n";
 
@@ -144,7 +144,7 @@ fn a_damaged_database_is_refused_and_nothing_is_written() -> Result<()> {
 }
 
 #[test]
-fn a_node_does_not_begin_empty_beside_a_state_that_was_not_restored() -> Result<()> {
+fn the_first_node_restores_the_state_by_itself() -> Result<()> {
     on_stage(async |stage| {
         start(stage).await?;
         let connect = Connect::kept(Version::V311, "kept").with_login("ann", "secret");
@@ -152,9 +152,8 @@ fn a_node_does_not_begin_empty_beside_a_state_that_was_not_restored() -> Result<
         stage.stop_mosquitto().await?;
         stage.import("mosquitto.conf", 1).await?.expect_code(0)?;
         let (config, state) = (stage.path("new/node-1/quartet.toml"), stage.path("new/node-1/state.backup"));
-        let said = quartet(["server", "--config", &config]).await?.expect_code(1)?.stderr;
-        ensure!(said.contains(&state) && said.contains("quartet backup restore"), "{said}");
-        stage.start_nodes(1).await?;
+        stage.start_node(1)?;
+        quartet(["cluster", "wait", "--config", &config]).await?.expect_code(0)?;
         ensure!(Client::connect(stage.node(1), &connect).await?.session_present());
 
         // A cluster's own backup of that name is no reason to wait.

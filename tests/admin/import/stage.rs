@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use quartet_tests::{
-    Finished, LIMIT, Loopback, SOON, eventually, keep_last_words, quartet, quartet_binary, until,
+    Finished, LIMIT, Loopback, SOON, eventually, keep_log_tail, quartet, quartet_binary, until,
 };
 use tempfile::TempDir;
 use tokio::net::TcpStream;
@@ -20,7 +20,7 @@ pub(crate) fn on_stage(test: impl AsyncFnOnce(&mut Stage) -> Result<()>) -> Resu
         let hosts = (0..4).map(|_| Loopback::take()).collect::<Result<_>>()?;
         let mut stage = Stage { directory: tempfile::tempdir()?, hosts, mosquitto: None, nodes: Vec::new() };
         let result = test(&mut stage).await;
-        keep_last_words(fs::read_to_string(stage.file("log")).unwrap_or_default());
+        keep_log_tail(fs::read_to_string(stage.file("log")).unwrap_or_default());
         result
     })
 }

@@ -12,7 +12,7 @@ use super::{LIBRARIES, Library, MORE, Run};
 use crate::clients::beside::Beside;
 use crate::clients::features::table;
 use crate::clients::installed::{installed, program};
-use crate::users::Plant;
+use crate::security::users::Plant;
 
 const HEADING: &str = "Streams and work queues";
 

@@ -4,14 +4,14 @@ use anyhow::{Result, ensure};
 use quartet_tests::{Dev, LIMIT, package, quartet_binary, story, tell};
 use tokio::process::Command;
 
-use crate::browser::modules;
+use crate::clients::browser::modules;
 
 fn run(script: &str) -> Result<()> {
     story(3 * LIMIT, async {
         let home = tempfile::tempdir()?;
         let ports = Dev::prepare(&home.path().join("dev"), &[])?;
         let output = Command::new("node")
-            .arg(package().join("browser/console").join(script))
+            .arg(package().join("clients/browser/console").join(script))
             .arg(quartet_binary()?)
             .arg(ports.address().port().to_string())
             .env("NODE_PATH", modules("browser").await?)

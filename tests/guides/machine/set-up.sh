@@ -20,8 +20,9 @@ fi
 mount --rbind "$stage/lib" /var/lib
 cp -r "$clone"/{deploy,docs,scripts,LICENSE,Makefile,README.md} "$stage/home/quartet"
 cp -r "$clone/tests/guides/machine" "$stage/bin"
+cp "$clone/tests/deploy/kubernetes/traffic.py" "$stage/bin/production"
 cp -r "$clone/tests/links" "$stage/targets"
-cp -r "$clone/tests/import" "$stage/import"
+cp -r "$clone/tests/admin/import" "$stage/import"
 ln -s /tmp/bin/quartet "$stage/home/quartet/target/debug/quartet"
 # Now the stage is /tmp: it was somewhere below, and stays in sight.
 mount --rbind "$stage" /tmp

@@ -1,6 +1,6 @@
 //! QoS 2 from publishers that are interrupted and resume, and that remember exactly, too much, or too little.
 //!
-//! `tests/matrix` tests the publisher that does everything right at each step. Here are publishers that do something else that the standard
+//! `tests/replication/exactly_once/matrix` tests the publisher that does everything right at each step. Here are publishers that do something else that the standard
 //! allows, and those that are interrupted twice. Two [`Witnesses`] count each message.
 
 use std::time::Duration;

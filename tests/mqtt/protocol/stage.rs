@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use quartet_tests::{Brokers, Client, Connect, DEADLINE, LIMIT, Version, tell_last_words, unique};
+use quartet_tests::{Brokers, Client, Connect, DEADLINE, LIMIT, Version, print_log_tails, unique};
 use tokio::runtime::Runtime;
 use tokio::sync::OnceCell;
 
@@ -89,7 +89,7 @@ impl Theatre {
             drop(self.brokers.take());
         });
         if failed {
-            tell_last_words();
+            print_log_tails();
         }
     }
 }

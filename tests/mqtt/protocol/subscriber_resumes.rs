@@ -1,6 +1,6 @@
 //! QoS 1 and 2 to subscribers that are interrupted and resume: which messages come again, with which identifiers and in which order.
 //!
-//! `tests/matrix` interrupts an ordinary subscriber at each step. Here are the other cases: several messages at different steps, repeated
+//! `tests/replication/exactly_once/matrix` interrupts an ordinary subscriber at each step. Here are the other cases: several messages at different steps, repeated
 //! interruptions, and sessions that are resumed with other settings.
 
 use std::time::Duration;

@@ -8,7 +8,7 @@ use anyhow::{Result, bail, ensure};
 use nix::sys::signal::Signal;
 use quartet_tests::{Client, Connect, Version, eventually, story, unique};
 
-use crate::credentials::{Known, LIMIT, answer, answer_or_close, passwd};
+use crate::security::credentials::{Known, LIMIT, answer, answer_or_close, passwd};
 
 /// Far longer than it takes to see a file that has changed, on a loaded machine.
 const SOON: Duration = Duration::from_secs(60);

@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use quartet_tests::{Client, Connect, Version, story, unique};
 use tokio::process::Command;
 
-use crate::credentials::{Known, LIMIT, answer, end, paho, run};
+use crate::security::credentials::{Known, LIMIT, answer, end, paho, run};
 
 #[test]
 fn passwords_right_and_wrong() -> Result<()> {

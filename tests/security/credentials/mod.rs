@@ -1,6 +1,6 @@
 //! Who a client is, over sockets: a cluster that takes no anonymous clients, and each kind of credential, right and wrong.
 //!
-//! The rules are tested where they are kept (`crates/node/src/authentication`, `crates/connection`); here is seen that real clients
+//! The rules are tested where they are kept (`crates/server/node/src/authentication`, `crates/core/connection`); here is seen that real clients
 //! come in by them on every node, that a session stays its user's, that files may change, and that guessing harms nobody else.
 
 mod guessing;
@@ -96,13 +96,14 @@ async fn paho(program: &str, arguments: &[String]) -> Result<()> {
     let here = quartet_tests::package();
     let setup = run(Command::new(here.join("clients/setup.sh")).arg("python"), "").await?;
     let python = String::from_utf8(setup.stdout)?;
-    run(Command::new(python.trim()).arg(here.join("credentials").join(program)).args(arguments), "").await?;
+    run(Command::new(python.trim()).arg(here.join("security/credentials").join(program)).args(arguments), "")
+        .await?;
     Ok(())
 }
 
 /// What `signing.py` says: Python's own library does the cryptography, so that no mistake of the node's is made twice.
 async fn signing(arguments: &[&str]) -> Result<String> {
-    let program = quartet_tests::package().join("credentials/signing.py");
+    let program = quartet_tests::package().join("security/credentials/signing.py");
     let output = run(Command::new("python3").arg(program).args(arguments), "").await?;
     Ok(String::from_utf8(output.stdout)?.trim().to_owned())
 }

@@ -8,7 +8,7 @@ use anyhow::{Result, ensure};
 use quartet_tests::{Connect, Version, story, unique};
 use tokio::time::Instant;
 
-use crate::credentials::{Known, LIMIT, answer, passwd};
+use crate::security::credentials::{Known, LIMIT, answer, passwd};
 
 /// After a change of passwords hundreds of devices come again and again with what they know. Half of them share their user with
 /// clients that are right. Those come in all the same, and soon.

@@ -7,7 +7,7 @@ use anyhow::{Context, Result, bail, ensure};
 use quartet_tests::{Client, Connect, Packet, Version, frame, story, unique};
 use tempfile::TempDir;
 
-use crate::credentials::{Known, LIMIT, passwd, signing};
+use crate::security::credentials::{Known, LIMIT, passwd, signing};
 
 pub(crate) const METHOD: &str = "SCRAM-SHA-256";
 

@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use quartet_tests::{AckKind, Client, Connect, Version, frame, story, unique};
 use serde_json::json;
 
-use crate::credentials::{Known, LIMIT, SECRET, answer, signing};
+use crate::security::credentials::{Known, LIMIT, SECRET, answer, signing};
 
 /// A token of "ann" that expires in so many seconds.
 pub(super) async fn token(seconds: i64) -> Result<String> {

@@ -3,8 +3,8 @@
 use anyhow::Result;
 use quartet_tests::{Authority, story};
 
-use crate::credentials::tokens::token;
-use crate::credentials::{Known, LIMIT, paho};
+use crate::security::credentials::tokens::token;
+use crate::security::credentials::{Known, LIMIT, paho};
 
 /// Ports of the listeners with TLS; the address is this cluster's own.
 const TLS: u16 = 8883;

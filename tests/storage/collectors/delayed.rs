@@ -7,7 +7,7 @@ use quartet_tests::{Connect, LIMIT, Version, frame, http, story, until};
 use serde_json::{Value, json};
 
 use super::{messages, one_node, publish, subscribed};
-use crate::users::Plant;
+use crate::security::users::Plant;
 
 #[test]
 fn they_come_once_and_not_early_though_all_nodes_die() -> Result<()> {

@@ -5,7 +5,7 @@ use quartet_tests::{Connect, LIMIT, Version, frame, story, until};
 use serde_json::{Value, json};
 
 use super::{messages, one_node, property, publish, subscribed};
-use crate::users::Plant;
+use crate::security::users::Plant;
 
 #[test]
 fn failed_jobs_outlive_a_restart_and_are_listed_repeated_and_deleted() -> Result<()> {

@@ -1,4 +1,4 @@
-//! Streams, work queues and delayed messages. Their rules are in `crates/broker/scripts`, and `chaos.rs` has them under faults.
+//! Streams, work queues and delayed messages. Their rules are in `crates/core/broker/scripts`, and `chaos.rs` has them under faults.
 
 mod delayed;
 mod jobs;
@@ -9,7 +9,7 @@ mod together;
 use anyhow::Result;
 use quartet_tests::{Client, ClusterOptions, Connect, PropertyValue, Publish, Publisher, Version, unique};
 
-use crate::users::Plant;
+use crate::security::users::Plant;
 
 async fn one_node() -> Result<Plant> {
     Plant::start_with(ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await

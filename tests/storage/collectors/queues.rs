@@ -5,7 +5,7 @@ use quartet_tests::{Connect, LIMIT, Version, frame, story, until};
 use serde_json::{Value, json};
 
 use super::{messages, one_node, property, publish, subscribed};
-use crate::users::Plant;
+use crate::security::users::Plant;
 
 #[test]
 fn a_job_is_tried_again_across_a_failover_and_ends_as_a_dead_letter() -> Result<()> {

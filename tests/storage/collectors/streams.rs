@@ -9,7 +9,7 @@ use quartet_tests::{
 use serde_json::{Value, json};
 
 use super::{messages, one_node, property, publish, subscribed};
-use crate::users::Plant;
+use crate::security::users::Plant;
 
 /// Numbered messages of ten devices.
 fn readings(numbers: std::ops::Range<u32>, size: usize) -> impl Iterator<Item = (String, String)> {

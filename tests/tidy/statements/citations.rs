@@ -1,7 +1,7 @@
 //! Which test cites which statement.
 //!
 //! A citation counts for the test in whose documentation or body it stands: a function marked as a test, a case of
-//! `tests/protocol`, or a golden script of the core. What helps tests, and what stands on top of a file, counts for none.
+//! `tests/mqtt/protocol`, or a golden script of the core. What helps tests, and what stands on top of a file, counts for none.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;

@@ -57,7 +57,7 @@ fn the_ledger_is_true() -> Result<()> {
 /// Each identifier of the standards once, and no other but those called absent.
 #[test]
 fn every_statement_has_its_entry() -> Result<()> {
-    let list = read(&root().join("tests/statement-ids.txt"))?;
+    let list = read(&root().join("tests/tidy/statement-ids.txt"))?;
     let known: BTreeSet<&str> = list.lines().filter(|line| !line.starts_with('#')).collect();
     let ledger = Ledger::parse(&read(&root().join("docs/conformance.toml"))?)?;
     let mut seen = BTreeSet::new();

@@ -8,7 +8,7 @@ use quartet_tests::{
     Client, Connect, Issued, Packet, Publish, Tunnel, TunnelOptions, Version, frame, is_lost,
 };
 
-use crate::import::stage::Stage;
+use crate::admin::import::stage::Stage;
 
 /// The common names of the devices' certificates.
 pub(super) const CERTIFIED: [&str; 2] = ["ann", "press"];

@@ -11,7 +11,7 @@ use super::device::{Broker, Device};
 use super::hashes;
 use super::rights::{Facts, What, probe};
 use super::setup::{PASSWORDS, TOPICS};
-use crate::import::stage::{Stage, on_stage};
+use crate::admin::import::stage::{Stage, on_stage};
 
 const USERS: [&str; 4] = ["ann", "bob", "cy", "di"];
 const ROLES: [&str; 4] = ["one", "two", "three", "four"];

@@ -62,7 +62,7 @@ impl Report {
         let reasons = [
             ("the listener is left out", true),
             ("nobody is let in", true),
-            ("the access list of the other listeners appl", true),
+            ("the ACL of the other listeners appl", true),
             ("the password file of the other listeners applies", device.user.is_some()),
             ("user names are ignored", device.user.is_some()),
             ("a password is needed too", true),

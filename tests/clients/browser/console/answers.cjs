@@ -31,7 +31,7 @@ run({
     assert(busy / quiet > 25 && busy / quiet < 31, `${busy} and ${quiet}`);
   },
 
-  async "the access list hides values as it does in Watch"() {
+  async "the ACL hides values as it does in Watch"() {
     fs.writeFileSync(file("rules"), "default allow\ndeny user console:guest receive plant/#\ndeny client one publish shut\n");
     await quartet("acl load rules");
     const value = async (headers) => (await topics("prefix=plant/press-8/", headers)).branches[0].last.text;

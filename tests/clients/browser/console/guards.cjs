@@ -136,7 +136,7 @@ const steps = {
     assert.doesNotMatch(await quartet("retained list"), /left/);
   },
 
-  async "the access list applies to the page"() {
+  async "the ACL applies to the page"() {
     await api("access", { method: "PUT", body: JSON.stringify({ text: "allow user console:guest receive t/#" }) });
     await tab.go("watch");
     await tab.press("Watch");

@@ -44,6 +44,26 @@ run({
     await tab.sees("the start is not valid");
   },
 
+  async "Watch names the metrics of Sparkplug by an earlier birth, and plots the chosen one"() {
+    await quartet("settings set sparkplug_aware=true");
+    const bytes = (text) => Buffer.from(text, "latin1");
+    const birth = require("node:zlib").gzipSync(bytes("\x12\x0a\x0a\x04heat\x10\x01\x20\x01\x12\x09\x0a\x03<b>\x10\x02\x20\x01"));
+    const compressed = Buffer.concat([bytes("\x22\x12SPBV1.0_COMPRESSED\x2a"), Buffer.of(birth.length), birth]);
+    await device.publishAsync("spBv1.0/g/DBIRTH/n/press", compressed, { qos: 1 });
+    const data = (heat) => device.publishAsync("spBv1.0/g/DDATA/n/press", Buffer.of(18, 4, 16, 1, 80, heat, 18, 5, 16, 2, 80, 254, 1));
+    await tab.fill({ "Topic filter": "spBv1.0/g/DDATA/#", Stream: "", Since: "", "Field to plot": "" });
+    await tab.press("Watch");
+    await tab.sees("Watching");
+    await Promise.all([70, 71].map(data));
+    await tab.sees("heat = 71, <b> = -2");
+    await tab.sees("highest: 71");
+    await tab.page.getByLabel("Metric to plot").selectOption("<b>");
+    await Promise.all([72, 73].map(data));
+    await tab.sees("highest: -2");
+    await tab.sees("4 messages");
+    await tab.isUsable();
+  },
+
   async "a budget below the stream needs Force"() {
     await tab.go("settings");
     await tab.press("Change backlog_budget");

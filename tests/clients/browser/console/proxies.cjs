@@ -12,7 +12,7 @@ const [SECURE, PLAIN] = [`https://console.test:${port + 2}`, `http://console.tes
 const LONG = `${"ä".repeat(30_000)}-end`;
 
 function startNginx() {
-  const guide = fs.readFileSync(`${__dirname}/../../../docs/console.md`, "utf8");
+  const guide = fs.readFileSync(`${__dirname}/../../../../docs/console.md`, "utf8");
   const lines = guide.match(/```nginx\n(.*?)```/s)[1].replace("http://127.0.0.1:9884", origin(1));
   const withAlso = (more) => lines.replace("proxy_pass", () => `${more} proxy_pass`);
   const paths = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map((kind) => `${kind}_temp_path ${kind};`).join(" ");

@@ -49,7 +49,7 @@ run({
         await take(`${everyViewIn}/${view}-narrow.png`, 390, "dark");
         await take(`${everyViewIn}/${view}-wide.png`, 1400, "light");
       } else {
-        await take(`${__dirname}/../../../docs/console/${view}.png`, 1400, DOCUMENTED[view]);
+        await take(`${__dirname}/../../../../docs/console/${view}.png`, 1400, DOCUMENTED[view]);
       }
     }
   },

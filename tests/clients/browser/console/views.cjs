@@ -145,8 +145,8 @@ run({
     await tab.confirm("Close");
   },
 
-  async "the access list"() {
-    await tab.follow("Access list");
+  async "the ACL"() {
+    await tab.follow("ACL");
     await tab.fill({ User: "line-a", Topic: "secret" });
     await tab.press("Write a new version");
     await tab.fill({ Rules: `${RULES}deny nobody` });

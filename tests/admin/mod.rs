@@ -1,0 +1,18 @@
+//! The commands, probes and texts for operators.
+
+pub(crate) mod answers;
+mod builds;
+mod dev;
+mod disconnects;
+mod doctor;
+pub(crate) mod first_hour;
+mod health;
+mod http;
+pub(crate) mod import;
+mod init;
+mod log;
+mod operators;
+mod reload;
+mod settings;
+mod trace;
+mod why;

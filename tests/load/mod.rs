@@ -1,0 +1,11 @@
+//! Heavy and hostile clients, limits, and the tools that make such loads.
+
+mod attack;
+mod bench;
+mod broadcast;
+mod chaos;
+mod limits;
+mod one_topic;
+mod open_files;
+mod resources;
+mod storm;

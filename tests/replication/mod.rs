@@ -1,0 +1,14 @@
+//! Members, sites and the network between nodes, when they change or fail.
+
+mod date;
+mod digests;
+mod faults;
+mod linearizable;
+mod members;
+mod networks;
+mod poison;
+mod returning;
+mod shutdown;
+mod sick_node;
+mod sites;
+mod slow_disks;
