@@ -20,6 +20,9 @@ if [[ ${2:-} == arm64 ]]; then
   QUARTET_BIN=$(realpath "$steps")/quartet
   scripts/arm64.sh wrap "$program" "$QUARTET_BIN"
   cargo_test=(cargo test)
+elif [[ $("$program" --version) == *profile-guided* ]]; then
+  # Nothing of the release profile is compiled then, and the tests of the quick build are ready soonest.
+  cargo_test=(cargo test)
 fi
 
 required_step "its libraries" has_its_libraries

@@ -25,7 +25,7 @@ jobs:
           - { architecture: amd64, runner: ubuntu-24.04 }
           - { architecture: arm64, runner: ubuntu-24.04-arm }
     runs-on: ${{ matrix.runner }}
-    timeout-minutes: 90
+    timeout-minutes: 150
     env:
       ARCHITECTURE: ${{ matrix.architecture }}
     steps:
@@ -49,7 +49,7 @@ jobs:
             for way in package archive; do
               echo "$system, $way"
               docker run --rm --network none --volume "$PWD:/clone:ro" --volume "$PWD/dist:/release:ro" \
-                "$system" /clone/tests/install/inside.sh "$way"
+                "$system" /clone/tests/deploy/install/inside.sh "$way"
             done
           done
 
