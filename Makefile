@@ -18,9 +18,9 @@ export QUARTET_CXX := $(CXX)
 unexport CXX
 endif
 
-TARGETS := help run build-quick build release setup setup-tests quick core lint fix \
+TARGETS := help run build-quick build build-pgo release setup setup-tests quick core lint fix \
   test test-all test-long test-kubernetes test-install test-arm64 \
-  bench bench-backlog bench-users bench-fleet bench-streams bench-links bench-bystander chaos-table screenshots clean
+  bench bench-backlog bench-users bench-fleet bench-memory bench-streams bench-links bench-bystander chaos-table screenshots clean
 .PHONY: $(TARGETS)
 .DEFAULT_GOAL := help
 
@@ -57,6 +57,15 @@ build: ## Make the release build: fully optimised, with RocksDB and OpenSSL comp
 	@[ $(BUILT)/release/quartet -ef $(QUARTET) ] || install -D --compare $(BUILT)/release/quartet $(QUARTET)
 	@echo "built $(QUARTET)"
 
+build-pgo: ## Make the profile-guided build: the release build, optimised again for a recorded load
+	@scripts/setup.sh pgo
+	@scripts/pgo.sh $(QUARTET)
+
+# PGO=no leaves it out of a release, and PGO=yes has the benchmarks measure it.
+$(if $(filter-out yes no,$(PGO)),$(error write PGO=yes or PGO=no, not `$(PGO)`))
+RELEASED := $(if $(filter no,$(PGO)),build,build-pgo)
+MEASURED := $(if $(filter yes,$(PGO)),build-pgo,build)
+
 # An ARCH in the environment is meant for another program.
 ifeq ($(origin ARCH),command line)
 release: setup
@@ -64,7 +73,7 @@ release: setup
 	@program=$$(scripts/arm64.sh build) && scripts/test-release.sh "$$program" arm64 && \
 	  rm -f dist/arm64/quartet[-_]* && deploy/release/build.sh "$$program" dist/arm64
 else
-release: build ## Test the release build, and package it in dist/; with ARCH=arm64 in dist/arm64/
+release: setup $(RELEASED) ## Test the profile-guided build, and package it in dist/; also with PGO=no or ARCH=arm64
 	@scripts/test-release.sh $(QUARTET)
 	@rm -f dist/quartet[-_]*
 	@deploy/release/build.sh $(QUARTET) dist
@@ -96,14 +105,14 @@ test-long: setup build ## The long runs, on the release build: many seeds, large
 	@QUARTET_BIN=$(abspath $(QUARTET)) scripts/test-long.sh
 
 test-kubernetes: build-quick ## docs/kubernetes.md on a real Kubernetes of three machines, all on this one (as root; ten minutes)
-	@tests/kubernetes/run.sh
+	@tests/deploy/kubernetes/run.sh
 
 test-install: release ## Install the release on bare systems, and time it (as root)
-	@tests/install/run.sh dist $(ARGS)
-	@tests/install/production.sh dist/quartet_*.deb
+	@tests/deploy/install/run.sh dist $(ARGS)
+	@tests/deploy/install/production.sh dist/quartet_*.deb
 
 test-arm64: build ## Chaos in a cluster of x86-64 and arm64 nodes, under qemu
-	@program=$$(scripts/arm64.sh build) && tests/arm64/run.sh $(QUARTET) "$$program" $(ARGS)
+	@program=$$(scripts/arm64.sh build) && tests/deploy/arm64/run.sh $(QUARTET) "$$program" $(ARGS)
 
 lint: setup ## Format check, lints and documents, without running tests
 	@scripts/setup.sh lint
@@ -112,30 +121,33 @@ lint: setup ## Format check, lints and documents, without running tests
 fix: ## Format the code
 	$(CARGO) fmt --all
 
-bench: build ## Three nodes beside Mosquitto, NATS and RabbitMQ, in one run (docs/bench.md)
+bench: $(MEASURED) ## Three nodes beside Mosquitto, NATS and RabbitMQ, in one run (docs/bench.md)
 	@scripts/setup.sh bench
 	@benches/setup.sh
 	@benches/table.py $(ARGS)
 
 screenshots: setup-tests build-quick ## Take the pictures of docs/console.md again
-	@NODE_PATH=$$(tests/clients/setup.sh browser) node tests/browser/console/screenshots.cjs $(QUICK) 4883 $(ARGS)
+	@NODE_PATH=$$(tests/clients/setup.sh browser) node tests/clients/browser/console/screenshots.cjs $(QUICK) 4883 $(ARGS)
 
-bench-backlog: build ## Memory and speed with long queues (docs/measurements.md)
+bench-backlog: $(MEASURED) ## Memory and speed with long queues (docs/measurements.md)
 	@benches/backlog.py $(QUARTET) $(ARGS)
 
-bench-users: build ## A fleet that comes back, and a million users (docs/measurements.md)
+bench-users: $(MEASURED) ## A fleet that comes back, and a million users (docs/measurements.md)
 	@benches/users.py $(QUARTET) $(ARGS)
 
-bench-fleet: build ## 50,000 connections, and their return after a kill (docs/measurements.md)
+bench-fleet: $(MEASURED) ## 50,000 connections, and their return after a kill (docs/measurements.md)
 	@benches/fleet.py $(QUARTET) $(ARGS)
 
-bench-streams: build ## Streams, work queues and delayed messages (docs/measurements.md)
+bench-memory: $(MEASURED) ## The memory of a session and of a connection (docs/measurements.md)
+	@benches/memory.py $(QUARTET) $(ARGS)
+
+bench-streams: $(MEASURED) ## Streams, work queues and delayed messages (docs/measurements.md)
 	@benches/streams.py $(QUARTET) $(ARGS)
 
-bench-bystander: build ## How long a client waits beside heavy ones, and on a sick node (docs/measurements.md)
+bench-bystander: $(MEASURED) ## How long a client waits beside heavy ones, and on a sick node (docs/measurements.md)
 	@benches/bystander.py $(QUARTET) $(ARGS)
 
-bench-links: setup-tests build ## Links to PostgreSQL, Kafka and a second cluster (docs/measurements.md)
+bench-links: setup-tests $(MEASURED) ## Links to PostgreSQL, Kafka and a second cluster (docs/measurements.md)
 	@benches/links.py $(QUARTET) $(ARGS)
 
 chaos-table: build ## The same faults against Quartet and others (docs/measurements.md)

@@ -3,11 +3,11 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-crates=(packet access broker codec connection member link hostile sim)
+crates=(packet acl broker codec connection replica-core sparkplug link fuzz-support sim)
 # The last two are named so that the dependencies have the features of the whole workspace.
 selection=("${crates[@]/#/--package=quartet-}" --package=quartet --package=quartet-tests --lib)
 for crate in "${crates[@]}"; do
-  for test in "crates/$crate"/tests/*.rs "crates/$crate"/tests/*/main.rs; do
+  for test in crates/*/"$crate"/tests/*.rs crates/*/"$crate"/tests/*/main.rs; do
     name=$(basename "${test%/main.rs}" .rs)
     [[ ! -f $test || $crate == sim && $name != seeds ]] || selection+=("--test=$name")
   done

@@ -17,7 +17,7 @@ source=${!#}
 [[ $source == rocksdb/*.cc && -f $list ]] || exec "$cxx" "$@"
 
 # Only here is cargo's profile known: a ROCKSDB_LIB_DIR in its configuration would reach release builds too. The choice is made once for
-# all files, and crates/raft-log/build.rs links what it names.
+# all files, and crates/server/raft-log/build.rs links what it names.
 if [[ $PROFILE == debug && $TARGET == "$HOST" ]]; then
   choice=$OUT_DIR/prebuilt
   if [[ ! -f $choice ]]; then

@@ -3,6 +3,7 @@
 #   build   g++ and libclang (RocksDB and its bindings), make and Perl (librdkafka and OpenSSL), and OpenSSL's headers with pkg-config.
 #           No protoc: the protos are compiled in pure Rust.
 #   arm64   also the cross compiler for arm64, and qemu to run what it builds.
+#   pgo     also Python, for the load of the profile-guided build.
 #   lint    also shellcheck, Python with venv, and Node.js with npm.
 #   bench   also mosquitto and Python.
 #   tests   also mosquitto's clients and broker, openssl, haproxy, nginx, Prometheus, iproute2, curl, Chromium, PostgreSQL, a JDK with
@@ -36,12 +37,14 @@ if command -v dpkg-query >/dev/null; then
   if [ "$what" = arm64 ]; then
     need g++-aarch64-linux-gnu
     need qemu-user
+  elif [ "$what" = pgo ]; then
+    need python3
   elif [ "$what" = bench ]; then
     need mosquitto
     need python3
   elif [ "$what" = tests ]; then
     for package in mosquitto mosquitto-clients openssl haproxy nginx libnginx-mod-stream prometheus iproute2 curl postgresql pgbouncer influxdb \
-      eatmydata e2fsprogs; do
+      eatmydata e2fsprogs jq; do
       need "$package"
     done
     command -v chromium >/dev/null || command -v chromium-browser >/dev/null || command -v google-chrome >/dev/null || need chromium
@@ -81,7 +84,7 @@ if [ ${#packages[@]} -gt 0 ]; then
 fi
 
 if [ "$what" = tests ]; then
-  for sort in python node node-red browser oidc go java c; do
+  for sort in python node node-red browser oidc tahu go java c; do
     "$(dirname "$0")/../tests/clients/setup.sh" "$sort" >/dev/null
   done
   "$(dirname "$0")/../tests/links/setup-kafka.sh" >/dev/null

@@ -7,9 +7,9 @@ cd "$(dirname "$0")/.."
 [[ $* == "" || $* == --kubernetes ]] || { echo "usage: scripts/test-all.sh [--kubernetes]" >&2; exit 2; }
 export PYTHONDONTWRITEBYTECODE=1
 
-# The test programs that `cargo test` leaves out, by `test = false` or by a feature. tests/tidy.rs checks that none is missing here.
+# The test programs that `cargo test` leaves out, by `test = false` or by a feature. tests/tidy/main.rs checks that none is missing here.
 with_processes=(--test cluster --test guides --test judge --test emqx --test disk_full)
-with_planted_bugs=(--test model --test planted_bugs --test repetitions --test reference)
+with_planted_bugs=(--test model --test planted_bugs --test repetitions --test fork --test reference)
 
 # A test fails on a machine that lacks what it needs. So such tests are left out here, and are reported as not run.
 runnable="all()"
@@ -27,19 +27,20 @@ choose_tests() {
   needs "test(=a_full_disk_is_one_clear_error)" "user namespaces" may_mount --map-root-user
   needs "test(websocket::ipv4_and_ipv6_side_by_side)" IPv6 grep -q ' lo$' /proc/net/if_inet6
   needs "test(links::services::ntfy_)" "micromamba, for ntfy" test -n "$(tests/links/setup-ntfy.sh)"
+  needs "test(links::kafka_source::three_brokers)" "much time, as in \`make test-long\`" test -n "${QUARTET_LONG:-}"
   needs "test(builds::each_build_opens)" "the release build, as in \`make test-long\`" test -n "${QUARTET_BIN:-}"
   needs "test(/^clients::.*_more_libraries/)" "QUARTET_MORE_LIBRARIES=1, and much time" test -n "${QUARTET_MORE_LIBRARIES:-}"
 }
 
 no_node_has_planted_bugs() {
   local said
-  ! said=$(cargo check --locked --features quartet-sim/weakened --bin quartet 2>&1) || { echo "a node compiles with planted bugs"; return 1; }
+  ! said=$(cargo check --locked --features quartet-sim/mutants --bin quartet 2>&1) || { echo "a node compiles with planted bugs"; return 1; }
   grep -qF "no node is built with planted bugs" <<<"$said" || { echo "$said"; return 1; }
 }
 
 on_kubernetes() {
   local code=0
-  tests/kubernetes/run.sh || code=$?
+  tests/deploy/kubernetes/run.sh || code=$?
   ((code == 3)) || return $code
   not_run "the tests on Kubernetes: they need root and namespaces"
 }
@@ -50,7 +51,7 @@ compute() {
   step "lints and documents" scripts/lint.sh
   step "no node has planted bugs" no_node_has_planted_bugs
   [[ -n ${QUARTET_LONG:-} ]] || export QUARTET_SIM_SEEDS=${QUARTET_SIM_SEEDS:-10000}
-  step "the simulation" cargo test --locked --no-fail-fast --features quartet-sim/weakened --test seeds "${with_planted_bugs[@]}"
+  step "the simulation" cargo test --locked --no-fail-fast --features quartet-sim/mutants --test seeds "${with_planted_bugs[@]}"
 }
 
 # Also after a failure: an interrupted apt would need repair.

@@ -3,9 +3,11 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-# Among them: 300 random set-ups on Mosquitto and on their import (tests/import/differential.rs).
+# Among them: 300 random set-ups on Mosquitto and on their import (tests/admin/import/differential.rs).
 QUARTET_LONG=1 QUARTET_SIM_SEEDS=300 scripts/test.sh
 QUARTET_LONG=1 NEXTEST_PROFILE=long scripts/test-all.sh
+
+tests/security/users/keycloak.sh "$QUARTET_BIN"
 
 # The image and the Compose project, with podman.
 [ "$(id -u)" != 0 ] || tests/deploy/containers.sh

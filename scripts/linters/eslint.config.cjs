@@ -7,6 +7,6 @@ const globals = installed('globals')
 
 module.exports = [
   installed('@eslint/js').configs.recommended,
-  { files: ['crates/node/console/**', 'tests/browser/**'], languageOptions: { globals: globals.browser } },
-  { ignores: ['crates/node/console/**'], languageOptions: { globals: globals.node } },
+  { files: ['crates/server/node/console/**', 'tests/clients/browser/**'], languageOptions: { globals: globals.browser } },
+  { ignores: ['crates/server/node/console/**'], languageOptions: { globals: globals.node } },
 ]

@@ -22,7 +22,13 @@ git cat-file -e "$before^{commit}" 2>/dev/null || git fetch --quiet --depth 1 or
   echo "quartet: the linters need commit $before to know which files are new: fetch it (git fetch --unshallow)" >&2
   exit 1
 }
-old=$(git ls-tree -r --name-only "$before")
+# These folders have moved since.
+old=$(git ls-tree -r --name-only "$before" | sed -E '
+  s,^crates/node/,crates/server/node/,
+  s,^tests/(answers|first_hour|import)/,tests/admin/\1/,
+  s,^tests/browser/,tests/clients/browser/,
+  s,^tests/(credentials|users)/,tests/security/\1/,
+  s,^tests/(arm64|install|kubernetes)/,tests/deploy/\1/,')
 python=() javascript=() shell=() typed_python=() typed_javascript=()
 while read -r file; do
   [ -f "$file" ] || continue
