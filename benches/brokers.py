@@ -141,13 +141,13 @@ class Quartet(Broker):
     setup = "three nodes with default settings; syncs on a majority before it acknowledges"
 
     def __init__(self, name, program, commit_interval=None):
-        self.name, self.program = name, program.resolve()
+        self.name, self.program, self.environment = name, program.resolve(), {}
         self.more = f'commit_interval = "{commit_interval}"' if commit_interval else ""
         if commit_interval:
             self.setup = f"the same with `cluster.{self.more}`"
 
     def version(self):
-        return version_in(self.program, "--version")
+        return subprocess.check_output([self.program, "--version"], text=True).strip().removeprefix("quartet ")
 
     def start(self):
         ports = free_ports(9)
@@ -168,7 +168,7 @@ class Quartet(Broker):
                 [http]
                 address = "{HOST}:{self.http[node]}"
                 """
-            self.spawn_node(node, self.program, "server", "--config", self.write(f"{node}.toml", config))
+            self.spawn_node(node, self.program, "server", "--config", self.write(f"{node}.toml", config), **self.environment)
 
     def counters(self):
         text = ""

@@ -18,6 +18,9 @@ HELD = 30
 # Seconds until the nodes have given back the memory that connecting has taken.
 REST = 6
 
+# Seconds for which Linux keeps the port of a closed connection, and some more. So many such ports do no harm.
+TIME_WAIT, FEW_PORTS = 70, 1000
+
 
 class FleetCluster(Quartet):
     """Each node has a second listener, for the fleet."""
@@ -64,6 +67,13 @@ def wait_for_phase(load: subprocess.Popen[str], phase: str) -> None:
     raise BenchError(f"a load has ended early: {line}")
 
 
+def wait_for_ports() -> None:
+    """The last fleet's connections hold all local ports in TIME_WAIT, and a node could then not listen."""
+    deadline = time.monotonic() + TIME_WAIT
+    while time.monotonic() < deadline and int(re.findall(r" tw (\d+)", Path("/proc/net/sockstat").read_text())[0]) > FEW_PORTS:
+        time.sleep(1)
+
+
 def row(program: Path, count: int, uses_tls: bool) -> list[str]:
     with FleetCluster(program, uses_tls).running(None) as cluster, ExitStack() as stack:
         before = cluster.memory()
@@ -95,6 +105,7 @@ def main() -> None:
     print("| connections | all are connected, s | memory for each, kB | back after the kill | longest wait of others, ms |")
     print("| --- | --- | --- | --- | --- |")
     for uses_tls in False, True:
+        wait_for_ports()
         print(f"| {' | '.join(row(arguments.program, arguments.devices, uses_tls))} |", flush=True)
 
 

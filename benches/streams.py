@@ -150,14 +150,15 @@ def work_rate(cluster: Cluster, count: int) -> float:
 def working(program: Path, turns: int, count: int) -> Rows:
     with cluster_of(program) as shared, cluster_of(program) as keyed:
         keyed.run("queue add jobs --filter plant/# --key topic.2")
-        with subscribers(keyed, WORKERS, "-t $queue/jobs"), subscribers(shared, WORKERS, "-t $share/jobs/plant/#"):
-            wait_for_subscribers(keyed, WORKERS)
-            wait_for_subscribers(shared, WORKERS)
-            # A member of a shared subscription has the second window.
-            for window in 20, 1024:
-                keyed.run(f"queue change jobs --window {window}")
+        for window in 20, 1024:
+            keyed.run(f"queue change jobs --window {window}")
+            # A member of a shared subscription gets its window when it connects.
+            shared.run(f"settings set maximum_inflight={window}")
+            with subscribers(keyed, WORKERS, "-t $queue/jobs"), subscribers(shared, WORKERS, "-t $share/jobs/plant/#"):
+                wait_for_subscribers(keyed, WORKERS)
+                wait_for_subscribers(shared, WORKERS)
                 rates = [(work_rate(keyed, count), work_rate(shared, count)) for _ in range(turns)]
-                yield f"{DEVICES:,} keys, {WORKERS} workers and `--window {window}`, against a shared subscription", ratio(rates)
+            yield f"{DEVICES:,} keys, {WORKERS} workers and `--window {window}`, against a shared subscription with it", ratio(rates)
 
 
 def delaying(program: Path, count: int) -> Rows:

@@ -46,6 +46,8 @@ CASES = {
     "fan-out": Case("QoS 1 to 100 subscribers", "--scenario fan-out --qos 1 --clients 100 --window 100"),
     "waiting": Case("QoS 1, 4,000 pairs, window 1, 16 B", "--qos 1 --clients 4000 --window 1 --size 16"),
     "quiet-1000": Case("QoS 1, 1,000 pairs, one a second each", "--qos 1 --clients 1000 --rate 1000 --size 16", is_quiet=True),
+    # With a thousand pairs, these two need minutes for each turn, and take a core from the others meanwhile.
+    "quiet-50": Case("QoS 1, 50 pairs, one a second each", "--qos 1 --clients 50 --rate 50 --size 16", (Nats, RabbitMq)),
     "quiet-8000": Case("QoS 1, 8,000 pairs, one a second each", "--qos 1 --clients 8000 --rate 8000 --size 16", is_quiet=True),
     "large": Case("QoS 1, 4 pairs, window 20, 64 KiB", "--qos 1 --clients 4 --window 20 --size 65536"),
     "broadcast": Case("QoS 1, 5 publishers to 1,000 subscribers, 250,000 a second", "--scenario broadcast --qos 1 --clients 1000 --hubs 5 --rate 250 --size 16"),
