@@ -209,7 +209,7 @@ impl Bridge {
         }
     }
 
-    /// The log has this record of [`BridgeOutput::dead_letter`].
+    /// The log has this record of [`BridgeOutput::dead_letters`].
     pub fn dead_letter(&mut self, record: &Record) {
         self.outgoing.leave_out(record, Undelivered::Refused.code(), &mut self.output);
     }
