@@ -38,7 +38,7 @@ settings! {
     /// How long a session of MQTT 3.1 or 3.1.1 without Clean Session lasts after its connection. Without it, or with `never`, for ever.
     // Such a client cannot say, and 3.1.1 requires for ever unless an administrator decides otherwise.
     6 session_expiry_before_v5: u32 = u32::MAX, Expiry, since 1;
-    /// Maximum sessions in the cluster. Every node keeps all of them in memory.
+    /// Most sessions in the cluster. Every node keeps all of them in memory.
     7 maximum_sessions: u32 = 1_000_000, CountAboveZero, since 1;
     /// Maximum sessions of one user. Limits for users do not apply to anonymous clients.
     // Half of the maximum, so that others have room.
