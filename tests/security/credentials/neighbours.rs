@@ -22,7 +22,10 @@ fn devices_with_an_old_password_keep_nobody_out() -> Result<()> {
         let mut known = Known::start(1).await?;
         let (address, passwords) = (known.cluster.address(0), known.passwords());
         let users: String = (0..GOOD).map(|user| format!("good-{user}:right\n")).collect();
+        let hashing = Instant::now();
         passwd(&[&passwords, std::path::Path::new("--batch")], &users).await?;
+        // Each client's first try costs one hash, so a slow machine gets the time for two hashes for each client.
+        let soon = SOON.max(hashing.elapsed() * u32::try_from(2 * (DEVICES + GOOD) / GOOD)?);
         known.cluster.node(0).signal(nix::sys::signal::Signal::SIGHUP)?;
         quartet_tests::eventually("the users are known", LIMIT, || async {
             let last = format!("good-{}", GOOD - 1);
@@ -62,7 +65,7 @@ fn devices_with_an_old_password_keep_nobody_out() -> Result<()> {
                     };
                     let connect = Connect::clean(Version::V5, unique("good")).with_login(&user, password);
                     while !matches!(answer(address, &connect).await, Ok(0)) {
-                        ensure!(begun.elapsed() < SOON, "{user} is kept out for {SOON:?}");
+                        ensure!(begun.elapsed() < soon, "{user} is kept out for {soon:?}");
                         tokio::time::sleep(Duration::from_millis(200)).await;
                     }
                     anyhow::Ok(())
