@@ -1,10 +1,14 @@
 #!/usr/bin/env bash
 # `make test-all`: all that a change must pass beyond `make test`. It installs what it needs, as root or with sudo.
-# With `--kubernetes` it also runs the tests on Kubernetes.
+#
+#   --kubernetes   also runs the tests on Kubernetes
+#   --ci           the same without the longest runs, so that a slow machine ends within 70 minutes; it names what it leaves out
 set -euo pipefail
 cd "$(dirname "$0")/.."
 . scripts/steps.bash
-[[ $* == "" || $* == --kubernetes ]] || { echo "usage: scripts/test-all.sh [--kubernetes]" >&2; exit 2; }
+[[ $* == "" || $* == --kubernetes || $* == --ci ]] || { echo "usage: scripts/test-all.sh [--kubernetes | --ci]" >&2; exit 2; }
+mode=${1:-}
+is_whole() { [[ $mode != --ci ]]; }
 export PYTHONDONTWRITEBYTECODE=1
 
 # The test programs that `cargo test` leaves out, by `test = false` or by a feature. tests/tidy/main.rs checks that none is missing here.
@@ -30,6 +34,9 @@ choose_tests() {
   needs "test(links::kafka_source::three_brokers)" "much time, as in \`make test-long\`" test -n "${QUARTET_LONG:-}"
   needs "test(builds::each_build_opens)" "the release build, as in \`make test-long\`" test -n "${QUARTET_BIN:-}"
   needs "test(/^clients::.*_more_libraries/)" "QUARTET_MORE_LIBRARIES=1, and much time" test -n "${QUARTET_MORE_LIBRARIES:-}"
+  needs "test(two_years_in_production) | test(/^load::bench::(nodes_give_back|the_table_of)/)" "minutes, as in \`make test-all\`" is_whole
+  needs "test(/^upgrade::(users::files_go_on|collectors::they_come_with)/) | test(calls::a_route_is_a_call_too)" \
+    "a build of 0.3.0, as in \`make test-all\`" is_whole
 }
 
 no_node_has_planted_bugs() {
@@ -39,8 +46,12 @@ no_node_has_planted_bugs() {
 }
 
 on_kubernetes() {
-  local code=0
-  tests/deploy/kubernetes/run.sh || code=$?
+  local code=0 parts=()
+  if ! is_whole; then
+    parts=(written chart)
+    not_run "the faults and the single node on Kubernetes: \`make test-kubernetes\` runs them"
+  fi
+  tests/deploy/kubernetes/run.sh "${parts[@]}" || code=$?
   ((code == 3)) || return $code
   not_run "the tests on Kubernetes: they need root and namespaces"
 }
@@ -50,6 +61,10 @@ compute() {
   renice -n 19 -p $BASHPID >/dev/null
   step "lints and documents" scripts/lint.sh
   step "no node has planted bugs" no_node_has_planted_bugs
+  if ! is_whole; then
+    export QUARTET_SIM_SEEDS=1000
+    not_run "9,000 of the 10,000 seeds: \`make test-all\` runs them"
+  fi
   [[ -n ${QUARTET_LONG:-} ]] || export QUARTET_SIM_SEEDS=${QUARTET_SIM_SEEDS:-10000}
   step "the simulation" cargo test --locked --no-fail-fast --features quartet-sim/mutants --test seeds "${with_planted_bugs[@]}"
 }
@@ -60,7 +75,7 @@ trap wait EXIT
 step "set-up" scripts/setup.sh tests &
 required_step "the test programs" cargo test --locked --no-run "${with_processes[@]}"
 step "the last release" tests/upgrade/setup.sh
-step "the release before it" tests/upgrade/setup.sh 0.3.0
+if is_whole; then step "the release before it" tests/upgrade/setup.sh 0.3.0; fi
 wait
 [[ ! -s $steps/failed ]] || report
 
