@@ -197,7 +197,10 @@ fn a_batch_lingers_until_it_is_full_or_its_time_is_over() -> Result<()> {
 
 #[test]
 fn a_later_message_is_tried_behind_those_that_fill_the_window() -> Result<()> {
-    on_stage_with("[limits]\nmaximum_packet_size = \"32 MiB\"\n", async |stage| {
+    // On a busy machine, an entry of 17 MiB keeps a node silent for seconds. The link would move, and need another later message.
+    let toml = "election_timeout_maximum = \"8s\"\nno_leader_after = \"60s\"\nnode_down_after = \"90s\"\n\
+                [limits]\nmaximum_packet_size = \"32 MiB\"\n";
+    on_stage_with(toml, async |stage| {
         let _server = Server::script(&stage, "receiver.py", 8443).await?;
         stage.add("hook", &format!("{} --format batch --body $topic", flags(&stage, 8443))).await?;
         stage.send("plant/bad/film", [vec![0; 17 << 20]]).await?;
