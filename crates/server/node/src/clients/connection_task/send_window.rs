@@ -43,10 +43,12 @@ impl SendWindow {
             AckKind::PubRel | AckKind::LeftOut | AckKind::Replayed => false,
         });
         let finished = finishing.count();
-        // A client may acknowledge what it has not got.
+        // A client may acknowledge what it has not got. If that waited, it could finish a new message with the same identifier.
+        let is_stray = finished > self.open;
         self.open = self.open.saturating_sub(finished);
         self.delayed += finished;
         let is_awaited = self.is_always_awaited
+            || is_stray
             || finished < acknowledge.acks.len()
             || self.open + self.delayed >= self.size / 2;
         if is_awaited {
@@ -89,7 +91,15 @@ mod tests {
     #[test]
     fn delayed_acknowledgements_never_fill_the_window() {
         let mut window = SendWindow::new(20);
-        let awaited: Vec<_> = (1..=30).filter(|_| window.is_awaited(&command(AckKind::PubAck))).collect();
-        assert_eq!(awaited, [10, 20, 30]);
+        let awaited = (1..=30).filter(|_| {
+            window.open += 1;
+            window.is_awaited(&command(AckKind::PubAck))
+        });
+        assert_eq!(awaited.collect::<Vec<_>>(), [10, 20, 30]);
+    }
+
+    #[test]
+    fn an_acknowledgement_without_a_message_does_not_wait() {
+        assert!(SendWindow::new(20).is_awaited(&command(AckKind::PubAck)));
     }
 }
