@@ -1,18 +1,19 @@
 //! Disks that take up to a second for each sync: the cluster is slow, but works.
 
+use std::fs;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use quartet_tests::{
-    Cluster, ClusterOptions, Connect, Publisher, Traffic, Version, size, story, tell, unique,
+    Cluster, ClusterOptions, Connect, LIMIT, Publisher, Traffic, Version, size, story, tell, unique,
 };
 use tokio::time::Instant;
 
 /// A message has two commits, each with a local and a remote sync, and both may just have begun.
 const LONGEST: Duration = Duration::from_secs(15);
 
-async fn term(cluster: &Cluster) -> Result<u64> {
-    cluster.status_number(0, "term").await
+async fn term(cluster: &Cluster, node: usize) -> Result<u64> {
+    cluster.status_number(node, "term").await
 }
 
 /// No connection is lost, no other leader is elected, and messages keep arriving.
@@ -31,17 +32,48 @@ fn disks_that_are_slow_to_sync_serve() -> Result<()> {
             traffic.load(cluster.addresses_from(node), publisher, 100);
         }
         traffic.goes_on(1).await?;
-        let (before, led, begun) = (traffic.acknowledged(), term(&cluster).await?, Instant::now());
+        let (before, led, begun) = (traffic.acknowledged(), term(&cluster, 0).await?, Instant::now());
         while begun.elapsed() < lasts {
             traffic.goes_on(1).await?;
         }
         let rate = (traffic.acknowledged() - before) as f64 / begun.elapsed().as_secs_f64();
         tell(format!("    {rate:.0} messages a second at QoS 2, 300 in flight"));
-        ensure!(term(&cluster).await? == led, "another leader was elected");
+        ensure!(term(&cluster, 0).await? == led, "another leader was elected");
         let judged = traffic.end(cluster.address(0)).await?;
         for report in &judged.reports {
             ensure!(report.reconnects == 0, "{report:?}");
             ensure!(report.longest_gap < LONGEST, "{report:?}");
+        }
+        Ok(())
+    })
+}
+
+/// Each step of an election syncs a vote, which takes longer than the election timeout.
+#[test]
+fn disks_that_are_slow_to_sync_elect_a_leader() -> Result<()> {
+    story(LIMIT, async {
+        let mut cluster = Cluster::prepare(&ClusterOptions::default())?;
+        let delays = [0, 1, 2].map(|node| cluster.node_directory(node).join("delay"));
+        for (node, delay) in delays.iter().enumerate() {
+            let switch = ("QUARTET_TEST_SYNC_DELAY".to_owned(), delay.display().to_string());
+            cluster.node(node).set_environment(vec![switch]);
+            cluster.restart(node)?;
+        }
+        // The disks of the two nodes that remain. With equal logs the first is the candidate.
+        for milliseconds in [["1000", "1000"], ["0", "1000"], ["1000", "0"]] {
+            cluster.healthy().await?;
+            let (leader, before) = (cluster.leader().await?, term(&cluster, 0).await?);
+            let others = cluster.others(leader);
+            for (node, delay) in others.iter().zip(milliseconds) {
+                fs::write(&delays[*node], delay)?;
+            }
+            cluster.kill(leader)?;
+            cluster.node_serves(others[0]).await?;
+            let elections = term(&cluster, others[0]).await? - before;
+            // A busy machine may cost one more.
+            ensure!(elections <= 2, "{elections} elections with syncs of {milliseconds:?} ms");
+            delays.iter().try_for_each(|delay| fs::write(delay, "0"))?;
+            cluster.restart(leader)?;
         }
         Ok(())
     })

@@ -1,10 +1,12 @@
 //! [`RaftLog`]: the log as openraft uses it, and the other values in its directory.
 
 use std::io;
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
+use std::time::Instant;
 
 use openraft::OptionalSend;
 use openraft::storage::{LogState, RaftLogStorage};
@@ -72,6 +74,7 @@ pub(crate) fn assemble(
         database,
         tail: RwLock::new(tail),
         vote: RwLock::new(vote),
+        vote_sync: Mutex::default(),
         committed: Mutex::new(committed),
         failed: watch::Sender::new(None),
         uses_payload_files: AtomicBool::new(false),
@@ -204,6 +207,12 @@ impl RaftLog {
         self.shared.tail.read().last().is_none() && self.shared.vote.read().is_none()
     }
 
+    /// From when to when Raft waited for its last vote to be on disk, if it has voted since the log was opened.
+    #[must_use]
+    pub fn last_vote_sync(&self) -> Option<Range<Instant>> {
+        self.shared.vote_sync.lock().clone()
+    }
+
     /// The number of the last boot; 0 if there was none.
     pub async fn boot(&self) -> u64 {
         *self.handle.boot.lock().await
@@ -304,10 +313,13 @@ impl RaftLogStorage<TypeConfig> for RaftLog {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
+        let began = Instant::now();
         let permit = self.reserve(0).await?;
         let (done, waiter) = oneshot::channel();
         permit.put(LogWrite::Vote(*vote), Completion::Waiter(done));
-        Ok(self.wait(waiter).await?)
+        self.wait(waiter).await?;
+        *self.shared.vote_sync.lock() = Some(began..Instant::now());
+        Ok(())
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {

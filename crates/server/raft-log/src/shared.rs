@@ -1,7 +1,9 @@
 //! The data that the handles of a log share with its writer thread.
 
 use std::fs::File;
+use std::ops::Range;
 use std::sync::atomic::AtomicBool;
+use std::time::Instant;
 
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
@@ -18,6 +20,8 @@ pub(crate) struct Shared {
     pub(crate) tail: RwLock<Tail>,
     /// The vote on disk.
     pub(crate) vote: RwLock<Option<Vote>>,
+    /// When the last vote was written.
+    pub(crate) vote_sync: Mutex<Option<Range<Instant>>>,
     /// The last commit position that Raft has reported. The one on disk may be older.
     pub(crate) committed: Mutex<Option<LogId>>,
     pub(crate) failed: watch::Sender<Option<Error>>,

@@ -16,6 +16,7 @@ pub(crate) mod channels;
 pub(crate) mod client;
 pub(crate) mod joined_appends;
 pub(crate) mod peer_identity;
+mod pre_votes;
 pub(crate) mod qos0;
 mod rebuild;
 pub(crate) mod release;

@@ -180,7 +180,12 @@ async fn start(parts: Parts, sink: Arc<dyn Sink>, mut disk: Disk) -> Result<Arc<
     };
     let (undelivered, disk) = (performer.undelivered.clone(), (log.clone(), checkpoints.clone()));
     let machine = StateMachine::new(disk, applier.clone(), member.clone(), shutdown.clone(), performer).await;
-    let network = PeerNetworkFactory { peers: peers.clone(), own: member.clone() };
+    let network = PeerNetworkFactory {
+        peers: peers.clone(),
+        own: member.clone(),
+        log: log.clone(),
+        open_votes: Arc::default(),
+    };
     let raft = Raft::new(identity.node_id, raft_config(&config.timing)?, network, log.clone(), machine).await;
     let raft = raft.map_err(|fatal| Error::Raft { why: fatal.to_string() })?;
     // Raft has replayed the log. If that knows this boot already, the node would take its last life for this one.

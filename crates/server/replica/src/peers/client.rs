@@ -7,8 +7,9 @@
 //! would reset their streams one by one, and a peer that returns to many resets closes the connection.
 
 use std::future::Future;
+use std::ops::Range;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
@@ -20,12 +21,14 @@ use openraft::raft::{
     VoteRequest, VoteResponse,
 };
 use openraft::type_config::alias::SnapshotOf;
+use parking_lot::Mutex;
 use quartet_broker::{LogIndex, NodeId};
-use quartet_raft_log::{LogId, MemberRecord, TypeConfig, Vote};
+use quartet_raft_log::{LogId, MemberRecord, RaftLog, TypeConfig, Vote};
 use quartet_replica_core::Input;
 use tonic::{Code, Status};
 
 use super::channels::{PeerChannels, Peers};
+use super::pre_votes::{OpenVotes, others_may_be_syncing};
 use super::snapshot_sender::SnapshotSender;
 use super::{proto, vitals, wire};
 use crate::disk::checkpoint::CheckpointData;
@@ -44,6 +47,8 @@ type Rpc<T> = Result<T, RPCError<TypeConfig>>;
 pub(crate) struct PeerNetworkFactory {
     pub(crate) peers: Arc<Peers>,
     pub(crate) own: Arc<MemberHandle>,
+    pub(crate) log: RaftLog,
+    pub(crate) open_votes: Arc<Mutex<OpenVotes>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,13 +67,25 @@ pub(crate) struct PeerNetwork {
     /// The entry with the membership that was applied at that time.
     since: Option<LogId>,
     purpose: Purpose,
+    /// Raft creates a client for each request for a vote or a pre-vote, so this is current.
+    last_vote_sync: Option<Range<Instant>>,
+    open_votes: Arc<Mutex<OpenVotes>>,
 }
 
 impl PeerNetworkFactory {
     fn client(&self, target: u64, member: &MemberRecord, purpose: Purpose) -> PeerNetwork {
         let (peers, member) = (Arc::clone(&self.peers), member.clone());
         let since = peers.membership_at();
-        PeerNetwork { peers, own: Arc::clone(&self.own), node: NodeId(target), member, since, purpose }
+        PeerNetwork {
+            peers,
+            own: Arc::clone(&self.own),
+            node: NodeId(target),
+            member,
+            since,
+            purpose,
+            last_vote_sync: self.log.last_vote_sync(),
+            open_votes: Arc::clone(&self.open_votes),
+        }
     }
 }
 
@@ -159,6 +176,7 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         rpc: VoteRequest<TypeConfig>,
         _option: RPCOption,
     ) -> Rpc<VoteResponse<TypeConfig>> {
+        let _open = self.open_votes.lock().open(self.node);
         self.ask_vote(rpc, false).await
     }
 
@@ -167,6 +185,11 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         rpc: VoteRequest<TypeConfig>,
         _option: RPCOption,
     ) -> Rpc<VoteResponse<TypeConfig>> {
+        let is_early =
+            self.last_vote_sync.as_ref().is_some_and(|during| others_may_be_syncing(during, Instant::now()));
+        if is_early || self.open_votes.lock().awaits(self.node) {
+            return Err(rpc_error(Status::unavailable("the last election may still wait for a disk")));
+        }
         self.ask_vote(rpc, true).await
     }
 
