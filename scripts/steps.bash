@@ -20,9 +20,14 @@ plain() { sed 's/\x1b[[(][0-9;]*[mB]//g' "$@"; }
 
 # The lines of a step's output that name what has failed. A CI service may show only the end of a run.
 failures() {
-  plain "$1" | awk '/^---- |^error|^ +(FAIL|SIG[A-Z]+|TIMEOUT) \[|panicked at|^ *Error: |signal: / && !seen[$0]++ && ++lines <= 10 {
-    print "  " substr($0, 1, 300)
-  }'
+  plain "$1" | awk '
+    # The line before a failed command of a guide is its error, and the lines after "Caused by" are the causes.
+    /\.md:[0-9]+: exit code / { show(previous) }
+    /^---- |^error|^ +(FAIL|SIG[A-Z]+|TIMEOUT) \[|panicked at|^ *Error: |signal: / { show($0) }
+    /\.md(:[0-9]+: (exit code|not said)|: .* does not say)/ || NR <= causes_end { show($0) }
+    /^ *Caused by:/ { causes_end = NR + 2 }
+    { previous = $0 }
+    function show(line) { if (line ~ /[^ ]/ && !seen[line]++ && ++lines <= 20) print "  " substr(line, 1, 400) }'
 }
 
 # A step that the later ones cannot do without.
