@@ -242,7 +242,7 @@ impl Checkpoints {
         // A task that still sends rows of the old database finds its files gone, and sends the new one on its next attempt.
         *self.current.lock() = CurrentDatabase { database: Some(Arc::new(database)), head };
         // Databases that are being received now have higher numbers.
-        directory::remove_below(&self.dir, number)?;
+        directory::remove_below(&self.dir, number);
         Ok(applier)
     }
 }

@@ -64,9 +64,17 @@ pub(crate) fn write_part(dir: &Path, number: u64) -> Result<(), Error> {
     write().map_err(|error| failed(&part, "writing it", &error))
 }
 
-/// Removes the databases with lower numbers.
-pub(crate) fn remove_below(dir: &Path, number: u64) -> Result<(), Error> {
-    remove(dir, |other| other < number)
+/// Removes the databases with lower numbers. The last of them may still be open, and add files until its directory is gone. What remains
+/// costs only space, so it does not stop the node.
+pub(crate) fn remove_below(dir: &Path, number: u64) {
+    /// Only the first attempt has much to remove, so a new file rarely comes during a later one.
+    const ATTEMPTS: u32 = 10;
+    let attempt = || remove(dir, |other| other < number);
+    if !(1..ATTEMPTS).any(|_| attempt().is_ok())
+        && let Err(error) = attempt()
+    {
+        tracing::warn!("an old database takes disk space until the next snapshot or start: {error}");
+    }
 }
 
 fn remove(dir: &Path, which: impl Fn(u64) -> bool) -> Result<(), Error> {

@@ -132,3 +132,24 @@ fn a_stream_without_a_piece_or_a_block_is_refused() {
         assert_eq!(accepted, (left_out.is_none(), left_out.is_none()), "without row {left_out:?}");
     }
 }
+
+#[test]
+fn a_snapshot_is_installed_while_the_old_database_is_compacted() {
+    let [from, to] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let (living, ahead, behind) = (Living::new(), open(from.path()).0, open(to.path()).0);
+    living.checkpoint(&ahead);
+    let (sent, received) = transfer(&ahead, &behind, || ());
+    let old = behind.database().unwrap();
+    // With these, the removal takes long enough for a compaction to add a file.
+    (0..5000).for_each(|number| fs::write(old.path().join(format!("filler-{number}")), "").unwrap());
+    std::thread::scope(|scope| {
+        let adopting = scope.spawn(|| behind.adopt(&sent, &received));
+        while !adopting.is_finished() {
+            old.compact(RowFamily::State).ok();
+        }
+        living.is(&adopting.join().unwrap().unwrap());
+    });
+    drop((old, behind));
+    living.is(&open(to.path()).1);
+    assert_eq!(fs::read_dir(to.path()).unwrap().count(), 2, "CURRENT and one database");
+}
