@@ -118,18 +118,17 @@ async fn suffer(
     let mut faults = all.repeat(size(1, 6).try_into()?);
     faults.shuffle(&mut random);
     let loads = [0, 1].map(|node| load(stage.cluster.addresses_from(node), "plant"));
-    let mut times = Vec::new();
+    let (mut times, mut reports) = (Vec::new(), Vec::new());
     for fault in faults {
         let (began, lasts) = (Instant::now(), Duration::from_millis(random.random_range(100..1000)));
         let struck = strike(fault, lasts, &mut stage.cluster, link, target, network).await;
-        struck.with_context(|| format!("{fault:?}, seed {seed}"))?;
+        reports.extend(struck.with_context(|| format!("{fault:?}, seed {seed}"))?);
         times.push(format!("{fault:?} {:.1?}", began.elapsed()));
     }
     let bad = match bad {
         Some(bad) => Some(bad.stop().await?),
         None => None,
     };
-    let mut reports = Vec::new();
     for mut load in loads {
         // The last bad message needs a later one.
         load.acknowledged(load.count() + 10).await?;
@@ -140,6 +139,7 @@ async fn suffer(
     Ok((reports, bad))
 }
 
+/// Returns the report of the fault's own publisher, if it has one.
 async fn strike(
     fault: Fault,
     lasts: Duration,
@@ -147,8 +147,9 @@ async fn strike(
     link: &str,
     target: &mut impl Target,
     network: &Network,
-) -> Result<()> {
+) -> Result<Option<LoadReport>> {
     let runner = progresses(cluster, link, None).await?;
+    let mut report = None;
     match fault {
         Fault::RunnerKilled | Fault::LeaderKilled | Fault::RunnerDrained => {
             let node = if matches!(fault, Fault::LeaderKilled) { cluster.leader().await? } else { runner };
@@ -167,8 +168,11 @@ async fn strike(
             tokio::time::sleep(lasts).await;
             cluster.pause(runner).await?;
             network.hold(false, false);
+            // Earlier faults may have driven all publishers to the runner, and they do not leave a silent node.
+            let elsewhere = load(cluster.addresses_from((runner + 1) % 3), "plant");
             progresses(cluster, link, Some(runner)).await?;
             cluster.go_on(runner)?;
+            report = Some(elsewhere.stop().await?);
         }
         Fault::TargetKilled => {
             target.kill().await?;
@@ -187,7 +191,8 @@ async fn strike(
         }
     }
     cluster.healthy().await?;
-    progresses(cluster, link, None).await.map(drop)
+    progresses(cluster, link, None).await?;
+    Ok(report)
 }
 
 /// Waits until the link carries messages on a node other than `absent`. Returns that node.
