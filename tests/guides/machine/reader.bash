@@ -9,6 +9,9 @@ ended() {
   [[ $3 = ". /tmp/guide/"* ]] && return       # a block ends as its last command, which was judged
   sed -n "${line}p" "$file" | grep -q "exit code $1\b" && return
   echo "$guide:$line: exit code $1: $3"
+  # A node in the background may be the cause, and its log goes with the machine.
+  grep -rIsh -B 12 -A 3 -E '^error|panicked at' --include='*log' . /tmp/*.log | tail -n 80
+  jobs
   exit 1
 }
 trap 'ended $? "${BASH_SOURCE[0]}:$LINENO" "$BASH_COMMAND"' ERR
