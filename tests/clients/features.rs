@@ -96,7 +96,8 @@ pub(crate) fn judge(heading: &str, client: &str, lines: &[String]) -> Result<()>
     let unknown: Vec<_> = seen.difference(&table).collect();
     ensure!(
         missing.is_empty() && unknown.is_empty(),
-        "{client}, {heading}: the table in tests/clients/features.md says yes to {missing:?}, which did not run; what ran and is not in it: {unknown:?}"
+        "{client}, {heading}: the table in tests/clients/features.md says yes to {missing:?}, which did \
+         not run; what ran and is not in it: {unknown:?}"
     );
     tell(format_args!("    {client}: {} of {heading}", seen.len()));
     Ok(())

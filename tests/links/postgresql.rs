@@ -88,7 +88,8 @@ fn every_message_is_one_row_through_all_faults() -> Result<()> {
         )?;
         expect(
             &stage,
-            "SELECT count(DISTINCT position) = count(*) AND max(position) = count(*) FROM (SELECT position FROM rows UNION ALL SELECT position FROM rows_refused) AS both_tables",
+            "SELECT count(DISTINCT position) = count(*) AND max(position) = count(*) FROM (SELECT \
+             position FROM rows UNION ALL SELECT position FROM rows_refused) AS both_tables",
             "t",
         )
         .await

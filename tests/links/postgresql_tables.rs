@@ -75,7 +75,8 @@ fn a_missing_partition_is_the_targets_fault_and_a_bad_value_is_kept_for_a_retry(
         sql(&stage, "ALTER TABLE rows ALTER payload TYPE numeric").await?;
         stage.run("link retry rows --count 290").await?;
         stage.link_where("rows", |link| link["position"] == 1790 && link["set_aside"] == 10).await?;
-        let retried = "SELECT count(DISTINCT payload), min(time) FILTER (WHERE position > 1500) <= min(time) FILTER (WHERE position <= 1500) FROM rows";
+        let retried = "SELECT count(DISTINCT payload), min(time) FILTER (WHERE position > 1500) <= \
+            min(time) FILTER (WHERE position <= 1500) FROM rows";
         expect(&stage, retried, "1490|t").await?;
         ensure!(stage.run("link refused rows --clear").await?.contains("dropped 10"));
         stage.run("link remove rows").await?;
@@ -87,7 +88,8 @@ fn a_missing_partition_is_the_targets_fault_and_a_bad_value_is_kept_for_a_retry(
 fn no_value_is_cut_or_moved_to_another_hour() -> Result<()> {
     on_stage(async |stage| {
         let _server = start(&stage).await?;
-        let table = "CREATE DOMAIN code AS varchar(5); CREATE TABLE SensorLog (time timestamp, published timestamp, c code, at timestamptz, wall timestamp, n numeric[])";
+        let table = "CREATE DOMAIN code AS varchar(5); CREATE TABLE SensorLog (time timestamp, published \
+            timestamp, c code, at timestamptz, wall timestamp, n numeric[])";
         sql(&stage, table).await?;
         let columns = "--column published=time --column c=.c --column at=.at --column wall=.at --column n=.n";
         stage
@@ -207,7 +209,16 @@ fn an_upsert_keeps_the_newest_row_and_all_rows_without_a_key() -> Result<()> {
         let _server = start(&stage).await?;
         for kind in ["text", "timestamptz"] {
             sql(&stage, &format!("CREATE TABLE by_{kind} (id text UNIQUE, time {kind}, n text)")).await?;
-            stage.add(kind, &format!("{} --table by_{kind} --upsert id --column id=.id --column time=.ts --column n=.n --linger 1s", flags(&stage, 5432))).await?;
+            stage
+                .add(
+                    kind,
+                    &format!(
+                        "{} --table by_{kind} --upsert id --column id=.id --column time=.ts --column \
+                         n=.n --linger 1s",
+                        flags(&stage, 5432)
+                    ),
+                )
+                .await?;
             let older = r#"{"id": 1, "ts": 9, "n": "old"}"#;
             stage
                 .send(

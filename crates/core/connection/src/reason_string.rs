@@ -12,7 +12,8 @@ use quartet_packet::{ReasonCode, Utf8String};
 const OF_PUBLISH: [(ReasonCode, &str); 5] = [
     (
         ReasonCode::TopicNameInvalid,
-        "clients may not publish to topics that the broker reserves, such as $SYS, or that have control characters or non-characters; a delayed message goes to $delayed/SECONDS/TOPIC",
+        "clients may not publish to topics that the broker reserves, such as $SYS, or that have control \
+         characters or non-characters; a delayed message goes to $delayed/SECONDS/TOPIC",
     ),
     (
         ReasonCode::ImplementationSpecificError,
@@ -33,11 +34,13 @@ const OF_PUBLISH: [(ReasonCode, &str); 5] = [
 const OF_FILTER: [(ReasonCode, &str); 4] = [
     (
         ReasonCode::TopicFilterInvalid,
-        "the topic filter is invalid, or has control characters or non-characters; a stream starts at earliest, latest, position:N, last:N, a span such as 1h, or a time",
+        "the topic filter is invalid, or has control characters or non-characters; a stream starts at \
+         earliest, latest, position:N, last:N, a span such as 1h, or a time",
     ),
     (
         ReasonCode::ImplementationSpecificError,
-        "no such stream, position or work queue, or a worker at QoS 0 ($queue/NAME needs `quartet queue add`; to share a topic, write $share/GROUP/TOPIC); or too many filters in one packet",
+        "no such stream, position or work queue, or a worker at QoS 0 ($queue/NAME needs `quartet queue \
+         add`; to share a topic, write $share/GROUP/TOPIC); or too many filters in one packet",
     ),
     (
         ReasonCode::QuotaExceeded,

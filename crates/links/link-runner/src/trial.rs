@@ -85,7 +85,16 @@ impl Runner {
             TargetPlan::Http(plan) => {
                 let shares = shape.apply(record, |part| plan.share(part, &self.stream))?.0;
                 let requests = plan.requests(shares, &self.name, &self.stream).into_iter();
-                requests.map(|request| json!({ "method": plan.method, "path": request.path, "headers": request.headers, "body": text(&request.body) })).collect()
+                requests
+                    .map(|request| {
+                        json!({
+                            "method": plan.method,
+                            "path": request.path,
+                            "headers": request.headers,
+                            "body": text(&request.body),
+                        })
+                    })
+                    .collect()
             }
             TargetPlan::Mqtt(plan) => plan.message(shape, record)?.iter().map(message).collect(),
             TargetPlan::Local(plan) => plan.messages(shape, record)?.0.iter().map(message).collect(),

@@ -51,7 +51,11 @@ impl TargetUrl {
             "local" if rest.is_empty() => ("local", false, 0),
             "http" => ("http", false, 80),
             "https" => ("http", true, 443),
-            _ => return Err("the target's URL must begin with postgresql://, kafka://, kafkas://, mqtt://, mqtts://, ws://, wss://, http:// or https://, or be local://".to_owned()),
+            _ => {
+                return Err("the target's URL must begin with postgresql://, kafka://, kafkas://, \
+                    mqtt://, mqtts://, ws://, wss://, http:// or https://, or be local://"
+                    .to_owned());
+            }
         };
         let (authority, behind) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
         let (user, hosts) = authority.rsplit_once('@').unwrap_or(("", authority));

@@ -51,7 +51,9 @@ pub enum Error {
     },
     /// The requested state is older than the checkpoint and the log on this disk.
     #[error(
-        "the state after entry {} cannot be made from this disk: its checkpoint is at entry {}, and the log before that is purged; ask for a later entry, or use the disk of a node with an older checkpoint", .wanted.0, .earliest.0
+        "the state after entry {} cannot be made from this disk: its checkpoint is at entry {}, and the \
+         log before that is purged; ask for a later entry, or use the disk of a node with an older \
+         checkpoint", .wanted.0, .earliest.0
     )]
     TooEarly {
         /// The requested entry.
@@ -69,7 +71,8 @@ pub enum Error {
     },
     /// The replicated state has a cluster version that this release does not know.
     #[error(
-        "this cluster has behaviour {needed} and this release knows {NEWEST_CLUSTER_VERSION}: install {release} on this node and start it again on the same data"
+        "this cluster has behaviour {needed} and this release knows {NEWEST_CLUSTER_VERSION}: install \
+         {release} on this node and start it again on the same data"
     )]
     Outdated {
         /// The cluster version in force.
@@ -78,7 +81,8 @@ pub enum Error {
         release: String,
     },
     /// The boot counter on this disk is lower than the one that the cluster knows for this node.
-    #[error("this node begins boot {}, but the cluster knows boot {} of it: its disk was restored from an old copy, or has lost synced writes, and must not vote", .own.0, .known.0)]
+    #[error("this node begins boot {}, but the cluster knows boot {} of it: its disk was restored from \
+        an old copy, or has lost synced writes, and must not vote", .own.0, .known.0)]
     StaleBoot {
         /// The boot made from this disk.
         own: Boot,
@@ -94,13 +98,17 @@ pub enum Error {
         node: u64,
     },
     /// Another cluster has replaced this node's.
-    #[error("this node is fenced: another cluster has replaced its own after entry {}; `quartet site rejoin` saves the messages that only this disk has, and makes the node ready to join", .0.index)]
+    #[error("this node is fenced: another cluster has replaced its own after entry {}; `quartet site \
+        rejoin` saves the messages that only this disk has, and makes the node ready to join", .0.index)]
     Fenced(Predecessor),
     /// An operator has promoted this node's site without the main site. The process has to call [`take_over`](crate::take_over).
     #[error("this node takes over from the lost site")]
     TakesOver,
     /// Only the leader can do this, and this node does not lead.
-    #[error("{}", match .leader { Some(node) => format!("node id {} leads, not this node; ask that one", node.0), None => "no leader is known; try again in a moment".to_owned() })]
+    #[error("{}", match .leader {
+        Some(node) => format!("node id {} leads, not this node; ask that one", node.0),
+        None => "no leader is known; try again in a moment".to_owned(),
+    })]
     NotLeader {
         /// The leader, if this node knows one.
         leader: Option<NodeId>,
@@ -169,7 +177,8 @@ pub enum Error {
         found: String,
     },
     /// This node's state differs from the majority's.
-    #[error("the state after entry {} differs from that of most nodes: this node stops; start it again and it is rebuilt from its peers (the state is set aside in its data directory); report this", .index.0)]
+    #[error("the state after entry {} differs from that of most nodes: this node stops; start it again \
+        and it is rebuilt from its peers (the state is set aside in its data directory); report this", .index.0)]
     Diverged {
         /// The entry after which the digests were compared.
         index: LogIndex,

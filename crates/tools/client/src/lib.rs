@@ -170,7 +170,8 @@ pub enum Error {
     },
     /// The connection ended after a QoS 0 message, which has no acknowledgement.
     #[error(
-        "{address}: the connection ended right after {what}: {why}. QoS 0 has no acknowledgement, so the broker may have refused the message; -q 1 makes sure"
+        "{address}: the connection ended right after {what}: {why}. QoS 0 has no acknowledgement, so the \
+         broker may have refused the message; -q 1 makes sure"
     )]
     Unconfirmed {
         /// The broker's address.

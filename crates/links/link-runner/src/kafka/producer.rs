@@ -135,8 +135,16 @@ impl Producer {
     /// Fences all earlier producers of the stream, and then reads the position.
     fn take_over(&self) -> Result<u64, Failure> {
         self.producer.init_transactions(CALL_TIMEOUT).map_err(|error| {
-            let hint = "starting transactions (with fewer than three brokers, lower transaction.state.log.replication.factor and transaction.state.log.min.isr)";
-            self.failed(if matches!(&error, KafkaError::Transaction(error) if error.is_retriable()) { hint } else { "starting transactions" }, &error)
+            let hint = "starting transactions (with fewer than three brokers, lower \
+                transaction.state.log.replication.factor and transaction.state.log.min.isr)";
+            self.failed(
+                if matches!(&error, KafkaError::Transaction(error) if error.is_retriable()) {
+                    hint
+                } else {
+                    "starting transactions"
+                },
+                &error,
+            )
         })?;
         read_position(&self.consumer).map_err(|error| self.failed("reading the position", &error))
     }
@@ -231,7 +239,10 @@ impl Producer {
 
     /// Why the open transaction has failed, if it has. The client says that only when it is asked to begin another.
     fn failure(&self) -> Option<KafkaError> {
-        self.producer.begin_transaction().err().filter(|error| matches!(error, KafkaError::Transaction(cause) if cause.txn_requires_abort() || cause.is_fatal()))
+        self.producer.begin_transaction().err().filter(|error| match error {
+            KafkaError::Transaction(cause) => cause.txn_requires_abort() || cause.is_fatal(),
+            _ => false,
+        })
     }
 
     /// A client that has aborted may skip sequence numbers, or stop sending. So a new one takes over, which aborts too.

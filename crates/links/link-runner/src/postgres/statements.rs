@@ -63,11 +63,15 @@ fn insert(tables: &Tables<'_>, layout: &Layout, source: &str) -> String {
 /// A time of this type in a form that sorts, or else NULL. A column without a type is text.
 fn comparable(time: &str, sql_type: &str) -> String {
     match sql_type {
-"text" | "character varying" => format!("CASE WHEN {time} ~ '^[0-9]+([.][0-9]+)?$' THEN {time}::numeric
-             WHEN {time} ~ '^[0-9]{{4}}-[0-9-]{{5}}[T ][0-9:.Z+-]+$' THEN extract(epoch FROM {time}::timestamptz)::numeric END"),
-"integer" | "bigint" | "numeric" | "real" | "double precision" | "date" => time.to_owned(),
-_ if sql_type.starts_with("timestamp") => time.to_owned(),
-_ => "NULL::integer".to_owned(), }
+        "text" | "character varying" => format!(
+            "CASE WHEN {time} ~ '^[0-9]+([.][0-9]+)?$' THEN {time}::numeric
+             WHEN {time} ~ '^[0-9]{{4}}-[0-9-]{{5}}[T ][0-9:.Z+-]+$'
+             THEN extract(epoch FROM {time}::timestamptz)::numeric END"
+        ),
+        "integer" | "bigint" | "numeric" | "real" | "double precision" | "date" => time.to_owned(),
+        _ if sql_type.starts_with("timestamp") => time.to_owned(),
+        _ => "NULL::integer".to_owned(),
+    }
 }
 
 pub(super) fn insert_all(tables: &Tables<'_>, layout: &Layout) -> String {

@@ -93,7 +93,14 @@ impl OffsetRange {
                 ),
             });
         }
-        (next > *end).then(|| Loss { count: next - end, what: format!("Kafka has lost the offsets {end} to {} of {name}; the link reads it again from its beginning", next - 1) })
+        (next > *end).then(|| Loss {
+            count: next - end,
+            what: format!(
+                "Kafka has lost the offsets {end} to {} of {name}; the link reads it again from its \
+                 beginning",
+                next - 1
+            ),
+        })
     }
 }
 

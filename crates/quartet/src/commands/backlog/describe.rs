@@ -26,7 +26,9 @@ pub(crate) fn summary(backlog: &Backlog) -> Option<String> {
 /// The facts, and a table of the longest queues.
 pub(super) fn details(backlog: &Backlog) -> String {
     let budget = match (backlog.budget_bytes.map(words::size), &backlog.budget_disk) {
-        (None, _) => "none; see the settings backlog_disk_percent and backlog_budget. A share of the disks needs a report from every node".to_owned(),
+        (None, _) => "none; see the settings backlog_disk_percent and backlog_budget. A share of the \
+            disks needs a report from every node"
+            .to_owned(),
         (Some(budget), None) => format!("{budget}, by the setting backlog_budget"),
         (Some(budget), Some(disk)) => format!(
             "{budget}: {} % of the {} that {} had above its reserve",

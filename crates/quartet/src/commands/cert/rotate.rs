@@ -37,9 +37,17 @@ enum Step {
 pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<ExitCode> {
     let cluster = WrittenCluster::open(&arguments.cluster)?;
     let then = match arguments.step {
-        Step::Add => cluster.add_authority().map(|()| "certs/authority.pem has both CAs. Give it to all devices and operators before the step switch."),
-        Step::Switch => cluster.switch_authority().map(|()| "The new CA signs. Whoever logs in with a certificate needs a new one before the step finish."),
-        Step::Finish => cluster.drop_old_authority().map(|()| "certs/authority.pem has only the new CA. The old one is in certs/previous."),
+        Step::Add => cluster.add_authority().map(|()| {
+            "certs/authority.pem has both CAs. Give it to all devices and operators before the step \
+             switch."
+        }),
+        Step::Switch => cluster.switch_authority().map(|()| {
+            "The new CA signs. Whoever logs in with a certificate needs a new one before the step \
+             finish."
+        }),
+        Step::Finish => cluster
+            .drop_old_authority()
+            .map(|()| "certs/authority.pem has only the new CA. The old one is in certs/previous."),
     }?;
     cluster.hand_out()?;
     writeln!(anstream::stdout(), "{then}\n{}", cluster.next_step())?;

@@ -163,10 +163,16 @@ fn check_sites(nodes: &[PlannedNode]) -> Result<(), String> {
     let has_sites = nodes.iter().any(|node| node.site.is_some() || node.role != NodeRole::Broker);
     let has_witness = voters().any(|node| node.role == NodeRole::Witness);
     nodes.iter().filter(|_| has_sites).try_for_each(|node| match (&node.site, node.role) {
-(None, _) => Err(format!("{node} has no site; write {node}@SITE")),
-(Some(site), NodeRole::Standby) if votes_beside(node) > 0 => Err(format!("{node}: {site} has voters; a standby needs a site of its own")),
-(Some(site), _) if has_witness && 2 * votes_beside(node) >= voters().count() => Err(format!("the cluster would stop without {site}; put as many nodes into each of two sites, and the witness into a third")),
-(Some(_), _) => Ok(()) })
+        (None, _) => Err(format!("{node} has no site; write {node}@SITE")),
+        (Some(site), NodeRole::Standby) if votes_beside(node) > 0 => {
+            Err(format!("{node}: {site} has voters; a standby needs a site of its own"))
+        }
+        (Some(site), _) if has_witness && 2 * votes_beside(node) >= voters().count() => Err(format!(
+            "the cluster would stop without {site}; put as many nodes into each of two sites, and the \
+             witness into a third"
+        )),
+        (Some(_), _) => Ok(()),
+    })
 }
 
 impl fmt::Display for PlannedNode {

@@ -83,8 +83,11 @@ async fn ask_members(config: &Config, disk: &StoppedDisk) -> anyhow::Result<Pred
         .into_iter()
         .flat_map(|member| member.status)
         .flat_map(|node| node.predecessors);
-    let ReplacedCluster { term, index, date, promoted_site, .. } = replaced.find(|old| old.cluster_id == format!("{cluster_id:032x}"))
-.context("no member says that the cluster of this node is replaced, so nothing was changed; start the node as it is, or check the network")?;
+    let ReplacedCluster { term, index, date, promoted_site, .. } =
+        replaced.find(|old| old.cluster_id == format!("{cluster_id:032x}")).context(
+            "no member says that the cluster of this node is replaced, so nothing was changed; start the \
+             node as it is, or check the network",
+        )?;
     Ok(Predecessor { cluster_id, term, index, date, promoted_site })
 }
 
@@ -95,16 +98,27 @@ fn save(disk: &StoppedDisk, fork: &Predecessor, file: &Path) -> anyhow::Result<V
     let (mut out, mut said, mut saved) =
         (BufWriter::new(new_file::create(&unfinished, new_file::PRIVATE)?), Vec::new(), 0);
     disk.content.lost_tail(fork, |item| {
-match item {
-TailItem::Missing(entries) => said.push(format!("warning: the log no longer has the entries {} to {}, so their messages are not saved; another old node may have them", entries.start(), entries.end())),
-TailItem::Message { key, date, client_id, http_user, message } => {
-let [client_id, http_user] = [client_id, http_user].map(|name| Some(name?.as_str().to_owned()));
-let message = serde_json::to_value(MessageJson::from(&*message))?;
-serde_json::to_writer(&mut out, &SavedMessage { key, time: date_and_time(date), client_id, http_user, message })?;
-writeln!(out)?;
-saved += 1;
-} }
-anyhow::Ok(()) })?;
+        match item {
+            TailItem::Missing(entries) => said.push(format!(
+                "warning: the log no longer has the entries {} to {}, so their messages are not saved; \
+                 another old node may have them",
+                entries.start(),
+                entries.end()
+            )),
+            TailItem::Message { key, date, client_id, http_user, message } => {
+                let [client_id, http_user] =
+                    [client_id, http_user].map(|name| Some(name?.as_str().to_owned()));
+                let message = serde_json::to_value(MessageJson::from(&*message))?;
+                serde_json::to_writer(
+                    &mut out,
+                    &SavedMessage { key, time: date_and_time(date), client_id, http_user, message },
+                )?;
+                writeln!(out)?;
+                saved += 1;
+            }
+        }
+        anyhow::Ok(())
+    })?;
     out.into_inner()?.sync_all()?;
     fs::rename(unfinished, file)?;
     said.push(format!(

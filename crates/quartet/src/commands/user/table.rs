@@ -189,7 +189,9 @@ impl<'a> UserTable<'a> {
             || plain(first).is_empty()
             || ["total", "sum"].contains(&plain(first).as_str());
         if is_prose && self.columns.len() > 1 && (cells.len() == 1 || follows_gap) {
-            return Err("it may be a user or a remark below the table; remove it, or give it all its cells and remove the empty line before it".to_owned());
+            return Err("it may be a user or a remark below the table; remove it, or give it all its \
+                cells and remove the empty line before it"
+                .to_owned());
         }
         let mut user = UserFields::default();
         let mut known = self.columns.iter().zip(cells).filter_map(|(column, cell)| Some(((*column)?, cell)));

@@ -54,7 +54,7 @@ impl Config {
             key: PemFile { setting: "http.key".to_owned(), path: key },
             authority: None,
             chain: None,
-revocation_list: None,
+            revocation_list: None,
             client_certificate: ClientCertificate::None,
             protocols: &["http/1.1"],
             purpose: Purpose::Hosts,

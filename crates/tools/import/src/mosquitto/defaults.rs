@@ -9,8 +9,10 @@ use crate::Outcome;
 pub(super) const PLACE: &str = "defaults of Mosquitto";
 
 pub(super) const OVERLAP: &str = "a client whose subscriptions overlap gets one copy of a message, or one for each subscription identifier";
-pub(super) const RETAIN_SOURCE: &str = "a retained message is still delivered when its publisher has lost the right to publish it; `quartet retained delete` removes it";
-pub(super) const NOTIFICATIONS: &str = "a link publishes no state under $SYS; write notification_topic for a state at the other broker. Here, see `quartet link list`";
+pub(super) const RETAIN_SOURCE: &str = "a retained message is still delivered when its publisher has \
+    lost the right to publish it; `quartet retained delete` removes it";
+pub(super) const NOTIFICATIONS: &str = "a link publishes no state under $SYS; write notification_topic \
+    for a state at the other broker. Here, see `quartet link list`";
 pub(super) const CIPHERS: &str = "TLS 1.2 needs ECDHE with AES-GCM or ChaCha20. A device that has only CBC or RSA key exchange \
                                   (AES128-SHA, ECDHE-RSA-AES128-SHA256), or only TLS 1.1, is refused: update it, or end its TLS in a proxy";
 

@@ -77,7 +77,11 @@ impl<'a> Plugins<'a> {
                 Effect::Passwords(_) | Effect::AccessList(_) => {
                     line.say(Outcome::Same, "not needed: a node reads such a file")
                 }
-Effect::Store(_) => line.say(Outcome::Differs, "its users and rights are those of the cluster now: change them with `quartet user` and `quartet acl`"),
+                Effect::Store(_) => line.say(
+                    Outcome::Differs,
+                    "its users and rights are those of the cluster now: change them with `quartet user` \
+                     and `quartet acl`",
+                ),
                 Effect::None => line.say(Outcome::Missing, "there are no plugins; this one keeps nobody out"),
                 Effect::Unknown => line.say(Outcome::Missing, "there are no plugins"),
             }

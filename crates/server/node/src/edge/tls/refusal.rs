@@ -235,7 +235,9 @@ fn incompatible(error: &PeerIncompatible) -> String {
         | PeerIncompatible::SignatureAlgorithmsExtensionRequired
         | PeerIncompatible::ServerDoesNotSupportTls12Or13 => OLD.to_owned(),
         error => format!(
-            "it offers nothing that this node accepts ({error:?}); it needs ECDHE with AES-GCM or ChaCha20, and a curve such as P-256 or X25519: update its TLS library, or switch these on there"
+            "it offers nothing that this node accepts ({error:?}); it needs ECDHE with AES-GCM or \
+             ChaCha20, and a curve such as P-256 or X25519: update its TLS library, or switch these on \
+             there"
         ),
     }
 }

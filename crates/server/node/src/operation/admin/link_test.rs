@@ -50,7 +50,13 @@ impl Perform<TestLink> for Service {
         let runtime = tokio::runtime::Handle::current();
         let work = move || runtime.block_on(runner.try_out(record.as_ref().filter(|_| matches_filters)));
         let Trial { target, outputs } = tokio::task::spawn_blocking(work).await.map_err(refused)?;
-        let target = target.map(|found| match earlier { Some(link) => format!("{found}; but what the link {link} publishes on this topic is filtered: no message is republished twice"), None => found, });
+        let target = target.map(|found| match earlier {
+            Some(link) => format!(
+                "{found}; but what the link {link} publishes on this topic is filtered: no message is \
+                 republished twice"
+            ),
+            None => found,
+        });
         Ok(LinkTested {
             target_works: target.is_ok(),
             target: quartet_link::one_line(&target.unwrap_or_else(|why| why)),

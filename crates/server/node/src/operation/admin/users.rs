@@ -125,7 +125,8 @@ fn rotation(
 ) -> Result<Vec<SecretEdit>, Status> {
     match (present, replace) {
         ([newer, _], None) if *newer != new => Err(refused(
-            "it has two secrets already, and one would end; add --replace older if no device uses that one any more, or --replace newer if that one was lost",
+            "it has two secrets already, and one would end; add --replace older if no device uses that \
+             one any more, or --replace newer if that one was lost",
         )),
         ([newer, older], Some(WhichSecret::Newer)) if *newer != new => {
             Ok(vec![SecretEdit::Replace(older.clone()), SecretEdit::Rotate(new, until)])

@@ -166,7 +166,8 @@ pub(super) fn of_access_file(handle: &Handle) -> Option<Alarm> {
 
 /// The certificates whose end is urgent, or else those whose end is only near.
 pub(super) fn of_certificates(handle: &Handle, is_urgent: bool) -> Vec<Alarm> {
-    let remedy = "put a renewed one in its place; for those of quartet init see quartet cert renew --help, and for its CA quartet cert rotate --help";
+    let remedy = "put a renewed one in its place; for those of quartet init see quartet cert renew \
+        --help, and for its CA quartet cert rotate --help";
     let ends = handle.certificates.ends.lock();
     let chosen = ends.iter().filter(|end| end.is_urgent == is_urgent);
     chosen

@@ -15,7 +15,8 @@ impl Service {
             names.retain(|name| broker.registry().users().get(name).is_none());
             let left = broker.inspect().clients_of(&names).find(|client| client.login.secret.is_some())?;
             Some(format!(
-                "a removed user {:?} has left the session {:?}; end it with quartet session delete, or add --keep-sessions to hand it over with its messages",
+                "a removed user {:?} has left the session {:?}; end it with quartet session delete, or \
+                 add --keep-sessions to hand it over with its messages",
                 left.user, left.client_id
             ))
         };

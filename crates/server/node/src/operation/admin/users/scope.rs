@@ -41,7 +41,8 @@ impl Service {
         };
         match self.replica().read(|broker| edits.iter().find(|edit| !allows(broker, edit))) {
             Some(edit) => Err(Status::permission_denied(format!(
-                "this token manages only users of the groups {scope:?}; {:?} needs one of them, no other, and neither the name nor a client id of somebody else",
+                "this token manages only users of the groups {scope:?}; {:?} needs one of them, no \
+                 other, and neither the name nor a client id of somebody else",
                 edit.name
             ))),
             None => Ok(()),

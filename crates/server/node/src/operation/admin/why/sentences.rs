@@ -222,7 +222,14 @@ impl ClientFacts<'_> {
             let spaced =
                 all.iter().filter(|one| one.filter.split('/').any(|level| level.trim() != level)).take(NAMED);
             let spaced = spaced.map(|one| {
-                finding(Problem, format!("Its filter {:?} has a space at the edge of a level. A topic matches only with the same space.", one.filter))
+                finding(
+                    Problem,
+                    format!(
+                        "Its filter {:?} has a space at the edge of a level. A topic matches only with \
+                         the same space.",
+                        one.filter
+                    ),
+                )
             });
             return [finding(Fine, format!("It is subscribed to {}.", named(session)))]
                 .into_iter()
