@@ -150,7 +150,7 @@ bench-bystander: $(MEASURED) ## How long a client waits beside heavy ones, and o
 bench-links: setup-tests $(MEASURED) ## Links to PostgreSQL, Kafka and a second cluster (docs/measurements.md)
 	@benches/links.py $(QUARTET) $(ARGS)
 
-chaos-table: build ## The same faults against Quartet and others (docs/measurements.md)
+chaos-table: $(MEASURED) ## The same faults against Quartet and others (docs/measurements.md)
 	@benches/chaos.py $(ARGS)
 
 clean: ## Remove what was built
