@@ -1,9 +1,17 @@
 #!/usr/bin/env bash
 # `make test`: the tests of `cargo test`, with their sum. It needs no root, and nothing that the build does not need.
+#
+#   --no-run   only compiles them
 set -euo pipefail
 cd "$(dirname "$0")/.."
-. scripts/steps.bash
+# Plain cargo would optimise each crate a second time for its unit tests.
 export RUSTC_WRAPPER=${RUSTC_WRAPPER:-$PWD/scripts/rustc-for-tests.sh}
+case $* in
+  "") ;;
+  --no-run) exec cargo test --locked --tests --no-run ;;
+  *) echo "usage: scripts/test.sh [--no-run]" >&2; exit 2 ;;
+esac
+. scripts/steps.bash
 
 not_run "lints; 10,000 seeds, the model check and the planted bugs; the tests of each feature on a cluster;"
 not_run "client libraries, browsers, databases, the guides and the upgrade. \`make test-all\` runs all of these."
