@@ -39,7 +39,7 @@ RUN_FLAGS += --port $(PORT)
 endif
 
 help: ## Show this list
-	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 18
+	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 18
 	@echo
 	@echo "Another port:     make run PORT=2883"
 	@echo "Any flags:        make run -- --port 2883 --nodes 5"
