@@ -31,8 +31,8 @@ use tokio::time::Instant;
 use traveller::Traveller;
 
 /// The behaviours of the last release and of this one.
-const LAST: u64 = 4;
-const NEWEST: u64 = 5;
+const LAST: u64 = 5;
+const NEWEST: u64 = 6;
 
 /// Its version and its binary.
 pub(crate) fn last_release() -> Result<(String, PathBuf)> {

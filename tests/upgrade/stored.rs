@@ -277,6 +277,7 @@ const FIRST: Release = Release { version: "0.1.0", cluster_version: 1 };
 const SECOND: Release = Release { version: "0.2.0", cluster_version: 2 };
 const THIRD: Release = Release { version: "0.3.0", cluster_version: 3 };
 const FOURTH: Release = Release { version: "0.4.0", cluster_version: 4 };
+const FIFTH: Release = Release { version: "0.5.0", cluster_version: 5 };
 
 /// That release made no backups.
 #[test]
@@ -312,4 +313,14 @@ fn the_data_of_0_4_0_opens() -> Result<()> {
 #[test]
 fn the_backup_of_0_4_0_opens() -> Result<()> {
     FOURTH.backup_opens()
+}
+
+#[test]
+fn the_data_of_0_5_0_opens() -> Result<()> {
+    FIFTH.data_opens()
+}
+
+#[test]
+fn the_backup_of_0_5_0_opens() -> Result<()> {
+    FIFTH.backup_opens()
 }
