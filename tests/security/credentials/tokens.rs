@@ -10,11 +10,15 @@ use crate::security::credentials::{Known, LIMIT, SECRET, answer, signing};
 
 /// A token of "ann" that expires in so many seconds.
 pub(super) async fn token(seconds: i64) -> Result<String> {
+    token_for(seconds, &["up/%u", "up/%u/#"], &["down/#"]).await
+}
+
+async fn token_for(seconds: i64, publish: &[&str], subscribe: &[&str]) -> Result<String> {
     let claims = json!({
         "sub": "ann",
         "exp": i64::try_from(SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs())? + seconds,
-        "publish": ["up/%u", "up/%u/#"],
-        "subscribe": ["down/#"],
+        "publish": publish,
+        "subscribe": subscribe,
     });
     signing(&["token", SECRET, &claims.to_string()]).await
 }
@@ -64,6 +68,50 @@ fn a_worker_needs_all_topics_of_its_queue_in_its_token() -> Result<()> {
         let mut worker = Client::connect(known.cluster.address(0), &connect).await?;
         let codes = worker.subscribe(1, &filters.map(|filter| (filter, 1))).await?;
         ensure!(codes == [1, 0x87, 0x87, 0x87], "SUBACK {codes:02x?}");
+        Ok(())
+    })
+}
+
+/// A client whose token lets it publish everywhere, and receive these topics.
+async fn limited(known: &Known, node: usize, client_id: &str, topics: &[&str]) -> Result<Client> {
+    let connect =
+        Connect::kept(Version::V5, client_id).with_login("any", token_for(600, &["#"], topics).await?);
+    Client::connect(known.cluster.address(node), &connect).await
+}
+
+#[test]
+fn a_certificate_needs_its_birth_in_the_token() -> Result<()> {
+    story(LIMIT, async {
+        let known = Known::start(1).await?;
+        known.cluster.run(0, &["settings", "set", "sparkplug_aware=true"]).await?.expect_code(0)?;
+        let certificates = "$sparkplug/certificates/#";
+        let mut north = limited(&known, 0, "north", &[certificates, "spBv1.0/north/#"]).await?;
+        let mut edge = limited(&known, 0, "edge", &[]).await?;
+        edge.publish("spBv1.0/east/NBIRTH/edge", "retained", 1, 1).await?;
+        north.subscribe(1, &[(certificates, 1)]).await?;
+        edge.publish("spBv1.0/south/NBIRTH/edge", "live", 1, 2).await?;
+        edge.publish("spBv1.0/north/NBIRTH/edge", "its own", 1, 3).await?;
+        let first = north.take().await?;
+        ensure!(first.payload == b"its own", "it reads {first}");
+        Ok(())
+    })
+}
+
+#[test]
+fn a_member_with_a_narrower_token_leaves_all_messages_to_the_others() -> Result<()> {
+    story(LIMIT, async {
+        let known = Known::start(3).await?;
+        let share = [("$share/billing/orders/#", 1)];
+        limited(&known, 0, "old", &["orders/#"]).await?.subscribe(1, &share).await?;
+        let _old = limited(&known, 1, "old", &["other/#"]).await?;
+        let mut new = limited(&known, 2, "new", &["#"]).await?;
+        new.subscribe(1, &share).await?;
+        let mut shop = limited(&known, 0, "shop", &[]).await?;
+        for (number, qos) in (1..=30).zip([0, 1, 2].into_iter().flat_map(|qos| [qos; 10])) {
+            shop.publish("orders/1", number.to_string(), qos, number).await?;
+            let message = new.take().await?;
+            ensure!(message.payload == number.to_string().as_bytes(), "{message} in place of {number}");
+        }
         Ok(())
     })
 }

@@ -126,6 +126,7 @@ impl Driver {
             address: None,
             maximum_packet_size: None,
             login: Default::default(),
+            grants: Default::default(),
         };
         self.entry([ConnectionCommand::Connect(connect)], true);
         let slot = self.effects.iter().find_map(|effect| match effect {

@@ -125,6 +125,7 @@ fn main() -> std::io::Result<()> {
         address: None,
         maximum_packet_size: None,
         login: Default::default(),
+        grants: Default::default(),
     })));
     // Sites with a thousand devices of ten values each.
     let began = Instant::now();

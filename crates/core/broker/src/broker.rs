@@ -134,6 +134,7 @@ impl Broker {
                 ConnectionCommand::Subscribe(subscribe) => subscribe.apply(self, effects),
                 ConnectionCommand::Unsubscribe(unsubscribe) => unsubscribe.apply(self, effects),
                 ConnectionCommand::Relay(relay) => relay.apply(self, effects),
+                ConnectionCommand::SetGrants(set) => set.apply(self, effects),
             },
             Command::Cluster(command) => match command {
                 ClusterCommand::NodeUp(node_up) => node_up.apply(self, effects),
@@ -448,12 +449,17 @@ impl Broker {
                     .map(|id| Box::new(SlotOwner { id, holds_qos0, maximum_packet_size })),
             );
         }
-        Routes::new(
+        let mut routes = Routes::new(
             self.receivers.subscriptions.clone(),
             owners,
             self.receivers.links.values().copied().collect(),
             &self.cluster.settings,
-        )
+        );
+        for (slot, session) in self.receivers.sessions.iter().filter(|(_, session)| session.grants.is_some())
+        {
+            routes.set_not_granted(slot, session.shares_not_granted());
+        }
+        routes
     }
 
     /// Combines the digests of the parts with all that is small or changes with each entry.

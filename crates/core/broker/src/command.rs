@@ -12,18 +12,20 @@ pub(crate) mod publish;
 pub(crate) mod publish_due;
 pub(crate) mod publish_once;
 pub(crate) mod relay;
+pub(crate) mod set_grants;
 pub(crate) mod subscribe;
 pub(crate) mod unsubscribe;
 
 use alloc::borrow::Cow;
 
+use quartet_acl::AccessList;
 use quartet_packet::ReasonCode;
 
 use crate::{
     AckKind, Acknowledge, AdvanceTime, Capability, ChangeLink, ChangeRegistry, Configure, Connect,
     ConnectionId, Disconnect, EndSession, LoadAccess, Login, NodeDown, NodeUp, Publish, PublishOnce,
     PublishSystem, Refill, Relay, RemoveRetained, ReportDisk, ReportNode, ReportRefusal, ReportRoom,
-    SetQueueRule, Subscribe, TakeLink, Unsubscribe, Upgrade, VoteDigest,
+    SetGrants, SetQueueRule, Subscribe, TakeLink, Unsubscribe, Upgrade, VoteDigest,
 };
 
 /// A command of either kind.
@@ -52,6 +54,8 @@ pub enum ConnectionCommand {
     Unsubscribe(Unsubscribe),
     /// The runner of a link moves messages inside the cluster.
     Relay(Relay),
+    /// What the connection's token allows from now on.
+    SetGrants(SetGrants),
 }
 
 /// A command of the cluster. It may be dropped: the proposer checks whether it was applied, and proposes it again.
@@ -121,12 +125,20 @@ impl ConnectionCommand {
             Self::Subscribe(command) => command.connection,
             Self::Unsubscribe(command) => command.connection,
             Self::Relay(command) => command.connection,
+            Self::SetGrants(command) => command.connection,
         }
     }
 
     /// The command for a cluster in which `cluster_version` is in force: without what its older nodes could not read.
     #[must_use]
     pub fn known_to(&self, cluster_version: u16) -> Cow<'_, Self> {
+        if let Self::Connect(connect) = self
+            && connect.grants.is_loaded()
+            && !Capability::Grants.is_in(cluster_version)
+        {
+            let without = Self::Connect(Connect { grants: AccessList::default(), ..connect.clone() });
+            return Cow::Owned(without.known_to(cluster_version).into_owned());
+        }
         if Capability::Deduplication.is_in(cluster_version) {
             return Cow::Borrowed(self);
         }
@@ -159,7 +171,8 @@ impl ConnectionCommand {
             | Self::Acknowledge(_)
             | Self::Subscribe(_)
             | Self::Unsubscribe(_)
-            | Self::Relay(_) => return Cow::Borrowed(self),
+            | Self::Relay(_)
+            | Self::SetGrants(_) => return Cow::Borrowed(self),
         })
     }
 }

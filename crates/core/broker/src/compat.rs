@@ -82,6 +82,9 @@ capabilities! {
     5 LinkNotes,
     /// There are sites, fences and forks.
     5 Sites,
+    /// `apply` knows what a connection's token allows, and a member of a shared subscription needs the right to the births behind its
+    /// Sparkplug certificates. Before, only the member's node judges both.
+    6 Grants,
 }
 
 impl Capability {

@@ -237,6 +237,13 @@ pub enum RouteChange {
         /// The largest packet that the owner takes, if it has a limit.
         maximum_packet_size: Option<u32>,
     },
+    /// The token of the session's owner does not allow these shared subscriptions. It holds until the session is detached.
+    NotGranted {
+        /// The session.
+        session: SessionSlot,
+        /// The filters.
+        shares: Box<[TopicFilter]>,
+    },
     /// The session has no owner now.
     Detached {
         /// The session.

@@ -138,6 +138,7 @@ pub use command::publish::{Publish, PublishVerdict};
 pub use command::publish_due::{Due, DueMessage, PublishDue};
 pub use command::publish_once::{PublishOnce, PublishOutcome};
 pub use command::relay::{Relay, RelaySink, RelaySource, RelayStep, Relayed};
+pub use command::set_grants::SetGrants;
 pub use command::subscribe::{FilterRequest, Subscribe};
 pub use command::unsubscribe::Unsubscribe;
 pub use command::{ClusterCommand, Command, ConnectionCommand};
@@ -149,7 +150,7 @@ pub use delayed::topic::Delay;
 pub use delayed::{CancelDelayed, MAXIMUM_DELAYED};
 pub use effect::{CloseReason, Effect, Effects, RouteChange, ServerPacket, SessionSlot};
 pub use faults::{Fault, FaultKind, Faults};
-pub use gate::outbound::Cleared;
+pub use gate::outbound::{Cleared, DeniedBy};
 pub use gate::rights::{ClientRights, queue_named_by};
 pub use inspect::events::ReportRefusal;
 pub use inspect::listing::{

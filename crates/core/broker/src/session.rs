@@ -15,6 +15,7 @@ pub(crate) mod dead_letters;
 pub(crate) mod deduplication;
 pub(crate) mod ended;
 pub(crate) mod filters;
+pub(crate) mod grants;
 pub(crate) mod inbound;
 pub(crate) mod inflight;
 pub(crate) mod link;
@@ -46,6 +47,7 @@ use crate::{
     UndeliveredCounts, link_name,
 };
 use filters::Filters;
+use grants::Grants;
 use inbound::Inbound;
 use outbound::Outbound;
 use will::SessionWill;
@@ -84,6 +86,8 @@ pub(crate) struct Session {
     pub(crate) maximum_packet_size: Option<u32>,
     /// How the session's last connection logged in.
     pub(crate) login: Login,
+    /// What the owner's token allows, if it lists topics.
+    pub(crate) grants: Option<Box<Grants>>,
     /// The first PUBLISH of the session's connection that waits for room in a queue.
     pub(crate) deferred: Option<PacketId>,
     pub(crate) inbound: LazyBox<Inbound>,
@@ -127,6 +131,7 @@ impl Session {
             undelivered: None,
             maximum_packet_size: None,
             login: Login::default(),
+            grants: None,
             deferred: None,
             inbound: LazyBox::default(),
             outbound: Outbound::new(window),
@@ -158,7 +163,8 @@ impl Session {
     }
 
     pub(crate) fn client(&self) -> ClientIdentity<'_> {
-        ClientIdentity { principal: &self.principal, client_id: &self.client_id, kind: self.kind() }
+        let grants = self.grants.as_deref();
+        ClientIdentity { principal: &self.principal, client_id: &self.client_id, kind: self.kind(), grants }
     }
 
     pub(crate) fn as_publisher(&self) -> Arc<PublishedBy> {
@@ -265,6 +271,7 @@ impl Session {
         let mixer = self.maximum_packet_size.into_iter().map(u64::from).fold(mixer, DigestHasher::word);
         let mixer = self.deferred.iter().fold(mixer, |mixer, first| mixer.word(first.get().into()));
         let mixer = self.login.mix(mix_counts(self.undelivered.as_deref(), mixer));
+        let mixer = self.grants.iter().fold(mixer, |mixer, grants| mixer.word(grants.digest));
         match self.connection {
             Some(ConnectionId { node, boot, serial }) => {
                 mixer.word(1).word(node.0).word(boot.0).word(serial).finish()

@@ -41,6 +41,7 @@ fn expensive_filters_are_bounded() {
             address: None,
             maximum_packet_size: None,
             login: Default::default(),
+            grants: Default::default(),
         }),
         &mut effects,
     );

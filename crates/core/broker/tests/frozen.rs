@@ -29,6 +29,7 @@ fn connect(broker: &mut Broker, serial: u64, client: &str) {
         address: None,
         maximum_packet_size: None,
         login: Default::default(),
+        grants: Default::default(),
     });
     broker.apply(connect, &mut Effects::all());
 }

@@ -79,6 +79,7 @@ impl Cluster {
                 address: None,
                 maximum_packet_size: None,
                 login: Default::default(),
+                grants: Default::default(),
             })
             .into(),
         ));

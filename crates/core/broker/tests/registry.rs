@@ -102,6 +102,7 @@ impl Cluster {
             address: None,
             maximum_packet_size: None,
             login: Login { address: Some([192, 0, 2, 7].into()), secret: secret.map(SecretHash::id) },
+            grants: Default::default(),
         }));
         let slot = effects.iter().find_map(|effect| match effect {
             Effect::Send { packet: ServerPacket::ConnAck { session, .. }, .. } => Some(*session),

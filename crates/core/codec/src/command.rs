@@ -3,7 +3,7 @@
 //! ```text
 //!   kind(1)  fields
 //!      │
-//!      ├  1 Connect   2 Disconnect   3 Publish   4 Acknowledge   5 Subscribe   6 Unsubscribe   7 Relay
+//!      ├  1 Connect   2 Disconnect   3 Publish   4 Acknowledge   5 Subscribe   6 Unsubscribe   7 Relay   8 SetGrants
 //!      │     of a connection: node and boot are those of the segment, so only the serial is written
 //!      └ 16 NodeUp   17 NodeDown   18 AdvanceTime   19 Configure (before cluster version 4)   20 Upgrade   21 VoteDigest
 //!        22 ReportNode   23 PublishSystem   24 LoadAccess   25 ReportDisk
@@ -53,6 +53,7 @@ mod kind {
     pub(super) const SUBSCRIBE: u8 = 5;
     pub(super) const UNSUBSCRIBE: u8 = 6;
     pub(super) const RELAY: u8 = 7;
+    pub(super) const SET_GRANTS: u8 = 8;
     pub(super) const NODE_UP: u8 = 16;
     pub(super) const NODE_DOWN: u8 = 17;
     pub(super) const ADVANCE_TIME: u8 = 18;
@@ -127,6 +128,7 @@ pub fn encode_connection_command(command: &ConnectionCommand, out: &mut BytesMut
         ConnectionCommand::Subscribe(c) => connection::put_subscribe(out, c),
         ConnectionCommand::Unsubscribe(c) => connection::put_unsubscribe(out, c),
         ConnectionCommand::Relay(c) => relay::put_relay(out, c),
+        ConnectionCommand::SetGrants(c) => connection::put_set_grants(out, c),
     }
 }
 
@@ -176,6 +178,7 @@ pub fn decode_connection_command(origin: Origin, bytes: Bytes) -> Result<Connect
         kind::SUBSCRIBE => ConnectionCommand::Subscribe(connection::subscribe(origin, &mut reader)?),
         kind::UNSUBSCRIBE => ConnectionCommand::Unsubscribe(connection::unsubscribe(origin, &mut reader)?),
         kind::RELAY => ConnectionCommand::Relay(relay::relay(origin, &mut reader)?),
+        kind::SET_GRANTS => ConnectionCommand::SetGrants(connection::set_grants(origin, &mut reader)?),
         _ => return Err(reader.malformed("not a kind that has a number")),
     };
     reader.end()?;

@@ -23,6 +23,7 @@ extern crate alloc;
 pub mod backlog;
 pub mod batch;
 pub mod command;
+mod grants;
 mod mark;
 pub mod message;
 mod reader;

@@ -31,11 +31,10 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use bytes::Bytes;
-use quartet_acl::Action;
 use quartet_broker::{Connect, ConnectionCommand, LogIndex};
 use quartet_packet::{Auth, Packet, ReasonCode, UserProperties, Utf8String};
 
-use crate::identity::Grants;
+use crate::grants::Grants;
 use crate::phase::Phase;
 use crate::{ClientCredentials, ClientIdentity, Connection, DisconnectReason, Error, MonotonicTime, Output};
 
@@ -278,6 +277,7 @@ impl Connection {
                 exchange.state = ExchangeState::Idle;
                 connect.principal = identity.principal.clone();
                 connect.login.secret = identity.secret;
+                connect.grants = identity.grants.clone();
                 let will = connect.will.as_ref().map(|will| will.message.topic.clone());
                 self.grants = Grants::new(now, &identity);
                 let mut named = Ok(());
@@ -286,7 +286,7 @@ impl Connection {
                     named = client.take_user_as_id(&self.config);
                     connect.client_id = client.client_id.clone();
                 }
-                match will.is_none_or(|topic| self.is_granted(Action::Publish, &topic)) {
+                match will.is_none_or(|topic| self.is_publish_granted(&topic)) {
                     true => named,
                     false => Err(Error::WillNotGranted),
                 }
@@ -295,7 +295,7 @@ impl Connection {
                 exchange.state = ExchangeState::Idle;
                 match self.client.as_ref().is_some_and(|client| client.principal == identity.principal) {
                     true => {
-                        self.grants = Grants::new(now, &identity);
+                        self.renew_grants(now, &identity, outputs);
                         self.write_auth(ReasonCode::Success, data)
                     }
                     false => Err(Error::PrincipalChanged),

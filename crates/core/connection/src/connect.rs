@@ -46,6 +46,7 @@ impl Connection {
             will: kept_will.map(will),
             address: None,
             login: Login::default(),
+            grants: Default::default(),
             maximum_packet_size: connect.maximum_packet_size.map(NonZeroU32::get),
         };
         let client_id = client.client_id.clone();

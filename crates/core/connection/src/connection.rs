@@ -7,7 +7,7 @@ use core::time::Duration;
 
 use bytes::BytesMut;
 use quartet_broker::{
-    AckKind, Cleared, ConnectionCommand, ConnectionId, FaultKind, Faults, LogIndex, Message, Publish,
+    Cleared, ConnectionCommand, ConnectionId, FaultKind, Faults, LogIndex, Message, Publish,
     PublishVerdict, ServerPacket, SessionSlot,
 };
 use quartet_packet::{Decoder, DecoderRole, Packet, Utf8String};
@@ -16,7 +16,7 @@ use crate::acknowledgements::Acknowledgements;
 use crate::authentication::AuthenticationExchange;
 use crate::client::Client;
 use crate::deferred::DeferredMessages;
-use crate::identity::Grants;
+use crate::grants::Grants;
 use crate::in_flight::{self, InFlight};
 use crate::inbound_alias::InboundAliases;
 use crate::keep_alive::KeepAlive;
@@ -82,6 +82,8 @@ pub struct Connection {
     pub(crate) system_denied: bool,
     /// See [`set_collects`](Self::set_collects).
     pub(crate) collects: bool,
+    /// See [`set_replicates_grants`](Self::set_replicates_grants).
+    pub(crate) replicates_grants: bool,
     /// Whether the caller's buffer may hold complete packets.
     pub(crate) may_hold_packets: bool,
     /// Bytes left in the caller's buffer by the last call; all others are new.
@@ -128,6 +130,7 @@ impl Connection {
             faults: Faults::default(),
             system_denied: false,
             collects: true,
+            replicates_grants: true,
             may_hold_packets: false,
             left_in_buffer: 0,
             alarm: None,
@@ -151,7 +154,7 @@ impl Connection {
             }
             Input::Arriving { bytes } => self.note_arrival(now, bytes),
             Input::Delivered { packet, message } => self.deliver(now, packet, message, outputs),
-            Input::Withheld(packet) => self.withhold(&packet, AckKind::Withheld, outputs),
+            Input::Withheld(packet, by) => self.withhold_denied(&packet, by, outputs),
             Input::AuthenticationResult(answer) => self.authenticated(now, answer, outputs),
             Input::ConnectDeferred => self.defer_connect(now),
             Input::ConnectProposed => {

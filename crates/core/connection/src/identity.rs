@@ -13,11 +13,9 @@ use core::fmt;
 use core::time::Duration;
 
 use bytes::Bytes;
-use quartet_acl::{AccessList, Action, Subject};
+use quartet_acl::AccessList;
 use quartet_broker::{Principal, SecretId};
-use quartet_packet::{Connect, Topic, TopicFilter, Utf8String};
-
-use crate::{Connection, MonotonicTime};
+use quartet_packet::{Connect, Utf8String};
 
 /// How clients without an authentication method are admitted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -104,52 +102,5 @@ impl From<Principal> for ClientIdentity {
     /// An identity that is valid as long as the connection and has no further limits.
     fn from(principal: Principal) -> Self {
         Self { principal, secret: None, lifetime: None, grants: AccessList::default() }
-    }
-}
-
-/// The limits of a client's credentials.
-#[derive(Debug, Default)]
-pub(crate) struct Grants {
-    /// When the credentials expire.
-    pub(crate) until: Option<MonotonicTime>,
-    grants: AccessList,
-}
-
-impl Grants {
-    pub(crate) fn new(now: MonotonicTime, identity: &ClientIdentity) -> Self {
-        Self { until: identity.lifetime.map(|lifetime| now.plus(lifetime)), grants: identity.grants.clone() }
-    }
-}
-
-impl Connection {
-    /// Whether the credentials allow the client to publish to a topic, or to receive its messages.
-    pub(crate) fn is_granted(&self, action: Action, topic: &Topic) -> bool {
-        let grants = &self.grants.grants;
-        !grants.is_loaded() || grants.decide(self.subject(), action, topic).allowed
-    }
-
-    /// Whether the credentials allow a subscription with this filter.
-    pub(crate) fn is_filter_granted(&self, filter: &TopicFilter) -> bool {
-        let grants = &self.grants.grants;
-        !grants.is_loaded() || grants.decide_filter(self.subject(), filter).allowed
-    }
-
-    /// Whether the credentials list topics, as a token can.
-    #[must_use]
-    pub fn has_grants(&self) -> bool {
-        self.grants.grants.is_loaded()
-    }
-
-    /// Whether the credentials allow the client to receive all topics of a filter, as a worker must.
-    #[must_use]
-    pub fn is_whole_filter_granted(&self, filter: &TopicFilter) -> bool {
-        self.grants.grants.decide_whole_filter(self.subject(), filter).allowed
-    }
-
-    fn subject(&self) -> Subject<'_> {
-        let client = self.client.as_deref();
-        client.map_or(Subject::new("", ""), |client| {
-            Subject::new(client.principal.0.as_str(), client.client_id.as_str())
-        })
     }
 }

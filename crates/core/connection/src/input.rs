@@ -3,8 +3,8 @@
 use alloc::sync::Arc;
 
 use bytes::BytesMut;
-use quartet_acl::Subject;
-use quartet_broker::{AccessState, Cleared, CloseReason, LogIndex, Message, ServerPacket};
+use quartet_acl::{AccessList, Subject};
+use quartet_broker::{AccessState, Cleared, CloseReason, DeniedBy, LogIndex, Message, ServerPacket};
 use quartet_packet::Utf8String;
 
 use crate::AuthenticationResult;
@@ -33,7 +33,7 @@ pub enum Input<'a> {
         message: Option<Cleared>,
     },
     /// The core sends this PUBLISH, but the client may no longer receive it.
-    Withheld(ServerPacket),
+    Withheld(ServerPacket, DeniedBy),
     /// The answer to the last [`Authenticate`](crate::Output::Authenticate) or [`Identify`](crate::Output::Identify). If it is late, it has
     /// no effect.
     AuthenticationResult(AuthenticationResult),
@@ -114,13 +114,14 @@ impl Input<'_> {
     #[must_use]
     pub fn judged(
         access: &AccessState,
+        grants: &AccessList,
         subject: Subject<'_>,
         packet: ServerPacket,
         message: Option<Arc<Message>>,
     ) -> Self {
-        match message.map(|message| access.let_out(&packet, message, || subject)) {
-            Some(None) => Self::Withheld(packet),
-            cleared => Self::Delivered { packet, message: cleared.flatten() },
+        match message.map(|message| access.let_out(&packet, message, grants, || subject)).transpose() {
+            Ok(message) => Self::Delivered { packet, message },
+            Err(by) => Self::Withheld(packet, by),
         }
     }
 }

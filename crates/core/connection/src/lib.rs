@@ -35,6 +35,7 @@ mod connection;
 mod deferred;
 mod disconnect_reason;
 mod error;
+mod grants;
 mod identity;
 mod in_flight;
 mod inbound_alias;

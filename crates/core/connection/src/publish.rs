@@ -9,7 +9,6 @@
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use quartet_acl::Action;
 use quartet_broker::{ConnectionCommand, Message, Publish, PublishVerdict, SessionSlot, mutant};
 use quartet_packet::{self as packet, PacketId, PubRec, PublishProperties, QoS, ReasonCode, Topic};
 
@@ -101,7 +100,7 @@ impl Connection {
             (matches!(bad_character, Some(Error::TopicCharacter(_))), Objection::TopicCharacter),
             (bad_character.is_some(), Objection::PropertyCharacter),
             (is_badly_formed, Objection::PayloadFormat),
-            (!self.is_granted(Action::Publish, real), Objection::NotAuthorized),
+            (!self.is_publish_granted(real), Objection::NotAuthorized),
             (is_large, Objection::PropertiesTooLarge),
         ];
         let objection = rules.into_iter().find_map(|(is_broken, objection)| is_broken.then_some(objection));

@@ -6,8 +6,7 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use quartet_acl::Action;
-use quartet_broker::{AckKind, Message, ServerPacket, Undelivered, is_notice, mutant};
+use quartet_broker::{AckKind, Message, ServerPacket, Undelivered, mutant};
 use quartet_packet::{
     EncodeError, Packet, PacketId, PubAck, PubComp, PubRec, PubRel, PublishHeader, QoS, ReasonCode, SubAck,
     UnsubAck, UserProperties, Utf8String, Version,
@@ -133,12 +132,6 @@ impl Connection {
         }
         if message.is_lost() {
             self.leave_out(packet, DropReason::Damaged, AckKind::Discard, outputs);
-            return Ok(());
-        }
-        // An earlier connection with other credentials made the subscription.
-        if !self.is_granted(Action::Receive, &message.topic) && !is_notice(&message.topic) {
-            // Another member of a shared subscription might have the same credentials, so the message is not returned to the group.
-            self.withhold(packet, AckKind::Discard, outputs);
             return Ok(());
         }
         // The client would close the connection, connect again, and get the same message again.

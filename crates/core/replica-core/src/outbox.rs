@@ -202,7 +202,9 @@ fn steps(command: &ConnectionCommand) -> u64 {
         ConnectionCommand::Publish(_) => 1,
         ConnectionCommand::Acknowledge(command) => command.acks.len() as u64,
         ConnectionCommand::Relay(command) => command.steps.len() as u64,
-        ConnectionCommand::Connect(_) | ConnectionCommand::Disconnect(_) => SESSION_STEPS,
+        ConnectionCommand::Connect(_)
+        | ConnectionCommand::Disconnect(_)
+        | ConnectionCommand::SetGrants(_) => SESSION_STEPS,
         ConnectionCommand::Subscribe(command) => SESSION_STEPS * command.filters.len() as u64,
         ConnectionCommand::Unsubscribe(command) => SESSION_STEPS * command.filters.len() as u64,
     }

@@ -55,6 +55,7 @@ fn visit(connection: ConnectionId, session: SessionSlot, read_at: LogIndex) -> [
             address: None,
             maximum_packet_size: None,
             login: Default::default(),
+            grants: Default::default(),
         }),
         ConnectionCommand::Subscribe(Subscribe {
             connection,

@@ -127,6 +127,7 @@ impl Node {
             address: None,
             maximum_packet_size: None,
             login: Default::default(),
+            grants: Default::default(),
         };
         self.propose(ConnectionCommand::Connect(connect)).await;
         connection

@@ -105,6 +105,7 @@ impl Driver {
                 address: None,
                 maximum_packet_size: None,
                 login: Default::default(),
+                grants: Default::default(),
             };
             self.propose(&[ConnectionCommand::Connect(connect)]).await;
         }

@@ -129,7 +129,8 @@ impl View {
             ConnectionCommand::Connect(_) => will.map_or(0, of),
             ConnectionCommand::Acknowledge(_)
             | ConnectionCommand::Subscribe(_)
-            | ConnectionCommand::Unsubscribe(_) => 0,
+            | ConnectionCommand::Unsubscribe(_)
+            | ConnectionCommand::SetGrants(_) => 0,
         }
     }
 

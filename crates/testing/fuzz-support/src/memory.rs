@@ -17,5 +17,5 @@ use std::sync::Arc;
 /// A packet of the core as a connection gets it in a cluster without an ACL.
 #[must_use]
 pub fn without_acl(packet: ServerPacket, message: Option<Arc<Message>>) -> Input<'static> {
-    Input::judged(&AccessState::default(), Subject::new("", ""), packet, message)
+    Input::judged(&AccessState::default(), &Default::default(), Subject::new("", ""), packet, message)
 }

@@ -40,6 +40,7 @@ pub(crate) fn connect(serial: u64, client_id: &str, broker: &Broker) -> Connecti
         address: None,
         maximum_packet_size: None,
         login: Default::default(),
+        grants: Default::default(),
     })
 }
 

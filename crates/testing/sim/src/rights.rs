@@ -24,7 +24,7 @@ impl NodeProcess {
             !is_notice(&message.topic)
                 && !access.list.decide(subject, Action::Receive, &message.topic).allowed
         });
-        match Input::judged(access, subject, packet, message) {
+        match Input::judged(access, &Default::default(), subject, packet, message) {
             input @ Input::Delivered { .. } if is_denied => {
                 Err(Finding::new("no denied message is delivered", format!("client {client} gets {input:?}")))
             }

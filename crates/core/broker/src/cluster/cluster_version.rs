@@ -30,7 +30,16 @@ mod tests {
     fn each_cluster_version_names_the_release_to_install() {
         assert_eq!(
             [0, 1, 2, 3, 4, 5, 6, 7].map(release_with),
-            [None, Some("0.1.0"), Some("0.2.0"), Some("0.3.0"), Some("0.4.0"), Some("0.5.0"), Some("0.6.0"), None]
+            [
+                None,
+                Some("0.1.0"),
+                Some("0.2.0"),
+                Some("0.3.0"),
+                Some("0.4.0"),
+                Some("0.5.0"),
+                Some("0.6.0"),
+                None
+            ]
         );
         assert!(
             (FIRST_CLUSTER_VERSION..=NEWEST_CLUSTER_VERSION)

@@ -27,7 +27,7 @@ pub enum AckKind {
     /// The front end ends a handshake of any QoS, which frees its place in the window. If it could not deliver the message, the reason is
     /// the [code](Undelivered::code) of why.
     Discard,
-    /// The ACL denies the client this message now, and it was not sent. It counts as complete too; one from a shared subscription
+    /// The ACL or its token denies the client this message now, and it was not sent. It counts as complete too; one from a shared subscription
     /// goes back to the other consumers.
     Withheld,
     /// Takes the place of the last two, with the reasons of Discard, for a QoS 2 message that may have been sent before. The client may

@@ -6,12 +6,14 @@
 
 use alloc::boxed::Box;
 
+use quartet_acl::AccessList;
 use quartet_packet::{QoS, Utf8String, Version};
 
 use crate::effect::send;
 use crate::inspect::events::{NODE_LOST, SessionEnd};
 use crate::routing::access::ClientIdentity;
 use crate::session::Session;
+use crate::session::grants::Grants;
 use crate::session::users::{ANONYMOUS, user};
 use crate::stored::digest::length;
 use crate::{
@@ -51,6 +53,8 @@ pub struct Connect {
     pub maximum_packet_size: Option<u32>,
     /// How the client logged in. The log has this from cluster version 4 on.
     pub login: Login,
+    /// The topics that the client's token allows; without a list it allows all. The log has them from cluster version 6 on.
+    pub grants: AccessList,
 }
 
 /// The will of a CONNECT.
@@ -169,6 +173,8 @@ impl Connect {
             principal: &self.principal,
             client_id: &self.client_id,
             kind: ReceiverKind::Client,
+            // The client's node has judged the will by its token.
+            grants: None,
         };
         let judged =
             self.will.as_ref().filter(|_| broker.cluster.settings.when_will_denied == WhenWillDenied::Refuse);
@@ -242,6 +248,7 @@ impl Connect {
         let maximum_packet_size =
             self.maximum_packet_size.filter(|_| broker.cluster.has(Capability::PassingOn));
         let login = if broker.cluster.has(Capability::Registry) { self.login } else { Login::default() };
+        let grants = Grants::new(self.grants).filter(|_| broker.cluster.has(Capability::Grants));
         let resends = !mutant!(broker.cluster.mutants, InflightNotResent);
         let skips_silent = broker.cluster.settings.recognise_repetitions_without_dup;
         broker.replace_will(slot, self.will, effects);
@@ -263,6 +270,11 @@ impl Connect {
             session.version = self.version;
             session.maximum_packet_size = maximum_packet_size;
             session.login = login;
+            session.grants = grants;
+            let shares = session.shares_not_granted();
+            if !shares.is_empty() {
+                effects.push(Effect::Route(RouteChange::NotGranted { session: slot, shares }));
+            }
             session.session_expiry = session_expiry;
             session.expires_at = None;
             if let Some(deduplication) = session.inbound.deduplication_mut() {

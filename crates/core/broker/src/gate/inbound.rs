@@ -253,6 +253,7 @@ impl Broker {
                     principal: &Principal(user.clone()),
                     client_id,
                     kind: ReceiverKind::Client,
+                    grants: None,
                 };
                 self.registry.refusal(client_id.as_str(), user.as_str(), login, self.cluster.date()).is_none()
                     && self.rights().publishes(client, topic)
@@ -300,7 +301,7 @@ impl Broker {
             .receivers
             .receiver(client_id.as_str())
             .map_or(ReceiverKind::Client, |receiver| receiver.kind);
-        let client = ClientIdentity { principal: &Principal(by.user.clone()), client_id, kind };
+        let client = ClientIdentity { principal: &Principal(by.user.clone()), client_id, kind, grants: None };
         // The user keeps its timers when its client id goes to another.
         !is_removed
             && refusal.is_none_or(|why| why == Withdrawal::ClientId)

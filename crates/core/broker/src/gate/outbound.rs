@@ -2,7 +2,7 @@
 
 use alloc::sync::Arc;
 
-use quartet_acl::Subject;
+use quartet_acl::{AccessList, Subject};
 
 use crate::gate::certificate::Certificate;
 use crate::{AccessState, ClientRights, Label, Message, NEWEST_CLUSTER_VERSION, ServerPacket, is_notice};
@@ -25,32 +25,47 @@ impl Cleared {
     }
 }
 
+/// The list that denies a client a message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DeniedBy {
+    /// The ACL.
+    Acl,
+    /// The grants of the client's token.
+    Grants,
+}
+
 impl AccessState {
-    /// Judges the real topic of a message for the client that `subject` names; `None` if the ACL denies it.
+    /// Judges the real topic of a message for the client that `subject` names, by the ACL and by the `grants` of its token.
     ///
-    /// A message that `apply` has matched for this client under the present ACL is not judged twice.
+    /// The ACL does not judge a message twice that `apply` has matched for this client. The grants judge each, since it may have waited for
+    /// the client, or come beside the log.
+    ///
+    /// # Errors
+    /// The first list that denies the message.
     pub fn let_out<'a>(
         &self,
         packet: &ServerPacket,
         message: Arc<Message>,
+        grants: &AccessList,
         subject: impl FnOnce() -> Subject<'a>,
-    ) -> Option<Cleared> {
-        let is_judged = matches!(packet, ServerPacket::Publish { handle, label: Label::None, .. } if !self.needs_check(*handle));
-        let rights =
-            || ClientRights { list: &self.list, subject: subject(), cluster_version: NEWEST_CLUSTER_VERSION };
-        let is_allowed = !self.list.is_loaded()
-            || match Certificate::original(&message) {
-                Some(birth) => {
-                    let rights = rights();
-                    rights.receive(&birth).allowed && rights.receive(&message.topic).allowed
-                }
-                None => {
-                    is_judged
-                        || message.is_lost()
-                        || is_notice(&message.topic)
-                        || rights().receive(&message.topic).allowed
-                }
-            };
-        is_allowed.then_some(Cleared(message))
+    ) -> Result<Cleared, DeniedBy> {
+        if !self.list.is_loaded() && !grants.is_loaded() {
+            return Ok(Cleared(message));
+        }
+        let birth = Certificate::original(&message);
+        let is_judged = birth.is_none()
+            && matches!(packet, ServerPacket::Publish { handle, label: Label::None, .. } if !self.needs_check(*handle));
+        if is_judged && !grants.is_loaded() || message.is_lost() || is_notice(&message.topic) {
+            return Ok(Cleared(message));
+        }
+        let subject = subject();
+        let denies = |list| {
+            let rights = ClientRights { list, subject, cluster_version: NEWEST_CLUSTER_VERSION };
+            birth.iter().chain([&message.topic]).any(|topic| !rights.receive(topic).allowed)
+        };
+        if !is_judged && denies(&self.list) {
+            return Err(DeniedBy::Acl);
+        }
+        if denies(grants) { Err(DeniedBy::Grants) } else { Ok(Cleared(message)) }
     }
 }

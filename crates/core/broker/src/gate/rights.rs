@@ -1,4 +1,4 @@
-//! [`ClientRights`]: what the ACL allows one client.
+//! [`ClientRights`]: what one list allows one client. The list is the ACL, or the grants of the client's token.
 //!
 //! `$delayed/…`, `$stream/…` and `$queue/…` stand for other topics, and these real topics decide. A rule that denies the name itself
 //! denies too; a rule that allows it opens nothing.
@@ -10,10 +10,10 @@ use quartet_packet::{Topic, TopicFilter};
 
 use crate::{Capability, Delay, QUEUE_PREFIX, SHARED_STREAM_PREFIX, STREAM_PREFIX, Start, StreamRequest};
 
-/// An ACL and the client that it is asked about.
+/// A list and the client that it is asked about.
 #[derive(Clone, Copy, Debug)]
 pub struct ClientRights<'a> {
-    /// The ACL.
+    /// The ACL, or the client's grants.
     pub list: &'a AccessList,
     /// The client, with the groups of its user.
     pub subject: Subject<'a>,
@@ -45,6 +45,11 @@ impl ClientRights<'_> {
     #[must_use]
     pub fn receive(self, topic: &Topic) -> Decision {
         self.list.decide(self.subject, Action::Receive, topic)
+    }
+
+    /// Whether the client may receive all topics that a filter matches.
+    pub(crate) fn receive_all(self, filter: &TopicFilter) -> Decision {
+        self.list.decide_whole_filter(self.subject, filter)
     }
 
     /// Whether the client may subscribe. `jobs` is the filter of the work queue that `filter` asks for, if it asks for one.
@@ -87,8 +92,7 @@ impl ClientRights<'_> {
 
     /// Whether the client may be a worker. It takes jobs in place of others, so it needs all topics of the queue.
     pub(crate) fn work(self, queue: &str, jobs: &TopicFilter) -> Decision {
-        self.rule_against(QUEUE_PREFIX, queue)
-            .unwrap_or_else(|| self.list.decide_whole_filter(self.subject, jobs))
+        self.rule_against(QUEUE_PREFIX, queue).unwrap_or_else(|| self.receive_all(jobs))
     }
 
     pub(crate) fn rule_against_stream(self, name: &str) -> Option<Decision> {

@@ -49,7 +49,7 @@ reasons! {
     AwayAtQos0 "away_at_qos_0", "they were for QoS 0, and the receiver was away", "publish and subscribe at QoS 1 or 2, or set queue_qos0_messages";
     NoMember "no_member", "the last member left the shared subscription while they waited", "keep one member with a session that lasts";
     Refused "refused_by_receiver", "the client or the target of the link refused them", "see the log of the receiver, or quartet link show";
-    ReceiverDenied "receiver_denied", "the receiver was not allowed to read their topic", "allow the topic in the ACL";
+    ReceiverDenied "receiver_denied", "the receiver was not allowed to read their topic", "allow the topic in the ACL, and in the receiver's token if that lists topics";
     PublisherDenied "publisher_denied", "the publisher was not allowed to publish, which MQTT 3.1.1 cannot say, or no longer when a delayed message was due", "allow the topic in the ACL";
     Characters "control_characters", "their topic or properties had characters at which clients close the connection", "let the publisher leave them out";
     ShortOfDisk "short_of_disk", "they were QoS 0 messages for a link, and a node was short of disk", "free disk space on that node";

@@ -22,12 +22,16 @@
 //! A change of a user's groups counts like a new list.
 //!
 //! Without a list everything is allowed.
+//!
+//! A connection's [`Grants`] are a second list. Whatever a client does or gets needs both.
 
 use quartet_acl::{AccessList, Subject, Substitution};
 use quartet_packet::{ReasonCode, Topic, TopicFilter, Utf8String};
 
 use crate::cluster::ClusterState;
+use crate::gate::certificate::birth_filters;
 use crate::routing::access_history::{AccessHistory, EarlierAccess};
+use crate::session::grants::Grants;
 use crate::stored::digest::{DigestHasher, DigestKind};
 use crate::{
     Broker, Capability, ClientRights, GroupId, LogIndex, MessageHandle, Mutant, Principal, ReceiverKind,
@@ -106,35 +110,58 @@ pub(crate) struct Rights<'a> {
     pub(crate) list: &'a AccessList,
     pub(crate) users: &'a UserTable,
     pub(crate) cluster_version: u16,
-    /// A hash that changes with the list and with the users.
+    /// Whether the cluster makes Sparkplug certificates, and members of a group need the right to their births.
+    has_certificates: bool,
+    /// A hash that changes with all of the above.
     pub(crate) version: u64,
 }
 
 impl<'a> Rights<'a> {
     pub(crate) fn publishes(self, client: ClientIdentity<'a>, topic: &Topic) -> bool {
-        self.of(client).is_none_or(|rights| rights.publish(topic).allowed)
+        self.allow(client, |rights| rights.publish(topic).allowed)
     }
 
     pub(crate) fn receives(self, client: ClientIdentity<'a>, topic: &Topic) -> bool {
-        self.of(client).is_none_or(|rights| rights.receive(topic).allowed)
+        self.allow(client, |rights| rights.receive(topic).allowed)
     }
 
     /// Whether no rule denies a client the stream with this name.
     pub(crate) fn reads(self, client: ClientIdentity<'a>, stream: &str) -> bool {
-        self.of(client).is_none_or(|rights| rights.rule_against_stream(stream).is_none())
+        self.allow(client, |rights| rights.rule_against_stream(stream).is_none())
     }
 
     /// Whether a client may take messages of this shared subscription in place of its other consumers.
     pub(crate) fn shares(self, client: ClientIdentity<'a>, filter: &TopicFilter) -> bool {
-        self.of(client).is_none_or(|rights| rights.share(filter).allowed)
+        // The gate out would withhold the certificate of a denied birth, and the group would choose the same member again.
+        let reads_births = |rights: ClientRights<'_>| {
+            !self.has_certificates || birth_filters(filter).all(|births| rights.receive_all(&births).allowed)
+        };
+        self.allow(client, |rights| rights.share(filter).allowed && reads_births(rights))
     }
 
     /// Whether a client may take the jobs of a work queue. Before cluster version 5 it did not need all of its topics.
     pub(crate) fn works(self, client: ClientIdentity<'a>, queue: &WorkQueue, needs_all: bool) -> bool {
-        self.of(client).is_none_or(|rights| match needs_all {
+        self.allow(client, |rights| match needs_all {
             true => rights.work(&queue.name, &queue.rules.filter).allowed,
             false => rights.subscribe(&queue.rules.filter, None).allowed,
         })
+    }
+
+    /// Whether the ACL or a token can deny this client anything.
+    #[inline]
+    pub(crate) fn limits(self, client: ClientIdentity<'a>) -> bool {
+        self.list.is_loaded() || client.grants.is_some()
+    }
+
+    /// Asks the ACL, and the client's grants.
+    #[inline]
+    fn allow(self, client: ClientIdentity<'a>, allows: impl Fn(ClientRights<'a>) -> bool) -> bool {
+        let of_grants = |grants: &'a Grants| ClientRights {
+            list: &grants.list,
+            subject: self.subject(client),
+            cluster_version: self.cluster_version,
+        };
+        self.of(client).is_none_or(&allows) && client.grants.map(of_grants).is_none_or(&allows)
     }
 
     /// `None` if no ACL applies.
@@ -158,15 +185,18 @@ pub(crate) struct ClientIdentity<'a> {
     pub(crate) principal: &'a Principal,
     pub(crate) client_id: &'a Utf8String,
     pub(crate) kind: ReceiverKind,
+    pub(crate) grants: Option<&'a Grants>,
 }
 
 impl Acl {
     pub(crate) fn rights<'a>(&'a self, registry: &'a Registry, cluster: &ClusterState) -> Rights<'a> {
+        let has_certificates = cluster.settings.sparkplug_aware && cluster.has(Capability::Grants);
         Rights {
+            has_certificates,
             list: &self.access.list,
             users: &registry.users,
             cluster_version: cluster.cluster_version,
-            version: self.access_text ^ registry.digest(),
+            version: self.access_text ^ registry.digest() ^ u64::from(has_certificates),
         }
     }
 }

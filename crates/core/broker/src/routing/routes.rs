@@ -4,11 +4,11 @@
 //! connection owns which session, but no queues or handshakes.
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::num::NonZeroU32;
 
-use quartet_packet::{QoS, Topic, sparkplug};
+use quartet_packet::{QoS, Topic, TopicFilter, sparkplug};
 
 use crate::routing::subscriptions::{Subscription, Subscriptions};
 use crate::shared::passing_on::large_enough;
@@ -38,6 +38,8 @@ pub struct Routes {
     owners: Vec<Option<Box<SlotOwner>>>,
     /// Number of owned sessions with QoS 0 messages in their queue.
     holding: usize,
+    /// The shared subscriptions that the token of a session's owner does not allow. Few sessions have any.
+    not_granted: BTreeMap<SessionSlot, Box<[TopicFilter]>>,
     /// The sessions of links.
     links: BTreeSet<SessionSlot>,
     /// Whether QoS 0 messages are queued for sessions without an owner.
@@ -70,6 +72,7 @@ impl Routes {
             subscriptions,
             owners,
             holding,
+            not_granted: BTreeMap::new(),
             links,
             queues_qos0: settings.queue_qos0_messages,
             sparkplug_aware: settings.sparkplug_aware,
@@ -90,7 +93,11 @@ impl Routes {
             &RouteChange::Attached { session, connection: id, holds_qos0, maximum_packet_size } => {
                 self.set_owner(session, Some(SlotOwner { id, holds_qos0, maximum_packet_size }));
             }
-            RouteChange::Detached { session } => self.set_owner(*session, None),
+            RouteChange::NotGranted { session, shares } => self.set_not_granted(*session, shares.clone()),
+            RouteChange::Detached { session } => {
+                self.not_granted.remove(session);
+                self.set_owner(*session, None);
+            }
             RouteChange::Drained { session } => {
                 self.set_owner(
                     *session,
@@ -112,6 +119,13 @@ impl Routes {
     #[must_use]
     pub fn control_characters_in_properties(&self) -> bool {
         self.control_characters
+    }
+
+    pub(crate) fn set_not_granted(&mut self, session: SessionSlot, shares: Box<[TopicFilter]>) {
+        match shares.is_empty() {
+            true => self.not_granted.remove(&session),
+            false => self.not_granted.insert(session, shares),
+        };
     }
 
     fn set_owner(&mut self, session: SessionSlot, owner: Option<SlotOwner>) {
@@ -192,8 +206,12 @@ impl Routes {
         self.subscriptions.matching(
             &message.topic,
             |_, _| {},
-            |_, share| {
-                let above = |size| share.next(|session| self.owner_above(session, size));
+            |filter, share| {
+                let is_granted =
+                    |session| self.not_granted.get(&session).is_none_or(|shares| !shares.contains(filter));
+                let above = |size| {
+                    share.next(|session| self.owner_above(session, size).filter(|_| is_granted(session)))
+                };
                 // A message that is too large for all is counted at one of them.
                 if let Some((_, subscription, connection)) =
                     large_enough(message.size(), above).or_else(|| above(0))

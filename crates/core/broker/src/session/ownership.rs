@@ -64,7 +64,7 @@ impl Broker {
         effects.push(Effect::Close { connection, reason });
         effects.push(Effect::Route(RouteChange::Detached { session: slot }));
         self.receivers.sessions.change(slot, |session| {
-            session.connection = None;
+            (session.connection, session.grants) = (None, None);
             session.unpumped = false;
             session.outbound.detach();
         });
@@ -85,7 +85,7 @@ impl Broker {
         let (is_awaited, may_give_back) =
             (self.cluster.awaits_full_queues(), self.cluster.has(Capability::PassingOn));
         let expiry = self.receivers.sessions.change(slot, |session| {
-            session.connection = None;
+            (session.connection, session.grants) = (None, None);
             session.left_at =
                 (is_awaited || may_give_back && session.outbound.held().returnable > 0).then_some(at);
             session.unpumped = false;
@@ -115,7 +115,7 @@ impl Broker {
         let ended = self.receivers.sessions.change(slot, |session| {
             let waiting = session.waiting();
             session.ending = true;
-            session.connection = None;
+            (session.connection, session.grants) = (None, None);
             session.expires_at = None;
             session.unpumped = false;
             (session.client_id.clone(), session.last_connect, waiting - session.waiting())
@@ -157,6 +157,7 @@ impl Broker {
                     principal: &session.principal,
                     client_id: &session.client_id,
                     kind: session.kind(),
+                    grants: session.grants.as_deref(),
                 };
                 let subscriber = Subscriber { filters: &session.filters, client, access, seed };
                 let mut pulls = Pulls::new(slot, &subscriber, groups);

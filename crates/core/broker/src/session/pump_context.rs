@@ -54,13 +54,13 @@ impl Subscriber<'_> {
             && retained.publisher == retained::publisher(self.seed, self.client.client_id.as_bytes())
     }
 
-    /// Whether the ACL allows it to take messages of this shared subscription.
+    /// Whether its rights allow it to take messages of this shared subscription.
     pub(crate) fn may_share(&self, filter: &TopicFilter) -> bool {
         self.access.shares(self.client, filter)
     }
 
-    /// Whether the ACL allows it the message of a match; `next` is the position after it.
+    /// Whether its rights allow it the message of a match; `next` is the position after it.
     pub(super) fn may_receive(&self, next: &[u8]) -> bool {
-        !self.access.list.is_loaded() || self.access.receives(self.client, &retained::topic_before(next))
+        !self.access.limits(self.client) || self.access.receives(self.client, &retained::topic_before(next))
     }
 }

@@ -443,6 +443,7 @@ pub(crate) fn consumer_state(session: &Session) -> ConsumerState {
             boot: Some(connection.origin()),
             load: session.outbound.load(),
             user: session.user,
+            grants: session.grants.as_ref().map_or(0, |grants| grants.digest),
         },
         None => ConsumerState::default(),
     }

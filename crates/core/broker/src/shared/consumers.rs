@@ -11,7 +11,7 @@
 //! 3. else a connected consumer that was granted QoS 0 gets the message once, in turn;
 //! 4. else the message waits if a consumer granted QoS 1 or 2 is away, and is dropped if there is none.
 //!
-//! A consumer is treated as away while the ACL denies it a topic of the filter.
+//! A consumer is treated as away while the ACL or its token denies it a topic of the filter.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -30,6 +30,8 @@ pub(crate) struct ConsumerState {
     pub(crate) load: Option<u64>,
     /// The consumer's user, on whom its rights depend.
     pub(crate) user: u64,
+    /// The hash of its grants, on which they depend too; 0 without.
+    pub(crate) grants: u64,
 }
 
 /// The consumer that gets a message.
@@ -109,7 +111,7 @@ impl GroupConsumers {
         self.boots.values().flat_map(|attached| &attached.keeping).copied()
     }
 
-    /// The consumer that gets a message at QoS 1 or 2, after `last` was chosen. `may` says whether the ACL allows a consumer to take
+    /// The consumer that gets a message at QoS 1 or 2, after `last` was chosen. `may` says whether its rights allow a consumer to take
     /// it, and is asked until one may.
     pub(crate) fn choose(
         &self,
@@ -322,8 +324,12 @@ mod tests {
     #[test]
     fn a_denied_consumer_is_not_asked_about_until_it_or_the_rights_change() {
         let (filter, slot) = (TopicFilter::try_from("$share/g/t").expect("a filter"), SessionSlot(1));
-        let state =
-            ConsumerState { boot: Some(Origin { node: NodeId(1), boot: Boot(1) }), load: Some(0), user: 0 };
+        let state = ConsumerState {
+            boot: Some(Origin { node: NodeId(1), boot: Boot(1) }),
+            load: Some(0),
+            user: 0,
+            grants: 0,
+        };
         let mut consumers = Consumers::default();
         consumers.by_filter.entry(filter.clone()).or_default().add(slot, true, state);
         consumers.deny(&filter, slot, state, 7);

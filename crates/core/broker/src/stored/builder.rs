@@ -10,6 +10,7 @@ use crate::message::references::Messages;
 use crate::message::retained::RetainedMessages;
 use crate::session::Session;
 use crate::session::ended::EndedSessions;
+use crate::session::grants::Grants;
 use crate::session::outbound::Outbound;
 use crate::session::queue::Queue;
 use crate::session::queue::full::FullQueues;
@@ -216,6 +217,7 @@ impl BrokerBuilder {
         session.undelivered = part.undelivered;
         session.maximum_packet_size = part.maximum_packet_size;
         session.login = part.login;
+        session.grants = Grants::new(part.grants);
         session.deferred = part.deferred;
 
         for (packet_id, message) in part.unreleased {

@@ -202,6 +202,7 @@ pub(crate) fn part(slot: SessionSlot, session: &Session) -> SessionPart {
         queue: Vec::new(),
         backlog: outbound.queue().backlog().cloned().map(Box::new),
         login: session.login,
+        grants: session.grants.as_ref().map(|grants| grants.list.clone()).unwrap_or_default(),
         deferred: session.deferred,
         unfreed_ids: outbound.unfreed_ids(),
         cursors: outbound.cursors.0.to_vec(),

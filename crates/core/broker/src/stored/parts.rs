@@ -6,6 +6,7 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
+use quartet_acl::AccessList;
 use quartet_packet::{PacketId, Topic, TopicFilter, Utf8String, Version};
 
 use crate::{
@@ -153,6 +154,8 @@ pub struct SessionPart {
     pub maximum_packet_size: Option<u32>,
     /// How the session's last connection logged in.
     pub login: Login,
+    /// What the owner's token allows; no list if it allows all.
+    pub grants: AccessList,
     /// QoS 2 identifiers that the client has not released, ascending.
     pub unreleased: Vec<(PacketId, KnownMessage)>,
     /// Most unacknowledged messages towards the current or last connection.

@@ -116,6 +116,7 @@ mod tests {
             address: None,
             maximum_packet_size: None,
             login: Default::default(),
+            grants: Default::default(),
         };
         broker.admit(ORIGIN, CommandNumber(serial));
         broker.apply(ConnectionCommand::Connect(connect), &mut Effects::all());

@@ -284,6 +284,11 @@ impl World {
                     address: None,
                     maximum_packet_size: (*receive_maximum == 4).then_some(8),
                     login: login(&self.one, user, *node),
+                    // Some connections have a token, which allows publishing everywhere and receiving little.
+                    grants: match receive_maximum {
+                        2 => quartet_acl::AccessList::granting(["#"], [TOPICS[0]]).expect("a list"),
+                        _ => Default::default(),
+                    },
                 })
                 .into()
             }

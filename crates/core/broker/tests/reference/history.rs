@@ -364,6 +364,7 @@ impl History {
             address: None,
             maximum_packet_size: None,
             login: commands::login(client),
+            grants: Default::default(),
         }))
     }
 

@@ -134,7 +134,12 @@ impl Subject {
         let subject = || quartet_acl::Subject::new(name(client), name(client));
         Some(Seen::Message(
             sent,
-            client != RUNNER && self.broker.access().let_out(packet, Arc::clone(message), subject).is_none(),
+            client != RUNNER
+                && self
+                    .broker
+                    .access()
+                    .let_out(packet, Arc::clone(message), &Default::default(), subject)
+                    .is_err(),
         ))
     }
 

@@ -198,6 +198,10 @@ impl Stage {
                 Ok(ConnectionCommand::Relay(Relay { connection, session, steps: vec![relay_step(line)?] })
                     .into())
             }
+            "GRANTS" => {
+                let set = quartet_broker::SetGrants { connection, session, grants: grants(line)? };
+                Ok(ConnectionCommand::SetGrants(set).into())
+            }
             "SUBSCRIBE" => subscribe(connection, session, line),
             "UNSUBSCRIBE" => {
                 let filters = line.words[2..].iter();
@@ -317,6 +321,7 @@ impl Stage {
             address: None,
             maximum_packet_size: line.option("maximum_packet_size")?.map(small).transpose()?,
             login: Default::default(),
+            grants: grants(line)?,
         })
         .into())
     }
@@ -501,4 +506,10 @@ fn text(text: &str) -> Outcome<Utf8String> {
 
 fn small<T: TryFrom<u64>>(number: u64) -> Outcome<T> {
     T::try_from(number).map_err(|_| format!("{number} is too large here"))
+}
+
+/// `token=a/#,b`: the client's token lets it receive these topics, and publish nothing.
+fn grants(line: &Line) -> Outcome<quartet_acl::AccessList> {
+    let Some(filters) = line.text("token") else { return Ok(Default::default()) };
+    quartet_acl::AccessList::granting([], filters.split(',')).map_err(|problems| problems[0].to_string())
 }

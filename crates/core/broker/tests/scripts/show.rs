@@ -44,6 +44,7 @@ pub(crate) fn effect(
                 let behind = if *holds_qos0 { ", QoS 0 behind its queue" } else { "" };
                 format!("session {} → {}{behind}", session.0, name(*connection))
             }
+            RouteChange::NotGranted { session, shares } => format!("session {} lacks {shares:?}", session.0),
             RouteChange::Link { session, exists } => format!("session {} is a link: {exists}", session.0),
             RouteChange::Drained { session } => format!("session {} takes QoS 0 at once", session.0),
             RouteChange::SparkplugAware(is_aware) => format!("Sparkplug Aware: {is_aware}"),

@@ -2,7 +2,8 @@
 //!
 //! ```text
 //!   Connect      serial read-at client-id principal level(1) clean(1) session-expiry receive-maximum
-//!                will(1: 0 none, 1 follows) [delay message] [address [maximum-packet-size [login]]]; an empty address and size 0 are none
+//!                will(1: 0 none, 1 follows) [delay message] [address [maximum-packet-size [login [grants]]]]
+//!                an empty address and size 0 are none
 //!   Disconnect   serial slot flags(1: expiry follows, will due, by the client) [session-expiry] [reason]
 //!   Publish      serial slot packet-id(2; 0: none, QoS 0) verdict(1: 0 admit, else the refusal) message [DUP(1)]
 //!   Acknowledge  serial slot count run*
@@ -10,6 +11,7 @@
 //!   Subscribe    serial slot packet-id(2) subscription-identifier (0: none)  count request*
 //!                request = options(1) filter, or 0xff reason(1)
 //!   Unsubscribe  serial slot packet-id(2) count filter*
+//!   SetGrants    serial slot grants
 //! ```
 
 use alloc::boxed::Box;
@@ -18,11 +20,12 @@ use core::num::NonZeroU32;
 
 use quartet_broker::{
     Ack, AckKind, Acknowledge, Connect, ConnectionId, Disconnect, FilterRequest, LogIndex, Login, Origin,
-    Principal, Publish, PublishVerdict, SessionSlot, Subscribe, Unsubscribe, Will,
+    Principal, Publish, PublishVerdict, SessionSlot, SetGrants, Subscribe, Unsubscribe, Will,
 };
 use quartet_packet::{PacketId, QoS, ReasonCode, RetainHandling, SubscriptionOptions, TopicFilter, Version};
 
 use super::kind;
+use crate::grants::{grants, put_grants};
 use crate::message::{message, put_message};
 use crate::registry::{login, put_login};
 use crate::{Malformed, Reader, Writer};
@@ -73,6 +76,7 @@ pub(super) fn put_connect(out: &mut Writer<'_>, command: &Connect) {
         address,
         maximum_packet_size,
         login,
+        grants,
     } = command;
     out.u8(kind::CONNECT);
     out.u64(connection.serial);
@@ -87,7 +91,7 @@ pub(super) fn put_connect(out: &mut Writer<'_>, command: &Connect) {
         out.u32(*delay_interval);
         put_message(out, message);
     });
-    let has_login = *login != Login::default();
+    let has_login = *login != Login::default() || grants.is_loaded();
     if address.is_some() || maximum_packet_size.is_some() || has_login {
         out.bytes(address.as_ref().map_or(&[], |address| address.as_bytes()));
     }
@@ -96,6 +100,9 @@ pub(super) fn put_connect(out: &mut Writer<'_>, command: &Connect) {
     }
     if has_login {
         put_login(out, *login);
+    }
+    if grants.is_loaded() {
+        put_grants(out, grants);
     }
 }
 
@@ -120,7 +127,17 @@ pub(super) fn connect(origin: Origin, reader: &mut Reader) -> Result<Connect, Ma
             .map(Box::new),
         maximum_packet_size: reader.trailing(Reader::u32)?.filter(|size| *size > 0),
         login: reader.trailing(login)?.unwrap_or_default(),
+        grants: reader.trailing(grants)?.unwrap_or_default(),
     })
+}
+
+pub(super) fn put_set_grants(out: &mut Writer<'_>, SetGrants { connection, session, grants }: &SetGrants) {
+    put_head(out, kind::SET_GRANTS, *connection, *session);
+    put_grants(out, grants);
+}
+
+pub(super) fn set_grants(origin: Origin, reader: &mut Reader) -> Result<SetGrants, Malformed> {
+    Ok(SetGrants { connection: connection(origin, reader)?, session: slot(reader)?, grants: grants(reader)? })
 }
 
 pub(super) fn put_disconnect(out: &mut Writer<'_>, command: &Disconnect) {

@@ -75,6 +75,7 @@ fn connect() {
         address: None,
         maximum_packet_size: None,
         login: Default::default(),
+        grants: Default::default(),
     };
     golden(
         ConnectionCommand::Connect(connect.clone()),
@@ -549,7 +550,7 @@ fn relays() {
 }
 
 #[test]
-fn a_connect_with_a_login() {
+fn a_connect_with_a_login_or_grants() {
     use quartet_broker::{Login, SecretId};
     let connect = Connect {
         connection: CONNECTION,
@@ -564,8 +565,17 @@ fn a_connect_with_a_login() {
         address: None,
         maximum_packet_size: None,
         login: Login { address: Some([192, 0, 2, 7].into()), secret: Some(SecretId(9)) },
+        grants: Default::default(),
     };
-    golden(ConnectionCommand::Connect(connect), b"\x01\xac\x02\x07\x01c\x01u\x05\x00\x00\x01\x00\x00\x00\x01\x04\xc0\x00\x02\x07\x01\0\0\0\0\0\0\0\x09");
+    golden(ConnectionCommand::Connect(connect.clone()), b"\x01\xac\x02\x07\x01c\x01u\x05\x00\x00\x01\x00\x00\x00\x01\x04\xc0\x00\x02\x07\x01\0\0\0\0\0\0\0\x09");
+
+    let grants = quartet_acl::AccessList::granting([], []).expect("a list");
+    let bare = Connect { login: Login::default(), ..connect };
+    let with_grants = ConnectionCommand::Connect(Connect { grants: grants.clone(), ..bare.clone() });
+    assert_eq!(*with_grants.known_to(5), ConnectionCommand::Connect(bare));
+    golden(with_grants, b"\x01\xac\x02\x07\x01c\x01u\x05\x00\x00\x01\x00\x00\x00\x00\x00\x0ddefault deny\n");
+    let set = quartet_broker::SetGrants { connection: CONNECTION, session: SessionSlot(1), grants };
+    golden(ConnectionCommand::SetGrants(set), b"\x08\xac\x02\x01\x0ddefault deny\n");
 }
 
 #[test]

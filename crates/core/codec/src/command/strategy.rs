@@ -88,6 +88,7 @@ fn connect() -> impl Strategy<Value = ConnectionCommand> {
                 address: None,
                 maximum_packet_size: clean_start.then_some(session_expiry),
                 login: Default::default(),
+                grants: Default::default(),
             })
         },
     )

@@ -14,6 +14,7 @@ use super::backlog::{backlog, put_backlog};
 use super::collector::{cursor, put_cursor, put_reading, reading};
 use super::undelivered::{put_undelivered, undelivered};
 use crate::command::{partition, put_partition};
+use crate::grants::{grants, put_grants};
 use crate::registry::{login, put_login};
 use crate::{Malformed, Reader, Writer};
 
@@ -31,6 +32,7 @@ const READINGS: u8 = 9;
 /// Once for each cursor.
 const CURSOR: u8 = 10;
 const UNFREED_IDS: u8 = 11;
+const GRANTS: u8 = 12;
 
 pub(super) fn put_additions(session: &SessionPart) -> BytesMut {
     let mut bytes = BytesMut::new();
@@ -82,6 +84,10 @@ pub(super) fn put_additions(session: &SessionPart) -> BytesMut {
         out.length(awaited.len());
         awaited.iter().for_each(|packet_id| out.packet_id(*packet_id));
     }
+    if session.grants.is_loaded() {
+        out.u8(GRANTS);
+        put_grants(out, &session.grants);
+    }
     bytes
 }
 
@@ -102,6 +108,7 @@ pub(super) fn additions(reader: &mut Reader, session: &mut SessionPart) -> Resul
             CURSOR => session.cursors.push(cursor(reader)?),
             UNFREED_IDS => session.unfreed_ids = (reader.u16()?, reader.list(2, Reader::packet_id)?),
             LOGIN => session.login = login(reader)?,
+            GRANTS => session.grants = grants(reader)?,
             READINGS => {
                 for (_, replay) in &mut session.replays {
                     replay.reading = reader.option(reading)?;

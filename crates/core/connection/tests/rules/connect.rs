@@ -44,6 +44,7 @@ fn connect_is_proposed_and_not_answered() {
             address: None,
             maximum_packet_size: None,
             login: Default::default(),
+            grants: Default::default(),
         };
         assert_eq!(pair.proposed, [ConnectionCommand::Connect(expected)]);
         assert!(pair.received.is_empty());

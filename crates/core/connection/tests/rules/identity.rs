@@ -224,7 +224,34 @@ fn the_limits_of_credentials_hold() {
     let sent = pair.received.iter().filter(|packet| matches!(packet, Packet::Publish(_))).count();
     assert_eq!((sent, pair.dropped.as_slice()), (1, &[DropReason::NotAuthorized][..]));
     let acks: Vec<_> = pair.acks().into_iter().map(|ack| (ack.kind, ack.packet_id)).collect();
-    assert_eq!(acks, [(AckKind::Discard, id(6))]);
+    assert_eq!(acks, [(AckKind::Withheld, id(6))]);
+}
+
+#[test]
+fn connect_brings_the_grants_to_the_core() {
+    let mut pair = Pair::new(Version::V5, config(AdmissionPolicy::Identified));
+    pair.send(Packet::Connect(with_credentials(Version::V5).into()));
+    pair.input(success(granted()));
+    let [ConnectionCommand::Connect(connect)] = &pair.proposed[..] else { panic!("{:?}", pair.proposed) };
+    assert_eq!(connect.grants, granted().grants);
+}
+
+/// A core without the grants would choose this client again for a message that goes back to its group.
+#[test]
+fn a_denied_message_goes_back_only_to_a_core_that_has_the_grants() {
+    let mut pair = connected_as(granted());
+    let denied = Arc::new(Message { topic: topic("elsewhere"), ..(*message(b"1".to_vec())).clone() });
+    pair.proposed.clear();
+    for (packet_id, replicates) in [(1, false), (2, true), (3, true)] {
+        pair.connection.set_replicates_grants(replicates);
+        pair.deliver_message(delivery(1, packet_id), &denied);
+    }
+    let told = pair.proposed.iter().map(|command| match command {
+        ConnectionCommand::Acknowledge(acknowledge) => format!("{:?}", acknowledge.acks[0].kind),
+        ConnectionCommand::SetGrants(set) if set.grants == granted().grants => "grants".to_owned(),
+        other => format!("{other:?}"),
+    });
+    assert_eq!(told.collect::<Vec<_>>(), ["Discard", "grants", "Withheld", "Withheld"]);
 }
 
 /// A will is checked with the CONNECT, because it is published when the client has gone.

@@ -159,8 +159,10 @@ impl Pair {
     }
 
     pub(crate) fn deliver_message(&mut self, packet: ServerPacket, message: &Arc<Message>) {
+        let grants = self.connection.grants().clone();
         self.input(Input::judged(
             &Default::default(),
+            &grants,
             quartet_acl::Subject::new("", ""),
             packet,
             Some(Arc::clone(message)),

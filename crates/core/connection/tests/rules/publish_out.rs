@@ -136,7 +136,7 @@ fn withheld_messages_leave_no_identifier_behind() {
     };
     let mut pair = Pair::usual(Version::V5);
     for packet in [delivery(0, 0), delivery(1, 1), delivery(2, 2), again(1, 3), again(2, 4)] {
-        pair.input(Input::Withheld(packet));
+        pair.input(Input::Withheld(packet, quartet_broker::DeniedBy::Acl));
     }
     let acks: Vec<_> = pair.acks().iter().map(|ack| (ack.kind, ack.packet_id.get())).collect();
     let withheld = AckKind::Withheld;

@@ -70,6 +70,7 @@ fn of_connection(command: &ConnectionCommand, payloads: bool) -> Value {
             });
             json!({ "kind": "relay", "steps": steps.collect::<Vec<_>>() })
         }
+        ConnectionCommand::SetGrants(set) => json!({ "kind": "set-grants", "grants": set.grants.text() }),
         ConnectionCommand::Unsubscribe(unsubscribe) => {
             let filters: Vec<&str> = unsubscribe.filters.iter().map(|filter| filter.as_str()).collect();
             json!({ "kind": "unsubscribe", "packet_id": unsubscribe.packet_id.get(), "filters": filters })

@@ -105,6 +105,7 @@ impl Performer {
                 }
                 RouteChange::Subscribed { .. }
                 | RouteChange::Unsubscribed { .. }
+                | RouteChange::NotGranted { .. }
                 | RouteChange::Link { .. }
                 | RouteChange::QueuesQos0(_)
                 | RouteChange::SparkplugAware(_)

@@ -289,6 +289,7 @@ impl Client {
             address: None,
             maximum_packet_size: None,
             login: Default::default(),
+            grants: Default::default(),
         };
         propose(node, ConnectionCommand::Connect(connect)).await;
         let session = until("CONNACK", async || {

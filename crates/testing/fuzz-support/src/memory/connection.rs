@@ -107,8 +107,9 @@ pub fn answers_to(command: &ConnectionCommand) -> Vec<ServerPacket> {
         ConnectionCommand::Unsubscribe(unsubscribe) => {
             vec![ServerPacket::UnsubAck(unsubscribe.packet_id, vec![success])]
         }
-        ConnectionCommand::Connect(_) | ConnectionCommand::Disconnect(_) | ConnectionCommand::Relay(_) => {
-            Vec::new()
-        }
+        ConnectionCommand::Connect(_)
+        | ConnectionCommand::Disconnect(_)
+        | ConnectionCommand::Relay(_)
+        | ConnectionCommand::SetGrants(_) => Vec::new(),
     }
 }

@@ -294,6 +294,7 @@ pub(crate) fn connect(connection: ConnectionId, read_at: LogIndex, client: &str)
         address: None,
         maximum_packet_size: None,
         login: Default::default(),
+        grants: Default::default(),
     }
 }
 

@@ -44,9 +44,12 @@ impl Task {
                     self.session = Some(*session);
                 }
                 self.send_window.sent(&packet);
-                let message = match message.map(|message| self.let_out(&packet, message)) {
-                    Some(None) => return self.input(Input::Withheld(packet)),
-                    cleared => cleared.flatten(),
+                let message = match message.map(|message| self.let_out(&packet, message)).transpose() {
+                    Ok(message) => message,
+                    Err(by) => {
+                        self.follow_cluster_version();
+                        return self.input(Input::Withheld(packet, by));
+                    }
                 };
                 self.count_denied(&packet);
                 self.report_answer(&packet);

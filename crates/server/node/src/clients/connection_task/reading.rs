@@ -133,11 +133,18 @@ impl Task {
         let now = self.context.instant(Instant::now());
         self.topic_sampler.set_time(now);
         self.connection.set_short_of_disk(self.context.disk.cluster_is_short());
-        self.connection.set_collects(Capability::Collectors.is_in(self.context.replica.cluster_version()));
+        self.follow_cluster_version();
         self.connection.set_slowed(self.context.memory.slows_publishers());
         let input = Input::Bytes { buffer: &mut self.buffer, applied };
         self.connection.handle(now, input, &mut self.outputs);
         self.carry_out(Some(permit));
+    }
+
+    /// Tells the connection what the cluster can do. An upgrade changes that while clients are connected.
+    pub(super) fn follow_cluster_version(&mut self) {
+        let cluster_version = self.context.replica.cluster_version();
+        self.connection.set_collects(Capability::Collectors.is_in(cluster_version));
+        self.connection.set_replicates_grants(Capability::Grants.is_in(cluster_version));
     }
 
     /// Reads at most `most` bytes.

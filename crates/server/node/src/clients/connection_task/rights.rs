@@ -6,7 +6,8 @@
 //!   PUBLISH at QoS 0 beside the log ──► dropped              if its publisher or its receiver may not
 //!   PUBLISH through the log ──────────► proposed empty       the state refuses it, and still answers an identifier that is
 //!                                                            in an open handshake
-//!   a message from the state ─────────► withheld             if it was published under an earlier list, is from a stream, or is a job
+//!   a message from the state ─────────► withheld             if it was published under an earlier list, is from a stream, or is a job;
+//!                                                            and if the client's token denies it
 //!   SUBSCRIBE to a work queue ────────► proposed as refused  if the client may not receive all of the queue's topics
 //! ```
 //! Without a list this costs one comparison for each message.
@@ -15,8 +16,8 @@ use std::sync::Arc;
 
 use quartet_acl::{AccessList, Decision, Subject};
 use quartet_broker::{
-    AccessState, Broker, Capability, Cleared, ClientRights, CloseReason, Connect, FilterRequest, Message,
-    Principal, Publish, PublishVerdict, QUEUE_PREFIX, ServerPacket, Subscribe, UserGroups,
+    AccessState, Broker, Capability, Cleared, ClientRights, CloseReason, Connect, DeniedBy, FilterRequest,
+    Message, Principal, Publish, PublishVerdict, QUEUE_PREFIX, ServerPacket, Subscribe, UserGroups,
 };
 use quartet_packet::{PublishProperties, ReasonCode, Topic, TopicFilter, Utf8String};
 use quartet_replica::Replica;
@@ -156,14 +157,14 @@ impl Task {
         }
     }
 
-    /// The state never sees the topics of a token. It asks the list by itself only from `Capability::WorkerRights` on.
+    /// The state refuses no filter for a token. It asks the ACL by itself only from `Capability::WorkerRights` on.
     fn refuses_worker(&mut self, filter: &TopicFilter) -> bool {
         let replica = &self.context.replica;
         let may_be_queue = filter.is_shared() || filter.as_str().starts_with(QUEUE_PREFIX);
         let asks_list =
             !Capability::WorkerRights.is_in(replica.cluster_version()) && self.rights.now().list.is_loaded();
         // Reading the state waits for `apply`, so only clients that could be refused here pay for it.
-        if !may_be_queue || !(asks_list || self.connection.has_grants()) {
+        if !may_be_queue || !(asks_list || self.connection.grants().is_loaded()) {
             return false;
         }
         let Some(topics) = replica.read(|broker| broker.job_topics(filter)) else { return false };
@@ -171,12 +172,17 @@ impl Task {
             || asks_list && !self.rights.ask(replica, |rights| rights.subscribe(filter, Some(&topics)))
     }
 
-    /// Passes a message through the gate out, and counts a denial.
-    pub(super) fn let_out(&mut self, packet: &ServerPacket, message: Arc<Message>) -> Option<Cleared> {
+    /// Passes a message through the gate out, and counts a denial by the ACL.
+    pub(super) fn let_out(
+        &mut self,
+        packet: &ServerPacket,
+        message: Arc<Message>,
+    ) -> Result<Cleared, DeniedBy> {
         self.rights.now();
         let Rights { access, client, .. } = &mut self.rights;
-        let cleared = access.let_out(packet, message, || client.subject(&access.list, &self.context.replica));
-        if cleared.is_none() {
+        let (grants, replica) = (self.connection.grants(), &self.context.replica);
+        let cleared = access.let_out(packet, message, grants, || client.subject(&access.list, replica));
+        if matches!(cleared, Err(DeniedBy::Acl)) {
             self.context.metrics.denied(DeniedAction::Receive, 1);
         }
         cleared

@@ -56,6 +56,7 @@ pub fn of_command(command: &ConnectionCommand) -> String {
             });
             format!("← SUBSCRIBE{} {}", id(Some(subscribe.packet_id)), filters.collect::<Vec<_>>().join(", "))
         }
+        ConnectionCommand::SetGrants(_) => "· the cluster gets the topics that its token allows".to_owned(),
         ConnectionCommand::Relay(relay) => format!("· the link relays {} messages", relay.steps.len()),
         ConnectionCommand::Unsubscribe(unsubscribe) => {
             let filters = unsubscribe.filters.iter().map(|filter| format!("{:?}", filter.as_str()));

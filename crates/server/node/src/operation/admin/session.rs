@@ -187,6 +187,7 @@ mod tests {
             address: None,
             maximum_packet_size: None,
             login: Default::default(),
+            grants: Default::default(),
         });
         let filter = TopicFilter::try_from("a/#").expect("a filter");
         let subscribe = ConnectionCommand::Subscribe(Subscribe {

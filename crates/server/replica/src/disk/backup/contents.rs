@@ -274,6 +274,7 @@ mod tests {
             address: None,
             maximum_packet_size: None,
             login: Default::default(),
+            grants: Default::default(),
         };
         broker.apply(ConnectionCommand::Connect(connect), &mut Effects::all());
         broker

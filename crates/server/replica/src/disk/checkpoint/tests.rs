@@ -98,6 +98,7 @@ impl Living {
             address: None,
             maximum_packet_size: None,
             login: Default::default(),
+            grants: Default::default(),
         };
         let effects = self.apply(ConnectionCommand::Connect(connect));
         let slot = effects.iter().find_map(|effect| match effect {

@@ -205,6 +205,7 @@ mod tests {
             address: None,
             maximum_packet_size: None,
             login: Default::default(),
+            grants: Default::default(),
         })
     }
 

@@ -1,0 +1,37 @@
+//! [`Grants`]: the topics that a connection's JWT or login service allows, beside the ACL.
+//!
+//! Grants end with their connection. So messages wait for an absent session whatever its last token allowed, and the gate out judges them
+//! by the next token.
+
+use alloc::boxed::Box;
+
+use quartet_acl::{AccessList, Subject};
+use quartet_packet::TopicFilter;
+
+use crate::session::Session;
+use crate::text_digest;
+
+/// The grants of a session's owner.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Grants {
+    pub(crate) list: AccessList,
+    /// Hash of the list's text.
+    pub(crate) digest: u64,
+}
+
+impl Grants {
+    /// `None` without a list, which allows everything. Boxed, since most sessions have none.
+    pub(crate) fn new(list: AccessList) -> Option<Box<Self>> {
+        list.is_loaded().then(|| Box::new(Self { digest: text_digest(list.text()), list }))
+    }
+}
+
+impl Session {
+    /// The session's shared subscriptions that its grants do not cover. An earlier connection with another token has made them.
+    pub(crate) fn shares_not_granted(&self) -> Box<[TopicFilter]> {
+        let Some(grants) = &self.grants else { return Box::default() };
+        let subject = Subject::new(self.principal.0.as_str(), self.client_id.as_str());
+        let shares = self.filters.shared().map(|(filter, _)| filter);
+        shares.filter(|filter| !grants.list.decide_filter(subject, filter).allowed).cloned().collect()
+    }
+}

@@ -1,0 +1,102 @@
+//! The limits of a client's credentials: how long they are valid, and which topics they allow.
+//!
+//! A PUBLISH, a will or a filter that they do not allow is refused here. What the client receives is judged by the core, which gets the
+//! grants with CONNECT, and by the gate out.
+
+use alloc::vec::Vec;
+
+use quartet_acl::{AccessList, Action, Subject};
+use quartet_broker::{AckKind, ConnectionCommand, DeniedBy, ServerPacket, SetGrants};
+use quartet_packet::{Topic, TopicFilter};
+
+use crate::phase::Phase;
+use crate::{ClientIdentity, Connection, MonotonicTime, Output};
+
+/// The limits of a client's credentials.
+#[derive(Debug, Default)]
+pub(crate) struct Grants {
+    /// When the credentials expire.
+    pub(crate) until: Option<MonotonicTime>,
+    list: AccessList,
+    /// Whether the core surely has this list. The CONNECT does not count: before cluster version 6 it loses its grants on the way.
+    is_proposed: bool,
+}
+
+impl Grants {
+    pub(crate) fn new(now: MonotonicTime, identity: &ClientIdentity) -> Self {
+        let until = identity.lifetime.map(|lifetime| now.plus(lifetime));
+        Self { until, list: identity.grants.clone(), is_proposed: false }
+    }
+}
+
+impl Connection {
+    /// Says whether the core can take grants. An upgrade brings that while clients are connected.
+    pub fn set_replicates_grants(&mut self, replicates: bool) {
+        self.replicates_grants = replicates;
+    }
+
+    /// The topics that the credentials allow; no list if they allow all.
+    #[must_use]
+    pub fn grants(&self) -> &AccessList {
+        &self.grants.list
+    }
+
+    /// Takes the limits of a client that has authenticated again.
+    pub(crate) fn renew_grants(
+        &mut self,
+        now: MonotonicTime,
+        identity: &ClientIdentity,
+        outputs: &mut Vec<Output>,
+    ) {
+        let has_changed = self.grants.list != identity.grants;
+        self.grants = Grants::new(now, identity);
+        if has_changed {
+            self.propose_grants(outputs);
+        }
+    }
+
+    /// Drops a message that the gate out has denied. One of a shared subscription goes back to the other members.
+    pub(crate) fn withhold_denied(&mut self, packet: &ServerPacket, by: DeniedBy, outputs: &mut Vec<Output>) {
+        if by == DeniedBy::Grants {
+            self.propose_grants(outputs);
+        }
+        // A core without the grants would give a returned message to this client again, without an end.
+        let may_return = by == DeniedBy::Acl || self.grants.is_proposed;
+        self.withhold(packet, if may_return { AckKind::Withheld } else { AckKind::Discard }, outputs);
+    }
+
+    fn propose_grants(&mut self, outputs: &mut Vec<Output>) {
+        if let Phase::Connected { session } = self.phase
+            && self.replicates_grants
+            && !core::mem::replace(&mut self.grants.is_proposed, true)
+        {
+            let set = SetGrants { connection: self.id, session, grants: self.grants.list.clone() };
+            self.propose(session, ConnectionCommand::SetGrants(set), outputs);
+        }
+    }
+
+    /// Whether the credentials allow the client to publish to a topic.
+    pub(crate) fn is_publish_granted(&self, topic: &Topic) -> bool {
+        let grants = self.grants();
+        !grants.is_loaded() || grants.decide(self.subject(), Action::Publish, topic).allowed
+    }
+
+    /// Whether the credentials allow a subscription with this filter.
+    pub(crate) fn is_filter_granted(&self, filter: &TopicFilter) -> bool {
+        let grants = self.grants();
+        !grants.is_loaded() || grants.decide_filter(self.subject(), filter).allowed
+    }
+
+    /// Whether the credentials allow the client to receive all topics of a filter, as a worker must.
+    #[must_use]
+    pub fn is_whole_filter_granted(&self, filter: &TopicFilter) -> bool {
+        self.grants().decide_whole_filter(self.subject(), filter).allowed
+    }
+
+    fn subject(&self) -> Subject<'_> {
+        let client = self.client.as_deref();
+        client.map_or(Subject::new("", ""), |client| {
+            Subject::new(client.principal.0.as_str(), client.client_id.as_str())
+        })
+    }
+}
