@@ -12,6 +12,7 @@ mod repetitions;
 mod retained;
 mod session_expiry;
 mod shared;
+mod slow_readers;
 mod sys;
 mod topics;
 mod undelivered;

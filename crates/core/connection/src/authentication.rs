@@ -325,6 +325,7 @@ impl Connection {
     }
 
     fn write_auth(&mut self, reason: ReasonCode, data: Option<Bytes>) -> Result<(), Error> {
+        self.backed_up.wrote_direct_answer();
         let authentication_method = self.exchange.as_ref().and_then(|exchange| exchange.method.clone());
         self.write(&Packet::Auth(Auth {
             reason,

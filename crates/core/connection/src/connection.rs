@@ -7,13 +7,14 @@ use core::time::Duration;
 
 use bytes::BytesMut;
 use quartet_broker::{
-    Cleared, ConnectionCommand, ConnectionId, FaultKind, Faults, LogIndex, Message, Publish,
-    PublishVerdict, ServerPacket, SessionSlot,
+    Cleared, ConnectionCommand, ConnectionId, FaultKind, Faults, LogIndex, Message, Publish, PublishVerdict,
+    ServerPacket, SessionSlot,
 };
 use quartet_packet::{Decoder, DecoderRole, Packet, Utf8String};
 
 use crate::acknowledgements::Acknowledgements;
 use crate::authentication::AuthenticationExchange;
+use crate::backed_up::BackedUp;
 use crate::client::Client;
 use crate::deferred::DeferredMessages;
 use crate::grants::Grants;
@@ -71,6 +72,7 @@ pub struct Connection {
     pub(crate) outbound_aliases: Option<Box<OutboundAliases>>,
     pub(crate) in_flight: InFlight,
     pub(crate) pause: ReadPause,
+    pub(crate) backed_up: BackedUp,
     pub(crate) deferred: DeferredMessages,
     pub(crate) acknowledgements: Acknowledgements,
     pub(crate) outbox: Outbox,
@@ -122,6 +124,7 @@ impl Connection {
             outbound_aliases: None,
             in_flight: InFlight::new(config.receive_maximum.get()),
             pause: ReadPause::default(),
+            backed_up: BackedUp::default(),
             deferred: DeferredMessages::default(),
             acknowledgements: Acknowledgements::default(),
             outbox: Outbox::default(),
@@ -203,16 +206,10 @@ impl Connection {
             {
                 Reading::Paused
             }
-            Phase::Connected { .. } if self.may_hold_packets => Reading::Buffered,
-            Phase::Connected { .. } => Reading::Open,
+            Phase::Connected { .. } if self.may_hold_packets => self.unless_backed_up(Reading::Buffered),
+            Phase::Connected { .. } => self.unless_backed_up(Reading::Open),
             Phase::Orphaned | Phase::Closed => Reading::Closed,
         }
-    }
-
-    /// Like `reading`, for a client that is not taking the bytes that are sent to it.
-    #[must_use]
-    pub fn reading_backed_up(&self) -> Reading {
-        if self.is_awaited { self.reading() } else { Reading::Paused }
     }
 
     /// Whether another connection of this client waits until all data in this socket is proposed.

@@ -27,6 +27,7 @@ extern crate alloc;
 
 mod acknowledgements;
 mod authentication;
+mod backed_up;
 mod client;
 mod collectors;
 mod config;

@@ -28,6 +28,9 @@ impl Connection {
         outputs: &mut Vec<Output>,
     ) {
         self.keep_alive.restart(now);
+        if matches!(packet, Packet::PubAck(_) | Packet::PubRec(_) | Packet::PubComp(_)) {
+            self.backed_up.read_acknowledgement();
+        }
         let result = match packet {
             Packet::Publish(publish) => self.publish(session, publish, outputs),
             Packet::PubAck(ack) => {
@@ -62,7 +65,10 @@ impl Connection {
             }
             Packet::Unsubscribe(unsubscribe) => self.unsubscribe(session, unsubscribe, outputs),
             // PINGRESP promises nothing, so it does not wait for the log [MQTT-3.12.4-1].
-            Packet::PingReq(_) => self.write(&Packet::PingResp(PingResp)),
+            Packet::PingReq(_) => {
+                self.backed_up.wrote_direct_answer();
+                self.write(&Packet::PingResp(PingResp))
+            }
             Packet::Disconnect(disconnect) => self.disconnect(&disconnect, outputs),
             Packet::Auth(auth) => self.auth(now, auth, outputs),
             // The decoder refuses what only servers send, and a second CONNECT.

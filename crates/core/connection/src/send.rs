@@ -48,9 +48,13 @@ impl Connection {
             }
             ServerPacket::PubRel(packet_id, reason) => {
                 self.in_flight.released(&mut self.faults);
+                self.backed_up.wrote_request();
                 self.write(&Packet::PubRel(PubRel::with_reason(packet_id, reason)))
             }
-            ServerPacket::FreeId(packet_id) => self.write(&Packet::PubRel(PubRel::new(packet_id))),
+            ServerPacket::FreeId(packet_id) => {
+                self.backed_up.wrote_request();
+                self.write(&Packet::PubRel(PubRel::new(packet_id)))
+            }
             ServerPacket::PubComp(packet_id, reason) => {
                 self.in_flight.answered(&mut self.faults);
                 self.write(&Packet::PubComp(PubComp::with_reason(packet_id, reason)))
@@ -174,6 +178,9 @@ impl Connection {
                 aliases.defined(alias, topic);
             }
             self.traffic.sent_publish(message.payload.len());
+            if packet_id.is_some() {
+                self.backed_up.wrote_request();
+            }
             let written = self.outbox.publish(&header, &message.payload, version, outputs);
             return written.map_err(|_| self.fault());
         }

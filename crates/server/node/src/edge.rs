@@ -8,6 +8,7 @@
 pub(crate) mod grpc;
 pub mod limits;
 pub mod listener;
+mod system;
 pub mod tls;
 pub(crate) mod transport;
 pub(crate) mod write_buffer;

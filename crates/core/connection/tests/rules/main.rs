@@ -3,6 +3,7 @@
 //! The tests name the statements of the standard that they check. Time advances only when a test says so.
 
 mod authentication;
+mod backed_up;
 mod bytes_in;
 mod characters;
 mod connect;

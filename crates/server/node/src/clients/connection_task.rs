@@ -7,9 +7,9 @@
 //! ```
 //! The transport is plain TCP, or what the listener adds: PROXY header, TLS, WebSocket (`transport_setup.rs`).
 //!
-//! The order of waiting bounds memory. The socket is read only with a permit of the proposal window. Neither socket nor mailbox is read
-//! while the client does not take the bytes that are due to it. So a slow leader slows publishers down, and a slow subscriber affects only
-//! itself.
+//! The order of waiting bounds memory. The socket is read only with a permit of the proposal window. No packet is taken from the
+//! mailbox while much output waits for the client, but the socket is still read. So a slow leader slows publishers down, and a slow
+//! subscriber affects only itself.
 
 mod authenticating;
 mod connecting;
@@ -22,6 +22,7 @@ mod reading;
 mod remembering;
 mod rights;
 mod send_window;
+mod stall;
 mod transport_setup;
 mod unanswered_connect;
 mod upgrading;
@@ -64,6 +65,7 @@ use reading::{ReadSource, SMALLEST_READ};
 use remembering::OpenSubscribes;
 use rights::Rights;
 use send_window::SendWindow;
+use stall::Stall;
 use unanswered_connect::UnansweredConnect;
 pub(crate) use unanswered_connect::disconnect;
 use uploading::Uploading;
@@ -161,8 +163,8 @@ struct Task {
     outputs: Vec<Output>,
     outgoing: WriteBuffer,
     alarm: Option<Instant>,
-    /// Since when the client has not taken the bytes that are due.
-    blocked: Option<Instant>,
+    /// Present while the socket takes less than is due.
+    stall: Option<Box<Stall>>,
     /// The permit for proposals without a read: the end of the connection, and discarded messages.
     end_permit: ProposalPermit,
     /// The client's CONNECT, until CONNACK.
@@ -243,7 +245,7 @@ impl Task {
             outputs,
             outgoing: WriteBuffer::default(),
             alarm: None,
-            blocked: None,
+            stall: None,
             end_permit,
             connecting: None,
             half_open: None,
@@ -267,9 +269,17 @@ impl Task {
         let mut permit: Option<BoxFuture<'static, ProposalPermit>> = None;
         let sleep = tokio::time::sleep_until(Instant::now());
         tokio::pin!(sleep);
+        let mut has_skipped_mailbox = false;
         loop {
             self.handle_items(&mut transport);
             self.write(&mut transport);
+            let backed_up = self.outgoing.is_backed_up();
+            self.connection.set_backed_up(backed_up);
+            if backed_up {
+                self.handle_urgent_items();
+            } else if std::mem::take(&mut has_skipped_mailbox) {
+                self.mailbox.wake();
+            }
             if self.connection.is_awaited() && permit.is_none() {
                 permit = self.finish_input(&mut transport);
             }
@@ -277,9 +287,7 @@ impl Task {
                 break;
             }
             self.follow_upload(&transport);
-            let backed_up = self.outgoing.is_backed_up();
-            let reading =
-                if backed_up { self.connection.reading_backed_up() } else { self.connection.reading() };
+            let reading = self.connection.reading();
             let fetching = self.fetching.is_some();
             if !backed_up && !fetching && !self.items.is_empty() {
                 tokio::task::yield_now().await;
@@ -308,7 +316,7 @@ impl Task {
                 sleep.as_mut().reset(deadline);
             }
             tokio::select! {
-                () = self.mailbox.arrived(), if !backed_up && !fetching => {}
+                () = self.mailbox.arrived(), if backed_up || !fetching => has_skipped_mailbox = backed_up,
                 found = fetching::wait(&mut self.fetching), if fetching => self.found(found),
                 answer = authenticating::wait(&mut self.authenticating) => self.authenticated(answer),
                 way = connecting::wait(&mut self.connecting) => self.admitted(&mut transport, way),
@@ -348,7 +356,7 @@ impl Task {
                 () = transport.writable(), if !self.outgoing.is_closed() && transport.has_due(&self.outgoing) => {}
                 () = &mut sleep, if deadline.is_some() => {
                     let drained = permit.is_none() && self.drain(&mut transport);
-                    self.wake(drained);
+                    self.wake(&transport, drained);
                 }
             }
         }

@@ -5,6 +5,9 @@
 //! ```
 //! Packets of QoS 1 and 2, answers and the end always fit: the windows of both sides bound them (invariant 13). Only QoS 0 can find the
 //! mailbox full; the newest message is dropped and counted. `qos0_backlog.rs` limits QoS 0 in bytes.
+//!
+//! Two kinds of items are urgent, and do not wait for a slow client: the end of its connection, and the notice that one of its QoS 0
+//! messages is routed.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -104,6 +107,10 @@ struct MailboxItems {
     /// QoS 0 messages that did not fit.
     dropped: u64,
     overflowed: bool,
+    /// [`ServerPacket::Routed`] items. Their order does not matter, so they are only counted.
+    routed: usize,
+    /// The items in `queue` that end the connection.
+    ends: usize,
 }
 
 #[derive(Debug)]
@@ -177,7 +184,16 @@ impl Mailbox {
         if items.overflowed {
             return PushOutcome::Overflowed;
         }
-        let mut parts = None;
+        if item.is_routed() {
+            items.routed += 1;
+            let is_first = items.routed == 1;
+            drop(items);
+            if is_first {
+                was_empty();
+            }
+            return PushOutcome::Kept;
+        }
+        let (mut parts, is_end) = (None, item.is_end());
         if item.is_qos0() {
             let cost = cost(&item);
             if items.qos0_bytes + cost > SHARE {
@@ -190,7 +206,7 @@ impl Mailbox {
             items.qos0 += 1;
             items.qos0_bytes += cost;
         } else if items.queue.len() - items.qos0 >= self.capacity {
-            items.overflowed = true;
+            (items.overflowed, items.ends) = (true, 1);
             items.queue.clear();
             items.queue.push_back(Waiting { item: MailboxItem::Stop(StopReason::SlowPeer), parts: None });
             drop(items);
@@ -198,9 +214,10 @@ impl Mailbox {
             return PushOutcome::Overflowed;
         }
         items.queue.push_back(Waiting { item, parts });
+        items.ends += usize::from(is_end);
         let first = items.queue.len() == 1;
         drop(items);
-        if first {
+        if first || is_end {
             was_empty();
         }
         PushOutcome::Kept
@@ -213,6 +230,8 @@ impl Mailbox {
     /// Moves the first items into `into`: all, or about [`TAKEN`] bytes.
     pub(crate) fn take(&self, into: &mut VecDeque<MailboxItem>) {
         let mut items = self.items.lock();
+        let routed = || MailboxItem::Packet { packet: ServerPacket::Routed, message: None };
+        into.extend(std::iter::repeat_with(routed).take(std::mem::take(&mut items.routed)));
         let mut taken = 0;
         while taken < TAKEN
             && let Some(Waiting { item, parts }) = items.queue.pop_front()
@@ -224,6 +243,7 @@ impl Mailbox {
                 items.qos0 -= 1;
                 items.qos0_bytes -= cost;
             }
+            items.ends -= usize::from(item.is_end());
             into.push_back(item);
         }
         if !items.queue.is_empty() {
@@ -235,6 +255,20 @@ impl Mailbox {
         items.queue.shrink_to(kept);
     }
 
+    /// Takes the number of [`ServerPacket::Routed`] items, and says whether the end of the connection waits here.
+    pub(crate) fn take_urgent(&self) -> (usize, bool) {
+        let mut items = self.items.lock();
+        (std::mem::take(&mut items.routed), items.ends > 0)
+    }
+
+    /// Takes the first item that ends the connection, and leaves the others.
+    pub(crate) fn take_end(&self) -> Option<MailboxItem> {
+        let mut items = self.items.lock();
+        let index = items.queue.iter().position(|waiting| waiting.item.is_end())?;
+        items.ends -= 1;
+        items.queue.remove(index).map(|waiting| waiting.item)
+    }
+
     /// Waits until there may be items.
     pub(crate) fn arrived(&self) -> impl Future<Output = ()> + Send {
         self.arrived.wait()
@@ -242,6 +276,14 @@ impl Mailbox {
 }
 
 impl MailboxItem {
+    pub(crate) fn is_end(&self) -> bool {
+        matches!(self, Self::Close(_) | Self::Stop(_))
+    }
+
+    pub(crate) fn is_routed(&self) -> bool {
+        matches!(self, Self::Packet { packet: ServerPacket::Routed, .. })
+    }
+
     /// Whether the item may be dropped.
     fn is_qos0(&self) -> bool {
         match self {
@@ -378,6 +420,22 @@ mod tests {
             mailbox.take(&mut items);
             assert_eq!(items.len(), 1);
         }
+    }
+
+    #[test]
+    fn urgent_items_do_not_wait_behind_packets() {
+        let (mailbox, mut items) = (Mailbox::new(&Config::default()), VecDeque::new());
+        let routed = || MailboxItem::Packet { packet: ServerPacket::Routed, message: None };
+        push(&mailbox, MailboxItem::Stop(StopReason::NotServing));
+        mailbox.take(&mut items);
+        for item in [answer(1), routed(), routed()] {
+            push(&mailbox, item);
+        }
+        assert_eq!(mailbox.take_urgent(), (2, false), "an end that was taken counts no more");
+        push(&mailbox, MailboxItem::Close(CloseReason::SessionTakenOver));
+        assert_eq!(mailbox.take_urgent(), (0, true));
+        assert!(matches!(mailbox.take_end(), Some(MailboxItem::Close(_))));
+        assert_eq!((mailbox.take_urgent(), mailbox.items.lock().queue.len()), ((0, false), 1));
     }
 
     #[test]

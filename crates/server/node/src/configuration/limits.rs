@@ -126,7 +126,8 @@ impl Config {
                     false => Err("the system takes 1 s to 32767 s; write such a span, or \"0s\" for none".to_owned()),
                 }),
             write_timeout: section.key("write_timeout", NextConnection,
-                "A connection is closed if its client reads nothing for this long. The session stays.")
+                "A connection is closed if output waits for it, and for this long its client neither acknowledges a message nor \
+                 takes any bytes. The session stays.")
                 .or_if(Span::seconds(30), above_zero),
             maximum_connections: section.key("maximum_connections", Restart,
                 "Maximum number of client connections of this node. By default, as many as the limit of open files allows, and at most one \

@@ -55,6 +55,9 @@ pub(crate) trait Transport: Send {
     /// Whether the runtime knows that the peer has closed.
     fn has_heard_close(&self) -> bool;
 
+    /// A count that changes whenever the peer's TCP confirms bytes, if the system tells.
+    fn delivered_bytes(&self) -> Option<u64>;
+
     /// Whether anything has to be written, of `outgoing` or of the transport itself.
     fn has_due(&self, outgoing: &WriteBuffer) -> bool;
 

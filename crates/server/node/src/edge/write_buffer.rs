@@ -5,7 +5,7 @@ use std::io::IoSlice;
 
 use bytes::{Buf, Bytes, BytesMut};
 
-/// Above this size, in bytes, neither the socket nor the mailbox of the client is read until it has taken some bytes. It holds the answers
+/// Above this size, in bytes, no packet is taken from the client's mailbox until it has taken some bytes. It holds the answers
 /// to one read and a few ordinary messages. Further packets wait in the mailbox, which is bounded.
 const BACKED_UP: usize = 256 << 10;
 

@@ -4,7 +4,7 @@ use quartet_broker::{Cleared, CloseReason, ServerPacket};
 use quartet_connection::{Input, MonotonicTime, Reading, StopReason};
 use tokio::time::Instant;
 
-use super::{CountedAs, Task};
+use super::{CountedAs, LAST_WRITE_TIMEOUT, Task};
 use crate::clients::mailbox::MailboxItem;
 use crate::clients::trace::packet_text;
 use crate::edge::transport::Transport;
@@ -17,7 +17,7 @@ impl Task {
             self.mailbox.take(&mut self.items);
         }
         if self.items.is_empty() {
-            return;
+            return self.connection.set_caught_up();
         }
         let now = self.context.instant(Instant::now());
         while self.connection.disconnect_reason().is_none() && !self.outgoing.is_backed_up() && !self.fetch()
@@ -35,6 +35,31 @@ impl Task {
         }
         self.connection.flush(&mut self.outputs);
         self.carry_out(None);
+    }
+
+    /// Handles what must not wait behind the packets of a slow client.
+    pub(super) fn handle_urgent_items(&mut self) {
+        let (mut routed, mut is_ending) = self.mailbox.take_urgent();
+        self.items.retain(|item| {
+            is_ending |= item.is_end();
+            routed += usize::from(item.is_routed());
+            !item.is_routed()
+        });
+        for _ in 0..routed {
+            self.input(Input::Delivered { packet: ServerPacket::Routed, message: None });
+        }
+        if is_ending && let Some(stall) = &mut self.stall {
+            stall.ends_at.get_or_insert_with(|| Instant::now() + LAST_WRITE_TIMEOUT);
+        }
+    }
+
+    /// Ends the connection without the packets that wait before its end. Its session keeps those at QoS 1 and 2.
+    pub(super) fn skip_to_end(&mut self) {
+        let taken =
+            self.items.iter().position(MailboxItem::is_end).and_then(|index| self.items.remove(index));
+        if let Some(end) = taken.or_else(|| self.mailbox.take_end()) {
+            self.open(self.context.instant(Instant::now()), end);
+        }
     }
 
     pub(super) fn open(&mut self, now: MonotonicTime, item: MailboxItem) {

@@ -137,6 +137,11 @@ impl Task {
         self.connection.set_slowed(self.context.memory.slows_publishers());
         let input = Input::Bytes { buffer: &mut self.buffer, applied };
         self.connection.handle(now, input, &mut self.outputs);
+        if self.connection.take_acknowledged()
+            && let Some(stall) = &mut self.stall
+        {
+            stall.progress(Instant::now());
+        }
         self.carry_out(Some(permit));
     }
 
@@ -226,8 +231,7 @@ impl Task {
 
     /// Whether the socket has no unread data. Reads what is there, if that is allowed now.
     pub(super) fn drain(&mut self, transport: &mut impl Transport) -> bool {
-        let is_held = self.outgoing.is_backed_up() || self.uploading.waits();
-        if is_held || self.connection.reading() != Reading::Open {
+        if self.uploading.waits() || self.connection.reading() != Reading::Open {
             return false;
         }
         match self.permit() {

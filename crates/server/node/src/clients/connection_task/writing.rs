@@ -1,10 +1,11 @@
-//! Writes to the socket what is due to the client, and disconnects a client that does not take it.
+//! Writes to the socket what is due to the client, and disconnects a client that makes no progress with it (`stall.rs`).
 
 use std::sync::atomic::Ordering;
 
 use quartet_connection::{DisconnectReason, Input, StopReason};
 use tokio::time::Instant;
 
+use super::stall::Stall;
 use super::{LAST_WRITE_TIMEOUT, LINGER, Task};
 use crate::edge::transport::Transport;
 use crate::edge::write_buffer::WriteOutcome;
@@ -16,12 +17,14 @@ impl Task {
         }
         match transport.write(&mut self.outgoing) {
             Ok(WriteOutcome::All(count)) => {
-                self.blocked = None;
+                self.stall = None;
                 self.count_written(count);
             }
             Ok(WriteOutcome::Some(count)) => {
-                if count > 0 || self.blocked.is_none() {
-                    self.blocked = Some(Instant::now());
+                match &mut self.stall {
+                    Some(stall) if count > 0 => stall.progress(Instant::now()),
+                    Some(_) => {}
+                    None => self.stall = Some(Box::new(Stall::new(Instant::now()))),
                 }
                 self.count_written(count);
             }
@@ -29,10 +32,10 @@ impl Task {
                 tracing::trace!("write: {error}");
                 // Data that the client sent before may lie unread, so the socket is still read to its end.
                 self.outgoing.close();
-                self.blocked = Some(Instant::now());
+                self.stall = Some(Box::new(Stall::new(Instant::now())));
             }
         }
-        self.mailbox.blocked.store(self.blocked.is_some(), Ordering::Relaxed);
+        self.mailbox.blocked.store(self.stall.is_some(), Ordering::Relaxed);
     }
 
     pub(super) fn count_written(&self, count: usize) {
@@ -41,18 +44,21 @@ impl Task {
 
     /// When the next timer is due.
     pub(super) fn deadline(&self) -> Option<Instant> {
-        let write = self.blocked.map(|since| since + self.reloadable.write_timeout);
-        match (self.alarm, write) {
-            (Some(alarm), Some(write)) => Some(alarm.min(write)),
-            (alarm, write) => alarm.or(write),
-        }
+        let look = self.stall.as_ref().map(|stall| stall.next_look(self.reloadable.write_timeout));
+        let end = self.stall.as_ref().and_then(|stall| stall.ends_at);
+        [self.alarm, look, end].into_iter().flatten().min()
     }
 
-    pub(super) fn wake(&mut self, drained: bool) {
-        let now = Instant::now();
-        if self.blocked.is_some_and(|since| now >= since + self.reloadable.write_timeout) {
-            self.outgoing.clear();
-            return self.input(Input::Stop(StopReason::SlowPeer));
+    pub(super) fn wake(&mut self, transport: &impl Transport, drained: bool) {
+        let (now, timeout) = (Instant::now(), self.reloadable.write_timeout);
+        if let Some(stall) = &mut self.stall {
+            if stall.ends_at.take_if(|at| now >= *at).is_some() {
+                return self.skip_to_end();
+            }
+            if now >= stall.next_look(timeout) && stall.look(now, transport.delivered_bytes(), timeout) {
+                self.outgoing.clear();
+                return self.input(Input::Stop(StopReason::SlowPeer));
+            }
         }
         if self.alarm.is_some_and(|alarm| now >= alarm) {
             self.alarm = None;

@@ -38,7 +38,7 @@ pub(super) fn advice(disconnect_reason: DisconnectReason) -> Option<&'static str
             | ConnectRefusal::AddressFull,
         ) => "the limits are under [limits] in the configuration",
         DisconnectReason::Stopped(StopReason::SlowPeer) => {
-            "its network is too slow for its subscriptions, or it hangs"
+            "it has acknowledged nothing and taken no bytes for limits.write_timeout: it hangs, or needs a longer one"
         }
         _ => return None,
     })

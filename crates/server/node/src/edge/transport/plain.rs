@@ -43,6 +43,10 @@ impl<S: Stream> Transport for Plain<S> {
         self.stream.has_heard_close()
     }
 
+    fn delivered_bytes(&self) -> Option<u64> {
+        self.stream.delivered_bytes()
+    }
+
     fn has_due(&self, outgoing: &WriteBuffer) -> bool {
         !outgoing.is_empty()
     }

@@ -33,6 +33,9 @@ pub(crate) trait Stream: Send + Sync {
     /// Whether the runtime knows that the peer has closed.
     fn has_heard_close(&self) -> bool;
 
+    /// A count that changes whenever the peer's TCP confirms bytes, if the system tells.
+    fn delivered_bytes(&self) -> Option<u64>;
+
     /// Writes as much as the stream takes at once.
     ///
     /// # Errors
@@ -97,6 +100,10 @@ impl Stream for TcpStream {
             Some(Err(_)) => true,
             None => false,
         }
+    }
+
+    fn delivered_bytes(&self) -> Option<u64> {
+        crate::edge::system::delivered_bytes(self)
     }
 
     fn write(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {

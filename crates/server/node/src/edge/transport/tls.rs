@@ -24,8 +24,7 @@ use super::stream::shut_and_read_out;
 use super::{ReadOutcome, Stream};
 use crate::edge::tls::{HandshakeClues, take_refused};
 
-/// The most bytes that are encrypted ahead of the socket, one full record: the cost of a client that does not read, beside its packets. A
-/// client that needs longer for them than the write time-out is disconnected.
+/// The most bytes that are encrypted ahead of the socket, one full record: the cost of a client that does not read, beside its packets.
 const AHEAD: usize = 16 << 10;
 
 /// The most socket reads for one read of the caller, 4 KiB each: as much as a task reads in one turn. Records may be empty.
@@ -274,6 +273,10 @@ impl Stream for TlsSocket {
 
     fn has_heard_close(&self) -> bool {
         self.over || self.socket.has_heard_close()
+    }
+
+    fn delivered_bytes(&self) -> Option<u64> {
+        self.socket.delivered_bytes()
     }
 
     fn write(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {

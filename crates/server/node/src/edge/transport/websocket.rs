@@ -116,6 +116,10 @@ impl<S: Stream> Transport for WebSocket<S> {
         self.socket.end().is_some() || self.socket.stream().stream.has_heard_close()
     }
 
+    fn delivered_bytes(&self) -> Option<u64> {
+        self.socket.stream().stream.delivered_bytes()
+    }
+
     fn has_due(&self, outgoing: &WriteBuffer) -> bool {
         !outgoing.is_empty() || self.socket.has_due() || self.close.is_some()
     }

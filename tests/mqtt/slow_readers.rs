@@ -1,0 +1,121 @@
+//! Slow is not dead: a subscriber whose output waits is still heard, and stays connected while it makes progress.
+//!
+//! The pauses here are the client's work. They are a fifth of `write_timeout`, and together last longer than it.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use quartet_tests::{
+    Authority, Client, Cluster, ClusterOptions, Connect, LIMIT, Tunnel, TunnelOptions, Version, frame, story,
+};
+use tokio::time::sleep;
+
+const WORK: Duration = Duration::from_secs(2);
+const STEPS: u16 = 7;
+/// 19 MB: more than the sockets hold, also with a tunnel between them.
+const COUNT: u16 = 300;
+const SIZE: usize = 64 << 10;
+
+/// A node with a listener for TLS, and a backlog for each of these clients.
+async fn with_backlogs(readers: &[&str]) -> Result<(Cluster, Tunnel)> {
+    let toml = format!("[limits]\nwrite_timeout = \"{}s\"\n", 5 * WORK.as_secs());
+    let mut cluster = Cluster::prepare(&ClusterOptions { nodes: 1, toml, ..ClusterOptions::default() })?;
+    let (authority, ip) = (Authority::new(cluster.directory().join("ca")).await?, cluster.address(0).ip());
+    let server = authority.issue("server", "/CN=node", &format!("DNS:localhost,IP:{ip}")).await?;
+    let (certificate, key) = (server.certificate, server.key);
+    let listener =
+        format!("address = \"{ip}:8883\"\ntls = true\ncertificate = {certificate:?}\nkey = {key:?}");
+    cluster.configure(0, &format!("[[listener]]\n{listener}\nanonymous = \"allow\"\n"))?;
+    cluster.restart(0)?;
+    cluster.serves().await?;
+    for reader in readers {
+        resume(cluster.address(0), reader).await?.subscribe(1, &[("reports", 1)]).await?;
+        cluster.has_left(reader).await?;
+    }
+    let mut publisher = Client::connect(cluster.address(0), &Connect::clean(Version::V5, "shop")).await?;
+    for number in 1..=COUNT {
+        publisher.publish("reports", number.to_be_bytes().repeat(SIZE / 2), 1, number).await?;
+    }
+    let ca = authority.certificate();
+    let tunnel = Tunnel::open((ip, 1984).into(), (ip, 8883).into(), TunnelOptions::new(&ca)).await?;
+    Ok((cluster, tunnel))
+}
+
+async fn resume(address: SocketAddr, client_id: &str) -> Result<Client> {
+    Client::connect(address, &Connect::kept(Version::V5, client_id)).await
+}
+
+/// Reads the messages with these numbers, each once and in order.
+async fn read(
+    client: &mut Client,
+    numbers: impl Iterator<Item = u16>,
+) -> Result<Vec<quartet_tests::Publish>> {
+    let mut messages = Vec::new();
+    for number in numbers {
+        let message = client.receive_publish().await?;
+        ensure!(!message.dup && message.payload.starts_with(&number.to_be_bytes()), "{number} is not next");
+        messages.push(message);
+    }
+    Ok(messages)
+}
+
+/// Takes no bytes while it acknowledges what it has read ahead.
+async fn only_acknowledges(cluster: &Cluster, address: SocketAddr, name: &str) -> Result<()> {
+    let mut witness =
+        Client::connect(cluster.address(0), &Connect::clean(Version::V5, format!("{name}-w"))).await?;
+    witness.subscribe(1, &[(name, 1)]).await?;
+    let mut client = resume(address, name).await?;
+    let messages = read(&mut client, 1..=STEPS).await?;
+    for (step, message) in (1..).zip(&messages) {
+        sleep(WORK).await;
+        client.finish(message).await?;
+        client.send(&frame::publish(Version::V5, name, "done", 1, Some(step), false)).await?;
+        // These follow the unanswered one through the log. Together they are more than a client may have there at once.
+        client.send(&frame::publish(Version::V5, name, "note", 0, None, false).repeat(100)).await?;
+        for _ in 0..=100 {
+            witness.take().await?;
+        }
+    }
+    read(&mut client, STEPS + 1..=COUNT).await.map(drop)
+}
+
+/// Sends nothing, and reads too little to make the node's socket writable.
+async fn only_reads(address: SocketAddr, name: &str) -> Result<()> {
+    let mut client = resume(address, name).await?;
+    for step in 0..STEPS {
+        sleep(WORK).await;
+        read(&mut client, 2 * step + 1..=2 * step + 2).await?;
+    }
+    read(&mut client, 2 * STEPS + 1..=COUNT).await.map(drop)
+}
+
+#[test]
+fn acknowledgements_and_delivered_bytes_are_progress() -> Result<()> {
+    story(LIMIT, async {
+        let (cluster, tunnel) = with_backlogs(&["tcp", "tls", "ws", "tcp-reads", "ws-reads"]).await?;
+        tokio::try_join!(
+            only_acknowledges(&cluster, cluster.address(0), "tcp"),
+            only_acknowledges(&cluster, tunnel.address(), "tls"),
+            only_acknowledges(&cluster, cluster.websocket_address(0), "ws"),
+            only_reads(cluster.address(0), "tcp-reads"),
+            only_reads(cluster.websocket_address(0), "ws-reads"),
+        )?;
+        Ok(())
+    })
+}
+
+/// Its acknowledgements would otherwise keep the old connection open until it has read its whole window.
+#[test]
+fn a_slow_reader_is_closed_when_its_session_is_taken_over() -> Result<()> {
+    story(LIMIT, async {
+        let (cluster, _tunnel) = with_backlogs(&["reader"]).await?;
+        let mut old = resume(cluster.address(0), "reader").await?;
+        read(&mut old, 1..=1).await?;
+        let mut new = resume(cluster.address(0), "reader").await?;
+        for _ in 0..COUNT {
+            new.take().await?;
+        }
+        cluster.metric_becomes(0, "quartet_connections_ended_total{reason=\"taken_over\"}", 1).await
+    })
+}
