@@ -7,6 +7,6 @@ const globals = installed('globals')
 
 module.exports = [
   installed('@eslint/js').configs.recommended,
-  { files: ['crates/server/node/console/**', 'tests/clients/browser/**'], languageOptions: { globals: globals.browser } },
-  { ignores: ['crates/server/node/console/**'], languageOptions: { globals: globals.node } },
+  { files: ['crates/server/operators/console/**', 'tests/clients/browser/**'], languageOptions: { globals: globals.browser } },
+  { ignores: ['crates/server/operators/console/**'], languageOptions: { globals: globals.node } },
 ]

@@ -24,7 +24,7 @@ git cat-file -e "$before^{commit}" 2>/dev/null || git fetch --quiet --depth 1 or
 }
 # These folders have moved since.
 old=$(git ls-tree -r --name-only "$before" | sed -E '
-  s,^crates/node/,crates/server/node/,
+  s,^crates/node/console/,crates/server/operators/console/,
   s,^tests/(answers|first_hour|import)/,tests/admin/\1/,
   s,^tests/browser/,tests/clients/browser/,
   s,^tests/(credentials|users)/,tests/security/\1/,

@@ -25,8 +25,8 @@ use std::time::Duration;
 use anyhow::Context;
 use clap::Args;
 use quartet_chaos::cluster::SiteLayout;
-use quartet_node::configuration::{Config, Overrides};
-use quartet_node::edge::limits::open_files;
+use quartet_configuration::{Config, Overrides};
+use quartet_edge::limits::open_files;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 

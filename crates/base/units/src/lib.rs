@@ -3,6 +3,8 @@
 //! A size without a unit is in bytes. A span of time needs its unit, since a bare `10` means seconds in one program and milliseconds in
 //! another. Only whole numbers are read: `1.5 MiB` is `1536 KiB`.
 
+pub mod words;
+
 use std::fmt;
 use std::time::Duration;
 

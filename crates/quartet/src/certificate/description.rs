@@ -5,8 +5,8 @@ use std::path::Path;
 
 use anyhow::{Context, bail};
 use aws_lc_rs::digest::{SHA256, digest};
-use quartet_node::edge::tls::defect::{CertificateDefect, CertificateUse};
-use quartet_node::edge::tls::holder::{HolderNames, HolderRole, alternative_names, host};
+use quartet_edge::tls::defect::{CertificateDefect, CertificateUse};
+use quartet_edge::tls::holder::{HolderNames, HolderRole, alternative_names, host};
 use x509_parser::extensions::GeneralName;
 use x509_parser::pem::Pem;
 use x509_parser::prelude::{ASN1Time, FromDer, X509Certificate};

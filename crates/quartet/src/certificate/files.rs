@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
-use quartet_node::text_file;
+use quartet_text_file as text_file;
 
 use crate::new_file::{self, PRIVATE};
 

@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use quartet_node::edge::tls::holder::{HolderNames, HolderRole};
+use quartet_edge::tls::holder::{HolderNames, HolderRole};
 use tempfile::TempDir;
 
 use super::authority::{Authority, Holder};

@@ -16,9 +16,9 @@ use quartet_acl::AccessList;
 use quartet_admin::access::{self, GetAccessList, ReplaceAccessList};
 use quartet_admin::members::Member;
 use quartet_admin::nodes::Node;
-use quartet_node::configuration::access_file;
-use quartet_node::words;
+use quartet_configuration::access_file;
 use quartet_replica::Serving;
+use quartet_units::words;
 
 use super::target::Target;
 

@@ -13,7 +13,7 @@ const QUICK_BUILD: &str = "this is the quick build, so its load and its nodes ar
 
 pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<ExitCode> {
     // A benchmark may open thousands of connections.
-    quartet_node::edge::limits::open_files::raise_limit();
+    quartet_edge::limits::open_files::raise_limit();
     let clean = quartet_bench::run(arguments).map_err(|error| match error {
         quartet_bench::Error::Usage(why) => {
             clap::Error::raw(clap::error::ErrorKind::ArgumentConflict, why + "\n").into()

@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use jiff::Timestamp;
 use jiff::civil::{self, Date};
-use quartet_node::words;
+use quartet_units::words;
 
 /// Milliseconds of a day.
 const DAY: u64 = 86_400_000;

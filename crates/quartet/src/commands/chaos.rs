@@ -15,7 +15,7 @@ use quartet_broker::Capability;
 use quartet_chaos::{
     Arguments, COLLECTED, COLLECTOR, Passage, QuartetBinary, SessionInspector, SessionRemains,
 };
-use quartet_node::edge::limits::open_files;
+use quartet_edge::limits::open_files;
 
 /// How long a node may take to answer. It may still be catching up after a fault.
 const ANSWER: Duration = Duration::from_secs(5);

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
-use quartet_node::configuration::reference::{self, Key, Markdown};
-use quartet_node::configuration::{Config, Overrides};
+use quartet_configuration::reference::{self, Key, Markdown};
+use quartet_configuration::{Config, Overrides};
 
 use super::config_file::ConfigFile;
 use super::{ownership, style};

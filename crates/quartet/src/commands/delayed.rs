@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use anyhow::ensure;
 use clap::{ArgGroup, Subcommand};
 use quartet_admin::delayed::{AT_ONCE, CancelDelayed, DelayedMessages, ListDelayed, Numbers};
-use quartet_node::words;
+use quartet_units::words;
 
 use super::pages;
 use super::table::{Align, Cell, Table};

@@ -16,7 +16,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
-use quartet_node::configuration::{Config, Overrides};
+use quartet_configuration::{Config, Overrides};
 
 use super::config_file;
 use crate::test_aids;

@@ -8,7 +8,7 @@ use anyhow::bail;
 use clap::Args;
 use quartet_admin::nodes::GetNode;
 use quartet_admin::{Error, members};
-use quartet_node::words;
+use quartet_units::words;
 use tokio::time::{Instant, sleep};
 
 use super::calendar;

@@ -9,8 +9,8 @@ use anyhow::{Context, anyhow, bail};
 use clap::Args;
 use hyper::header::HOST;
 use hyper::{Request, StatusCode};
+use quartet_configuration::{Config, Overrides};
 use quartet_egress::http::{HttpConnection, read_body};
-use quartet_node::configuration::{Config, Overrides};
 use quartet_units::{Span, parse_span};
 use tokio::net::TcpStream;
 

@@ -9,7 +9,7 @@ mod questions;
 mod texts;
 pub(super) mod written;
 
-use quartet_node::configuration::node::NodeRole;
+use quartet_configuration::node::NodeRole;
 
 use public_certificate::PublicCertificate;
 

@@ -142,7 +142,7 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Retry { link, count } => refused::retry(&link, count).await?,
         Command::Skip { link, count } => {
             let changed = link.ask(SkipMessages { name: link.name.clone(), count: Some(count) }).await?;
-            let messages = quartet_node::words::count(count, "message");
+            let messages = quartet_units::words::count(count, "message");
             link.text(
                 &changed.link,
                 format!("the link {0} skips {messages}; see quartet link refused {0}", link.name),

@@ -13,8 +13,9 @@ use std::process::ExitCode;
 
 use anyhow::{Context, anyhow, bail, ensure};
 use clap::{ArgGroup, Args};
-use quartet_node::authentication::password_file::LARGEST;
-use quartet_node::{text_file, words};
+use quartet_authentication::password_file::LARGEST;
+use quartet_text_file as text_file;
+use quartet_units::words;
 
 use super::dialect::Dialect;
 use batch::Secret;

@@ -8,7 +8,7 @@ use clap::{Args, Subcommand};
 use quartet_admin::work_queues::{
     AddWorkQueue, ChangeWorkQueue, GetWorkQueue, ListWorkQueues, RemoveWorkQueue, WorkQueue, WorkValues,
 };
-use quartet_node::words;
+use quartet_units::words;
 
 use super::stream::{Named, Shown};
 use super::table::{Align, Cell, Table, facts};

@@ -5,8 +5,8 @@ use std::process::ExitCode;
 
 use clap::Args;
 use quartet_admin::nodes::{ConfigChange, Reload, TakesEffect};
-use quartet_node::configuration::changes::Change;
-use quartet_node::configuration::reference::Applies;
+use quartet_configuration::changes::Change;
+use quartet_configuration::reference::Applies;
 use serde_json::json;
 
 use super::target::Target;

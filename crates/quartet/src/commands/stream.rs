@@ -7,7 +7,7 @@ use clap::{Args, Subcommand};
 use quartet_admin::streams::{
     AddStream, ChangeStream, GetStream, ListStreams, RemoveStream, Stream, StreamValues,
 };
-use quartet_node::words;
+use quartet_units::words;
 use serde_json::json;
 
 use super::table::{Align, Cell, Table, facts};

@@ -6,9 +6,9 @@ use anyhow::{Context, anyhow, bail};
 use clap::Args;
 use quartet_admin::members::{self, Member};
 use quartet_admin::{Address, Error, Operation};
-use quartet_node::configuration::{Config, Overrides};
-use quartet_node::edge::tls;
-use quartet_node::operation::admin::address;
+use quartet_configuration::{Config, Overrides};
+use quartet_edge::tls;
+use quartet_operators::admin::address;
 
 use super::config_file::{self, INSTALLED};
 use crate::dev::directory::{self, ClusterDirectory};

@@ -8,7 +8,7 @@ use clap::Args;
 use futures::StreamExt;
 use futures::stream::select_all;
 use quartet_admin::sessions::TraceHere;
-use quartet_node::words;
+use quartet_units::words;
 use quartet_units::{Span, parse_span};
 
 use super::calendar::time_of_day;

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
-use quartet_node::words;
+use quartet_units::words;
 
 use super::plan::ClusterPlan;
 use super::supervisor::DevNode;

@@ -245,7 +245,7 @@ fn configuration(plan: ClusterPlan, number: u16) -> anyhow::Result<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quartet_node::configuration::{Config, Overrides};
+    use quartet_configuration::{Config, Overrides};
 
     const PLAN: ClusterPlan = ClusterPlan { nodes: 3, port: 1883, sites: None };
 

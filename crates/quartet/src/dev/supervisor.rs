@@ -14,8 +14,8 @@ use quartet_admin::members::{Health, Member};
 use quartet_admin::nodes::{GetNode, Node, Role};
 use quartet_admin::{Address, Error};
 use quartet_chaos::cluster::{STOP_TIMEOUT, ServerProcess, describe_exit, send_signal};
-use quartet_node::configuration::Config;
-use quartet_node::operation::admin::address;
+use quartet_configuration::Config;
+use quartet_operators::admin::address;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
@@ -260,7 +260,7 @@ impl Supervisor {
         let all: Vec<u32> = processes.await.into_iter().flatten().flatten().filter(|pid| *pid != 0).collect();
         self.print(&format!(
             "stopping {} (Ctrl-C again kills them)",
-            quartet_node::words::count(all.len() as u64, "node")
+            quartet_units::words::count(all.len() as u64, "node")
         ))?;
         for pid in &all {
             send_signal(*pid, Signal::SIGTERM);
@@ -287,7 +287,7 @@ impl Supervisor {
         };
         self.print(&format!(
             "stopped; the balancer accepted {}, skipped a dead node {} times, and disconnected {} without a node",
-            quartet_node::words::count(sum(|counts| &counts.accepted), "connection"),
+            quartet_units::words::count(sum(|counts| &counts.accepted), "connection"),
             sum(|counts| &counts.skipped),
             sum(|counts| &counts.disconnected),
         ))

@@ -1,28 +1,318 @@
-//! The server: everything between the sockets of a node and its member of the Raft group.
+//! Runs one node: starts and stops the replica, the gRPC server of peers and operators, and the MQTT listeners, in order.
 //!
 //! ```text
-//!   server          one node: starts and stops all parts in order
-//!   operation       admin service, HTTP, probes, reload, log lines
-//!   links           the links that this node runs
-//!   clients         a task for each connection, mailboxes, QoS 0
-//!   configuration   quartet.toml, the environment and flags, checked
-//!   authentication  finds out who a client is
-//!   edge            listeners, TLS, transports, limits, the cluster port
-//!   metrics         the counters of all of them
+//!   start   all ports bound ─► HTTP (probes) ─► replica ─► gRPC (peers, admin) ─► MQTT accepted
+//!   stop    unready ─► balancers notice ─► no accepts ─► leadership handed over ─► DISCONNECT to clients (0x8B, or 0x9C with a
+//!           server reference) ─► boot ended ─► gRPC closed
 //! ```
-//! A folder uses only the folders below it; a test (`tests/tidy/main.rs`) refuses any other edge.
-//!
-//! The way of a PUBLISH: `edge/transport` reads the bytes, `clients/connection_task` decodes and proposes them, the replica commits and
-//! applies them. `clients/replica_sink` puts the effects into the `mailbox` of each subscriber, and the subscriber's `connection_task`
-//! writes them.
+//! Ports are bound first: a port that is in use is reported before the disk is touched. A node that stops stays a member of the cluster.
 
-pub mod authentication;
-pub mod clients;
-pub mod configuration;
-pub mod edge;
-mod links;
-mod metrics;
-pub mod operation;
-pub mod server;
-pub mod text_file;
-pub mod words;
+mod shutdown;
+mod systemd;
+
+use std::future::Future;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Instant;
+
+use futures::future::OptionFuture;
+use quartet_broker::ConnectionId;
+use quartet_replica::{Replica, Serving};
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+
+use quartet_authentication::{self as authentication, Authentication};
+use quartet_clients::context::ClientContext;
+use quartet_clients::links::RunningLinks;
+use quartet_clients::links::supervisor::Supervisor;
+use quartet_clients::mailboxes::{Mailboxes, OrphanedSession};
+use quartet_clients::qos0::Qos0Router;
+use quartet_clients::replica_sink::ReplicaSink;
+use quartet_clients::{accept, connection_task, places, revoked};
+use quartet_configuration::access_file::AccessFile;
+use quartet_configuration::for_node::NodeConfig;
+use quartet_edge::grpc::GrpcPort;
+use quartet_edge::grpc::connector::TlsDial;
+use quartet_edge::limits::memory::MemoryMark;
+use quartet_edge::listener::OpenListener;
+use quartet_edge::listener::tcp::{self, ListenError};
+use quartet_edge::tls::{self, Certificates, ClientCertificate};
+use quartet_metrics::Metrics;
+use quartet_operators::admin::{Services, verified};
+use quartet_operators::alarms::{self, Alarms};
+pub use quartet_operators::handle::Handle;
+use quartet_operators::http::{self, Http};
+use quartet_operators::life::{Life, Phase};
+use quartet_operators::probes::Probes;
+use quartet_operators::sys_report::SysReport;
+use systemd::Notification;
+
+/// Why a node does not start, or stops by itself.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// A plain or anonymous port would be reachable from other machines.
+    #[error(
+        "{what} {address} is not loopback, and accepts everybody who can reach it; use 127.0.0.1, or allow it with node.insecure = true"
+    )]
+    NotLoopback {
+        /// The kind of port.
+        what: &'static str,
+        /// The address.
+        address: SocketAddr,
+    },
+    /// An address cannot be bound.
+    #[error(transparent)]
+    Listen(#[from] ListenError),
+    /// A certificate, a key or a CA cannot be used.
+    #[error(transparent)]
+    Certificate(#[from] tls::TlsFileError),
+    /// Files of `[authentication]` cannot be used.
+    #[error("{}", lines(.0))]
+    Authentication(Vec<authentication::AuthFileError>),
+    /// There is no usable ACL. One line for each fault of the file.
+    #[error("{0}")]
+    AccessList(String),
+    /// The replica did not start, or failed.
+    #[error(transparent)]
+    Replica(quartet_replica::Error),
+    /// The node must not run on its disk again.
+    #[error(
+        "{why}; to rebuild it, empty {}, start the node, and run `quartet cluster replace {name}` (if it was the only node: \
+         `quartet backup restore`)", .data_dir.display()
+    )]
+    LostDisk {
+        /// What the replica found.
+        why: Box<quartet_replica::Error>,
+        /// The node's name.
+        name: String,
+        /// The node's data directory.
+        data_dir: PathBuf,
+    },
+}
+
+impl Error {
+    fn of_replica(error: quartet_replica::Error, config: &quartet_replica::Config) -> Self {
+        match error.is_lost_disk() {
+            true => Self::LostDisk {
+                why: Box::new(error),
+                name: config.name.clone(),
+                data_dir: config.data_dir.clone(),
+            },
+            false => Self::Replica(error),
+        }
+    }
+}
+
+fn lines(faults: &[authentication::AuthFileError]) -> String {
+    faults.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")
+}
+
+/// Runs a node until `stop` resolves (SIGTERM, Ctrl-C), then stops it in order. `services` makes the gRPC services that are mounted beside
+/// that of the peers (the admin service) from the handle of the running node.
+///
+/// # Errors
+/// Why the node could not start (a port in use, a refused address, the directory of another node), or why it stopped by itself (a disk that
+/// cannot be trusted). One line each, with what to do.
+pub async fn run(
+    config: NodeConfig,
+    services: impl FnOnce(Handle) -> Services,
+    stop: impl Future<Output = ()>,
+) -> Result<(), Error> {
+    check_addresses(&config)?;
+    let grpc = GrpcPort::bind(config.cluster)?;
+    let metrics = Arc::new(Metrics::default());
+    let certificates = Arc::new(Certificates::new(Arc::clone(&metrics)));
+    let mut listeners = Vec::new();
+    for listener in &config.listeners {
+        let (what, address) = (listener.protocol.what(), listener.address);
+        let socket = tcp::bind(address).and_then(tcp::TcpAcceptor::new);
+        let socket = socket.map_err(|source| ListenError { what, address, source })?;
+        let identity = listener.tls.as_ref().map(|tls| certificates.load(tls.config.clone())).transpose()?;
+        listeners.push((socket, Arc::new(OpenListener { listener: listener.clone(), identity })));
+    }
+    let life = Arc::new(Life::default());
+    let probes = Arc::new(Probes::new(Arc::clone(&life)));
+    let https = config.http.as_ref().and_then(|http| http.tls.clone()).map(|files| certificates.load(files));
+    let asked = Arc::new(http::Sources::new(Arc::clone(&probes), https.transpose()?));
+    // Answers until the node has stopped.
+    let http = config.http.as_ref().map(|http| Http::bind(http)?.start(Arc::clone(&asked)));
+    let _http = http.transpose()?;
+
+    let authentication = Authentication::load(&config.authentication, metrics.authentication.clone());
+    let authentication = Arc::new(authentication.map_err(Error::Authentication)?);
+    let memory = Arc::new(MemoryMark::new(config.limits.memory_mark, Arc::clone(&metrics)));
+    let (mailboxes, orphaned) = Mailboxes::new(Arc::clone(&metrics));
+    let mailboxes = Arc::new(mailboxes);
+    let qos0 = Arc::new(Qos0Router::new(Arc::clone(&mailboxes), Arc::clone(&memory), Arc::clone(&metrics)));
+    let sink = Arc::new(ReplicaSink::new(Arc::clone(&mailboxes), Arc::clone(&qos0)));
+    let identity = config.cluster_certificates.clone().map(|files| certificates.load(files)).transpose()?;
+    let mut replica_config = config.replica.clone();
+    if let Some(identity) = &identity {
+        replica_config.dial = Arc::new(TlsDial::new(Arc::clone(identity)));
+    }
+    let replica = tokio::task::block_in_place(|| Replica::start(replica_config, sink));
+    let replica = replica.map_err(|error| Error::of_replica(error, &config.replica))?;
+    qos0.start(&replica);
+    authentication.attach(&replica);
+    let context = ClientContext::new(
+        replica.clone(),
+        mailboxes,
+        qos0,
+        Arc::clone(&metrics),
+        &config,
+        Arc::clone(&memory),
+        Arc::clone(&authentication),
+    );
+    let context = Arc::new(context);
+    let handle = Handle {
+        replica: replica.clone(),
+        metrics,
+        started: Instant::now(),
+        context: Arc::clone(&context),
+        certificates: Arc::clone(&certificates),
+        life: Arc::clone(&life),
+        links: Arc::new(RunningLinks::new(&config)),
+        backlog: Arc::default(),
+        rates: Arc::default(),
+        http: config.http.as_ref().map(|http| http.address),
+        needs_certificates: config.listeners.iter().all(|listener| {
+            listener
+                .tls
+                .as_ref()
+                .is_some_and(|tls| tls.config.client_certificate == ClientCertificate::Required)
+        }),
+        alarms: Arc::new(Alarms::new(config.name.clone(), config.replica.settings.clone())),
+    };
+    let links = Supervisor::new(Arc::clone(&context), Arc::clone(&handle.links), &config);
+    probes.attach(&context, &certificates, config.listeners.len());
+    let Services { routes, admin } = services(handle.clone());
+    asked.attach(handle.clone(), config.http.map(|http| http.api).zip(admin.clone()));
+    let grpc = grpc.start(&replica, routes, identity, Arc::clone(&context.metrics))?;
+
+    let mut tasks = JoinSet::new();
+    for (socket, entrance) in listeners {
+        tasks.spawn(accept::accept(socket, entrance, Arc::clone(&context)));
+    }
+    tasks.spawn(release_orphaned(Arc::clone(&context), orphaned));
+    tasks.spawn(links.run());
+    if let Some(admin) = admin {
+        tasks.spawn(verified::tell(admin));
+    }
+    tasks.spawn(Arc::clone(&handle.backlog).watch(replica.clone()));
+    tasks.spawn(Arc::clone(&handle.rates).watch(replica.clone()));
+    let access_text = Arc::clone(&handle.alarms.access_file);
+    tasks.spawn(alarms::watch(handle));
+    tasks.spawn(Arc::clone(&memory).watch());
+    tasks.spawn(places::follow(Arc::clone(&context)));
+    tasks.spawn(revoked::watch(Arc::clone(&context), Arc::clone(&certificates)));
+    tasks.spawn(certificates.follow());
+    tasks.spawn(Arc::clone(&authentication).follow_keys());
+    tasks.spawn(authentication.follow());
+    tasks.spawn(Arc::clone(&context.disk).watch(replica.clone(), memory));
+    tasks.spawn(report_serving(replica.clone()));
+    if config.listeners.iter().any(|listener| !listener.admits_someone()) {
+        tasks.spawn(report_no_users(Arc::clone(&context)));
+    }
+    let access_file =
+        config.access_file.clone().map(|path| AccessFile::new(path, replica.clone(), access_text).watch());
+    let without_list = OptionFuture::from(access_file);
+    tasks.spawn(probes.follow(replica.clone()));
+    if !config.system.is_zero() {
+        let (metrics, replica, name) = (Arc::clone(&context.metrics), replica.clone(), config.name.clone());
+        let report = SysReport { replica, metrics, name, started: Instant::now() };
+        tasks.spawn(report.run(config.system));
+    }
+
+    life.enter(Phase::Open);
+
+    let stopping = async {
+        tokio::select! {
+            () = stop => {}
+            () = life.asked_to_end() => {}
+        }
+        shutdown::let_balancers_notice(&context, &life).await;
+    };
+    let failure = tokio::select! {
+        () = stopping => None,
+        error = replica.failed() => Some(Error::of_replica(error, &config.replica)),
+        Some(faults) = without_list => Some(Error::AccessList(faults)),
+    };
+    // Listeners close here: no new connections are accepted.
+    tasks.shutdown().await;
+    match failure {
+        None => {
+            shutdown::in_order(&context, grpc).await;
+            Ok(())
+        }
+        Some(error) => {
+            shutdown::after_failure(&context).await;
+            Err(error)
+        }
+    }
+}
+
+/// Refuses listeners without protection on addresses that other machines can reach.
+fn check_addresses(config: &NodeConfig) -> Result<(), Error> {
+    for warning in config.listeners.iter().filter_map(|listener| listener.exposed_passwords()) {
+        tracing::warn!("{warning}");
+    }
+    if config.insecure {
+        return Ok(());
+    }
+    for listener in &config.listeners {
+        let (what, address) = (listener.protocol.what(), listener.address);
+        if listener.is_open() {
+            return Err(Error::NotLoopback { what, address });
+        }
+    }
+    match config.cluster_certificates.is_some() || config.cluster.ip().is_loopback() {
+        true => Ok(()),
+        false => Err(Error::NotLoopback { what: "cluster address", address: config.cluster }),
+    }
+}
+
+/// Disconnects sessions that a snapshot gave to connections which no longer exist.
+async fn release_orphaned(context: Arc<ClientContext>, mut orphaned: mpsc::Receiver<OrphanedSession>) {
+    while let Some(OrphanedSession { serial, session }) = orphaned.recv().await {
+        if let Some(origin) = context.origin() {
+            let connection = ConnectionId { node: origin.node, boot: origin.boot, serial };
+            connection_task::disconnect(&context, connection, session);
+        }
+    }
+}
+
+/// A listener that refuses every client would look broken.
+async fn report_no_users(context: Arc<ClientContext>) {
+    let serves = context.replica.serving().wait_for(|serving| serving.is_yes()).await.is_ok();
+    let has_users = context.replica.read(|broker| !broker.registry().users().is_empty());
+    if serves && !has_users && !context.authentication.has_other_sources() {
+        tracing::warn!(
+            "a listener refuses every client, since there are no users yet; add one with `quartet user add NAME`, or write \
+             anonymous = \"allow\" under that [[listener]]"
+        );
+    }
+}
+
+/// Reports to the log and to systemd each time this node begins or stops serving clients. Reports to systemd first that the start is
+/// complete.
+async fn report_serving(replica: Replica) {
+    systemd::notify(Notification::Ready);
+    let mut serving = replica.serving();
+    let mut last = Serving::Forming;
+    loop {
+        let now = *serving.borrow_and_update();
+        if now != last {
+            let word = if now.is_yes() { "serving clients" } else { now.reason() };
+            tracing::info!("{word}");
+            systemd::notify(Notification::Status(word));
+            last = now;
+        }
+        if serving.changed().await.is_err() {
+            return;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -11,7 +11,7 @@ use quartet_broker::{
     ConnectionId, Disconnect, Effects, FilterRequest, LogIndex, Message, NEWEST_CLUSTER_VERSION, NodeId,
     NodeUp, Origin, Principal, Publish, PublishVerdict, SessionSlot, Settings, Subscribe, Timestamp, Upgrade,
 };
-use quartet_node::configuration::{Config, Overrides};
+use quartet_configuration::{Config, Overrides};
 use quartet_packet::{PacketId, QoS, ReasonCode, SubscriptionOptions, Version};
 use stats_alloc::{INSTRUMENTED_SYSTEM, StatsAlloc};
 
@@ -171,7 +171,7 @@ fn idle_connections() -> [usize; 2] {
         .expect("a configuration");
     let (runtime, stop) =
         (tokio::runtime::Runtime::new().expect("a runtime"), tokio_util::sync::CancellationToken::new());
-    let node = runtime.spawn(quartet_node::server::run(
+    let node = runtime.spawn(quartet_node::run(
         config.for_node(),
         |_| Default::default(),
         stop.clone().cancelled_owned(),

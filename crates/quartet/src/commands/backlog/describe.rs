@@ -2,8 +2,8 @@
 
 use quartet_admin::backlog::{Backlog, QueueLimits};
 use quartet_admin::name_of;
-use quartet_node::operation::backlog::receiver;
-use quartet_node::words;
+use quartet_operators::backlog::receiver;
+use quartet_units::words;
 
 use crate::commands::table::{Align, Cell, Table};
 

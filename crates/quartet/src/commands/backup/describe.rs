@@ -1,7 +1,7 @@
 //! The summary of a backup, for people and for programs.
 
-use quartet_node::words;
 use quartet_replica::BackupContents;
+use quartet_units::words;
 use serde_json::{Value, json};
 
 use crate::commands::calendar;

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
-use quartet_node::configuration::{Config, Overrides};
+use quartet_configuration::{Config, Overrides};
 use quartet_replica::RestoredCluster;
 
 use super::{describe, show};

@@ -5,8 +5,8 @@ use std::net::IpAddr;
 use std::process::ExitCode;
 
 use clap::Args;
-use quartet_node::configuration::node::valid_name;
-use quartet_node::edge::tls::holder::HolderRole;
+use quartet_configuration::node::valid_name;
+use quartet_edge::tls::holder::HolderRole;
 
 use super::Issuance;
 use crate::certificate::authority::{Authority, Holder};

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use anyhow::anyhow;
 use clap::Args;
-use quartet_node::text_file;
+use quartet_text_file as text_file;
 
 use crate::certificate::description;
 

@@ -7,7 +7,7 @@ use anyhow::ensure;
 use clap::{Args, ValueEnum};
 use quartet_admin::members::Member;
 use quartet_admin::sessions::{ListSessions, Order, SessionSummary, Sessions};
-use quartet_node::words;
+use quartet_units::words;
 
 use crate::commands::pages;
 use crate::commands::table::{Align, Cell, Table};

@@ -3,7 +3,7 @@
 use quartet_admin::members::Member;
 use quartet_admin::nodes::Node;
 use quartet_broker::release_with;
-use quartet_node::words;
+use quartet_units::words;
 
 /// The cluster version as all nodes report it.
 #[derive(Clone, Debug, PartialEq, Eq)]

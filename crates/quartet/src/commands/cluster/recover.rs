@@ -4,7 +4,7 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use clap::Args;
-use quartet_node::configuration::{Config, Overrides};
+use quartet_configuration::{Config, Overrides};
 use quartet_replica::{DiskSummary, LostMessages};
 
 use crate::commands::config_file::ConfigFile;

@@ -8,7 +8,7 @@ use clap::Args;
 use quartet_admin::members::{Health, Member, advice, backlog, committed, overview, sites, verdict};
 use quartet_admin::name_of;
 use quartet_admin::nodes::{Digests, Node, Role, Verdict};
-use quartet_node::words;
+use quartet_units::words;
 use serde_json::json;
 
 use super::cluster_version::ClusterVersion;

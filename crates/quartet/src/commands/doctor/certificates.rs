@@ -1,7 +1,7 @@
 //! Checks whether certificates, keys, CAs and revocation lists can be used, and for how long.
 
-use quartet_node::configuration::Config;
-use quartet_node::edge::tls::{self, TlsConfigs};
+use quartet_configuration::Config;
+use quartet_edge::tls::{self, TlsConfigs};
 use x509_parser::time::ASN1Time;
 
 use super::finding::{Finding, Severity};

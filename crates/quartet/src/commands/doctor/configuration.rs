@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use quartet_node::configuration::{Config, Overrides};
+use quartet_configuration::{Config, Overrides};
 
 use super::finding::{Finding, Severity};
 

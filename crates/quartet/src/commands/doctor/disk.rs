@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use quartet_node::configuration::Config;
+use quartet_configuration::Config;
 
 use super::finding::{Finding, Severity};
 use crate::commands::ownership;

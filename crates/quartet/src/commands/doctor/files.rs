@@ -1,8 +1,8 @@
 //! Checks whether the process may open as many files and sockets as its connections need.
 
-use quartet_node::configuration::Config;
-use quartet_node::edge::limits::capacity::Capacity;
-use quartet_node::edge::limits::open_files;
+use quartet_configuration::Config;
+use quartet_edge::limits::capacity::Capacity;
+use quartet_edge::limits::open_files;
 
 use super::finding::{Finding, Severity};
 

@@ -3,9 +3,9 @@
 use futures::future::join_all;
 use quartet_admin::nodes::GetNode;
 use quartet_admin::{ANSWER_TIMEOUT, Address, Error};
-use quartet_node::configuration::Config;
-use quartet_node::configuration::cluster::Seed;
-use quartet_node::operation::admin::address;
+use quartet_configuration::Config;
+use quartet_configuration::cluster::Seed;
+use quartet_operators::admin::address;
 use tokio::net::lookup_host;
 use tokio::time::timeout;
 

@@ -5,9 +5,9 @@ use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 
 use quartet_admin::nodes::GetNode;
-use quartet_node::configuration::Config;
-use quartet_node::edge::listener::tcp;
-use quartet_node::operation::admin::address;
+use quartet_configuration::Config;
+use quartet_edge::listener::tcp;
+use quartet_operators::admin::address;
 
 use super::finding::{Finding, Severity};
 use crate::port_holder;

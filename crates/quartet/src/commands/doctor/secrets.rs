@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::io;
 use std::path::Path;
 
-use quartet_node::configuration::Config;
+use quartet_configuration::Config;
 
 use super::finding::{Finding, Severity};
 use crate::commands::ownership;

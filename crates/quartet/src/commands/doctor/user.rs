@@ -1,7 +1,7 @@
 //! Has the checks run as the node's user.
 
 use nix::unistd::Uid;
-use quartet_node::configuration::Config;
+use quartet_configuration::Config;
 
 use super::finding::{Finding, Severity};
 use crate::commands::ownership;

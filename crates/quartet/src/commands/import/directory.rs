@@ -12,11 +12,11 @@ use std::os::unix::fs::{DirBuilderExt, symlink};
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
+use quartet_authentication::password_hash::PasswordHash;
 use quartet_broker::{SecretEdit, SecretHash};
+use quartet_configuration::{Config, Overrides};
+use quartet_edge::tls::holder::HolderRole;
 use quartet_import::{CLUSTER_AUTHORITY, Installation, Node, Note};
-use quartet_node::authentication::password_hash::PasswordHash;
-use quartet_node::configuration::{Config, Overrides};
-use quartet_node::edge::tls::holder::HolderRole;
 use quartet_replica::BackupContents;
 
 use super::readers;

@@ -5,9 +5,10 @@ use std::io::{self, ErrorKind, Read};
 use std::net::{IpAddr, Ipv6Addr, TcpListener, ToSocketAddrs};
 use std::path::{Path, PathBuf};
 
+use quartet_edge::tls::defect::{CertificateDefect, CertificateUse};
 use quartet_import::{CertificateHolder, Machine};
-use quartet_node::edge::tls::defect::{CertificateDefect, CertificateUse};
-use quartet_node::{text_file, words};
+use quartet_text_file as text_file;
+use quartet_units::words;
 
 use crate::commands::{calendar, ownership};
 

@@ -4,7 +4,7 @@ use std::fmt::{self, Write};
 use std::path::Path;
 
 use quartet_import::{Note, Outcome};
-use quartet_node::words::count;
+use quartet_units::words::count;
 use serde_json::{Value, json};
 
 use super::directory::{CONFIGURATION, STATE, Written};

@@ -12,8 +12,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use anyhow::Context;
-use quartet_node::configuration::{Config, Overrides};
-use quartet_node::edge::tls::holder::HolderRole;
+use quartet_configuration::{Config, Overrides};
+use quartet_edge::tls::holder::HolderRole;
 
 use super::plan::{InitPlan, PlannedNode, Platform};
 use super::{kubernetes, texts};

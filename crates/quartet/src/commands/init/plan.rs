@@ -3,7 +3,7 @@
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
-use quartet_node::configuration::node::{NodeRole, valid_name};
+use quartet_configuration::node::{NodeRole, valid_name};
 
 use super::public_certificate::PublicCertificate;
 use crate::commands::cert;

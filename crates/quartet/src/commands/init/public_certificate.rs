@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use anyhow::{anyhow, ensure};
-use quartet_node::edge::tls::{self, TlsConfigs, holder};
-use quartet_node::text_file;
+use quartet_edge::tls::{self, TlsConfigs, holder};
+use quartet_text_file as text_file;
 use x509_parser::pem::Pem;
 
 use super::directory::write_file;

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use quartet_node::configuration::node::NodeRole;
+use quartet_configuration::node::NodeRole;
 
 use super::plan::{CLIENT_PORTS, CLUSTER_PORT, HTTP_PORT, InitPlan, PlannedNode, Platform};
 

@@ -12,8 +12,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
 use aws_lc_rs::digest::{SHA256, digest};
-use quartet_node::edge::tls::ends::OPERATOR_FILE;
-use quartet_node::edge::tls::holder::HolderRole;
+use quartet_edge::tls::ends::OPERATOR_FILE;
+use quartet_edge::tls::holder::HolderRole;
 
 use super::directory::{AUTHORITY_DAYS, NODE_DAYS};
 use super::texts::INSTALL_NODE;

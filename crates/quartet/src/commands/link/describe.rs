@@ -2,7 +2,7 @@
 
 use quartet_admin::links::Link;
 use quartet_admin::name_of;
-use quartet_node::words;
+use quartet_units::words;
 use serde_json::{Map, Value};
 
 use crate::commands::backlog::describe;

@@ -5,7 +5,7 @@ use std::io::Write;
 use anyhow::bail;
 use clap::Args;
 use quartet_admin::links::{ClearRefused, ListRefused, RefusedMessage, Retried, RetryRefused};
-use quartet_node::words;
+use quartet_units::words;
 use serde_json::{Value, json};
 
 use super::NamedLink;

@@ -3,8 +3,8 @@
 use quartet_admin::backlog::QueueRule;
 use quartet_admin::name_of;
 use quartet_broker::{ClusterCommand, Origin, Refill};
-use quartet_node::operation::admin;
-use quartet_node::words;
+use quartet_operators::admin;
+use quartet_units::words;
 
 use crate::commands::table::escaped;
 

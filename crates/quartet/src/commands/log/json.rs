@@ -144,7 +144,7 @@ fn of_cluster(command: &ClusterCommand) -> Value {
         }
         ClusterCommand::ChangeRegistry(change) => super::registry::json(change),
         ClusterCommand::SetQueueRule(set) => {
-            let mut what = json!(quartet_node::operation::admin::queue_rule(&set.holder, set.rule));
+            let mut what = json!(quartet_operators::admin::queue_rule(&set.holder, set.rule));
             what["kind"] = "set-queue-rule".into();
             what
         }

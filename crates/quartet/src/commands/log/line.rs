@@ -5,7 +5,7 @@ use std::io::{self, Write};
 
 use anstyle::Style;
 use quartet_broker::{Command, ConnectionCommand, ConnectionId, LogIndex, Message, Timestamp};
-use quartet_node::clients::trace::packet_text;
+use quartet_clients::trace::packet_text;
 use quartet_packet::Utf8String;
 use quartet_replica::{
     CommandOutcome, ConnectionAction, ConnectionEvent, LoggedCommand, LoggedContent, MemberStatus,

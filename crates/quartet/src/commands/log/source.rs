@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use anyhow::Context;
 use clap::Args;
-use quartet_node::configuration::{Config, Overrides};
-use quartet_node::edge::limits::open_files;
+use quartet_configuration::{Config, Overrides};
+use quartet_edge::limits::open_files;
 use quartet_replica::DiskInspector;
 
 use crate::commands::config_file;

@@ -4,9 +4,9 @@ use std::fmt::Write as _;
 
 use quartet_admin::sessions::{Session, SessionState};
 use quartet_broker::{ClusterCommand, Command, LogIndex, NodeId, QueueName, Statistics, Timestamp};
-use quartet_node::operation::admin;
-use quartet_node::words;
+use quartet_operators::admin;
 use quartet_replica::{DiskInspector, LoggedContent, MemberStatus, Replay};
+use quartet_units::words;
 use serde_json::{Value, json};
 
 use super::json::digest;

@@ -5,8 +5,8 @@
 
 use anyhow::{anyhow, bail, ensure};
 use quartet_acl::Lookalike;
-use quartet_node::authentication::password_file::lines;
-use quartet_node::authentication::password_hash::{PasswordHash, kind};
+use quartet_authentication::password_file::lines;
+use quartet_authentication::password_hash::{PasswordHash, kind};
 
 use super::users::check_name;
 

@@ -8,8 +8,8 @@ use aws_lc_rs::pbkdf2::{self, PBKDF2_HMAC_SHA512};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::{Args, ValueEnum};
-use quartet_node::authentication::password_hash::PasswordHash;
-use quartet_node::authentication::scram_keys::ScramKeys;
+use quartet_authentication::password_hash::PasswordHash;
+use quartet_authentication::scram_keys::ScramKeys;
 
 use crate::commands::dialect::Dialect;
 

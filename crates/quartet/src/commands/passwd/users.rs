@@ -6,9 +6,9 @@ use std::os::unix::fs::{MetadataExt, fchown};
 use std::path::{Path, PathBuf};
 
 use anyhow::{anyhow, ensure};
-use quartet_node::authentication::password_file::LARGEST;
-use quartet_node::text_file;
+use quartet_authentication::password_file::LARGEST;
 use quartet_packet::Utf8String;
+use quartet_text_file as text_file;
 
 use crate::new_file::{self, PRIVATE};
 

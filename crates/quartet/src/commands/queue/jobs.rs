@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use clap::{ArgGroup, Args};
 use quartet_admin::work_queues::{ChangedJobs, JobChoice, Jobs, ListJobs, PurgeJobs, RetryJobs};
-use quartet_node::words;
+use quartet_units::words;
 
 use crate::commands::stream::Named;
 use crate::commands::table::{Align, Cell, Table};

@@ -7,7 +7,7 @@ use anyhow::bail;
 use clap::Args;
 use quartet_admin::members::Member;
 use quartet_admin::retained::{ListRetained, RemoveRetained};
-use quartet_node::words;
+use quartet_units::words;
 
 use crate::commands::pages;
 use crate::commands::target::Target;

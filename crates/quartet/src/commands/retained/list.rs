@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use quartet_admin::retained::{ListRetained, Retained};
-use quartet_node::words;
+use quartet_units::words;
 
 use crate::commands::pages;
 use crate::commands::table::{Align, Cell, Table};

@@ -9,7 +9,7 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::Context;
-use quartet_node::configuration::Config;
+use quartet_configuration::Config;
 use quartet_replica::Error;
 
 use crate::commands::site::rejoin;

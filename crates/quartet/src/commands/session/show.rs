@@ -8,7 +8,7 @@ use anyhow::{Context, bail};
 use clap::Args;
 use quartet_admin::sessions::{FindSession, Session, SessionState, Share, Step, Will};
 use quartet_broker::Undelivered;
-use quartet_node::words;
+use quartet_units::words;
 use serde_json::json;
 
 use crate::commands::backlog::describe;

@@ -8,11 +8,11 @@ use anyhow::Context;
 use clap::Args;
 use quartet_admin::members;
 use quartet_admin::sites::{ReplacedCluster, SavedMessage};
+use quartet_configuration::{Config, Overrides};
 use quartet_link::message_json::MessageJson;
-use quartet_node::configuration::{Config, Overrides};
-use quartet_node::operation::admin::address;
-use quartet_node::words;
+use quartet_operators::admin::address;
 use quartet_replica::{Predecessor, StoppedDisk, TailItem};
+use quartet_units::words;
 
 use crate::commands::calendar::date_and_time;
 use crate::commands::config_file::ConfigFile;

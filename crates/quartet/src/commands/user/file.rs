@@ -5,8 +5,8 @@ use super::table::{COLUMNS, UserTable, column};
 use std::collections::HashMap;
 
 use quartet_admin::users::UserFields;
-use quartet_node::authentication::password_hash;
-use quartet_node::operation::admin::user_fields;
+use quartet_authentication::password_hash;
+use quartet_operators::admin::user_fields;
 use quartet_units::grouped;
 use serde_json::value::RawValue;
 

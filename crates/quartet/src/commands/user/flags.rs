@@ -5,7 +5,7 @@ use std::io::Read;
 use anyhow::{Context, ensure};
 use clap::Args;
 use quartet_admin::users::UserFields;
-use quartet_node::text_file;
+use quartet_text_file as text_file;
 
 use crate::commands::passwd::prompt;
 

@@ -16,9 +16,10 @@ use quartet_admin::members::Member;
 use quartet_admin::users::{ImportUsers, ImportedUsers, ListUsers, UserBatch, UserFields};
 use quartet_broker::MAXIMUM_EDITS;
 
-use quartet_node::operation::admin::{MAXIMUM_SLOW, user_fields};
-use quartet_node::{text_file, words};
+use quartet_operators::admin::{MAXIMUM_SLOW, user_fields};
+use quartet_text_file as text_file;
 use quartet_units::grouped;
+use quartet_units::words;
 
 use super::file::{Fault, UserFile};
 use super::secrets_file::SecretsFile;

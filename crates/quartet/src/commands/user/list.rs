@@ -4,7 +4,7 @@ use std::io::{BufWriter, Write};
 
 use clap::Args;
 use quartet_admin::users::{GetUser, ListUsers, Secret, User, UserFields, Users};
-use quartet_node::words;
+use quartet_units::words;
 
 use crate::commands::pages;
 use crate::commands::style::{BAD, GOOD};

@@ -8,7 +8,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use quartet_node::authentication::secret;
+use quartet_authentication::secret;
 
 use crate::new_file::{self, PRIVATE};
 

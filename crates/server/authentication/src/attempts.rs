@@ -1,0 +1,225 @@
+//! Lets clients wait after wrong credentials.
+//!
+//! ```text
+//!   wrong credentials in the record: one more with each, one less after each `forgotten`
+//!       up to `free`   no wait
+//!       above          `first`, then twice as long each time, up to `longest`
+//! ```
+//! There are three records: for the client (user name, client id and address), for the user from any address, and for the address. Only the
+//! first has long waits: others can cause those of the user, and one address may be a whole site or a balancer. A repeated wrong password
+//! does not count again (`wrong_passwords.rs`). A waiting client costs no hash, is told to try later, and does not extend its wait.
+
+use std::net::IpAddr;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::{Duration, Instant};
+
+use quartet_edge::limits::half_open::client_network;
+use quartet_edge::limits::keyed_table::KeyedTable;
+
+/// The waits of one kind of record.
+#[derive(Debug)]
+struct FailurePace {
+    free: f64,
+    forgotten: Duration,
+    first: Duration,
+    longest: Duration,
+}
+
+/// Allows for a few typing errors.
+const OF_CLIENT: FailurePace = FailurePace {
+    free: 5.0,
+    forgotten: Duration::from_secs(120),
+    first: Duration::from_secs(1),
+    longest: Duration::from_secs(60),
+};
+
+/// Guesses with many client ids or from many addresses. The real user may be among those who wait.
+const OF_USER: FailurePace = FailurePace {
+    free: 50.0,
+    forgotten: Duration::from_secs(5),
+    first: Duration::from_millis(100),
+    longest: Duration::from_secs(2),
+};
+
+/// Many clients may share an address, and hundreds may have an old password after a change. The operator configures how many pass without a
+/// wait.
+const OF_ADDRESS: FailurePace = FailurePace {
+    free: 0.0,
+    forgotten: Duration::from_secs(1),
+    first: Duration::from_millis(100),
+    longest: Duration::from_secs(2),
+};
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct AttemptKey<'a> {
+    pub(super) address: IpAddr,
+    pub(super) user: &'a str,
+    /// Empty if unknown.
+    pub(super) client_id: &'a str,
+}
+
+/// All records. When the table is full, only the limit for hashes remains.
+#[derive(Debug, Default)]
+pub(super) struct FailedAttempts {
+    records: KeyedTable<Record>,
+    /// Wrong passwords of one address that pass without a wait; 0: they do not count.
+    free_of_address: AtomicU32,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Record {
+    wrong: f64,
+    at: Instant,
+    until: Instant,
+    pace: &'static FailurePace,
+}
+
+impl Record {
+    /// The wrong credentials that still count.
+    fn left(&self, now: Instant) -> f64 {
+        let forgotten =
+            now.saturating_duration_since(self.at).as_secs_f64() / self.pace.forgotten.as_secs_f64();
+        (self.wrong - forgotten).max(0.0)
+    }
+
+    fn one_more(&mut self, now: Instant, free: f64) {
+        self.wrong = self.left(now) + 1.0;
+        self.at = now;
+        let above = self.wrong - free;
+        if above > 0.0 {
+            // 2^30 times the shortest wait is far above the longest.
+            let times = (above - 1.0).min(30.0).exp2();
+            let wait = (self.pace.first.as_secs_f64() * times).min(self.pace.longest.as_secs_f64());
+            self.until = now + Duration::from_secs_f64(wait);
+        }
+    }
+}
+
+impl FailedAttempts {
+    /// Sets how many wrong passwords of one address pass without a wait; 0: they do not count.
+    pub(super) fn limit_addresses(&self, free: u32) {
+        self.free_of_address.store(free, Ordering::Relaxed);
+    }
+
+    /// Whether the client may be checked now.
+    pub(super) fn admits(&self, who: AttemptKey<'_>, now: Instant) -> bool {
+        let records = self.records.lock();
+        self.keys(who).all(|(key, _, _)| records.get(key).is_none_or(|record| record.until <= now))
+    }
+
+    pub(super) fn was_wrong(&self, who: AttemptKey<'_>, now: Instant) {
+        let mut records = self.records.lock();
+        let matters = |record: &Record| record.until > now || record.left(now) > 0.0;
+        for (key, pace, free) in self.keys(who) {
+            let fresh = Record { wrong: 0.0, at: now, until: now, pace };
+            if let Some(record) = records.remember(key, fresh, now, matters) {
+                record.one_more(now, free);
+            }
+        }
+    }
+
+    /// Clears the record of this client after correct credentials. The records of the user and the address stay.
+    pub(super) fn was_right(&self, who: AttemptKey<'_>) {
+        if let Some((own, _, _)) = self.keys(who).next() {
+            self.records.lock().forget(own);
+        }
+    }
+
+    /// The records of a client, its own first: key, pace, and the number of attempts without a wait.
+    fn keys(&self, who: AttemptKey<'_>) -> impl Iterator<Item = (u64, &'static FailurePace, f64)> {
+        let AttemptKey { address, user, client_id } = who;
+        let address = client_network(address);
+        let of_address = match self.free_of_address.load(Ordering::Relaxed) {
+            0 => None,
+            free => Some((self.records.key((1_u8, address)), &OF_ADDRESS, f64::from(free))),
+        };
+        let own = (self.records.key((0_u8, address, user, client_id)), &OF_CLIENT, OF_CLIENT.free);
+        let of_user = (self.records.key((2_u8, user)), &OF_USER, OF_USER.free);
+        [own, of_user].into_iter().chain(of_address)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quartet_edge::limits::keyed_table::MOST;
+
+    const HERE: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(10, 0, 0, 1));
+    const THERE: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(10, 0, 0, 2));
+
+    fn who(address: IpAddr, user: &'static str, client_id: &'static str) -> AttemptKey<'static> {
+        AttemptKey { address, user, client_id }
+    }
+
+    #[test]
+    fn waits_grow_and_are_forgotten() {
+        let attempts = FailedAttempts::default();
+        let ann = who(HERE, "ann", "desk");
+        let mut now = Instant::now();
+        let mut waits = Vec::new();
+        for _ in 0..14 {
+            attempts.was_wrong(ann, now);
+            let before = now;
+            while !attempts.admits(ann, now) {
+                now += Duration::from_millis(500);
+            }
+            waits.push((now - before).as_secs());
+        }
+        assert!(waits[..5].iter().all(|wait| *wait == 0) && waits[5] == 1, "{waits:?}");
+        assert!(waits.is_sorted() && waits.last() == Some(&60), "{waits:?}");
+        attempts.was_wrong(ann, now);
+        assert!(!attempts.admits(ann, now));
+        for other in [who(THERE, "ann", "desk"), who(HERE, "bob", "desk"), who(HERE, "ann", "phone")] {
+            assert!(attempts.admits(other, now), "{other:?} is free");
+        }
+        attempts.was_right(ann);
+        assert!(attempts.admits(ann, now), "it remembered");
+        attempts.was_wrong(ann, now);
+        assert!(attempts.admits(ann, now), "and begins anew");
+    }
+
+    #[test]
+    fn an_address_has_the_configured_limit() {
+        let attempts = FailedAttempts::default();
+        let now = Instant::now();
+        let many = |attempts: &FailedAttempts| {
+            for guess in 0..60_u32 {
+                let user = guess.to_string();
+                attempts.was_wrong(AttemptKey { address: HERE, user: &user, client_id: "" }, now);
+            }
+        };
+        many(&attempts);
+        assert!(attempts.admits(who(HERE, "ann", "desk"), now), "neighbours are free");
+        attempts.limit_addresses(20);
+        many(&attempts);
+        assert!(!attempts.admits(who(HERE, "ann", "desk"), now));
+        assert!(attempts.admits(who(THERE, "ann", "desk"), now));
+        assert!(attempts.admits(who(HERE, "ann", "desk"), now + Duration::from_secs(2)), "never for long");
+    }
+
+    #[test]
+    fn one_user_from_many_addresses() {
+        let attempts = FailedAttempts::default();
+        let now = Instant::now();
+        for address in 0..100 {
+            attempts.was_wrong(who(IpAddr::from([10, 1, 0, address]), "ann", "guess"), now);
+        }
+        assert!(!attempts.admits(who(THERE, "ann", "desk"), now));
+        assert!(attempts.admits(who(THERE, "ann", "desk"), now + Duration::from_secs(2)), "never for long");
+    }
+
+    #[test]
+    fn expired_records_are_removed_when_the_table_is_full() {
+        let attempts = FailedAttempts::default();
+        let now = Instant::now();
+        for user in 0..MOST {
+            attempts.was_wrong(AttemptKey { address: HERE, user: &user.to_string(), client_id: "" }, now);
+        }
+        let is_kept = |now| {
+            (0..6).for_each(|_| attempts.was_wrong(who(THERE, "new", ""), now));
+            !attempts.admits(who(THERE, "new", ""), now)
+        };
+        assert!(!is_kept(now), "there is no place");
+        assert!(is_kept(now + Duration::from_secs(100_000)));
+    }
+}

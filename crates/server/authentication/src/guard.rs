@@ -1,0 +1,168 @@
+//! Slows down guessing of passwords, and keeps it cheap for the node.
+//!
+//! ```text
+//!   verified before? ─► accepted at once          wrong before? ─► refused at once: a repetition is no new guess
+//!        │ neither
+//!        ▼
+//!   FailedAttempts: has to wait? ─► 0x9F, nothing is checked
+//!        │ no
+//!        ▼
+//!   Hashing: a free place, or a short queue ─► full: 0x89
+//!        │
+//!        ▼
+//!   wrong ─► FailedAttempts: a longer wait next time        right ─► verified
+//! ```
+
+use std::net::IpAddr;
+use std::time::Instant;
+
+use quartet_connection::ClientIdentity;
+use quartet_packet::ReasonCode;
+
+use super::LoginRequest;
+use super::attempts::{AttemptKey, FailedAttempts};
+use super::hashing::Hashing;
+use super::password_hash::PasswordHash;
+use super::verified_passwords::VerifiedPasswords;
+use super::wrong_passwords::WrongPasswords;
+use quartet_metrics::authentication::AuthenticationMetrics;
+
+/// Shared by all connections of the process, and kept when files are reloaded.
+pub(super) struct Guard {
+    attempts: FailedAttempts,
+    pub(super) hashing: Hashing,
+    wrong: WrongPasswords,
+    pub(super) remembered: VerifiedPasswords,
+    pub(super) counters: AuthenticationMetrics,
+}
+
+impl Guard {
+    pub(super) fn new(counters: AuthenticationMetrics) -> Self {
+        let hashing = Hashing::new(counters.clone());
+        let (attempts, wrong, remembered) = (
+            FailedAttempts::default(),
+            WrongPasswords::default(),
+            VerifiedPasswords::new(counters.verified.clone()),
+        );
+        Self { attempts, hashing, wrong, remembered, counters }
+    }
+
+    /// Sets how many wrong passwords of one address pass without a wait; 0: they do not count.
+    pub(super) fn limit_addresses(&self, free: u32) {
+        self.attempts.limit_addresses(free);
+    }
+
+    /// Whether credentials that can be guessed may be checked now.
+    ///
+    /// # Errors
+    /// 0x9F: too many wrong credentials came from this address, or for this user.
+    pub(super) fn admits(&self, address: IpAddr, user: &str) -> Result<(), ReasonCode> {
+        self.admits_client(AttemptKey { address, user, client_id: "" })
+    }
+
+    fn admits_client(&self, who: AttemptKey<'_>) -> Result<(), ReasonCode> {
+        if self.attempts.admits(who, Instant::now()) {
+            return Ok(());
+        }
+        self.counters.held_off.inc();
+        Err(ReasonCode::ConnectionRateExceeded)
+    }
+
+    /// Clears the client's own failures after correct credentials.
+    pub(super) fn was_right(&self, address: IpAddr, user: &str) {
+        self.attempts.was_right(AttemptKey { address, user, client_id: "" });
+    }
+
+    pub(super) fn was_wrong(&self, address: IpAddr, user: &str) {
+        self.attempts.was_wrong(AttemptKey { address, user, client_id: "" }, Instant::now());
+    }
+
+    /// Begins an attempt.
+    pub(super) fn attempt<'a>(&'a self, login: &'a LoginRequest) -> LoginAttempt<'a> {
+        let credentials = &login.credentials;
+        let who = AttemptKey {
+            address: login.peer.address.ip(),
+            user: credentials.user_name.as_ref().map_or("", |user| user.as_str()),
+            client_id: credentials.client_id.as_str(),
+        };
+        let password = credentials.password.as_deref().unwrap_or_default();
+        LoginAttempt { guard: self, who, password, has_begun: false }
+    }
+}
+
+/// One client until the decision.
+pub(super) struct LoginAttempt<'a> {
+    guard: &'a Guard,
+    who: AttemptKey<'a>,
+    password: &'a [u8],
+    has_begun: bool,
+}
+
+impl LoginAttempt<'_> {
+    /// Call this before a check of anything that can be guessed.
+    ///
+    /// # Errors
+    /// 0x9F: too many wrong credentials came from this client, from its address, or for this user.
+    pub(super) fn begin(&mut self) -> Result<(), ReasonCode> {
+        if !self.has_begun {
+            self.guard.admits_client(self.who)?;
+            self.has_begun = true;
+        }
+        Ok(())
+    }
+
+    /// Whether the password has matched this hash before, on any node.
+    pub(super) fn was_verified(&self, text: &str) -> bool {
+        self.guard.remembered.knows(self.who.user, text, self.password)
+    }
+
+    /// Whether the password matches a hash, which is `text` when it is written. That is expensive.
+    ///
+    /// # Errors
+    /// Those of [`begin`](Self::begin) and [`Hashing::run`].
+    pub(super) async fn verify(&mut self, text: &str, hash: PasswordHash) -> Result<bool, ReasonCode> {
+        let is_right = self.hash(text, move |password| hash.is_of(password)).await?;
+        if is_right {
+            self.guard.remembered.keep(self.who.user, text, self.password);
+        }
+        Ok(is_right)
+    }
+
+    /// Takes as long for an unknown user. The result is ignored, even if the password matches that hash.
+    pub(super) async fn pretend(&mut self, hash: PasswordHash) -> Result<(), ReasonCode> {
+        let is_right = move |password: &[u8]| {
+            std::hint::black_box(hash.is_of(password));
+            false
+        };
+        self.hash("", is_right).await.map(drop)
+    }
+
+    /// A password that was wrong before is refused without a hash.
+    async fn hash(
+        &mut self,
+        text: &str,
+        is_right: impl FnOnce(&[u8]) -> bool + Send + 'static,
+    ) -> Result<bool, ReasonCode> {
+        if self.guard.wrong.knows(self.who.user, text, self.password) {
+            return Ok(false);
+        }
+        self.begin()?;
+        let password = self.password.to_vec();
+        let is_right = self.guard.hashing.run(move || is_right(&password)).await?;
+        if !is_right {
+            self.guard.wrong.keep(self.who.user, text, self.password);
+        }
+        Ok(is_right)
+    }
+
+    /// Counts the result. Only wrong credentials count, and not a check that failed.
+    pub(super) fn end(self, answer: &Result<ClientIdentity, ReasonCode>) {
+        match answer {
+            Ok(_) if self.has_begun => self.guard.attempts.was_right(self.who),
+            Err(ReasonCode::BadUserNameOrPassword) if self.has_begun => {
+                self.guard.attempts.was_wrong(self.who, Instant::now());
+            }
+            Ok(_) | Err(_) => {}
+        }
+    }
+}

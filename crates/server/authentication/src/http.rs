@@ -1,0 +1,139 @@
+//! Asks an HTTP server who a client is: one POST for each client.
+//!
+//! ```text
+//!   POST {client_id, user_name, password, address}
+//!     200, 204   accepted unless the body refuses; it may add {user, publish, subscribe, lifetime}
+//!     401, 403   refused
+//!     404        unknown: the next check decides
+//!     others, or no answer in time: the server is down, and `when_down` decides
+//! ```
+//! Accepted clients are cached for a while, so that a wave of reconnects does not overload the server.
+
+mod answer;
+mod cache;
+
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use hyper::StatusCode;
+use quartet_egress::web_client::WebClient;
+use quartet_packet::ReasonCode;
+use tokio::sync::Semaphore;
+
+use super::guard::LoginAttempt;
+use super::{AuthFileError, CheckResult, LoginRequest, Url};
+use answer::HttpAnswer;
+use cache::AnswerCache;
+
+/// The most requests at once: more would not help a slow server. Waiting for a place is a part of the time-out.
+const MOST_REQUESTS: usize = 64;
+
+/// The server, and how to use it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Config {
+    pub url: Url,
+    /// The CA of its certificate; `None`: those of the machine.
+    pub authority: Option<PathBuf>,
+    /// The time-out of a request, including the connection.
+    pub timeout: Duration,
+    /// How long accepted clients are cached; zero: not at all.
+    pub cache: Duration,
+    pub when_down: WhenDown,
+}
+
+/// What happens to clients while the server is down.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WhenDown {
+    /// Clients are refused with 0x88, server unavailable.
+    Deny,
+    /// The next check decides. Clients that no check knows are refused with 0x88.
+    Next,
+}
+
+pub(super) struct HttpCheck {
+    config: Config,
+    client: WebClient,
+    places: Semaphore,
+    cache: AnswerCache,
+    is_down: AtomicBool,
+}
+
+impl HttpCheck {
+    pub(super) fn load(config: &Config) -> Result<Self, AuthFileError> {
+        let client = config.url.client("authentication.http.authority", config.authority.as_deref())?;
+        let (places, cache) = (Semaphore::new(MOST_REQUESTS), AnswerCache::new(config.cache));
+        Ok(Self { config: config.clone(), client, places, cache, is_down: AtomicBool::new(false) })
+    }
+
+    /// The answer of the server, or of the cache.
+    pub(super) async fn ask(&self, login: &LoginRequest, attempt: &mut LoginAttempt<'_>) -> CheckResult {
+        let key = self.cache.key(login);
+        if let Some(identity) = self.cache.get(&key, Instant::now()) {
+            return CheckResult::Accepted(identity);
+        }
+        if let Err(reason) = attempt.begin() {
+            return CheckResult::Refused(reason);
+        }
+        let answer = tokio::time::timeout(self.config.timeout, self.request(login)).await;
+        let answer = answer.unwrap_or_else(|_| Err(format!("no answer within {:?}", self.config.timeout)));
+        self.tell_down(answer.as_ref().err());
+        match answer {
+            Ok(HttpAnswer::Yes(identity)) => {
+                self.cache.keep(key, &identity, Instant::now());
+                CheckResult::Accepted(identity)
+            }
+            Ok(HttpAnswer::No) => CheckResult::Refused(ReasonCode::BadUserNameOrPassword),
+            Ok(HttpAnswer::Unknown) => CheckResult::Unknown,
+            Err(_) => match self.config.when_down {
+                WhenDown::Deny => CheckResult::Refused(ReasonCode::ServerUnavailable),
+                WhenDown::Next => CheckResult::Down,
+            },
+        }
+    }
+
+    async fn request(&self, login: &LoginRequest) -> Result<HttpAnswer, String> {
+        let _place = self.places.acquire().await.map_err(|error| error.to_string())?;
+        let response = self.client.ask(&self.config.url.0, Some(body(login)), None).await?;
+        let status = response.status();
+        match status {
+            StatusCode::OK | StatusCode::NO_CONTENT => answer::read(login, response.body()),
+            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Ok(HttpAnswer::No),
+            StatusCode::NOT_FOUND => Ok(HttpAnswer::Unknown),
+            status => Err(format!("it answers {status}")),
+        }
+    }
+
+    /// Logs when the server goes down, and when it is back.
+    fn tell_down(&self, why: Option<&String>) {
+        let url = &self.config.url;
+        match (why, self.is_down.swap(why.is_some(), Ordering::Relaxed)) {
+            (Some(why), false) => tracing::warn!("{url} cannot identify clients: {why}"),
+            (None, true) => tracing::info!("{url} identifies clients again"),
+            (Some(_), true) | (None, false) => {}
+        }
+    }
+}
+
+/// Passwords may be any bytes: those that are not text are sent in Base64.
+fn body(login: &LoginRequest) -> Bytes {
+    let credentials = &login.credentials;
+    let mut body = serde_json::json!({
+        "client_id": credentials.client_id.as_str(),
+        "user_name": credentials.user_name.as_ref().map(|user| user.as_str()),
+        "address": login.peer.address.ip().to_string(),
+    });
+    if let Some(password) = &credentials.password {
+        match std::str::from_utf8(password) {
+            Ok(text) => body["password"] = text.into(),
+            Err(_) => body["password_base64"] = STANDARD.encode(password).into(),
+        }
+    }
+    body.to_string().into()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,74 @@
+//! Clients that the server accepted recently.
+
+use std::collections::HashMap;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use quartet_connection::ClientIdentity;
+
+use crate::LoginRequest;
+use crate::keyed_digest::{Digest, KeyedDigest};
+
+/// The most answers. Beyond it expired ones are removed, or any if none has expired.
+const MOST: usize = 16_384;
+
+/// Answers by a keyed digest of the request, so that no password is stored.
+pub(super) struct AnswerCache {
+    lifetime: Duration,
+    digest: KeyedDigest,
+    answers: Mutex<HashMap<Digest, Kept>>,
+}
+
+struct Kept {
+    identity: ClientIdentity,
+    at: Instant,
+}
+
+impl AnswerCache {
+    /// Keeps answers for this time; zero: none.
+    pub(super) fn new(lifetime: Duration) -> Self {
+        Self { lifetime, digest: KeyedDigest::default(), answers: Mutex::default() }
+    }
+
+    pub(super) fn key(&self, login: &LoginRequest) -> Digest {
+        let credentials = &login.credentials;
+        let user = credentials.user_name.as_ref().map(|user| user.as_bytes());
+        let password = credentials.password.as_deref();
+        self.digest.of(&[
+            credentials.client_id.as_bytes(),
+            login.peer.address.ip().to_string().as_bytes(),
+            // A missing value is not an empty one.
+            &[user.is_some().into(), password.is_some().into()],
+            user.unwrap_or_default(),
+            password.unwrap_or_default(),
+        ])
+    }
+
+    /// The identity of the client, with the rest of its lifetime.
+    pub(super) fn get(&self, key: &Digest, now: Instant) -> Option<ClientIdentity> {
+        let answers = self.answers.lock();
+        let kept = answers.get(key)?;
+        let age = now.saturating_duration_since(kept.at);
+        let lifetime = match kept.identity.lifetime {
+            Some(lifetime) => Some(lifetime.checked_sub(age).filter(|left| !left.is_zero())?),
+            None => None,
+        };
+        (age < self.lifetime).then(|| ClientIdentity { lifetime, ..kept.identity.clone() })
+    }
+
+    pub(super) fn keep(&self, key: Digest, identity: &ClientIdentity, now: Instant) {
+        if self.lifetime.is_zero() {
+            return;
+        }
+        let mut answers = self.answers.lock();
+        if answers.len() >= MOST && !answers.contains_key(&key) {
+            answers.retain(|_, kept| now.saturating_duration_since(kept.at) < self.lifetime);
+            if answers.len() >= MOST
+                && let Some(any) = answers.keys().next().copied()
+            {
+                answers.remove(&any);
+            }
+        }
+        answers.insert(key, Kept { identity: identity.clone(), at: now });
+    }
+}

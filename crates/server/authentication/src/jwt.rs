@@ -1,0 +1,287 @@
+//! JSON Web Tokens as passwords (RFC 7519): a valid signature proves the claims about the client.
+//!
+//! ```text
+//!   password ── a token? ─► algorithm listed? ─► a matching key ─► signature, exp, nbf, iss, aud ─► the user, until exp
+//!                  │ no             │ no            │ no                    │ no
+//!                  ▼                └───────────────┴───────────────────────┴──► refused
+//!              next check
+//! ```
+//! A token with an audience is only for the recipients that it names (RFC 7519 section 4.1.3). A node without a configured audience refuses
+//! it.
+//!
+//! The configuration lists the algorithms, and a key is used only with algorithms of its kind. So a token cannot choose a weaker check, or
+//! use a public key as a secret. The user name in CONNECT is ignored, since clients before MQTT 5.0 must send one with a password. A token
+//! cannot be guessed, so clients never have to wait. It ends a connection with 0xA0 (maximum connect time): the client may connect again
+//! with a new one.
+
+pub mod claims;
+pub mod key_server;
+mod keys;
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use jsonwebtoken::errors::{Error, ErrorKind};
+use jsonwebtoken::{Algorithm, Header, Validation, decode, decode_header};
+use quartet_acl::AccessList;
+use quartet_admin::alarms::LoginFile;
+use quartet_broker::Principal;
+use quartet_connection::ClientIdentity;
+use quartet_packet::{ReasonCode, Utf8String};
+use quartet_replica::Replica;
+use serde_json::Value;
+use tokio::time::Instant;
+
+use super::{AuthFileError, CheckResult, LoginRequest};
+use key_server::KeyServer;
+use keys::TokenKey;
+
+/// The most keys that are tried for one token: it may not name its key.
+const MOST_TRIED: usize = 8;
+
+/// How to check tokens, and which claims are used.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Config {
+    pub key: KeySource,
+    pub algorithms: Vec<Algorithm>,
+    pub issuer: Option<String>,
+    /// `aud` has to name one of these. Without any, tokens that have an `aud` are refused.
+    pub audiences: Vec<String>,
+    pub required_claims: Vec<claims::RequiredClaim>,
+    /// The claim with the user name.
+    pub user_claim: String,
+    /// The claims with the topics to which the client may publish and subscribe.
+    pub topic_claims: Option<TopicClaims>,
+    /// The allowed difference between the clocks of the issuer and this node.
+    pub leeway: Duration,
+}
+
+/// Where the keys are.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum KeySource {
+    File(KeyFile),
+    Server(key_server::Config),
+}
+
+impl KeySource {
+    /// The file that it reads: the keys, or the CA of their server.
+    pub(super) fn path(&self) -> Option<&Path> {
+        match self {
+            Self::File(KeyFile::One(path) | KeyFile::Set(path)) => Some(path),
+            Self::Server(server) => server.authority.as_deref(),
+        }
+    }
+}
+
+/// A file with one or several keys.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum KeyFile {
+    /// A secret, or a public key in PEM.
+    One(PathBuf),
+    /// A JSON Web Key Set (RFC 7517).
+    Set(PathBuf),
+}
+
+/// The names of claims that hold one topic filter or a list.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TopicClaims {
+    pub publish: String,
+    pub subscribe: String,
+}
+
+/// Why a token is refused.
+enum TokenFault {
+    /// No known key has signed it. Issuers also change a key and keep its id.
+    Key(String),
+    Other(String),
+}
+
+/// Whether a password has the form of a token.
+pub fn is_token(password: &[u8]) -> bool {
+    decode_header(password).is_ok()
+}
+
+pub(super) struct JwtCheck {
+    config: Config,
+    /// The keys that were read from a file.
+    keys: Vec<TokenKey>,
+    pub(super) version: Option<LoginFile>,
+    pub(super) server: Option<Arc<KeyServer>>,
+    /// The requirements for each algorithm.
+    validations: Vec<(Algorithm, Validation)>,
+}
+
+impl JwtCheck {
+    /// Reads the keys.
+    ///
+    /// # Errors
+    /// What is wrong with the key file.
+    pub(super) fn load(config: &Config) -> Result<Self, AuthFileError> {
+        let (keys, version, server) = match &config.key {
+            KeySource::File(file) => {
+                let keys = keys::load(file, &config.algorithms)?;
+                let version = keys::version(file, &keys)?;
+                (keys, Some(version), None)
+            }
+            KeySource::Server(server) => {
+                (Vec::new(), None, Some(Arc::new(KeyServer::load(server, &config.algorithms)?)))
+            }
+        };
+        let validations =
+            config.algorithms.iter().map(|algorithm| (*algorithm, validation(config, *algorithm)));
+        Ok(Self { config: config.clone(), keys, version, server, validations: validations.collect() })
+    }
+
+    /// Checks the password if it is a token. The node's replica stores the keys of a server.
+    pub(super) async fn ask(&self, claim: &LoginRequest, replica: Option<&Replica>) -> CheckResult {
+        let Some(token) = &claim.credentials.password else { return CheckResult::Unknown };
+        let Ok(header) = decode_header(token) else { return CheckResult::Unknown };
+        let (begun, mut found) = (Instant::now(), self.identity(token, &header));
+        if let (Err(TokenFault::Key(_)), Some(server)) = (&found, &self.server) {
+            let is_fresh = server.fetch_after(begun, replica).await;
+            found = self.identity(token, &header);
+            if !is_fresh && matches!(found, Err(TokenFault::Key(_))) {
+                return CheckResult::Refused(ReasonCode::ServerUnavailable);
+            }
+        }
+        match found {
+            Ok(identity) => CheckResult::Accepted(identity),
+            Err(TokenFault::Key(why) | TokenFault::Other(why)) => {
+                let client_id = claim.credentials.client_id.as_str();
+                // A warning, so that the log's limit for repeated lines applies.
+                tracing::warn!(client = %claim.peer.address, client_id, "a client's token is refused: {why}");
+                CheckResult::Refused(ReasonCode::BadUserNameOrPassword)
+            }
+        }
+    }
+
+    fn identity(&self, token: &[u8], header: &Header) -> Result<ClientIdentity, TokenFault> {
+        if let Some(names) = &header.crit {
+            return Err(TokenFault::Other(format!(
+                "its header has crit = {names:?}, and this node supports none of these (RFC 7515 section 4.1.11); have it issued without them"
+            )));
+        }
+        let algorithm = header.alg;
+        let listed = self.validations.iter().find(|(listed, _)| *listed == algorithm);
+        let (_, validation) = listed.ok_or_else(|| {
+            TokenFault::Other(format!(
+                "{algorithm:?}, with which it is signed, is not in authentication.jwt.algorithms"
+            ))
+        })?;
+        let mut why =
+            "no key matches; compare the kid in its header with the keys of [authentication.jwt]".to_owned();
+        let key_id = header.kid.as_deref();
+        let fetched = self.server.as_ref().and_then(|server| server.keys());
+        for key in fetched
+            .as_deref()
+            .unwrap_or(&self.keys)
+            .iter()
+            .filter(|key| key.fits(algorithm, key_id))
+            .take(MOST_TRIED)
+        {
+            match decode::<Value>(token, &key.key, validation) {
+                Ok(token) => return self.read(&token.claims, key).map_err(TokenFault::Other),
+                Err(error) if *error.kind() == ErrorKind::InvalidSignature => {
+                    "its signature is wrong: it was signed with another key than that of [authentication.jwt]"
+                        .clone_into(&mut why);
+                }
+                Err(error) => return Err(TokenFault::Other(self.in_words(&error))),
+            }
+        }
+        Err(TokenFault::Key(why))
+    }
+
+    /// Explains which claim is wrong.
+    fn in_words(&self, error: &Error) -> String {
+        let leeway = self.config.leeway;
+        match error.kind() {
+            ErrorKind::MissingRequiredClaim(claim) => {
+                format!("it has no claim {claim}, or one of another type than in RFC 7519")
+            }
+            ErrorKind::InvalidClaimFormat(claim) => format!("its claim {claim} is not a number of seconds"),
+            ErrorKind::ExpiredSignature => {
+                format!("its claim exp is over for more than {leeway:?}; the client needs a new token")
+            }
+            ErrorKind::ImmatureSignature => {
+                format!("its claim nbf is more than {leeway:?} ahead; compare the clocks of issuer and node")
+            }
+            ErrorKind::InvalidIssuer => format!(
+                "its claim iss is not {:?}, as authentication.jwt.issuer wants it",
+                self.config.issuer.as_deref().unwrap_or_default()
+            ),
+            ErrorKind::InvalidAudience => format!(
+                "its claim aud does not name {:?}, which is authentication.jwt.audience: it is for another recipient",
+                self.config.audiences.join(" or ")
+            ),
+            _ => error.to_string(),
+        }
+    }
+
+    /// Reads the claims of a valid token.
+    fn read(&self, claims: &Value, key: &TokenKey) -> Result<ClientIdentity, String> {
+        if let (None, Some(issuer)) = (&self.config.issuer, &key.issuer) {
+            claims::check_issuer(claims, issuer)?;
+        }
+        claims::check_required(claims, &self.config.required_claims)?;
+        if self.config.audiences.is_empty()
+            && let Some(audience) = claims.get("aud").filter(|audience| !audience.is_null())
+        {
+            return Err(format!(
+                "its claim aud is {audience}, and this node has no configured audience; write audience under \
+                 [authentication.jwt]"
+            ));
+        }
+        let claim = &self.config.user_claim;
+        let user = claims::find(claims, claim).and_then(Value::as_str).filter(|user| !user.is_empty());
+        let user = user.and_then(|user| Utf8String::try_from(user).ok());
+        let user = user.ok_or_else(|| format!("its claim {claim:?} names no user"))?;
+        let expires = claims.get("exp").and_then(Value::as_f64).ok_or("it never expires")?;
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0.0, |since| since.as_secs_f64());
+        // The library has checked that `exp` is ahead. A time too far for a `Duration` counts as no limit.
+        let left = (expires + self.config.leeway.as_secs_f64() - now).max(0.0);
+        let lifetime = Duration::try_from_secs_f64(left).ok();
+        let grants = match &self.config.topic_claims {
+            None => AccessList::default(),
+            Some(TopicClaims { publish, subscribe }) => AccessList::granting(
+                filters(claims, publish),
+                filters(claims, subscribe),
+            )
+            .map_err(|problems| {
+                problems.first().map_or_else(String::new, |problem| format!("its topics: {}", problem.text))
+            })?,
+        };
+        Ok(ClientIdentity { principal: Principal(user), secret: None, lifetime, grants })
+    }
+}
+
+/// The topic filters in a claim; none if it is missing or of another type.
+fn filters<'a>(claims: &'a Value, claim: &str) -> Vec<&'a str> {
+    match claims::find(claims, claim) {
+        Some(Value::String(filter)) => vec![filter],
+        Some(Value::Array(filters)) => filters.iter().filter_map(Value::as_str).collect(),
+        Some(_) | None => Vec::new(),
+    }
+}
+
+fn validation(config: &Config, algorithm: Algorithm) -> Validation {
+    let mut validation = Validation::new(algorithm);
+    validation.leeway = config.leeway.as_secs();
+    validation.validate_nbf = true;
+    // Without a configured audience `read` checks the claim itself, and can say which audience it names.
+    validation.validate_aud = !config.audiences.is_empty();
+    let mut required = vec!["exp"];
+    if let Some(issuer) = &config.issuer {
+        validation.set_issuer(&[issuer]);
+        required.push("iss");
+    }
+    if validation.validate_aud {
+        validation.set_audience(&config.audiences);
+        required.push("aud");
+    }
+    validation.set_required_spec_claims(&required);
+    validation
+}
+
+#[cfg(test)]
+mod tests;

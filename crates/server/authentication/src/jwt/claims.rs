@@ -1,0 +1,84 @@
+//! Finds claims in a token, also nested ones, and checks those that are required.
+
+use serde_json::Value;
+
+/// A value that a claim must have, or must list.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RequiredClaim {
+    pub name: String,
+    pub value: String,
+}
+
+/// Dots lead into objects. Names may have dots themselves, as in `kubernetes.io.namespace`.
+pub(super) fn find<'a>(claims: &'a Value, name: &str) -> Option<&'a Value> {
+    claims.get(name).or_else(|| {
+        name.rmatch_indices('.').find_map(|(dot, _)| find(claims.get(&name[..dot])?, &name[dot + 1..]))
+    })
+}
+
+impl RequiredClaim {
+    fn is_in(&self, claim: &Value) -> bool {
+        match claim {
+            Value::Array(all) => all.iter().any(|one| self.is_in(one)),
+            // RFC 8693, section 4.2.
+            Value::String(words) if matches!(self.name.as_str(), "scope" | "scp") => {
+                words.split(' ').any(|word| word == self.value)
+            }
+            Value::String(text) => *text == self.value,
+            Value::Bool(_) | Value::Number(_) => {
+                self.value.parse::<Value>().is_ok_and(|value| value == *claim)
+            }
+            Value::Null | Value::Object(_) => false,
+        }
+    }
+}
+
+/// Checks the required claims. If several values are listed for one claim, one match is enough.
+pub(super) fn check_required(claims: &Value, required: &[RequiredClaim]) -> Result<(), String> {
+    let is_met = |name: &str| {
+        find(claims, name)
+            .is_some_and(|claim| required.iter().any(|one| one.name == name && one.is_in(claim)))
+    };
+    let unmet = required.iter().find(|one| !is_met(&one.name));
+    unmet.map_or(Ok(()), |one| {
+        Err(format!("its claim {} has no value of authentication.jwt.required_claims", one.name))
+    })
+}
+
+/// Checks the issuer that came with a key. Entra's addresses for all tenants have a placeholder in it.
+pub(super) fn check_issuer(claims: &Value, issuer: &str) -> Result<(), String> {
+    let issuer = issuer.replace("{tenantid}", claims["tid"].as_str().unwrap_or_default());
+    if claims["iss"].as_str().is_some_and(|own| own.trim_end_matches('/') == issuer.trim_end_matches('/')) {
+        return Ok(());
+    }
+    Err(format!(
+        "its claim iss is {}, and the keys are those of {issuer:?}; if the token is right, write authentication.jwt.issuer",
+        claims["iss"]
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn each_name_needs_one_of_its_values() {
+        let claims = json!({"client_id": "a b", "scope": "mqtt x", "kubernetes.io": {"pod": {"name": "p"}}, "realm": {"roles": ["r"]}, "ok": true});
+        let holds = |all: &str| {
+            let pairs = all.split(',').filter_map(|pair| pair.split_once('='));
+            check_required(
+                &claims,
+                &Vec::from_iter(
+                    pairs.map(|(name, value)| RequiredClaim { name: name.into(), value: value.into() }),
+                ),
+            )
+            .is_ok()
+        };
+        assert!(holds("client_id=c,client_id=a b,scope=mqtt,kubernetes.io.pod.name=p,realm.roles=r,ok=true"));
+        for unmet in ["client_id=a", "scope=mq", "ok=true,realm.roles=s", "absent=null", "realm=r"] {
+            assert!(!holds(unmet), "{unmet}");
+        }
+    }
+}

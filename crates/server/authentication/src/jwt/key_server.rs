@@ -1,0 +1,241 @@
+//! Keys for tokens from a JWKS address (RFC 7517), or from the one that an OpenID configuration names.
+//!
+//! The set is fetched now and then, and when a token has a key that is not in it. While the server is down the last good set counts. It is
+//! on this node's disk, so it also counts after a restart.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use arc_swap::ArcSwapOption;
+use hyper::header::LOCATION;
+use jsonwebtoken::{Algorithm, AlgorithmFamily};
+use quartet_egress::web_client::WebClient;
+use quartet_replica::Replica;
+use serde_json::{Value, json};
+use tokio::sync::Mutex;
+use tokio::time::{Instant, sleep_until, timeout};
+
+use super::keys::{self, TokenKey};
+use crate::{AuthFileError, Url};
+use quartet_text_file as text_file;
+
+/// The least time between two fetches. Anybody can send tokens with unknown keys.
+const PAUSE: Duration = Duration::from_secs(2);
+
+/// The longest fetch. With the pause it is less than a client waits.
+const TIMEOUT: Duration = Duration::from_secs(4);
+
+/// The pause after a failure, if no client asks earlier.
+const AFTER_FAILURE: Duration = Duration::from_secs(10);
+
+/// Most addresses on the way to the keys: redirections, and an OpenID configuration.
+const MOST_HOPS: usize = 4;
+
+/// The maximum length of a bearer token, in bytes. Servers accept no longer header.
+const LONGEST_TOKEN: u64 = 64 << 10;
+
+/// Where the keys are.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Config {
+    pub url: Url,
+    /// The CA of the server's certificate; `None`: those of the machine.
+    pub authority: Option<PathBuf>,
+    /// A key that the server has withdrawn counts for at most this long.
+    pub refresh: Duration,
+    /// The file with a bearer token for the server. Kubernetes renews it, so it is read for each fetch.
+    pub token: Option<PathBuf>,
+}
+
+pub(crate) struct KeyServer {
+    config: Config,
+    algorithms: Vec<Algorithm>,
+    client: WebClient,
+    keys: ArcSwapOption<Vec<TokenKey>>,
+    /// When the last fetch began. Locked during a fetch.
+    fetched: Mutex<Option<Instant>>,
+    /// Why the last fetch failed.
+    failure: ArcSwapOption<String>,
+    /// The last good set, until it is on disk. At a start the first fetch may come before the disk is open.
+    unstored: ArcSwapOption<String>,
+}
+
+impl KeyServer {
+    pub(super) fn load(config: &Config, algorithms: &[Algorithm]) -> Result<Self, AuthFileError> {
+        let client = config.url.client("authentication.jwt.authority", config.authority.as_deref())?;
+        let (keys, fetched, failure, unstored) = Default::default();
+        Ok(Self {
+            config: config.clone(),
+            algorithms: algorithms.to_vec(),
+            client,
+            keys,
+            fetched,
+            failure,
+            unstored,
+        })
+    }
+
+    pub(super) fn keys(&self) -> Option<Arc<Vec<TokenKey>>> {
+        self.keys.load_full()
+    }
+
+    /// What is wrong, while the server cannot be used.
+    pub(crate) fn failure(&self) -> Option<String> {
+        let keys = if self.keys().is_some_and(|keys| !keys.is_empty()) {
+            "the last good keys still count"
+        } else {
+            "no token can be checked"
+        };
+        self.failure.load_full().map(|why| format!("{} gives no keys ({why}); {keys}", self.config.url))
+    }
+
+    /// Fetches the keys if that is due.
+    pub(crate) async fn refresh(&self, replica: Option<&Replica>) {
+        let pause = if self.failure.load().is_some() { AFTER_FAILURE } else { self.config.refresh };
+        if self.fetched.try_lock().is_ok_and(|at| at.is_none_or(|at| at.elapsed() >= pause)) {
+            self.fetch_after(Instant::now(), replica).await;
+        }
+        // A fetch does the same, and holds the lock.
+        if let Ok(_idle) = self.fetched.try_lock() {
+            self.use_disk(replica).await;
+        }
+    }
+
+    /// Waits for a fetch that begins after `since`, which many clients share. Returns whether it has succeeded.
+    pub(super) async fn fetch_after(&self, since: Instant, replica: Option<&Replica>) -> bool {
+        let mut fetched = self.fetched.lock().await;
+        if fetched.is_none_or(|at| at < since) {
+            self.use_disk(replica).await;
+            sleep_until(fetched.map_or(since, |at| at + PAUSE)).await;
+            // A client that leaves cancels the fetch. It counts for the pause, and not for others who wait.
+            *fetched = Some(fetched.map_or(since, |at| since.min(at + PAUSE)));
+            let begun = Instant::now();
+            let done = timeout(TIMEOUT, self.fetch(replica)).await;
+            self.note(done.unwrap_or_else(|_| Err(format!("no answer within {TIMEOUT:?}"))).err());
+            *fetched = Some(begun);
+        }
+        self.failure.load().is_none()
+    }
+
+    fn note(&self, failure: Option<String>) {
+        let had_failed = self.failure.swap(failure.map(Arc::new)).is_some();
+        match self.failure() {
+            Some(failure) if !had_failed => tracing::warn!("{failure}"),
+            None if had_failed => tracing::info!("{} gives keys again", self.config.url),
+            Some(_) | None => {}
+        }
+    }
+
+    async fn fetch(&self, replica: Option<&Replica>) -> Result<(), String> {
+        let set = self.document().await?;
+        let keys = self.read(&set)?;
+        // A set without keys withdraws all of them.
+        let outcome = keys::require_one(&keys);
+        self.keys.store(Some(Arc::new(keys)));
+        self.unstored.store(Some(Arc::new(
+            json!({ "url": self.config.url.whole(), "keys": set["keys"], "issuer": set["issuer"] })
+                .to_string(),
+        )));
+        self.use_disk(replica).await;
+        outcome
+    }
+
+    /// Stores a new set, or takes the stored one while there is no other.
+    async fn use_disk(&self, replica: Option<&Replica>) {
+        let Some(replica) = replica.filter(|replica| replica.can_store_token_keys()) else { return };
+        if let Some(set) = self.unstored.swap(None)
+            && let Err(error) = replica.store_token_keys(set.as_bytes()).await
+        {
+            tracing::warn!("the keys of {} are not stored: {error}", self.config.url);
+        }
+        if self.keys().is_none() {
+            self.keys.store(self.stored(replica).map(Arc::new));
+        }
+    }
+
+    fn stored(&self, replica: &Replica) -> Option<Vec<TokenKey>> {
+        let mut set: Value = serde_json::from_slice(&replica.stored_token_keys()?).ok()?;
+        // 0.4.0 has stored no issuer. The address of an OpenID configuration begins with it.
+        let url = self.config.url.whole();
+        set.as_object_mut()?
+            .entry("issuer")
+            .or_insert(url.split_once("/.well-known/openid-configuration").map(|(issuer, _)| issuer).into());
+        self.read(&set).ok().filter(|_| set["url"] == url)
+    }
+
+    fn read(&self, set: &Value) -> Result<Vec<TokenKey>, String> {
+        // Everybody can read a secret that is published there.
+        let is_public = |algorithm: &Algorithm| algorithm.family() != AlgorithmFamily::Hmac;
+        keys::of_set(set, &self.algorithms.iter().copied().filter(is_public).collect::<Vec<_>>())
+    }
+
+    async fn token(&self) -> Result<Option<String>, String> {
+        let Some(path) = self.config.token.clone() else { return Ok(None) };
+        let read = move || {
+            text_file::read(&path, LONGEST_TOKEN)
+                .map_err(|fault| format!("authentication.jwt.jwks_token {}", fault.at(&path)))
+        };
+        Ok(Some(
+            tokio::task::spawn_blocking(read).await.map_err(|error| error.to_string())??.trim().to_owned(),
+        ))
+    }
+
+    /// The keys, and the issuer if an OpenID configuration has led to them.
+    async fn document(&self) -> Result<Value, String> {
+        let (mut url, mut issuer, token) = (self.config.url.clone(), Value::Null, self.token().await?);
+        for _ in 0..MOST_HOPS {
+            // Another host gets the token only if the configured CA vouches for it. Kubernetes names its keys by an IP address.
+            let is_trusted =
+                self.config.authority.is_some() || url.0.authority() == self.config.url.0.authority();
+            let answer = self.client.ask(&url.0, None, token.as_deref().filter(|_| is_trusted)).await?;
+            let next = match (answer.status(), answer.headers().get(LOCATION)) {
+                (status, Some(location)) if status.is_redirection() => {
+                    location.to_str().unwrap_or_default().to_owned()
+                }
+                (status, _) if !status.is_success() => return Err(format!("it answers {status}")),
+                _ => {
+                    let json: Value = serde_json::from_slice(answer.body())
+                        .map_err(|error| format!("its answer is no JSON: {error}"))?;
+                    let Some(next) = json["jwks_uri"].as_str() else {
+                        return Ok(json!({ "keys": json["keys"], "issuer": issuer }));
+                    };
+                    issuer = json["issuer"].clone();
+                    next.to_owned()
+                }
+            };
+            url = follow(&url, &next)
+                .ok_or_else(|| format!("it points to {next:?}, which is no address, or is less protected"))?;
+        }
+        Err(format!("it points to other addresses more than {} times", MOST_HOPS - 1))
+    }
+}
+
+/// The address that a server names, unless it gives up TLS or leaves this machine without it.
+fn follow(from: &Url, next: &str) -> Option<Url> {
+    let next = match next.starts_with('/') {
+        true => Url::read(&format!("{}://{}{next}", from.0.scheme_str()?, from.0.authority()?)),
+        false => Url::read(next),
+    };
+    next.ok().filter(|next| next.is_https() == from.is_https() && (from.is_exposed() || !next.is_exposed()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_server_leads_to_a_less_protected_one() {
+        for (from, next, expected) in [
+            ("https://a.test/x", "/keys", Some("https://a.test/keys")),
+            ("https://a.test/x", "https://b.test/keys", Some("https://b.test/keys")),
+            ("https://a.test/x", "http://b.test/keys", None),
+            ("https://a.test/x", "http://127.0.0.1/keys", None),
+            ("http://localhost:1/x", "http://[::1]:2/keys", Some("http://[::1]:2/keys")),
+            ("http://localhost:1/x", "http://b.test/keys", None),
+            ("https://a.test/x", "file:///keys", None),
+        ] {
+            let found = follow(&Url::read(from).expect("a url"), next);
+            assert_eq!(found.map(|url| url.whole()).as_deref(), expected, "{from} {next}");
+        }
+    }
+}

@@ -1,0 +1,160 @@
+//! Reads the keys for tokens: a secret, a public key in PEM, or a JSON Web Key Set.
+
+use std::path::Path;
+
+use aws_lc_rs::digest::{SHA256, digest};
+use bytes::Bytes;
+use jsonwebtoken::jwk::{Jwk, PublicKeyUse};
+use jsonwebtoken::{Algorithm, DecodingKey};
+use quartet_admin::alarms::LoginFile;
+use rustls::pki_types::SubjectPublicKeyInfoDer;
+use rustls::pki_types::pem::PemObject;
+use serde_json::Value;
+use x509_parser::prelude::FromDer;
+use x509_parser::x509::SubjectPublicKeyInfo;
+
+use super::KeyFile;
+use crate::file_error::{self, AuthFileError};
+use quartet_units::words;
+
+const KEY: &str = "authentication.jwt.key";
+const KEY_SET: &str = "authentication.jwt.jwks";
+
+/// The largest file in bytes. A key has a few thousand, and a set holds a few keys.
+const LARGEST: u64 = 1 << 20;
+
+/// The shortest secret in bytes: the length of the hash (RFC 7518 section 3.2).
+const SHORTEST_SECRET: usize = 32;
+
+/// One key, and what it may be used for.
+pub(super) struct TokenKey {
+    pub(super) key: DecodingKey,
+    /// The one issuer whose tokens it checks, if its set says so. Tenants may share their keys.
+    pub(super) issuer: Option<String>,
+    id: Option<String>,
+    algorithm: Option<Algorithm>,
+}
+
+impl TokenKey {
+    /// Whether the key may check such a token. A token without a key id is tried with all keys of its kind.
+    pub(super) fn fits(&self, algorithm: Algorithm, key_id: Option<&str>) -> bool {
+        let is_named = match (key_id, &self.id) {
+            (Some(named), Some(own)) => named == own,
+            (Some(_) | None, _) => true,
+        };
+        is_named
+            && self.key.family() == algorithm.family()
+            && self.algorithm.is_none_or(|own| own == algorithm)
+    }
+}
+
+/// Reads the keys that can be used with these algorithms, at least one.
+pub(super) fn load(file: &KeyFile, algorithms: &[Algorithm]) -> Result<Vec<TokenKey>, AuthFileError> {
+    match file {
+        KeyFile::One(path) => {
+            let bytes = file_error::read(KEY, path, LARGEST)?;
+            let key = one(&bytes).map_err(|wrong| AuthFileError::of_file(KEY, path, wrong))?;
+            let key = TokenKey { key, id: None, issuer: None, algorithm: None };
+            match algorithms.iter().find(|algorithm| !key.fits(**algorithm, None)) {
+                Some(algorithm) => Err(AuthFileError::of_file(KEY, path, other_kind(&key, *algorithm))),
+                None => Ok(vec![key]),
+            }
+        }
+        KeyFile::Set(path) => set(path, algorithms),
+    }
+}
+
+/// The version of a file with these keys, by which nodes are compared.
+pub(super) fn version(file: &KeyFile, keys: &[TokenKey]) -> Result<LoginFile, AuthFileError> {
+    let (setting, path) = match file {
+        KeyFile::One(path) => (KEY, path),
+        KeyFile::Set(path) => (KEY_SET, path),
+    };
+    let bytes = file_error::read(setting, path, LARGEST)?;
+    let digest = Bytes::copy_from_slice(digest(&SHA256, bytes.trim_ascii_end()).as_ref());
+    Ok(LoginFile { setting: setting.to_owned(), digest, holds: words::count(keys.len() as u64, "key") })
+}
+
+fn other_kind(key: &TokenKey, algorithm: Algorithm) -> String {
+    let of_key: Vec<String> = key.key.family().algorithms().iter().map(|one| format!("{one:?}")).collect();
+    format!(
+        "this key is for {}, but authentication.jwt.algorithms has {algorithm:?}; list what the tokens are signed with",
+        of_key.join(", ")
+    )
+}
+
+fn one(bytes: &[u8]) -> Result<DecodingKey, String> {
+    let holds = |text: &str| bytes.windows(text.len()).any(|window| window == text.as_bytes());
+    if holds("PRIVATE KEY-----") {
+        return Err("it holds a private key, which only the issuer should have; `openssl pkey -in FILE -pubout` writes the \
+                    public one"
+            .to_owned());
+    }
+    if !holds("-----BEGIN ") {
+        let secret = bytes.trim_ascii_end();
+        return match secret.len() {
+            SHORTEST_SECRET.. => Ok(DecodingKey::from_secret(secret)),
+            length => Err(format!(
+                "a secret of {length} bytes can be guessed from one token; take {SHORTEST_SECRET} or more, as from \
+                 `openssl rand -hex 32`"
+            )),
+        };
+    }
+    let der = SubjectPublicKeyInfoDer::from_pem_slice(bytes).map_err(|_| {
+        "there is no public key in it; it needs a part that begins with -----BEGIN PUBLIC KEY-----".to_owned()
+    })?;
+    let (_, info) = SubjectPublicKeyInfo::from_der(&der)
+        .map_err(|error| format!("its key cannot be decoded: {error}"))?;
+    let bits = &info.subject_public_key.data;
+    match info.algorithm.algorithm.to_id_string().as_str() {
+        "1.2.840.113549.1.1.1" => Ok(DecodingKey::from_rsa_der(bits)),
+        "1.2.840.10045.2.1" => Ok(DecodingKey::from_ec_der(bits)),
+        "1.3.101.112" => Ok(DecodingKey::from_ed_der(bits)),
+        other => Err(format!(
+            "its key is of a kind that cannot sign tokens ({other}); use RSA, P-256, P-384 or Ed25519"
+        )),
+    }
+}
+
+fn set(path: &Path, algorithms: &[Algorithm]) -> Result<Vec<TokenKey>, AuthFileError> {
+    let text = file_error::read_text(KEY_SET, path, LARGEST)?;
+    let set = serde_json::from_str(&text).map_err(|error| format!("it is no JSON Web Key Set: {error}"));
+    set.and_then(|set| of_set(&set, algorithms))
+        .and_then(|keys| require_one(&keys).map(|()| keys))
+        .map_err(|wrong| AuthFileError::of_file(KEY_SET, path, wrong))
+}
+
+/// The keys of a set that can be used with these algorithms.
+pub(super) fn of_set(set: &Value, algorithms: &[Algorithm]) -> Result<Vec<TokenKey>, String> {
+    let all = set["keys"].as_array().ok_or("it is no JSON Web Key Set: it has no list \"keys\"")?;
+    // Sets may contain keys for other purposes and of unknown kinds; these are ignored.
+    let verifies =
+        |key: &&Value| key["key_ops"].as_array().is_none_or(|uses| uses.contains(&"verify".into()));
+    let keys = all.iter().filter(verifies).filter_map(|key| {
+        of_jwk(&serde_json::from_value(key.clone()).ok()?, set["issuer"].as_str().or(key["issuer"].as_str()))
+    });
+    let usable = |key: &TokenKey| algorithms.iter().any(|algorithm| key.fits(*algorithm, None));
+    Ok(keys.filter(usable).collect())
+}
+
+pub(super) fn require_one(keys: &[TokenKey]) -> Result<(), String> {
+    match keys.is_empty() {
+        true => {
+            Err("none of its keys is for one of authentication.jwt.algorithms; is it the right one?"
+                .to_owned())
+        }
+        false => Ok(()),
+    }
+}
+
+fn of_jwk(jwk: &Jwk, issuer: Option<&str>) -> Option<TokenKey> {
+    if matches!(jwk.common.public_key_use, Some(PublicKeyUse::Encryption)) {
+        return None;
+    }
+    let key = DecodingKey::from_jwk(jwk).ok()?;
+    let algorithm = match jwk.common.key_algorithm {
+        Some(algorithm) => Some(Algorithm::try_from(algorithm).ok()?),
+        None => None,
+    };
+    Some(TokenKey { key, issuer: issuer.map(str::to_owned), id: jwk.common.key_id.clone(), algorithm })
+}

@@ -1,0 +1,215 @@
+//! Everything read for `[authentication]`, as one value that is replaced as a whole.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use quartet_admin::alarms::LoginFile;
+use quartet_connection::ClientIdentity;
+use quartet_packet::ReasonCode;
+use quartet_replica::Replica;
+
+use super::cluster_users::Lookup;
+use super::file_stamps::FileStamps;
+use super::guard::LoginAttempt;
+use super::http::HttpCheck;
+use super::jwt::key_server::KeyServer;
+use super::jwt::{self, JwtCheck};
+use super::password_file::{self, PasswordFile};
+use super::scram::ScramFile;
+use super::{AuthFileError, CheckResult, Config, IdentitySource, LoginRequest};
+use quartet_metrics::authentication::DecidedBy;
+use quartet_units::words;
+
+/// The checks and mechanisms in force.
+pub struct AuthenticationRules {
+    pub(super) config: Config,
+    /// The state of the files when they were read.
+    pub(super) stamps: FileStamps,
+    /// The versions of the files' contents, by which nodes are compared.
+    pub(super) versions: Vec<LoginFile>,
+    checks: Vec<Check>,
+    pub(super) scram: Option<Arc<ScramFile>>,
+}
+
+enum Check {
+    Jwt(Box<JwtCheck>),
+    PasswordFile(PasswordFile),
+    Http(Box<HttpCheck>),
+}
+
+impl Config {
+    /// The current state of all configured files.
+    pub(super) fn stamps(&self) -> FileStamps {
+        FileStamps::of(self.files())
+    }
+
+    pub(super) fn files(&self) -> impl Iterator<Item = &Path> {
+        let key = self.jwt.as_ref().and_then(|jwt| jwt.key.path());
+        let authority = self.http.as_ref().and_then(|http| http.authority.as_deref());
+        let files = [self.password_file.as_deref(), self.scram.as_deref(), key, authority];
+        files.into_iter().flatten()
+    }
+}
+
+impl AuthenticationRules {
+    /// Reads all files.
+    ///
+    /// # Errors
+    /// All their errors.
+    pub(super) fn load(config: &Config) -> Result<Self, Vec<AuthFileError>> {
+        let stamps = config.stamps();
+        let (mut checks, mut faults) = (Vec::new(), Vec::new());
+        for asked in &config.order {
+            match Check::load(*asked, config) {
+                Ok(check) => checks.extend(check),
+                Err(wrong) => faults.extend(wrong),
+            }
+        }
+        let mut versions: Vec<LoginFile> = checks.iter().filter_map(Check::version).collect();
+        let scram = config
+            .scram
+            .as_deref()
+            .and_then(|path| ScramFile::load(path).map_err(|wrong| faults.extend(wrong)).ok());
+        versions.extend(scram.as_ref().map(|file| file.version.clone()));
+        match faults.is_empty() {
+            true => Ok(Self { config: config.clone(), stamps, versions, checks, scram: scram.map(Arc::new) }),
+            false => Err(faults),
+        }
+    }
+
+    /// The files that were read, in words for operators.
+    pub fn files_read(&self) -> Vec<String> {
+        let of_checks = self.checks.iter().filter_map(|check| match check {
+            Check::PasswordFile(file) => {
+                let users = words::count(file.users().count() as u64, "user");
+                Some(format!("the password file {}: {users}", self.config.password_file.as_ref()?.display()))
+            }
+            Check::Jwt(_) => {
+                let path = self.config.jwt.as_ref()?.key.path()?;
+                Some(format!("the key file {} for JWT", path.display()))
+            }
+            Check::Http(_) => None,
+        });
+        let scram =
+            self.config.scram.iter().map(|path| format!("the password file {} for SCRAM", path.display()));
+        of_checks.chain(scram).collect()
+    }
+
+    /// Whether there are no checks of user name and password.
+    pub(super) fn is_empty(&self) -> bool {
+        self.checks.is_empty()
+    }
+
+    /// The server of the keys for tokens.
+    pub(super) fn key_server(&self) -> Option<&Arc<KeyServer>> {
+        self.checks
+            .iter()
+            .find_map(|check| if let Check::Jwt(jwt) = check { jwt.server.as_ref() } else { None })
+    }
+
+    fn password_file(&self) -> Option<&PasswordFile> {
+        self.checks
+            .iter()
+            .find_map(|check| if let Check::PasswordFile(file) = check { Some(file) } else { None })
+    }
+
+    /// The users of its files. One may come twice.
+    pub(super) fn file_users(&self) -> impl Iterator<Item = &str> {
+        let of_scram = self.scram.iter().flat_map(|file| file.names());
+        self.password_file().into_iter().flat_map(|file| file.users().map(|(name, ..)| name)).chain(of_scram)
+    }
+
+    pub(super) fn has_file_user(&self, name: &str) -> bool {
+        self.password_file().is_some_and(|file| file.has(name))
+            || self.scram.as_ref().is_some_and(|file| file.has(name))
+    }
+
+    /// Asks the users of the cluster, and then the checks in order. The first that knows the client decides.
+    pub(super) async fn ask(
+        &self,
+        login: &LoginRequest,
+        (users, replica): (&Lookup, Option<&Replica>),
+        attempt: &mut LoginAttempt<'_>,
+    ) -> Result<(DecidedBy, ClientIdentity), (DecidedBy, ReasonCode)> {
+        // The user name beside a token means nothing.
+        let is_token =
+            self.config.jwt.is_some() && login.credentials.password.as_deref().is_some_and(jwt::is_token);
+        match if is_token { CheckResult::Unknown } else { users.ask(login, attempt).await } {
+            CheckResult::Accepted(identity) => return Ok((DecidedBy::Users, identity)),
+            CheckResult::Refused(reason) => return Err((DecidedBy::Users, reason)),
+            CheckResult::Unknown | CheckResult::Down => {}
+        }
+        let mut down = None;
+        for check in &self.checks {
+            match check.ask(login, replica, attempt).await {
+                CheckResult::Accepted(identity) => return Ok((check.by(), identity)),
+                CheckResult::Refused(reason) => return Err((check.by(), reason)),
+                CheckResult::Unknown => {}
+                CheckResult::Down => down = Some(check.by()),
+            }
+        }
+        // Its password may be right, and many clients give up for good if they are told otherwise.
+        if let Some(by) = down {
+            return Err((by, ReasonCode::ServerUnavailable));
+        }
+        let pretended = match self.password_file() {
+            Some(file) => file.pretend(login, attempt).await,
+            None => users.pretend(attempt).await,
+        };
+        pretended.map_err(|reason| (DecidedBy::Unknown, reason))?;
+        Err((DecidedBy::Unknown, ReasonCode::BadUserNameOrPassword))
+    }
+}
+
+impl Check {
+    /// Returns `None` without a configuration for the check, which the configuration refuses.
+    fn load(asked: IdentitySource, config: &Config) -> Result<Option<Self>, Vec<AuthFileError>> {
+        Ok(match asked {
+            IdentitySource::Jwt => match &config.jwt {
+                Some(jwt) => Some(Self::Jwt(Box::new(JwtCheck::load(jwt).map_err(|fault| vec![fault])?))),
+                None => None,
+            },
+            IdentitySource::PasswordFile => match &config.password_file {
+                Some(path) => Some(Self::PasswordFile(PasswordFile::load(password_file::SETTING, path)?)),
+                None => None,
+            },
+            IdentitySource::Http => config
+                .http
+                .as_ref()
+                .map(HttpCheck::load)
+                .transpose()
+                .map_err(|fault| vec![fault])?
+                .map(Box::new)
+                .map(Self::Http),
+        })
+    }
+
+    async fn ask(
+        &self,
+        login: &LoginRequest,
+        replica: Option<&Replica>,
+        attempt: &mut LoginAttempt<'_>,
+    ) -> CheckResult {
+        match self {
+            Self::Jwt(jwt) => jwt.ask(login, replica).await,
+            Self::PasswordFile(file) => file.ask(login, attempt).await,
+            Self::Http(http) => http.ask(login, attempt).await,
+        }
+    }
+
+    fn version(&self) -> Option<LoginFile> {
+        match self {
+            Self::Jwt(jwt) => jwt.version.clone(),
+            Self::PasswordFile(file) => Some(file.version(password_file::SETTING)),
+            Self::Http(_) => None,
+        }
+    }
+
+    fn by(&self) -> DecidedBy {
+        match self {
+            Self::Jwt(_) => DecidedBy::Jwt,
+            Self::PasswordFile(_) => DecidedBy::PasswordFile,
+            Self::Http(_) => DecidedBy::Http,
+        }
+    }
+}

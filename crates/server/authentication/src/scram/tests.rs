@@ -1,0 +1,120 @@
+//! The example of RFC 7677, and variations of it.
+
+use std::fs;
+use std::net::Ipv4Addr;
+
+use super::*;
+use quartet_metrics::authentication::AuthenticationMetrics;
+
+const FIRST: &str = "n,,n=user,r=rOprNGfwEbeRWgbNEkqO";
+const NONCE: &str = "%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0";
+const CHALLENGE: &str =
+    "r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096";
+const LAST: &str = "c=biws,r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,\
+                    p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ=";
+const SIGNATURE: &str = "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=";
+
+/// The user of the example, with the keys of its password and the example's salt.
+fn scram() -> (Arc<ScramFile>, Arc<Guard>) {
+    let salt = STANDARD.decode("W22ZaJ0SNY7soEsUEjb6gQ==").expect("base64");
+    let keys = ScramKeys::of_password("pencil", &salt);
+    let directory = tempfile::tempdir().expect("a directory");
+    let path = directory.path().join("passwords");
+    fs::write(&path, format!("user:{keys}\n")).expect("written");
+    (
+        Arc::new(ScramFile::load(&path).expect("a good file")),
+        Arc::new(Guard::new(AuthenticationMetrics::default())),
+    )
+}
+
+fn peer() -> ClientPeer {
+    ClientPeer { address: (Ipv4Addr::LOCALHOST, 1).into(), certificate: None }
+}
+
+/// A client that receives the nonce of the example.
+fn begin((file, guard): &(Arc<ScramFile>, Arc<Guard>), peer: ClientPeer) -> ScramExchange {
+    ScramExchange {
+        nonce: NONCE.to_owned(),
+        ..ScramExchange::new(Some(Arc::clone(file)), None, Arc::clone(guard), peer)
+    }
+}
+
+async fn say(proving: &mut ScramExchange, text: &str) -> Result<(bool, String), u8> {
+    let said = |data: Option<Bytes>| String::from_utf8(data.unwrap_or_default().to_vec()).expect("text");
+    match proving.step(Some(Bytes::copy_from_slice(text.as_bytes()))).await {
+        AuthenticationResult::Continue { data } => Ok((false, said(data))),
+        AuthenticationResult::Success { identity, data } => {
+            assert_eq!(identity.principal.0.as_str(), "user");
+            Ok((true, said(data)))
+        }
+        AuthenticationResult::Failure(reason) => Err(reason.value()),
+    }
+}
+
+#[tokio::test]
+async fn the_example_of_the_standard() {
+    let scram = scram();
+    let mut proving = begin(&scram, peer());
+    assert_eq!(say(&mut proving, FIRST).await, Ok((false, CHALLENGE.to_owned())));
+    assert_eq!(say(&mut proving, LAST).await, Ok((true, SIGNATURE.to_owned())));
+    // The proof is valid only once: each client gets its own nonce.
+    let mut again = ScramExchange::new(Some(Arc::clone(&scram.0)), None, Arc::clone(&scram.1), peer());
+    again.step(Some(FIRST.into())).await;
+    assert_eq!(again.step(Some(LAST.into())).await, AuthenticationResult::Failure(ReasonCode::NotAuthorized));
+}
+
+#[tokio::test]
+async fn variations_of_the_example_are_refused() {
+    let scram = scram();
+    for (last, code) in [
+        (LAST.replace("p=dH", "p=dI"), 0x86),
+        (LAST.replace("p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ=", "p="), 0x86),
+        (LAST.replace("$k0", "$k1"), 0x87),
+        (LAST.replace("biws", "eSws"), 0x87),
+        ("c=biws".to_owned(), 0x87),
+    ] {
+        let mut proving = begin(&scram, peer());
+        assert!(say(&mut proving, FIRST).await.is_ok());
+        assert_eq!(say(&mut proving, &last).await, Err(code), "{last}");
+    }
+    assert_eq!(say(&mut begin(&scram, peer()), LAST).await, Err(0x87));
+    let mut proving = begin(
+        &scram,
+        ClientPeer { certificate: Some(Utf8String::try_from("other").expect("text")), ..peer() },
+    );
+    assert!(say(&mut proving, FIRST).await.is_ok());
+    assert_eq!(say(&mut proving, LAST).await, Err(0x86), "its certificate names somebody else");
+}
+
+/// Unknown users receive a challenge like all others, always with the same salt.
+#[tokio::test]
+async fn unknown_users_look_like_known_ones() {
+    let scram = scram();
+    let first = FIRST.replace("n=user", "n=nobody");
+    let (_, challenge) = say(&mut begin(&scram, peer()), &first).await.expect("a challenge");
+    let mut proving = begin(&scram, peer());
+    assert_eq!(say(&mut proving, &first).await, Ok((false, challenge.clone())));
+    assert_eq!(challenge.len(), CHALLENGE.len());
+    assert_eq!(say(&mut proving, LAST).await, Err(0x86));
+}
+
+/// Wrong proofs count like wrong passwords.
+#[tokio::test]
+async fn guesses_are_held_off() {
+    let scram = scram();
+    for _ in 0..10 {
+        scram.1.was_wrong(peer().address.ip(), "user");
+    }
+    assert_eq!(say(&mut begin(&scram, peer()), FIRST).await, Err(0x9f));
+}
+
+#[test]
+fn keys_are_written_and_read() {
+    let keys = ScramKeys::make(b"pencil");
+    let text = keys.to_string();
+    let read = PasswordHash::read(&text).expect("keys");
+    assert!(read.is_of(b"pencil") && !read.is_of(b"pencils"));
+    for wrong in ["SCRAM-SHA-256$", "SCRAM-SHA-256$0:AAAA$AAAA:AAAA", &text[..text.len() - 4]] {
+        assert!(PasswordHash::read(wrong).is_err(), "{wrong}");
+    }
+}

@@ -1,0 +1,112 @@
+//! The secrets of the cluster's users, and their hashes in the registry.
+//!
+//! ```text
+//!   a generated secret      Digest: SHA-256. Nobody can guess it, so its check needs neither salt nor time
+//!   the same, for SCRAM     Text: "keys digest", the digest in base64
+//!   a password              Text: a hash as in a password file
+//! ```
+
+use aws_lc_rs::constant_time::verify_slices_are_equal;
+use aws_lc_rs::digest::{SHA256, digest};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use quartet_broker::SecretHash;
+use rand::RngExt as _;
+use rand::distr::Alphanumeric;
+
+use super::password_hash::PasswordHash;
+use super::scram_keys::ScramKeys;
+
+/// Letters and digits of a generated secret: 190 bits. Shells, URLs and spreadsheets leave them alone.
+const LENGTH: usize = 32;
+
+/// A new secret.
+#[must_use]
+pub fn generate() -> String {
+    rand::rng().sample_iter(Alphanumeric).take(LENGTH).map(char::from).collect()
+}
+
+/// Whether a secret from elsewhere is long enough to have 128 bits. Nobody can tell whether it is random.
+#[must_use]
+pub fn is_long_enough(secret: &str) -> bool {
+    let least = match secret {
+        _ if secret.bytes().all(|byte| byte.is_ascii_digit()) => 39,
+        _ if secret.bytes().all(|byte| byte.is_ascii_hexdigit() || byte == b'-') => 32,
+        _ => 22,
+    };
+    secret.len() >= least
+}
+
+pub(crate) fn sha256(bytes: &[u8]) -> [u8; 32] {
+    let hash = digest(&SHA256, bytes);
+    std::array::from_fn(|place| hash.as_ref()[place])
+}
+
+/// The hash of a generated secret.
+pub fn of_generated(secret: &str, scram: Option<&ScramKeys>) -> SecretHash {
+    let digest = sha256(secret.as_bytes());
+    match scram {
+        Some(keys) => SecretHash::Text(format!("{keys} {}", STANDARD.encode(digest)).into()),
+        None => SecretHash::Digest(digest),
+    }
+}
+
+/// Whether the password is this generated secret; `None` if the hash is that of a password.
+pub fn is_generated(hash: &SecretHash, password: &[u8]) -> Option<bool> {
+    let is = |digest: &[u8]| verify_slices_are_equal(digest, &sha256(password)).is_ok();
+    match hash {
+        SecretHash::Digest(digest) => Some(is(digest)),
+        SecretHash::Text(text) => {
+            Some(STANDARD.decode(text.split_once(' ')?.1).is_ok_and(|digest| is(&digest)))
+        }
+    }
+}
+
+/// The hash of a password, as in a password file.
+pub(super) fn of_password(hash: &SecretHash) -> Option<&str> {
+    match hash {
+        SecretHash::Text(text) if !text.contains(' ') => Some(text),
+        SecretHash::Text(_) | SecretHash::Digest(_) => None,
+    }
+}
+
+/// The SCRAM keys of a secret, if it has any.
+pub fn scram_keys(hash: &SecretHash) -> Option<ScramKeys> {
+    let SecretHash::Text(text) = hash else { return None };
+    match PasswordHash::read(text.split(' ').next()?) {
+        Ok(PasswordHash::Scram(keys)) => Some(keys),
+        _ => None,
+    }
+}
+
+/// Whether this is the hash of a secret or password. For a password that takes as long as hashing it.
+pub fn is_hash_of(hash: &SecretHash, given: &[u8]) -> bool {
+    is_generated(hash, given).or_else(|| Some(PasswordHash::read(of_password(hash)?).ok()?.is_of(given)))
+        == Some(true)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_generated_secret_is_checked_by_its_digest_with_or_without_scram() {
+        let secret = generate();
+        assert!(is_long_enough(&secret) && secret != generate());
+        let keys = ScramKeys::make(secret.as_bytes());
+        for scram in [None, Some(&keys)] {
+            let hash = of_generated(&secret, scram);
+            assert_eq!(is_generated(&hash, secret.as_bytes()), Some(true));
+            assert_eq!(is_generated(&hash, &secret.as_bytes()[1..]), Some(false));
+            assert_eq!((scram_keys(&hash).as_ref(), of_password(&hash)), (scram, None));
+        }
+        assert_eq!(is_generated(&SecretHash::Text(keys.to_string().into()), secret.as_bytes()), None);
+    }
+
+    #[test]
+    fn a_small_alphabet_needs_a_longer_secret() {
+        for (letter, least) in [("7", 39), ("a", 32), ("z", 22)] {
+            assert!(is_long_enough(&letter.repeat(least)) && !is_long_enough(&letter.repeat(least - 1)));
+        }
+    }
+}

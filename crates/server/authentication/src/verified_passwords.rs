@@ -1,0 +1,131 @@
+//! Remembers verified passwords, so that a client that reconnects does not cost another expensive hash.
+//!
+//! It keeps a salted digest of the password and of the stored hash, so a changed hash makes it useless. Such a digest is quick to guess
+//! from, so it stays in memory. Nodes tell each other theirs (`operation/admin/verified.rs`): a client that fails over is accepted at once.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+
+use aws_lc_rs::constant_time::verify_slices_are_equal;
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+use super::keyed_digest::{Digest, KeyedDigest};
+use quartet_metrics::CountGauge;
+
+/// The most passwords, of about 100 bytes each. Beyond it any other one is removed.
+const MOST: usize = 500_000;
+
+/// The most passwords that wait to be told. They come no faster than cores hash them, and are taken several times a second.
+const MOST_UNTOLD: usize = 65_536;
+
+/// Names a user with one of its hashes.
+type Key = [u8; 16];
+type Salt = [u8; 16];
+
+/// One verified password: key, salt and digest.
+pub type Verified = [u8; 64];
+
+#[derive(Default)]
+pub struct VerifiedPasswords {
+    digests: Mutex<BTreeMap<Key, (Salt, Digest)>>,
+    /// Verified here, and not told yet.
+    untold: Mutex<Vec<Verified>>,
+    pub has_untold: Notify,
+    count: CountGauge,
+}
+
+impl VerifiedPasswords {
+    pub(super) fn new(count: CountGauge) -> Self {
+        Self { count, ..Self::default() }
+    }
+
+    /// Whether this password was verified for this hash.
+    pub(super) fn knows(&self, user: &str, hash: &str, password: &[u8]) -> bool {
+        let kept = self.digests.lock().get(&key(user, hash)).copied();
+        kept.is_some_and(|(salt, kept)| {
+            verify_slices_are_equal(&kept, &digest(salt, user, hash, password)).is_ok()
+        })
+    }
+
+    pub(super) fn keep(&self, user: &str, hash: &str, password: &[u8]) {
+        let salt = rand::random();
+        let verified = join(&key(user, hash), &(salt, digest(salt, user, hash, password)));
+        self.learn(&[verified]);
+        let mut untold = self.untold.lock();
+        if untold.len() < MOST_UNTOLD {
+            untold.push(verified);
+        }
+        self.has_untold.notify_one();
+    }
+
+    /// Adds what another node has verified.
+    pub fn learn(&self, all: &[Verified]) {
+        let mut digests = self.digests.lock();
+        for verified in all {
+            let key = part(verified, 0);
+            if digests.insert(key, (part(verified, 16), part(verified, 32))).is_none() && digests.len() > MOST
+            {
+                // Keys are hashes, so the neighbour is any one.
+                let next = digests.range((Bound::Excluded(key), Bound::Unbounded)).chain(&*digests).next();
+                if let Some(next) = next.map(|(key, _)| *key) {
+                    digests.remove(&next);
+                }
+            }
+        }
+        self.count.set(digests.len() as u64);
+    }
+
+    pub fn take_untold(&self) -> Vec<Verified> {
+        std::mem::take(&mut self.untold.lock())
+    }
+
+    /// Up to `most` of all that it knows: the first, or those after `last`.
+    pub fn page(&self, last: Option<&Verified>, most: usize) -> Vec<Verified> {
+        let from = last.map_or(Bound::Unbounded, |last| Bound::Excluded(part::<16>(last, 0)));
+        self.digests
+            .lock()
+            .range((from, Bound::Unbounded))
+            .take(most)
+            .map(|(key, value)| join(key, value))
+            .collect()
+    }
+}
+
+fn key(user: &str, hash: &str) -> Key {
+    part(&KeyedDigest::with_key(&[]).of(&[user.as_bytes(), hash.as_bytes()]), 0)
+}
+
+fn digest(salt: Salt, user: &str, hash: &str, password: &[u8]) -> Digest {
+    KeyedDigest::with_key(&salt).of(&[user.as_bytes(), hash.as_bytes(), password])
+}
+
+fn join(key: &Key, (salt, digest): &(Salt, Digest)) -> Verified {
+    part(&[&key[..], salt, digest].concat(), 0)
+}
+
+fn part<const N: usize>(bytes: &[u8], from: usize) -> [u8; N] {
+    std::array::from_fn(|place| bytes[from + place])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn another_node_learns_a_password_for_its_user_and_hash_alone() {
+        let (here, there, later) =
+            (VerifiedPasswords::default(), VerifiedPasswords::default(), VerifiedPasswords::default());
+        here.keep("ann", "hash", b"secret");
+        here.keep("bob", "hash", b"other");
+        there.learn(&here.take_untold());
+        assert!(here.take_untold().is_empty() && there.take_untold().is_empty());
+        let first = there.page(None, 1);
+        later.learn(&first);
+        later.learn(&there.page(first.last(), 10));
+        for node in [there, later] {
+            assert!(node.knows("ann", "hash", b"secret") && node.knows("bob", "hash", b"other"));
+            assert!(!node.knows("ann", "hash", b"other") && !node.knows("ann", "new hash", b"secret"));
+        }
+    }
+}

@@ -1,0 +1,57 @@
+//! Accepts client sockets and starts a task for each.
+//!
+//! At the maximum number of connections it stops accepting until one ends; clients then wait in the system's backlog. When descriptors or
+//! memory run out, it pauses.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::connection_task;
+use crate::context::ClientContext;
+use quartet_edge::listener::tcp::TcpAcceptor;
+use quartet_edge::listener::{Network, OpenListener};
+use quartet_metrics::ProxyRefused;
+
+/// Pause after a failed accept: long enough for resources to be freed, short enough for waiting clients.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// Accepts until the future is dropped.
+pub async fn accept(mut acceptor: TcpAcceptor, entrance: Arc<OpenListener>, context: Arc<ClientContext>) {
+    let connections = &context.places.free;
+    acceptor.set_keepalive(context.limits.tcp_keepalive);
+    loop {
+        let permit = match Arc::clone(connections).try_acquire_owned() {
+            Ok(permit) => permit,
+            Err(_) => {
+                context.metrics.limit_reached("maximum_connections");
+                let freed = Arc::clone(connections).acquire_owned();
+                let Ok(permit) = context.kept_out.while_full(freed).await else { return };
+                permit
+            }
+        };
+        match acceptor.accept(&context.replica).await {
+            Ok((_, peer)) if !may_connect(entrance.listener.proxies.as_deref(), peer) => {
+                context.metrics.edge.proxy_refused(ProxyRefused::Untrusted);
+                tracing::debug!(%peer, "closed: the peer is not in the trusted_proxies of this listener");
+            }
+            Ok((socket, peer)) => {
+                // Small packets are sent at once.
+                if let Err(error) = socket.set_nodelay(true) {
+                    tracing::debug!("tcp_nodelay: {error}");
+                }
+                connection_task::spawn(&context, &entrance, socket, peer, permit, acceptor.backlog_empty_at);
+            }
+            Err(error) => {
+                context.metrics.accept_failures.inc();
+                tracing::warn!("accept: {error}; trying again in {PAUSE:?}");
+                tokio::time::sleep(PAUSE).await;
+            }
+        }
+    }
+}
+
+/// Whether this peer may connect: any, or only the trusted proxies if the listener has some.
+fn may_connect(proxies: Option<&[Network]>, peer: SocketAddr) -> bool {
+    proxies.is_none_or(|proxies| proxies.iter().any(|network| network.contains(peer.ip())))
+}

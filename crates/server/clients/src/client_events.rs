@@ -1,0 +1,222 @@
+//! Remembers how the last connections of clients ended, and what they were refused, for `quartet why`.
+//!
+//! The clients are in two generations. When the newer one is full, the older one is forgotten. A client has a few events at most, and
+//! repeated ones are counted, so one client cannot push out the others.
+
+use std::collections::HashMap;
+use std::hash::{BuildHasher, RandomState};
+use std::net::SocketAddr;
+use std::time::Instant;
+
+use quartet_connection::DisconnectReason;
+
+use crate::disconnects::RefusedRequest;
+use quartet_units::words::shortened;
+
+/// Bytes of one generation: some 15,000 clients.
+const GENERATION: usize = 4 << 20;
+
+/// Most events of one client. More would not be read.
+const EACH: usize = 8;
+
+/// Characters of an id, a name or a topic that are kept.
+const LONGEST: usize = 200;
+
+/// What the allocator and the table add for one client, in bytes.
+const OVERHEAD: usize = 96;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Happened {
+    /// The connection ended after its CONNACK.
+    Ended(DisconnectReason),
+    NotAccepted(DisconnectReason),
+    Refused(RefusedRequest),
+    /// QoS 0 messages were dropped, since it read too slowly. Each counts as one time.
+    FellBehind,
+}
+
+/// One thing that has happened to a client, once or several times.
+#[derive(Clone, Debug)]
+pub struct RememberedEvent {
+    pub happened: Happened,
+    pub topic: Option<Box<str>>,
+    pub user: Box<str>,
+    pub address: SocketAddr,
+    pub at: Instant,
+    pub times: u64,
+}
+
+impl RememberedEvent {
+    pub(crate) fn new(
+        happened: Happened,
+        topic: Option<&str>,
+        user: &str,
+        address: SocketAddr,
+        at: Instant,
+    ) -> Self {
+        let cut = |text| shortened(text, LONGEST);
+        Self { happened, topic: topic.map(cut), user: cut(user), address, at, times: 1 }
+    }
+
+    fn bytes(&self) -> usize {
+        size_of::<Self>() + self.user.len() + self.topic.as_ref().map_or(0, |topic| topic.len())
+    }
+}
+
+#[derive(Debug)]
+struct EventsOfClient {
+    client_id: Box<str>,
+    /// The oldest first.
+    client_events: Vec<RememberedEvent>,
+}
+
+impl EventsOfClient {
+    fn bytes(&self) -> usize {
+        OVERHEAD + self.client_id.len() + self.client_events.iter().map(RememberedEvent::bytes).sum::<usize>()
+    }
+
+    fn add(&mut self, mut new: RememberedEvent) {
+        // An answer has no topic. Its request may have been noted with one.
+        if new.topic.is_none()
+            && self.client_events.iter().any(|old| old.happened == new.happened && old.topic.is_some())
+        {
+            return;
+        }
+        let is_same = |old: &RememberedEvent| {
+            (old.happened, &old.topic, &old.user) == (new.happened, &new.topic, &new.user)
+        };
+        if let Some(same) = self.client_events.iter().position(is_same) {
+            new.times += self.client_events.remove(same).times;
+        } else if self.client_events.len() >= EACH {
+            // Many refused topics must not push out how a connection ended.
+            let refusal =
+                self.client_events.iter().position(|old| matches!(old.happened, Happened::Refused(_)));
+            self.client_events
+                .remove(refusal.filter(|_| matches!(new.happened, Happened::Refused(_))).unwrap_or(0));
+        }
+        self.client_events.reserve_exact(1);
+        self.client_events.push(new);
+    }
+}
+
+#[derive(Debug)]
+struct Generation {
+    /// The events of each client, by the hash of the whole client id.
+    clients: HashMap<u64, EventsOfClient>,
+    began: Instant,
+}
+
+/// The memory of one node.
+#[derive(Debug)]
+pub struct ClientEventMemory {
+    hasher: RandomState,
+    newer: Generation,
+    older: Generation,
+    /// The size of the newer generation, in bytes.
+    bytes: usize,
+}
+
+impl ClientEventMemory {
+    pub(crate) fn new(now: Instant) -> Self {
+        let empty = || Generation { clients: HashMap::new(), began: now };
+        Self { hasher: RandomState::new(), newer: empty(), older: empty(), bytes: 0 }
+    }
+
+    pub(crate) fn add(&mut self, client_id: &str, event: RememberedEvent) {
+        if self.bytes >= GENERATION {
+            let next = Generation { clients: HashMap::new(), began: event.at };
+            (self.older, self.bytes) = (std::mem::replace(&mut self.newer, next), 0);
+        }
+        let key = self.hasher.hash_one(client_id);
+        let known = self.newer.clients.remove(&key).inspect(|known| self.bytes -= known.bytes());
+        let known = known.or_else(|| self.older.clients.remove(&key));
+        let mut client = known.unwrap_or_else(|| EventsOfClient {
+            client_id: shortened(client_id, LONGEST),
+            client_events: Vec::new(),
+        });
+        client.add(event);
+        self.bytes += client.bytes();
+        self.newer.clients.insert(key, client);
+    }
+
+    /// No client is forgotten that had an event after this time.
+    pub fn since(&self) -> Instant {
+        self.older.began
+    }
+
+    pub fn of(&self, client_id: &str) -> &[RememberedEvent] {
+        let key = self.hasher.hash_one(client_id);
+        let client = self.newer.clients.get(&key).or_else(|| self.older.clients.get(&key));
+        client.map_or(&[], |client| &client.client_events)
+    }
+
+    /// The clients that had an event under this user name, the latest first.
+    pub fn clients_of(&self, user: &str) -> impl Iterator<Item = &str> {
+        let all = self.newer.clients.values().chain(self.older.clients.values());
+        let mut found = Vec::from_iter(all.filter_map(|client| {
+            Some((client.client_events.iter().rfind(|event| *event.user == *user)?.at, &*client.client_id))
+        }));
+        found.sort_unstable();
+        found.into_iter().rev().map(|(_, client_id)| client_id)
+    }
+
+    /// The refused messages of all other clients, each with its client id.
+    pub fn refused_messages(&self, except: &str) -> impl Iterator<Item = (&str, &RememberedEvent)> {
+        let except = self.hasher.hash_one(except);
+        let others =
+            self.newer.clients.iter().chain(&self.older.clients).filter(move |(key, _)| **key != except);
+        others
+            .flat_map(|(_, client)| client.client_events.iter().map(|event| (&*client.client_id, event)))
+            .filter(|(_, event)| matches!(event.happened, Happened::Refused(RefusedRequest::Message(_))))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use quartet_packet::ReasonCode;
+
+    use super::*;
+
+    const DENIED: Happened = Happened::Refused(RefusedRequest::Message(ReasonCode::NotAuthorized));
+    const LOST: Happened = Happened::Ended(DisconnectReason::PeerClosed);
+
+    fn event(happened: Happened, topic: Option<&str>, at: Instant) -> RememberedEvent {
+        RememberedEvent::new(happened, topic, "ann", ([127, 0, 0, 1], 1).into(), at)
+    }
+
+    #[test]
+    fn a_busy_client_pushes_out_neither_others_nor_its_own_ending() {
+        let now = Instant::now();
+        let mut memory = ClientEventMemory::new(now);
+        memory.add("quiet", event(LOST, None, now));
+        memory.add("busy", event(LOST, None, now));
+        for number in 0..100_000 {
+            for topic in [Some("same"), Some(&*number.to_string()), None] {
+                memory.add("busy", event(DENIED, topic, now));
+            }
+        }
+        let busy = memory.of("busy");
+        assert_eq!((memory.of("quiet").len(), busy.len(), busy[0].happened), (1, EACH, LOST));
+        assert_eq!(busy.iter().map(|event| event.times).max(), Some(100_000));
+        assert_eq!(
+            (memory.refused_messages("quiet").count(), memory.refused_messages("busy").count()),
+            (EACH - 1, 0)
+        );
+    }
+
+    #[test]
+    fn it_is_bounded_and_says_how_far_it_reaches() {
+        let (began, long) = (Instant::now(), "é".repeat(1000));
+        let mut memory = ClientEventMemory::new(began);
+        let at = |number| began + Duration::from_secs(number);
+        for number in 0..20_000 {
+            memory.add(&format!("{long}{number}"), event(DENIED, Some(&long), at(number)));
+        }
+        let all = memory.newer.clients.values().chain(memory.older.clients.values());
+        assert!(all.map(EventsOfClient::bytes).sum::<usize>() < 2 * GENERATION + 4096);
+        let first = (memory.since() - began).as_secs();
+        assert_eq!([first - 1, first].map(|number| memory.of(&format!("{long}{number}")).len()), [0, 1]);
+    }
+}

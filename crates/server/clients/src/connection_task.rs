@@ -1,0 +1,573 @@
+//! One client connection: its socket, and the loop that drives its [`Connection`].
+//!
+//! ```text
+//!   mailbox   ──► items ───┐                      ┌─► propose (permit taken before the read)
+//!   transport ──► buffer ──┼─► Connection::handle ┼─► QoS 0 routes
+//!   alarm     ─────────────┘                      └─► outgoing ──► one vectored write ──► transport
+//! ```
+//! The transport is plain TCP, or what the listener adds: PROXY header, TLS, WebSocket (`transport_setup.rs`).
+//!
+//! The order of waiting bounds memory. The socket is read only with a permit of the proposal window. No packet is taken from the
+//! mailbox while much output waits for the client, but the socket is still read. So a slow leader slows publishers down, and a slow
+//! subscriber affects only itself.
+
+mod authenticating;
+mod connecting;
+mod delivering;
+pub(crate) mod fetching;
+mod handshake_clock;
+mod log_lines;
+pub mod operator;
+mod reading;
+mod remembering;
+mod rights;
+mod send_window;
+mod stall;
+mod transport_setup;
+mod unanswered_connect;
+mod upgrading;
+mod uploading;
+mod writing;
+
+use std::collections::VecDeque;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::BytesMut;
+use futures::future::BoxFuture;
+use quartet_broker::{ConnectionCommand, ConnectionId, LogIndex, Message, PublishVerdict, SessionSlot};
+use quartet_connection::{Connection, Input, MAX_PIPELINED, Output, Reading, StopReason};
+use quartet_packet::{ReasonCode, Topic};
+use quartet_replica::ProposalPermit;
+use tokio::net::TcpStream;
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::Instant;
+
+use crate::context::ClientContext;
+use crate::disconnects::RefusedRequest;
+use crate::mailbox::{Mailbox, MailboxItem};
+use crate::reloadable::ReloadableConfig;
+use crate::topic_tree::TopicSampler;
+use crate::trace::packet_text;
+use authenticating::Authenticating;
+use connecting::PendingConnect;
+use fetching::Fetching;
+use handshake_clock::HandshakeClock;
+use operator::OperatorLogin;
+use quartet_edge::limits::connects::AddressSlot;
+use quartet_edge::limits::half_open::HalfOpenSocket;
+use quartet_edge::listener::{ClientPeer, Listener, OpenListener, Protocol};
+use quartet_edge::transport::{Plain, Transport};
+use quartet_edge::write_buffer::WriteBuffer;
+use quartet_metrics::{MessageDropped, ProtocolLabel};
+use reading::{ReadSource, SMALLEST_READ};
+use remembering::OpenSubscribes;
+use rights::Rights;
+use send_window::SendWindow;
+use stall::Stall;
+use unanswered_connect::UnansweredConnect;
+pub use unanswered_connect::disconnect;
+use uploading::Uploading;
+
+/// How long a closed socket is still read, and the data discarded. Unread data at the close makes the system reset the connection, and the
+/// client would lose the last packet, which holds the reason.
+const LINGER: Duration = Duration::from_secs(1);
+
+/// How long sending the last bytes may take. A client that has stopped reading does not receive the reason.
+const LAST_WRITE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Serves an accepted socket until it ends. `permit` counts it among the connections of the node. The client connected after the entry
+/// `arrived_after` was applied here.
+pub(crate) fn spawn(
+    context: &Arc<ClientContext>,
+    entrance: &Arc<OpenListener>,
+    socket: TcpStream,
+    address: SocketAddr,
+    permit: OwnedSemaphorePermit,
+    arrived_after: LogIndex,
+) {
+    let listener = &entrance.listener;
+    let mut task = Task::new(Arc::clone(context), Entrance::Listener(listener), address);
+    task.connection.set_arrived_after(arrived_after);
+    task.half_open = Some(context.half_open.enter(address.ip()));
+    let over = move |orphan: Option<UnansweredConnect>| {
+        drop(permit);
+        if let Some(orphan) = orphan {
+            // A stop of the node does not wait for this: the end of its boot ends the session too.
+            tokio::spawn(orphan.wait());
+        }
+    };
+    match &listener.protocol {
+        Protocol::Mqtt if listener.tls.is_none() && listener.proxies.is_none() => {
+            context.tasks.spawn(async move { over(task.run(Plain::new(socket)).await) });
+        }
+        Protocol::Mqtt | Protocol::WebSocket(_) => {
+            let entrance = Arc::clone(entrance);
+            context.tasks.spawn(async move { over(task.enter(socket, entrance).await) });
+        }
+    }
+}
+
+/// Where a connection comes in.
+enum Entrance<'a> {
+    Listener(&'a Listener),
+    Api(OperatorLogin),
+}
+
+/// The gauges that a connection is in.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum CountedAs {
+    Socket,
+    /// A socket, and a client that has its CONNACK.
+    Client,
+    Closed,
+}
+
+/// Everything of one connection except its socket.
+struct Task {
+    context: Arc<ClientContext>,
+    /// The configuration in force when the connection was accepted.
+    reloadable: Arc<ReloadableConfig>,
+    id: ConnectionId,
+    /// Address and certificate name of the client.
+    peer: ClientPeer,
+    anonymous: bool,
+    /// Present if the connection comes through the HTTP API.
+    operator: Option<Box<OperatorLogin>>,
+    connection: Connection,
+    mailbox: Arc<Mailbox>,
+    /// Taken from the mailbox and not processed yet.
+    items: VecDeque<MailboxItem>,
+    /// Messages of the first items that are being read from disk. The items wait for them.
+    fetching: Option<Fetching>,
+    /// The state of the client's authentication.
+    authenticating: Authenticating,
+    /// When the first check of its credentials began.
+    checked_since: std::time::Instant,
+    /// Bytes that were read and not processed yet.
+    buffer: BytesMut,
+    /// The place of the large packet that is being read, if any.
+    uploading: Uploading,
+    /// The largest packet that the client may send, in bytes.
+    largest_packet: u32,
+    /// The size of the next read in bytes.
+    read: usize,
+    outputs: Vec<Output>,
+    outgoing: WriteBuffer,
+    alarm: Option<Instant>,
+    /// Present while the socket takes less than is due.
+    stall: Option<Box<Stall>>,
+    /// The permit for proposals without a read: the end of the connection, and discarded messages.
+    end_permit: ProposalPermit,
+    /// The client's CONNECT, until CONNACK.
+    connecting: Option<Box<PendingConnect>>,
+    /// Present until CONNECT is read.
+    half_open: Option<HalfOpenSocket>,
+    /// The slot among the connections of this address, where these are limited.
+    place: Option<AddressSlot>,
+    counted: CountedAs,
+    /// The client's permissions by the ACL.
+    rights: Rights,
+    /// The protocol of the listener.
+    protocol: ProtocolLabel,
+    /// The session given by CONNACK, until it is released or taken over.
+    session: Option<SessionSlot>,
+    /// The topic of its will.
+    will_topic: Option<Topic>,
+    handshake_clock: HandshakeClock,
+    send_window: SendWindow,
+    topic_sampler: TopicSampler,
+    open_subscribes: OpenSubscribes,
+}
+
+/// A task that ends in any way, by a panic too, leaves nothing behind on this node and detaches its session.
+impl Drop for Task {
+    fn drop(&mut self) {
+        self.context.mailboxes.remove(self.id.serial);
+        self.mailbox.finish.end();
+        if let Some(session) = self.session.take() {
+            disconnect(&self.context, self.id, session);
+        }
+        self.closed();
+    }
+}
+
+impl Task {
+    /// In a box: each `async fn` that takes the task by value would keep room for a copy of it.
+    fn new(context: Arc<ClientContext>, entrance: Entrance<'_>, address: SocketAddr) -> Box<Self> {
+        let id = context.next_id();
+        let reloadable = context.reloadable();
+        let (config, protocol, anonymous, operator) = match entrance {
+            Entrance::Listener(listener) => {
+                (reloadable.connection(listener), listener.protocol.label(), listener.anonymous, None)
+            }
+            Entrance::Api(login) => {
+                (&reloadable.operator_connection, ProtocolLabel::WebSocket, false, Some(Box::new(login)))
+            }
+        };
+        let config = context.cluster_overrides.of(&context.replica, config);
+        let largest_packet = config.maximum_packet_size;
+        let mailbox = Arc::new(Mailbox::new(&config));
+        context.mailboxes.insert(id.serial, Arc::clone(&mailbox));
+        context.metrics.opened(protocol);
+        let mut outputs = Vec::new();
+        let now = context.instant(Instant::now());
+        let assigned =
+            operator.as_ref().map_or_else(|| context.assigned_client_id(), |login| login.client_id.clone());
+        let connection = Connection::new(id, assigned, config, now, &mut outputs);
+        let end_permit = context.replica.permit_for_end();
+        let rights = Rights::new(&context.replica, operator.as_ref().is_some_and(|login| login.reads_only));
+        let mut task = Self {
+            context,
+            reloadable,
+            id,
+            peer: ClientPeer { address, certificate: None },
+            anonymous,
+            operator,
+            connection,
+            mailbox,
+            items: VecDeque::new(),
+            fetching: None,
+            authenticating: Authenticating::default(),
+            checked_since: std::time::Instant::now(),
+            buffer: BytesMut::new(),
+            uploading: Uploading::default(),
+            largest_packet,
+            read: SMALLEST_READ,
+            outputs,
+            outgoing: WriteBuffer::default(),
+            alarm: None,
+            stall: None,
+            end_permit,
+            connecting: None,
+            half_open: None,
+            place: None,
+            counted: CountedAs::Socket,
+            rights,
+            protocol,
+            session: None,
+            will_topic: None,
+            handshake_clock: HandshakeClock::default(),
+            send_window: SendWindow::default(),
+            topic_sampler: TopicSampler::default(),
+            open_subscribes: OpenSubscribes::default(),
+        };
+        task.carry_out(None);
+        Box::new(task)
+    }
+
+    /// Runs until the socket is closed. Returns the connection if the answer to its CONNECT is still to come.
+    async fn run(mut self: Box<Self>, mut transport: impl Transport) -> Option<UnansweredConnect> {
+        let mut permit: Option<BoxFuture<'static, ProposalPermit>> = None;
+        let sleep = tokio::time::sleep_until(Instant::now());
+        tokio::pin!(sleep);
+        let mut has_skipped_mailbox = false;
+        loop {
+            self.handle_items(&mut transport);
+            self.write(&mut transport);
+            let backed_up = self.outgoing.is_backed_up();
+            self.connection.set_backed_up(backed_up);
+            if backed_up {
+                self.handle_urgent_items();
+            } else if std::mem::take(&mut has_skipped_mailbox) {
+                self.mailbox.wake();
+            }
+            if self.connection.is_awaited() && permit.is_none() {
+                permit = self.finish_input(&mut transport);
+            }
+            if self.connection.disconnect_reason().is_some() {
+                break;
+            }
+            self.follow_upload(&transport);
+            let reading = self.connection.reading();
+            let fetching = self.fetching.is_some();
+            if !backed_up && !fetching && !self.items.is_empty() {
+                tokio::task::yield_now().await;
+                continue;
+            }
+            if reading == Reading::Buffered && permit.is_none() {
+                match self.permit() {
+                    Ok(permit) => {
+                        self.give(&mut transport, permit);
+                        tokio::task::yield_now().await;
+                        continue;
+                    }
+                    Err(waiting) => permit = Some(waiting),
+                }
+            }
+            let reads = match reading {
+                Reading::Open => permit.is_none() && !self.uploading.waits(),
+                Reading::Ahead => self.buffer.len() < MAX_PIPELINED && !self.connection.has_left(),
+                Reading::Buffered | Reading::Paused | Reading::Closed => false,
+            };
+            self.spare_memory();
+            let deadline = self.deadline();
+            if let Some(deadline) = deadline
+                && sleep.deadline() != deadline
+            {
+                sleep.as_mut().reset(deadline);
+            }
+            tokio::select! {
+                () = self.mailbox.arrived(), if backed_up || !fetching => has_skipped_mailbox = backed_up,
+                found = fetching::wait(&mut self.fetching), if fetching => self.found(found),
+                answer = authenticating::wait(&mut self.authenticating) => self.authenticated(answer),
+                way = connecting::wait(&mut self.connecting) => self.admitted(&mut transport, way),
+                () = self.mailbox.finish.requested(), if !self.connection.is_awaited() => self.connection.set_awaited(true),
+                // Always polled: a permit that is granted and not taken would be missing for all others.
+                taken = wait(&mut permit), if permit.is_some() => {
+                    permit = None;
+                    match reading {
+                        Reading::Buffered => self.give(&mut transport, taken),
+                        Reading::Open => {
+                            self.read(&mut transport, taken, ReadSource::Runtime);
+                        }
+                        Reading::Ahead | Reading::Paused | Reading::Closed => drop(taken),
+                    }
+                }
+                evicted = uploading::wait(&mut self.uploading), if self.uploading.is_large() => {
+                    if evicted {
+                        self.input(Input::Stop(StopReason::SlowUpload));
+                    }
+                }
+                () = transport.readable(), if reads => match reading {
+                    Reading::Ahead => self.look_ahead(&mut transport),
+                    Reading::Open => match self.permit() {
+                        Ok(permit) => {
+                            self.read(&mut transport, permit, ReadSource::Runtime);
+                        }
+                        Err(waiting) => permit = Some(waiting),
+                    },
+                    Reading::Buffered | Reading::Paused | Reading::Closed => {}
+                },
+                () = evicted(&self.half_open), if self.half_open.is_some() => {
+                    // The CONNECT may lie in the socket or wait for a permit. Such a socket is not closed.
+                    if permit.is_none() && self.drain(&mut transport) && self.half_open.is_some() {
+                        self.input(Input::Stop(StopReason::HalfOpen));
+                    }
+                }
+                () = transport.writable(), if !self.outgoing.is_closed() && transport.has_due(&self.outgoing) => {}
+                () = &mut sleep, if deadline.is_some() => {
+                    let drained = permit.is_none() && self.drain(&mut transport);
+                    self.wake(&transport, drained);
+                }
+            }
+        }
+        if self.connection.is_over() {
+            self.mailbox.finish.end();
+        }
+        Box::pin(self.send_last_bytes(transport)).await;
+        self.closed();
+        if self.connection.is_over() { None } else { Some(UnansweredConnect { task: self }) }
+    }
+
+    /// Counts and logs the end of the socket, once.
+    fn closed(&mut self) {
+        match std::mem::replace(&mut self.counted, CountedAs::Closed) {
+            CountedAs::Socket => {}
+            CountedAs::Client => self.context.metrics.client_gone(),
+            CountedAs::Closed => return,
+        }
+        self.place = None;
+        self.context.metrics.closed(self.protocol, self.connection.disconnect_reason());
+        self.context.kept_out.ended(self.connection.disconnect_reason());
+        self.trace(|| {
+            let why = self.connection.disconnect_reason().map_or_else(
+                || "its task was dropped".to_owned(),
+                |disconnect_reason| disconnect_reason.to_string(),
+            );
+            format!("· connection {} ended: {why}", self.id.serial)
+        });
+        self.log_ended();
+        self.remember_end();
+    }
+
+    /// Handles an input that can only propose the end of the connection and discarded messages.
+    fn input(&mut self, input: Input<'_>) {
+        let now = self.context.instant(Instant::now());
+        self.connection.handle(now, input, &mut self.outputs);
+        self.carry_out(None);
+    }
+
+    fn carry_out(&mut self, mut permit: Option<&mut ProposalPermit>) {
+        let mut outputs = std::mem::take(&mut self.outputs);
+        if self.context.replica.has_events() {
+            self.add_event_fields(&mut outputs);
+        }
+        let mut verdict = None;
+        for output in outputs.drain(..) {
+            match output {
+                Output::Propose(command) => {
+                    verdict = self.propose(command, permit.as_deref_mut()).or(verdict)
+                }
+                Output::Route { session, message } => self.route(session, message, permit.as_deref_mut()),
+                Output::Authenticate(step) => verdict = self.authenticate(step),
+                Output::Identify(credentials) => verdict = self.identify(credentials),
+                Output::Write(bytes) => self.outgoing.push(bytes),
+                Output::WakeAt(instant) => self.alarm = Some(self.context.at(instant)),
+                Output::Dropped(dropped) => {
+                    self.context.metrics.dropped(dropped.into());
+                    self.trace(|| packet_text::of_dropped(dropped));
+                    if let Some(refused) = RefusedRequest::of_dropped(dropped) {
+                        self.report_refused(refused, None);
+                    }
+                }
+                Output::SystemDenied => self.log_system_denied(),
+                Output::FiltersUnread => {
+                    self.context.metrics.limit_reached("filters_in_a_packet");
+                    self.report_refused(RefusedRequest::Filters(ReasonCode::QuotaExceeded), None);
+                }
+                Output::Slowed => self.context.metrics.limit_reached("publishes_per_second"),
+                // The loop asks the connection.
+                Output::Close(_) => {}
+            }
+        }
+        self.outputs = outputs;
+        if self.connection.client_id().is_some() {
+            self.half_open = None;
+        }
+        self.context.metrics.traffic.add(self.id.serial, self.connection.take_traffic());
+        self.context.replica.report_faults(self.id, &self.connection.take_faults());
+        self.count_client();
+        if let Some(verdict) = verdict {
+            self.input(verdict);
+        }
+    }
+
+    /// Adds to CONNECT and DISCONNECT what only their events need.
+    fn add_event_fields(&self, outputs: &mut [Output]) {
+        for output in outputs {
+            match output {
+                Output::Propose(ConnectionCommand::Connect(connect)) => {
+                    connect.address = self.peer.address.to_string().try_into().ok().map(Box::new)
+                }
+                Output::Propose(ConnectionCommand::Disconnect(disconnect)) => {
+                    disconnect.reason = self
+                        .connection
+                        .disconnect_reason()
+                        .and_then(|disconnect_reason| disconnect_reason.name().try_into().ok())
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// Routes a QoS 0 message beside the log, or through the log where it has to follow another message that is there.
+    fn route(&mut self, session: SessionSlot, message: Message, permit: Option<&mut ProposalPermit>) {
+        self.trace(|| packet_text::of_qos0(&message));
+        if !self.may_publish(&message) {
+            return self.context.metrics.dropped(MessageDropped::NotAuthorized);
+        }
+        self.count_topic(&message);
+        // For a client that has closed, perhaps long ago, the log decides whether the message still counts.
+        let behind = self.connection.has_left() || self.connection.has_qos0_in_log();
+        let logged = match behind {
+            true => Some(message),
+            false => self.context.qos0.publish(session, (self.id.serial, &self.mailbox), message),
+        };
+        if let Some(message) = logged {
+            let command = self.connection.through_log(session, message);
+            self.propose(command, permit);
+        }
+    }
+
+    fn count_topic(&mut self, message: &Message) {
+        if let Some(sample) = self.topic_sampler.next() {
+            self.context.topics.lock().add(message.topic.as_str(), &message.payload, sample);
+        }
+    }
+
+    /// Reports an event to operators who trace this client.
+    fn trace(&self, text: impl FnOnce() -> String) {
+        self.context.traces.tell(self.connection.client_id(), text);
+    }
+
+    /// Counts a client that has received its CONNACK, or has gone.
+    fn count_client(&mut self) {
+        match (self.counted, self.connection.client_id().filter(|_| self.connection.is_connected())) {
+            (CountedAs::Socket, Some(client_id)) => {
+                self.counted = CountedAs::Client;
+                self.mailbox
+                    .client
+                    .get_or_init(|| (client_id.clone(), self.peer.address, std::time::Instant::now()));
+                self.context.metrics.client_accepted();
+            }
+            (CountedAs::Client, None) => {
+                self.counted = CountedAs::Socket;
+                self.context.metrics.client_gone();
+            }
+            _ => {}
+        }
+    }
+
+    /// Explains to the operator why a dashboard stays empty. It is a warning, so that the log's limit for repeated lines applies.
+    fn log_system_denied(&self) {
+        self.context.metrics.system_denied.inc();
+        tracing::warn!(
+            client_id = self.connection.client_id().map_or("", |id| id.as_str()),
+            "refused a subscription under $SYS: its listener does not allow it"
+        );
+    }
+
+    /// For a CONNECT that is not proposed now, returns the input that says why.
+    fn propose(
+        &mut self,
+        mut command: ConnectionCommand,
+        permit: Option<&mut ProposalPermit>,
+    ) -> Option<Input<'static>> {
+        if let Some(login) = &self.operator {
+            operator::restrict(&mut command, login.reads_only);
+        }
+        if let ConnectionCommand::Connect(connect) = command {
+            return self.connect(connect, permit);
+        }
+        // Before the verdict, which removes the payload.
+        self.trace(|| packet_text::of_command(&command));
+        if let ConnectionCommand::Publish(publish) = &mut command {
+            self.judge(publish);
+            // A QoS 0 message without RETAIN was counted when it was routed.
+            if publish.verdict == PublishVerdict::Admit
+                && (publish.packet_id.is_some() || publish.message.retain)
+            {
+                self.count_topic(&publish.message);
+            }
+        }
+        self.remember_command(&command);
+        if let ConnectionCommand::Subscribe(subscribe) = &mut command {
+            self.judge_workers(subscribe);
+        }
+        let permit = match (&command, permit) {
+            (ConnectionCommand::Disconnect(_), _) => {
+                self.session = None;
+                None
+            }
+            (ConnectionCommand::Subscribe(subscribe), _)
+                if self.context.panics_at.get() == Some(&subscribe.packet_id) =>
+            {
+                panic!("a test asks for it")
+            }
+            (_, permit) => permit,
+        };
+        self.handshake_clock.sent(&command, &self.context.metrics.handshakes);
+        let permit = permit.unwrap_or(&mut self.end_permit);
+        match self.send_window.is_awaited(&command) {
+            true => self.context.replica.propose_with_will(permit, &command, self.will_topic.as_ref()),
+            false => self.context.replica.propose_unawaited(permit, &command),
+        }
+        None
+    }
+}
+
+async fn evicted(half_open: &Option<HalfOpenSocket>) {
+    match half_open {
+        Some(half_open) => half_open.evicted().await,
+        None => std::future::pending().await,
+    }
+}
+
+async fn wait(permit: &mut Option<BoxFuture<'static, ProposalPermit>>) -> ProposalPermit {
+    match permit {
+        Some(permit) => permit.await,
+        None => std::future::pending().await,
+    }
+}

@@ -1,0 +1,313 @@
+//! Takes a CONNECT from the read to its proposal, with everything that it may have to wait for.
+//!
+//! ```text
+//!   read ─► admitted now? ─► session owned? ─────────────────► proposed ─► CONNACK
+//!            │ no             │ by another connection: wait        │ superseded by another CONNECT, and a retry is harmless:
+//!            ▼                ▼ until all its input is proposed    ▼ proposed again
+//!          held for a while, then closed without an answer (`connection/disconnect_reason.rs`)
+//! ```
+//! Nearly every CONNECT passes at once. Data that the client sends in the meantime is read ahead, and a close is noticed.
+//! `connection/presence.rs` says when it may still take over a session.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use quartet_broker::{Broker, Capability, CloseReason, Connect, ConnectionCommand, ConnectionId, Withdrawal};
+use quartet_connection::{CONNECT_PATIENCE, ConnectRefusal, Connection, DisconnectReason, Input};
+use quartet_packet::Utf8String;
+use quartet_replica::{ProposalPermit, Serving};
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::Instant;
+
+use super::Task;
+use super::send_window::SendWindow;
+use crate::context::ClientContext;
+use crate::finish::RecentConnection;
+use crate::trace::packet_text;
+use quartet_edge::limits::connects::AddressSlot;
+use quartet_edge::transport::Transport;
+use quartet_metrics::limits_reached;
+
+/// Pause between two checks whether a held CONNECT may pass.
+const AGAIN: Duration = Duration::from_millis(100);
+
+/// How long a CONNECT waits for the input of an earlier connection: far longer than a healthy node takes, and shorter than the time-outs of
+/// clients.
+const FINISH_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A CONNECT until its CONNACK.
+pub(super) struct PendingConnect {
+    connect: Connect,
+    /// The previous connection of the client on this node.
+    before: Option<RecentConnection>,
+    /// What the CONNECT waits for; `None` once it is proposed.
+    waiting: Option<BoxFuture<'static, Result<ConnectPermit, ConnectRefusal>>>,
+}
+
+/// Everything that a proposal of the CONNECT needs.
+pub(super) struct ConnectPermit {
+    permit: ProposalPermit,
+    place: Option<AddressSlot>,
+}
+
+/// Waits until the CONNECT may be proposed.
+pub(super) async fn wait(
+    connecting: &mut Option<Box<PendingConnect>>,
+) -> Result<ConnectPermit, ConnectRefusal> {
+    match connecting.as_mut().and_then(|connecting| connecting.waiting.as_mut()) {
+        Some(waiting) => {
+            let way = waiting.await;
+            if let Some(connecting) = connecting {
+                connecting.waiting = None;
+            }
+            way
+        }
+        None => std::future::pending().await,
+    }
+}
+
+impl ClientContext {
+    /// Why a CONNECT cannot be accepted now, if so. A client that resumes its session is let in above the memory mark: it empties a queue.
+    pub(super) fn refusal(&self, client_id: &Utf8String, clean_start: bool) -> Option<ConnectRefusal> {
+        let resumes = || !clean_start && self.replica.has_lasting_session(client_id);
+        match (self.serves(), self.memory.refuses_connects()) {
+            (false, _) => Some(ConnectRefusal::NotServing),
+            (true, true) if !resumes() => Some(ConnectRefusal::Memory),
+            (true, _) => None,
+        }
+    }
+
+    /// Waits until this client could be accepted again, for at most [`CONNECT_PATIENCE`].
+    pub(super) async fn wait_until_accepting(&self, client_id: &Utf8String) -> Result<(), ConnectRefusal> {
+        let until = Instant::now() + CONNECT_PATIENCE;
+        while let Some(refusal) = self.refusal(client_id, false) {
+            if Instant::now() >= until {
+                return Err(refusal);
+            }
+            tokio::time::sleep(AGAIN).await;
+        }
+        Ok(())
+    }
+
+    /// Why the registry refuses a CONNECT. The log decides; this only saves it the entry.
+    fn withdrawal(&self, Connect { client_id, principal, login, .. }: &Connect) -> Option<Withdrawal> {
+        let refusal = |broker: &Broker| {
+            broker.registry().refusal(client_id.as_str(), principal.0.as_str(), *login, broker.date())
+        };
+        self.serves().then(|| self.replica.read(refusal)).flatten()
+    }
+
+    /// Reserves a place among the held CONNECTs; `None` if there are too many, or if other nodes can serve at once.
+    pub(super) fn hold(&self) -> Option<OwnedSemaphorePermit> {
+        if matches!(*self.replica.serving().borrow(), Serving::Sick(_))
+            || self.replica.stands_by() && !self.serves()
+        {
+            return None;
+        }
+        let place = Arc::clone(&self.held).try_acquire_owned().ok();
+        if place.is_none() {
+            self.metrics.limit_reached("held_connects");
+        }
+        place
+    }
+
+    fn admit(
+        &self,
+        client_id: &Utf8String,
+        clean_start: bool,
+        address: IpAddr,
+    ) -> Result<Option<AddressSlot>, ConnectRefusal> {
+        match self.refusal(client_id, clean_start) {
+            Some(refusal) => Err(refusal),
+            None => self.connect_limiter.admit(client_id.as_bytes(), address, std::time::Instant::now()),
+        }
+    }
+
+    /// Waits until the input of other connections with this client id is proposed.
+    async fn finish_others(&self, client_id: &Utf8String, before: Option<RecentConnection>) {
+        let all = async {
+            let here = before.as_ref().map(|seen| seen.serial);
+            if let Some(seen) = before {
+                seen.finish.request().await;
+                self.replica.wait_for_turns(seen.serial, 0).await;
+            }
+            // A later CONNECT of the client may be applied during the wait.
+            let mut finished = None;
+            while let Some(owner) = self.replica.owner_of(client_id).filter(|owner| finished != Some(*owner))
+            {
+                if Some(owner.origin()) != self.origin() {
+                    self.replica.finish_connection(owner).await;
+                } else if let Some(finish) =
+                    self.mailboxes.finish(owner.serial).filter(|_| here != Some(owner.serial))
+                {
+                    finish.request().await;
+                }
+                if Some(owner.origin()) == self.origin() {
+                    self.replica.wait_for_turns(owner.serial, 0).await;
+                }
+                finished = Some(owner);
+            }
+        };
+        tokio::time::timeout(FINISH_TIMEOUT, all).await.ok();
+    }
+}
+
+impl Task {
+    /// Proposes a CONNECT, or returns the input that says why not.
+    pub(super) fn connect(
+        &mut self,
+        mut connect: Connect,
+        permit: Option<&mut ProposalPermit>,
+    ) -> Option<Input<'static>> {
+        // A ban of addresses must not lock operators out of the console.
+        connect.login.address = self.operator.is_none().then(|| self.peer.address.ip().to_canonical());
+        self.mailbox
+            .lacks_login
+            .store(!Capability::Registry.is_in(self.context.replica.cluster_version()), Ordering::Relaxed);
+        if let Some(why) = self.context.withdrawal(&connect) {
+            return Some(Input::Closed(CloseReason::Withdrawn(why)));
+        }
+        self.rights.know(&connect);
+        self.check_will(&connect);
+        self.will_topic = connect.will.as_ref().map(|will| will.message.topic.detach());
+        self.send_window =
+            SendWindow::new(connect.receive_maximum.min(self.context.replica.maximum_inflight()));
+        let seen = RecentConnection { serial: self.id.serial, finish: Arc::clone(&self.mailbox.finish) };
+        let before = self.context.recent.see(connect.client_id.as_bytes(), seen);
+        let admitted = self.context.admit(&connect.client_id, connect.clean_start, self.peer.address.ip());
+        let place = match admitted {
+            Ok(place) => Some(place),
+            Err(refusal) => match self.context.hold() {
+                Some(held) => {
+                    if let Some(limit) = limits_reached::limit(DisconnectReason::Refused(refusal)) {
+                        self.context.metrics.limit_reached(limit);
+                    }
+                    let waiting = self.way(&connect, before.clone(), Err(held));
+                    return self.keep(connect, before, Some(waiting));
+                }
+                None => return Some(Input::ConnectRefused(refusal)),
+            },
+        };
+        let alone = before.as_ref().is_none_or(|seen| seen.finish.is_over())
+            && self.context.replica.owner_of(&connect.client_id).is_none();
+        match (alone, permit) {
+            (true, Some(permit)) => {
+                self.place = place.flatten();
+                self.keep(connect, before, None);
+                self.propose_connect(permit);
+                None
+            }
+            (_, _) => {
+                let waiting = self.way(&connect, before.clone(), Ok(place.flatten()));
+                self.keep(connect, before, Some(waiting))
+            }
+        }
+    }
+
+    fn keep(
+        &mut self,
+        connect: Connect,
+        before: Option<RecentConnection>,
+        waiting: Option<BoxFuture<'static, Result<ConnectPermit, ConnectRefusal>>>,
+    ) -> Option<Input<'static>> {
+        let verdict = waiting.is_some().then_some(Input::ConnectDeferred);
+        self.connecting = Some(Box::new(PendingConnect { connect, before, waiting }));
+        verdict
+    }
+
+    /// Waits for admission (if the CONNECT is held), for the input of other connections, and for a permit.
+    fn way(
+        &self,
+        connect: &Connect,
+        before: Option<RecentConnection>,
+        admitted: Result<Option<AddressSlot>, OwnedSemaphorePermit>,
+    ) -> BoxFuture<'static, Result<ConnectPermit, ConnectRefusal>> {
+        let (context, address) = (Arc::clone(&self.context), self.peer.address.ip());
+        let (client_id, clean_start) = (connect.client_id.clone(), connect.clean_start);
+        let will = connect.will.as_ref().map_or(0, |will| will.message.payload.len());
+        Box::pin(async move {
+            let place = match admitted {
+                Ok(place) => place,
+                Err(_held) => {
+                    let until = Instant::now() + CONNECT_PATIENCE;
+                    loop {
+                        tokio::time::sleep(AGAIN).await;
+                        match context.admit(&client_id, clean_start, address) {
+                            Ok(place) => break place,
+                            Err(refusal) if Instant::now() >= until => return Err(refusal),
+                            Err(_) => {}
+                        }
+                    }
+                }
+            };
+            context.finish_others(&client_id, before).await;
+            let permit = context.replica.permit(Connection::permit_size(will)).await;
+            Ok(ConnectPermit { permit, place })
+        })
+    }
+
+    /// Proposes a CONNECT that has waited, or refuses it if it waited too long.
+    pub(super) fn admitted(
+        &mut self,
+        transport: &mut impl Transport,
+        way: Result<ConnectPermit, ConnectRefusal>,
+    ) {
+        let ConnectPermit { mut permit, place } = match way {
+            Ok(way) => way,
+            Err(refusal) => return self.input(Input::ConnectRefused(refusal)),
+        };
+        self.place = place.or(self.place.take());
+        let applied = self.context.replica.applied();
+        if self.has_left(transport) {
+            return self.input(Input::PeerClosed);
+        }
+        let Some(connecting) = &mut self.connecting else { return };
+        if !self.context.serves() {
+            // The node has just stopped serving.
+            return self.input(Input::ConnectRefused(ConnectRefusal::NotServing));
+        }
+        let (client_id, replica) = (connecting.connect.client_id.clone(), &self.context.replica);
+        if !self
+            .connection
+            .renew_connect(&mut connecting.connect, applied, || replica.has_lasting_session(&client_id))
+        {
+            return self.input(Input::Closed(CloseReason::Superseded));
+        }
+        self.input(Input::ConnectProposed);
+        self.propose_connect(&mut permit);
+    }
+
+    fn propose_connect(&mut self, permit: &mut ProposalPermit) {
+        let Some(connecting) = &mut self.connecting else { return };
+        if let Some(origin) = self.context.origin() {
+            self.id = ConnectionId { node: origin.node, boot: origin.boot, serial: self.id.serial };
+            self.connection.set_id(self.id);
+        }
+        let PendingConnect { connect, before, .. } = &mut **connecting;
+        connect.connection = self.id;
+        if let Some(seen) = before.as_ref().filter(|seen| seen.serial < self.id.serial) {
+            connect.read_at = connect.read_at.max(seen.finish.connected_at());
+        }
+        let command = ConnectionCommand::Connect(connect.clone());
+        // A takeover publishes the will of the old connection, which is most likely the same.
+        let will =
+            self.will_topic.as_ref().filter(|_| self.context.replica.owner_of(&connect.client_id).is_some());
+        self.handshake_clock.sent(&command, &self.context.metrics.handshakes);
+        self.trace(|| packet_text::of_command(&command));
+        self.context.replica.propose_with_will(permit, &command, will);
+    }
+
+    /// Returns whether a CONNECT that was superseded waits for another try.
+    pub(super) fn tries_again(&mut self) -> bool {
+        let Some(mut connecting) = self.connecting.take() else { return false };
+        if !self.connection.tries_connect_again(!self.buffer.is_empty()) {
+            return false;
+        }
+        connecting.waiting = Some(self.way(&connecting.connect, connecting.before.clone(), Ok(None)));
+        self.connecting = Some(connecting);
+        true
+    }
+}

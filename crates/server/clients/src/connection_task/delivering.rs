@@ -1,0 +1,112 @@
+//! Handles the items of the mailbox: packets for the client, and the end of the connection.
+
+use quartet_broker::{Cleared, CloseReason, ServerPacket};
+use quartet_connection::{Input, MonotonicTime, Reading, StopReason};
+use tokio::time::Instant;
+
+use super::{CountedAs, LAST_WRITE_TIMEOUT, Task};
+use crate::mailbox::MailboxItem;
+use crate::trace::packet_text;
+use quartet_edge::transport::Transport;
+
+impl Task {
+    pub(super) fn handle_items(&mut self, transport: &mut impl Transport) {
+        if self.items.is_empty() {
+            // As in the mailbox, the ring begins at its first place again.
+            self.items.clear();
+            self.mailbox.take(&mut self.items);
+        }
+        if self.items.is_empty() {
+            return self.connection.set_caught_up();
+        }
+        let now = self.context.instant(Instant::now());
+        while self.connection.disconnect_reason().is_none() && !self.outgoing.is_backed_up() && !self.fetch()
+        {
+            let Some(item) = self.items.pop_front() else { break };
+            if let MailboxItem::Packet { packet: ServerPacket::ConnAck { .. }, .. } = &item
+                && self.connection.reading() == Reading::Ahead
+            {
+                self.connecting = None;
+                if self.has_left(transport) {
+                    self.input(Input::PeerClosed);
+                }
+            }
+            self.open(now, item);
+        }
+        self.connection.flush(&mut self.outputs);
+        self.carry_out(None);
+    }
+
+    /// Handles what must not wait behind the packets of a slow client.
+    pub(super) fn handle_urgent_items(&mut self) {
+        let (mut routed, mut is_ending) = self.mailbox.take_urgent();
+        self.items.retain(|item| {
+            is_ending |= item.is_end();
+            routed += usize::from(item.is_routed());
+            !item.is_routed()
+        });
+        for _ in 0..routed {
+            self.input(Input::Delivered { packet: ServerPacket::Routed, message: None });
+        }
+        if is_ending && let Some(stall) = &mut self.stall {
+            stall.ends_at.get_or_insert_with(|| Instant::now() + LAST_WRITE_TIMEOUT);
+        }
+    }
+
+    /// Ends the connection without the packets that wait before its end. Its session keeps those at QoS 1 and 2.
+    pub(super) fn skip_to_end(&mut self) {
+        let taken =
+            self.items.iter().position(MailboxItem::is_end).and_then(|index| self.items.remove(index));
+        if let Some(end) = taken.or_else(|| self.mailbox.take_end()) {
+            self.open(self.context.instant(Instant::now()), end);
+        }
+    }
+
+    pub(super) fn open(&mut self, now: MonotonicTime, item: MailboxItem) {
+        match item {
+            MailboxItem::Packet { packet, message } => {
+                if let ServerPacket::ConnAck { session, .. } = &packet {
+                    self.session = Some(*session);
+                }
+                self.send_window.sent(&packet);
+                let message = match message.map(|message| self.let_out(&packet, message)).transpose() {
+                    Ok(message) => message,
+                    Err(by) => {
+                        self.follow_cluster_version();
+                        return self.input(Input::Withheld(packet, by));
+                    }
+                };
+                self.count_denied(&packet);
+                self.report_answer(&packet);
+                self.handshake_clock.answered(&packet, &self.context.metrics.handshakes);
+                self.trace(|| packet_text::of_packet(&packet, message.as_ref().map(Cleared::message)));
+                self.connection.deliver(now, packet, message, &mut self.outputs);
+                if !self.outputs.is_empty() || self.counted != CountedAs::Client {
+                    self.carry_out(None);
+                }
+            }
+            // `fetch` adds the message before this item is processed.
+            MailboxItem::Stored { packet, .. } => self.input(Input::Delivered { packet, message: None }),
+            MailboxItem::Close(CloseReason::Superseded) if self.tries_again() => {}
+            MailboxItem::Close(reason) => {
+                self.session = None;
+                self.count_closed(reason);
+                if let (CloseReason::SessionTakenOver, Some(id)) = (reason, self.connection.client_id()) {
+                    self.context.connect_limiter.taken_over(id.as_bytes(), std::time::Instant::now());
+                }
+                self.input(Input::Closed(reason));
+            }
+            MailboxItem::Stop(stop) => {
+                if stop == StopReason::BootEnded {
+                    self.session = None;
+                }
+                match self.context.reloadable().server_reference.clone() {
+                    Some(reference) if stop == StopReason::ServerStopping => {
+                        self.input(Input::UseAnother(&reference))
+                    }
+                    Some(_) | None => self.input(Input::Stop(stop)),
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,245 @@
+//! Reads the socket, always with a permit for what the bytes may propose. Before CONNACK it only reads ahead, to notice that the client has
+//! closed and to keep what it sent before.
+
+use bytes::BytesMut;
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use quartet_broker::{Capability, LogIndex};
+use quartet_connection::{Connection, Input, MAX_PIPELINED, Reading};
+use quartet_replica::{ProposalPermit, Replica};
+use tokio::time::Instant;
+
+use super::Task;
+use crate::mailbox::FIRST_CAPACITY;
+use quartet_edge::transport::{ReadOutcome, Transport};
+
+/// Bytes of the first read, and of the reads of quiet clients. An idle connection keeps no buffer.
+pub(super) const SMALLEST_READ: usize = 4 << 10;
+
+/// Bytes of a read after full ones: what a busy client gets in one turn.
+pub(super) const LARGEST_READ: usize = 32 << 10;
+
+/// The size of a WebSocket ping with its header (RFC 6455 section 5.5). Anything larger is a part of a message.
+const LARGEST_CONTROL_FRAME: usize = 131;
+
+/// The most reads in one call. They fill the buffer, unless the frames carry no MQTT.
+const LOOKS: usize = 64;
+
+/// A client is not read while so many bytes of its commands wait for their turn. It would fill the window of all clients.
+const AWAITING_TURN: usize = 256 << 10;
+
+/// Which state of the socket a read sees.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ReadSource {
+    /// The state that the async runtime knows, which may be slightly out of date.
+    Runtime,
+    /// The current state in the operating system.
+    System,
+}
+
+impl Task {
+    /// A permit for what the next bytes may propose: at once, or the wait for it.
+    pub(super) fn permit(&self) -> Result<ProposalPermit, BoxFuture<'static, ProposalPermit>> {
+        let bytes = match self.connection.reading() {
+            Reading::Buffered => Connection::permit_size(self.buffer.len()),
+            Reading::Open | Reading::Ahead | Reading::Paused | Reading::Closed => {
+                Connection::permit_size(self.buffer.len() + self.read)
+            }
+        };
+        let (replica, serial) = (self.context.replica.clone(), self.id.serial);
+        let is_connected = self.connection.is_connected();
+        let take = async move |replica: &Replica| {
+            match is_connected {
+                true => replica.wait_for_turns(serial, AWAITING_TURN).await,
+                // A CONNECT reads the state.
+                false => replica.wait_while_crowded().await,
+            }
+            replica.permit(bytes).await
+        };
+        if let Some(permit) = take(&replica).now_or_never() {
+            return Ok(permit);
+        }
+        self.context.metrics.room_waits.inc();
+        Err(Box::pin(async move { take(&replica).await }))
+    }
+
+    /// Reads once and handles the bytes. Returns whether anything arrived, including the close.
+    pub(super) fn read(
+        &mut self,
+        transport: &mut impl Transport,
+        mut permit: ProposalPermit,
+        when: ReadSource,
+    ) -> bool {
+        // Taken before the read: a CONNECT that was superseded while it lay in the socket must carry an old index (invariant 8).
+        let applied = self.context.replica.applied();
+        let had = self.buffer.len();
+        match self.read_once(transport, self.read, when) {
+            ReadOutcome::Nothing => return false,
+            ReadOutcome::Closed => self.input(Input::PeerClosed),
+            // No MQTT data yet. WebSocket pings may come from a proxy, so they do not show that the client is alive.
+            ReadOutcome::Bytes(count) if self.buffer.len() == had => {
+                if count > LARGEST_CONTROL_FRAME {
+                    self.input(Input::Arriving { bytes: count });
+                }
+            }
+            // The client has closed after its CONNECT. It was connected when it arrived, and may be connected elsewhere by now.
+            ReadOutcome::Bytes(_) if !self.connection.is_connected() && self.peer_has_closed(transport) => {
+                self.connection.set_left();
+                self.give_bytes(applied, &mut permit);
+            }
+            ReadOutcome::Bytes(_) => {
+                self.log_unexpected_tls();
+                self.give_bytes(applied, &mut permit);
+            }
+        }
+        true
+    }
+
+    /// Another connection waits for this client's input: reads and proposes all that is in the socket, then answers. Returns the wait for a
+    /// permit if none is free.
+    pub(super) fn finish_input(
+        &mut self,
+        transport: &mut impl Transport,
+    ) -> Option<BoxFuture<'static, ProposalPermit>> {
+        for _ in 0..LOOKS {
+            let is_open = self.connection.reading() == Reading::Open && !self.uploading.waits();
+            if self.connection.disconnect_reason().is_some() || !is_open {
+                return None;
+            }
+            let permit = match self.permit() {
+                Ok(permit) => permit,
+                Err(waiting) => return Some(waiting),
+            };
+            if !self.read(transport, permit, ReadSource::System) {
+                self.connection.set_awaited(false);
+                self.mailbox.finish.complete();
+                return None;
+            }
+        }
+        None
+    }
+
+    /// Handles bytes that were read earlier.
+    pub(super) fn give(&mut self, transport: &mut impl Transport, mut permit: ProposalPermit) {
+        // The CONNECT of a client that has just authenticated may be proposed here.
+        if !self.connection.is_connected() && self.has_left(transport) {
+            return self.input(Input::PeerClosed);
+        }
+        let applied = self.context.replica.applied();
+        self.give_bytes(applied, &mut permit);
+    }
+
+    fn give_bytes(&mut self, applied: LogIndex, permit: &mut ProposalPermit) {
+        let now = self.context.instant(Instant::now());
+        self.topic_sampler.set_time(now);
+        self.connection.set_short_of_disk(self.context.disk.cluster_is_short());
+        self.follow_cluster_version();
+        self.connection.set_slowed(self.context.memory.slows_publishers());
+        let input = Input::Bytes { buffer: &mut self.buffer, applied };
+        self.connection.handle(now, input, &mut self.outputs);
+        if self.connection.take_acknowledged()
+            && let Some(stall) = &mut self.stall
+        {
+            stall.progress(Instant::now());
+        }
+        self.carry_out(Some(permit));
+    }
+
+    /// Tells the connection what the cluster can do. An upgrade changes that while clients are connected.
+    pub(super) fn follow_cluster_version(&mut self) {
+        let cluster_version = self.context.replica.cluster_version();
+        self.connection.set_collects(Capability::Collectors.is_in(cluster_version));
+        self.connection.set_replicates_grants(Capability::Grants.is_in(cluster_version));
+    }
+
+    /// Reads at most `most` bytes.
+    fn read_once(&mut self, transport: &mut impl Transport, most: usize, when: ReadSource) -> ReadOutcome {
+        let arrived = match when {
+            ReadSource::Runtime => transport.read(&mut self.buffer, most),
+            ReadSource::System => transport.read_now(&mut self.buffer, most),
+        };
+        let ReadOutcome::Bytes(count) = arrived else { return arrived };
+        self.count_read(count);
+        if count == self.read {
+            self.read = (self.read * 2).min(LARGEST_READ);
+        } else if count < self.read / 4 {
+            self.read = (self.read / 2).max(SMALLEST_READ);
+        }
+        arrived
+    }
+
+    fn count_read(&self, count: usize) {
+        self.context.metrics.bytes_read.inc_by(u64::try_from(count).unwrap_or(u64::MAX));
+    }
+
+    /// Frees the buffers of a quiet connection. A busy one has grown them, and would have to do so again and again.
+    pub(super) fn spare_memory(&mut self) {
+        if self.buffer.is_empty() && self.read == SMALLEST_READ {
+            self.buffer = BytesMut::new();
+        }
+        if self.outputs.capacity() <= FIRST_CAPACITY {
+            self.outputs.shrink_to_fit();
+        }
+        if self.items.capacity() <= FIRST_CAPACITY {
+            self.items.shrink_to_fit();
+        }
+    }
+
+    /// Reads ahead of CONNACK, to notice a close. The data does not count yet (invariant 8).
+    pub(super) fn look_ahead(&mut self, transport: &mut impl Transport) {
+        for _ in 0..LOOKS {
+            let left = MAX_PIPELINED.saturating_sub(self.buffer.len());
+            if left == 0 {
+                return;
+            }
+            match self.read_once(transport, self.read.min(left), ReadSource::Runtime) {
+                ReadOutcome::Nothing => return,
+                ReadOutcome::Closed if self.buffer.is_empty() => return self.input(Input::PeerClosed),
+                // What the client sent before it closed counts after CONNACK.
+                ReadOutcome::Closed => return self.connection.set_left(),
+                ReadOutcome::Bytes(_) => {}
+            }
+        }
+    }
+
+    /// Whether the client has closed, with no data left to handle.
+    pub(super) fn has_left(&mut self, transport: &mut impl Transport) -> bool {
+        if self.peer_has_closed(transport) {
+            self.connection.set_left();
+        }
+        self.connection.has_left() && self.buffer.is_empty()
+    }
+
+    /// Whether the client has closed, as the system knows it now. Reads ahead like [`look_ahead`](Self::look_ahead), since the close
+    /// follows the data.
+    pub(super) fn peer_has_closed(&mut self, transport: &mut impl Transport) -> bool {
+        // With more data than may be read ahead, only the runtime can tell.
+        let heard = transport.has_heard_close();
+        for _ in 0..LOOKS {
+            let left = MAX_PIPELINED.saturating_sub(self.buffer.len());
+            if heard || left == 0 {
+                break;
+            }
+            match transport.read_now(&mut self.buffer, SMALLEST_READ.min(left)) {
+                ReadOutcome::Closed => return true,
+                ReadOutcome::Nothing => return false,
+                ReadOutcome::Bytes(count) => self.count_read(count),
+            }
+        }
+        heard
+    }
+
+    /// Whether the socket has no unread data. Reads what is there, if that is allowed now.
+    pub(super) fn drain(&mut self, transport: &mut impl Transport) -> bool {
+        if self.uploading.waits() || self.connection.reading() != Reading::Open {
+            return false;
+        }
+        match self.permit() {
+            Ok(permit) => {
+                self.read(transport, permit, ReadSource::Runtime);
+                true
+            }
+            Err(_) => false,
+        }
+    }
+}

@@ -1,0 +1,183 @@
+//! Prepares an accepted socket for MQTT: the steps that a listener requires, in the order of the bytes on the wire.
+//!
+//! ```text
+//!   accepted ─► PROXY header ─► TLS handshake ─► WebSocket upgrade ─► MQTT
+//!               └────────── each if the listener requires it ──────┘
+//! ```
+//! Until CONNECT the socket is half-open: all steps share the time-out for CONNECT, which counts from the accept, and the oldest sockets
+//! are closed when there are too many. There is no separate limit for handshakes: attackers could fill it and shut out all others. Plain
+//! MQTT skips this file.
+
+use std::sync::Arc;
+
+use tokio::net::TcpStream;
+use tokio::time::{Instant, sleep_until, timeout};
+
+use super::unanswered_connect::UnansweredConnect;
+use super::{LINGER, Task, evicted};
+use quartet_edge::listener::{Listener, ListenerTls, OpenListener, Protocol, proxy_header};
+use quartet_edge::tls::{SerialId, TlsIdentity};
+use quartet_edge::transport::{HandshakeError, Plain, Stream, TlsSocket, WebSocket};
+use quartet_metrics::{ProxyRefused, TlsHandshakeFailure, TlsHandshakeKind};
+
+/// The first bytes of a TLS connection: a handshake record, and its version.
+const HANDSHAKE: [u8; 2] = [0x16, 3];
+
+/// Why a step before CONNECT was interrupted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Interrupted {
+    Stopping,
+    /// The time-out for CONNECT has passed.
+    Timeout,
+    /// There are too many half-open sockets.
+    CrowdedOut,
+}
+
+impl Task {
+    /// Performs each step that the listener requires, then MQTT until the socket is closed. Steps are boxed, so that their memory ends
+    /// with them.
+    pub(super) async fn enter(
+        mut self: Box<Self>,
+        mut socket: TcpStream,
+        entrance: Arc<OpenListener>,
+    ) -> Option<UnansweredConnect> {
+        let listener = &entrance.listener;
+        if listener.proxies.is_some() && !Box::pin(self.read_proxy_header(&mut socket)).await {
+            return None;
+        }
+        match (&entrance.identity, &listener.tls) {
+            (Some(identity), Some(secured)) => {
+                let tls = Box::pin(self.tls_handshake(socket, identity, secured)).await?;
+                self.speak(tls, listener).await
+            }
+            _ => self.speak(socket, listener).await,
+        }
+    }
+
+    async fn speak(
+        mut self: Box<Self>,
+        mut stream: impl Stream,
+        listener: &Listener,
+    ) -> Option<UnansweredConnect> {
+        // Boxed, so that a connection takes only the memory of its own transport.
+        match &listener.protocol {
+            Protocol::Mqtt => Box::pin(self.run(Plain::new(stream))).await,
+            Protocol::WebSocket(door) => {
+                if !Box::pin(self.upgrade(&mut stream, door, listener)).await {
+                    return None;
+                }
+                let most = self.reloadable.connection(listener).maximum_packet_size;
+                Box::pin(self.run(WebSocket::new(stream, most))).await
+            }
+        }
+    }
+
+    /// Logs a client that speaks TLS to a listener without it. Otherwise it would look like a malformed CONNECT.
+    pub(super) fn log_unexpected_tls(&self) {
+        if self.connection.client_id().is_none() && self.buffer.starts_with(&HANDSHAKE) {
+            tracing::warn!(
+                client = %self.peer.address,
+                "a client speaks TLS to a listener without it; write tls = true under that [[listener]], or let the client \
+                 connect to one that has it"
+            );
+        }
+    }
+
+    /// Runs one step before CONNECT.
+    pub(super) async fn before_connect<T>(
+        &mut self,
+        step: impl Future<Output = T>,
+    ) -> Result<T, Interrupted> {
+        let deadline = self.alarm.unwrap_or_else(Instant::now);
+        tokio::select! {
+            biased;
+            done = step => Ok(done),
+            // Before CONNECT the mailbox can only hold the stop of the node.
+            () = self.mailbox.arrived() => Err(Interrupted::Stopping),
+            () = sleep_until(deadline) => Err(Interrupted::Timeout),
+            () = evicted(&self.half_open), if self.half_open.is_some() => Err(Interrupted::CrowdedOut),
+        }
+    }
+
+    /// Reads the PROXY header and returns whether it is valid. From then on, limits and logs use the address of the client.
+    async fn read_proxy_header(&mut self, socket: &mut TcpStream) -> bool {
+        let proxy = self.peer.address;
+        let why = match self.before_connect(proxy_header::read(socket)).await {
+            Ok(Ok(client)) => {
+                if let Some(client) = client {
+                    self.peer.address = client;
+                    // The old slot is released first: the socket must not count twice and push another one out.
+                    self.half_open = None;
+                    self.half_open = Some(self.context.half_open.enter(client.ip()));
+                }
+                return true;
+            }
+            Ok(Err(error)) => {
+                tracing::debug!(%proxy, "closed: {error}");
+                ProxyRefused::from(&error)
+            }
+            Err(Interrupted::Timeout) => ProxyRefused::Timeout,
+            Err(Interrupted::Stopping | Interrupted::CrowdedOut) => return false,
+        };
+        self.context.metrics.edge.proxy_refused(why);
+        false
+    }
+
+    /// Performs the TLS handshake. Takes the client's name from its certificate if the listener wants it.
+    async fn tls_handshake(
+        &mut self,
+        socket: TcpStream,
+        identity: &Arc<TlsIdentity>,
+        secured: &ListenerTls,
+    ) -> Option<TlsSocket> {
+        let client = self.peer.address;
+        let mut tls = match TlsSocket::new(socket, identity.server()) {
+            Ok(tls) => tls,
+            Err(error) => {
+                tracing::error!(%client, "no tls: {error}");
+                return None;
+            }
+        };
+        let failed = match self.before_connect(tls.handshake()).await {
+            Ok(Ok(())) => {
+                let kind = if tls.is_resumed() { TlsHandshakeKind::Resumed } else { TlsHandshakeKind::Full };
+                self.context.metrics.edge.secured(kind);
+                if identity.can_revoke() {
+                    self.mailbox
+                        .proofs
+                        .note_certificates(identity, tls.chain().iter().filter_map(SerialId::of).collect());
+                }
+                // Otherwise the credentials identify the client, and the certificate is only checked.
+                let (Some(wanted), Some(certificate)) = (secured.identity, tls.certificate()) else {
+                    return Some(tls);
+                };
+                match wanted.of(certificate) {
+                    Ok(name) => {
+                        self.peer.certificate = Some(name);
+                        return Some(tls);
+                    }
+                    Err(error) => {
+                        identity.log_nameless(client, wanted, error, certificate);
+                        TlsHandshakeFailure::Nameless
+                    }
+                }
+            }
+            Ok(Err(error)) => {
+                match &error {
+                    HandshakeError::Socket(_) => identity.log_broken_off(client, false, tls.clues()),
+                    HandshakeError::Tls(error) => identity.log_refusal(client, error, tls.clues()),
+                }
+                TlsHandshakeFailure::from(&error)
+            }
+            Err(Interrupted::Timeout) => {
+                identity.log_broken_off(client, true, tls.clues());
+                TlsHandshakeFailure::Timeout
+            }
+            Err(Interrupted::Stopping | Interrupted::CrowdedOut) => return None,
+        };
+        self.context.metrics.edge.handshake_failed(failed);
+        // Gives the client time to receive the alert with the reason.
+        timeout(LINGER, tls.leave()).await.ok();
+        None
+    }
+}

@@ -1,0 +1,87 @@
+//! Reserves memory for a large packet before the rest of it is read (`edge/limits/uploads.rs`).
+
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use quartet_packet::announced_size;
+
+use super::Task;
+use super::reading::LARGEST_READ;
+use quartet_edge::limits::uploads::{SMALL, Upload};
+use quartet_edge::transport::Transport;
+
+/// The state of the packet that is being read.
+#[derive(Default)]
+pub(super) enum Uploading {
+    /// The packet is small, or there is none.
+    #[default]
+    Small,
+    /// The packet waits for memory, and the socket is not read.
+    Waits(BoxFuture<'static, Upload>),
+    /// The packet's memory is reserved.
+    Flows(Upload),
+}
+
+impl Uploading {
+    /// Whether the socket must not be read.
+    pub(super) fn waits(&self) -> bool {
+        matches!(self, Self::Waits(_))
+    }
+
+    pub(super) fn is_large(&self) -> bool {
+        !matches!(self, Self::Small)
+    }
+}
+
+/// Waits until the memory is reserved, or taken away again; returns whether it was taken away.
+pub(super) async fn wait(uploading: &mut Uploading) -> bool {
+    match uploading {
+        Uploading::Small => std::future::pending().await,
+        Uploading::Waits(place) => {
+            let upload = place.await;
+            *uploading = Uploading::Flows(upload);
+            false
+        }
+        Uploading::Flows(upload) => {
+            upload.evicted().await;
+            true
+        }
+    }
+}
+
+impl Task {
+    /// Updates the reservation from what was read of the next packet.
+    pub(super) fn follow_upload(&mut self, transport: &impl Transport) {
+        let framed = transport.unfinished();
+        let here = self.buffer.len() + framed;
+        let size = match announced_size(&self.buffer) {
+            Some(size) if size > self.buffer.len() => size,
+            // The length of the packet is in a frame that is not complete.
+            _ if framed > SMALL => self.largest_packet(),
+            _ => 0,
+        };
+        if size <= SMALL {
+            if self.uploading.is_large() {
+                self.uploading = Uploading::Small;
+            }
+            return;
+        }
+        match &self.uploading {
+            Uploading::Small => {
+                let place = Arc::clone(&self.context.memory.uploads).enter(size);
+                self.uploading = Uploading::Waits(Box::pin(place));
+            }
+            Uploading::Waits(_) => {}
+            Uploading::Flows(upload) => {
+                upload.has(here);
+                // In one step instead of by doubling. Pages are only used once data arrives.
+                // The last read also needs room for what follows the packet.
+                self.buffer.reserve(size.saturating_sub(here) + LARGEST_READ);
+            }
+        }
+    }
+
+    fn largest_packet(&self) -> usize {
+        usize::try_from(self.largest_packet).unwrap_or(usize::MAX)
+    }
+}

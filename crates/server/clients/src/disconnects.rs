@@ -1,0 +1,275 @@
+//! Log lines for clients that are refused or disconnected, and for requests of connected clients that are refused.
+//!
+//! ```text
+//!   warning   refused, or disconnected for an error: somebody has to act
+//!   info      closed without DISCONNECT, taken over, disconnected by the node or an operator
+//!   debug     DISCONNECT; a socket that closes without a CONNECT, as of health checks and balancers
+//! ```
+//! Each line says which client, why, and what to do. `groups.rs` limits their number.
+
+mod advice;
+mod groups;
+
+use std::hash::{BuildHasher as _, RandomState};
+use std::net::SocketAddr;
+use std::sync::LazyLock;
+use std::time::Instant;
+
+use parking_lot::Mutex;
+use quartet_broker::{CloseReason, ServerPacket};
+use quartet_connection::{ConnectRefusal, DisconnectReason, DropReason, Error, StopReason};
+use quartet_packet::{ReasonCode, Utf8String, Version};
+
+use advice::advice;
+use groups::{LogDecision, LogGroups, WHILE};
+
+/// Characters of an id or a name that a line shows: a client may choose one of 65,535 bytes.
+const SHOWN: usize = 100;
+
+/// The groups of logged disconnects. They are global to the process, like the log.
+static LOGGED: LazyLock<(Mutex<LogGroups<Reason>>, RandomState)> =
+    LazyLock::new(|| (Mutex::new(LogGroups::new()), RandomState::new()));
+
+/// The client in the fields of a line.
+pub(crate) struct LoggedClient<'a> {
+    pub(crate) serial: u64,
+    pub(crate) address: SocketAddr,
+    /// Known from CONNECT on.
+    pub(crate) client_id: Option<&'a Utf8String>,
+    /// The user name as sent in CONNECT.
+    pub(crate) user_name: Option<&'a Utf8String>,
+    /// Known from CONNECT on.
+    pub(crate) version: Option<Version>,
+}
+
+/// A refused request of a connected client. The client may not look at the answer, or receive none.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum RefusedRequest {
+    /// Some filters of a SUBSCRIBE.
+    Filters(ReasonCode),
+    /// The client's will, if the ACL still denies it when it is due.
+    Will,
+    /// A message that it published.
+    Message(ReasonCode),
+    /// A message for the client that is larger than its maximum packet size.
+    TooLarge,
+}
+
+/// Lines are grouped by this.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+enum Reason {
+    Complaint(ReasonCode),
+    PeerClosed,
+    Broken(ReasonCode),
+    Closed(CloseReason),
+    Refused(ConnectRefusal),
+    Stopped(StopReason),
+    Connected(RefusedRequest),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Level {
+    Info,
+    Warning,
+}
+
+/// Logs the end of a connection. `accepted`: the client had its CONNACK. `disconnect_reason` is `None` if the task was dropped.
+pub(crate) fn log_ended(
+    client: &LoggedClient<'_>,
+    accepted: bool,
+    disconnect_reason: Option<DisconnectReason>,
+) {
+    let LoggedClient { serial, address, client_id, .. } = client;
+    let told = disconnect_reason.and_then(|disconnect_reason| {
+        Some((disconnect_reason, classify(disconnect_reason, client_id.is_some())?))
+    });
+    let Some((disconnect_reason, (reason, level))) = told else {
+        tracing::debug!(
+            serial,
+            client = %address,
+            client_id = shown(*client_id),
+            accepted,
+            "connection ended: {}",
+            disconnect_reason.map_or_else(|| "its task was dropped".to_owned(), |disconnect_reason| disconnect_reason.to_string()),
+        );
+        return;
+    };
+    let what = if accepted { "connection ended" } else { "client refused" };
+    let what = if reason == Reason::PeerClosed { "client gone" } else { what };
+    line(client, reason, level, || format!("{what}: {}", with_advice(disconnect_reason)));
+}
+
+/// Why a connection has ended, and what to do.
+pub fn with_advice(disconnect_reason: DisconnectReason) -> String {
+    advice(disconnect_reason)
+        .map_or_else(|| disconnect_reason.to_string(), |advice| format!("{disconnect_reason}; {advice}"))
+}
+
+/// Logs a refused request of a connected client.
+pub(crate) fn log_refused(refused: RefusedRequest, client: &LoggedClient<'_>) {
+    line(client, Reason::Connected(refused), Level::Warning, || refused.text());
+}
+
+impl RefusedRequest {
+    pub(crate) fn of(packet: &ServerPacket) -> Option<Self> {
+        match packet {
+            ServerPacket::PubAck(_, reason) | ServerPacket::PubRec(_, reason) if reason.is_error() => {
+                Some(Self::Message(*reason))
+            }
+            ServerPacket::SubAck(_, reasons) => {
+                reasons.iter().find(|reason| reason.is_error()).map(|reason| Self::Filters(*reason))
+            }
+            _ => None,
+        }
+    }
+
+    /// The refusal behind a message that is dropped without an answer.
+    pub(crate) fn of_dropped(dropped: DropReason) -> Option<Self> {
+        Some(match dropped {
+            DropReason::DollarTopic => Self::Message(ReasonCode::TopicNameInvalid),
+            DropReason::PayloadFormat => Self::Message(ReasonCode::PayloadFormatInvalid),
+            DropReason::PropertiesTooLarge => Self::Message(ReasonCode::QuotaExceeded),
+            DropReason::TooLargeForClient => Self::TooLarge,
+            _ => return None,
+        })
+    }
+
+    fn text(self) -> String {
+        let (what, code) = match self {
+            Self::Filters(code) => ("subscription refused", code),
+            Self::Message(code) => ("message refused", code),
+            Self::Will => ("its will is going to be dropped", ReasonCode::NotAuthorized),
+            Self::TooLarge => {
+                return "message not delivered: it is larger than the maximum packet size that the client announced"
+                    .to_owned();
+            }
+        };
+        let advice = match code {
+            ReasonCode::NotAuthorized => "allow the topic in the ACL; ",
+            ReasonCode::QuotaExceeded => "`quartet settings` shows the limits; ",
+            _ => "",
+        };
+        let value = code.value();
+        format!("{what}: {code:?} ({value:#04x}); {advice}`quartet trace` shows what the client sends")
+    }
+}
+
+/// Writes the line, unless there are too many of its group. The last one stands for those that are left out.
+fn line(client: &LoggedClient<'_>, reason: Reason, level: Level, why: impl FnOnce() -> String) {
+    let LoggedClient { address, client_id, user_name, version, .. } = client;
+    let who = match client_id {
+        Some(id) => LOGGED.1.hash_one(id.as_bytes()),
+        None => LOGGED.1.hash_one(address.ip()),
+    };
+    match LOGGED.0.lock().meets(Instant::now(), reason, who) {
+        LogDecision::TraceLine { again } => {
+            let (client_id, user, version) = (shown(*client_id), shown(*user_name), version.map_or("", name));
+            let why = why();
+            match level {
+                Level::Info => tracing::info!(client_id, user, client = %address, version, again, "{why}"),
+                Level::Warning => tracing::warn!(client_id, user, client = %address, version, again, "{why}"),
+            }
+        }
+        LogDecision::Nothing => {}
+        // Outside the runtime the process is about to end.
+        LogDecision::Later => {
+            if let Ok(runtime) = tokio::runtime::Handle::try_current() {
+                let why = why();
+                runtime.spawn(async move {
+                    tokio::time::sleep(WHILE).await;
+                    let clients = LOGGED.0.lock().together(Instant::now(), reason);
+                    match level {
+                        Level::Info => {
+                            tracing::info!(clients, "this happened to more clients within a minute: {why}")
+                        }
+                        Level::Warning => {
+                            tracing::warn!(clients, "this happened to more clients within a minute: {why}")
+                        }
+                    }
+                });
+            }
+        }
+    }
+}
+
+/// The log group and level of a disconnect reason; `None` if nothing is wrong.
+fn classify(disconnect_reason: DisconnectReason, has_connected: bool) -> Option<(Reason, Level)> {
+    Some(match disconnect_reason {
+        // The client reports an error in what it received.
+        DisconnectReason::Disconnected(reason) if reason.is_error() => {
+            (Reason::Complaint(reason), Level::Info)
+        }
+        DisconnectReason::Disconnected(_) => return None,
+        DisconnectReason::PeerClosed if !has_connected => return None,
+        DisconnectReason::PeerClosed => (Reason::PeerClosed, Level::Info),
+        DisconnectReason::Broken(error) => {
+            let usual = matches!(error, Error::KeepAliveTimeout | Error::ConnectTimeout | Error::Expired);
+            (Reason::Broken(error.reason()), if usual { Level::Info } else { Level::Warning })
+        }
+        DisconnectReason::Closed(reason) => {
+            let usual = matches!(
+                reason,
+                CloseReason::SessionTakenOver | CloseReason::Superseded | CloseReason::AdministrativeAction
+            );
+            (Reason::Closed(reason), if usual { Level::Info } else { Level::Warning })
+        }
+        // The node logs its own state elsewhere.
+        DisconnectReason::Refused(ConnectRefusal::NotServing) => {
+            (Reason::Refused(ConnectRefusal::NotServing), Level::Info)
+        }
+        DisconnectReason::Refused(refusal) => (Reason::Refused(refusal), Level::Warning),
+        DisconnectReason::Stopped(stop @ (StopReason::SlowPeer | StopReason::HalfOpen)) => {
+            (Reason::Stopped(stop), Level::Warning)
+        }
+        DisconnectReason::Stopped(stop) => (Reason::Stopped(stop), Level::Info),
+    })
+}
+
+pub(super) fn shown(text: Option<&Utf8String>) -> &str {
+    let text = text.map_or("", |text| text.as_str());
+    text.char_indices().nth(SHOWN).map_or(text, |(end, _)| text.get(..end).unwrap_or(text))
+}
+
+fn name(version: Version) -> &'static str {
+    match version {
+        Version::V3_1 => "3.1",
+        Version::V3_1_1 => "3.1.1",
+        Version::V5 => "5.0",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quartet_packet::PacketId;
+
+    use super::*;
+
+    #[test]
+    fn health_checks_and_goodbyes_are_in_order() {
+        assert_eq!(classify(DisconnectReason::PeerClosed, false), None);
+        assert_eq!(classify(DisconnectReason::Disconnected(ReasonCode::Success), true), None);
+        assert_eq!(classify(DisconnectReason::PeerClosed, true), Some((Reason::PeerClosed, Level::Info)));
+        let (_, level) = classify(DisconnectReason::Broken(Error::NoCredentials), true).expect("told");
+        assert_eq!(level, Level::Warning);
+    }
+
+    #[test]
+    fn answers_that_refuse_are_known() {
+        let id = PacketId::MIN;
+        let denied = ReasonCode::NotAuthorized;
+        assert_eq!(RefusedRequest::of(&ServerPacket::PubAck(id, ReasonCode::NoMatchingSubscribers)), None);
+        assert_eq!(
+            RefusedRequest::of(&ServerPacket::PubRec(id, denied)),
+            Some(RefusedRequest::Message(denied))
+        );
+        let some = ServerPacket::SubAck(id, vec![ReasonCode::GrantedQos1, denied]);
+        assert_eq!(RefusedRequest::of(&some), Some(RefusedRequest::Filters(denied)));
+        assert_eq!(RefusedRequest::of(&ServerPacket::SubAck(id, vec![ReasonCode::GrantedQos2])), None);
+    }
+
+    #[test]
+    fn long_names_are_cut() {
+        let long = Utf8String::try_from("é".repeat(1000)).expect("text");
+        assert_eq!(shown(Some(&long)), "é".repeat(SHOWN));
+    }
+}

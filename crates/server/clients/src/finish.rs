@@ -1,0 +1,163 @@
+//! Lets a new connection wait until the previous connection of the same client is read to its end.
+//!
+//! ```text
+//!   old connection:  … DISCONNECT ─► socket ─► its task ─► number n
+//!   new connection:  CONNECT ─► its task ─► request ─┘ done: all is numbered ─► number n + 1, or later
+//! ```
+//! A client may disconnect and connect again at once. Two tasks then read its sockets, perhaps on two nodes, and the second may be faster.
+//! Without this wait the will would be published although the client had deleted it, and acknowledged messages would be sent again.
+//!
+//! `connection_task/reading.rs` reads the socket to its end; the replica asks other nodes (`Finish`). Only the order depends on this, not
+//! safety: the index in CONNECT refuses connections that were overtaken. Nodes of 0.2.0 are not requested.
+
+use std::collections::{HashMap, VecDeque};
+use std::hash::{BuildHasher, RandomState};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use parking_lot::Mutex;
+use quartet_broker::LogIndex;
+use tokio::sync::oneshot;
+
+use crate::signal::Signal;
+
+/// Clients whose last connection is remembered: those that connected in the last second of a storm. Older connections are found in the
+/// replicated state.
+const REMEMBERED: usize = 16_384;
+
+/// One connection, as other connections of the same client see it.
+#[derive(Debug, Default)]
+pub(crate) struct FinishHandle {
+    /// The entry that accepted its CONNECT; 0 until then.
+    connected_at: AtomicU64,
+    requested: Signal,
+    requests: Mutex<Requests>,
+}
+
+#[derive(Debug, Default)]
+struct Requests {
+    /// The connection is over.
+    over: bool,
+    /// Each waits for a moment only.
+    waiting: Vec<oneshot::Sender<()>>,
+}
+
+impl FinishHandle {
+    /// Asks the task to read the socket to its end. Resolves once all data there is proposed, or the connection is over.
+    pub(crate) fn request(&self) -> impl Future<Output = ()> + Send + use<> {
+        let (answer, answered) = oneshot::channel();
+        let mut requests = self.requests.lock();
+        if !requests.over {
+            requests.waiting.retain(|request| !request.is_closed());
+            requests.waiting.push(answer);
+            self.requested.raise();
+        }
+        // A dropped sender is an answer too.
+        async move { answered.await.unwrap_or_default() }
+    }
+
+    pub(crate) fn is_over(&self) -> bool {
+        self.requests.lock().over
+    }
+
+    pub(crate) fn requested(&self) -> impl Future<Output = ()> + Send {
+        self.requested.wait()
+    }
+
+    /// Answers: all data in the socket is proposed.
+    pub(crate) fn complete(&self) {
+        self.requests.lock().waiting.clear();
+    }
+
+    pub(crate) fn end(&self) {
+        let mut requests = self.requests.lock();
+        requests.over = true;
+        requests.waiting = Vec::new();
+    }
+
+    /// Notes the entry that accepted the CONNECT.
+    pub(crate) fn connected(&self, at: LogIndex) {
+        self.connected_at.store(at.0, Ordering::Release);
+    }
+
+    /// The entry that accepted the CONNECT; 0 if none has.
+    pub(crate) fn connected_at(&self) -> LogIndex {
+        LogIndex(self.connected_at.load(Ordering::Acquire))
+    }
+}
+
+/// The last connection of each client on this node.
+#[derive(Debug, Default)]
+pub(crate) struct RecentConnections {
+    hasher: RandomState,
+    table: Mutex<Table>,
+}
+
+#[derive(Debug, Default)]
+struct Table {
+    by_client: HashMap<u64, RecentConnection>,
+    /// Oldest first.
+    order: VecDeque<(u64, u64)>,
+}
+
+/// A connection whose CONNECT was read here.
+#[derive(Clone, Debug)]
+pub(crate) struct RecentConnection {
+    /// Serials grow in the order of accepting.
+    pub(crate) serial: u64,
+    pub(crate) finish: Arc<FinishHandle>,
+}
+
+impl RecentConnections {
+    /// Notes the connection of a client, and returns its previous one.
+    pub(crate) fn see(&self, client_id: &[u8], seen: RecentConnection) -> Option<RecentConnection> {
+        let (client, serial) = (self.hasher.hash_one(client_id), seen.serial);
+        let mut table = self.table.lock();
+        let before = table.by_client.insert(client, seen);
+        table.order.push_back((client, serial));
+        if table.order.len() > REMEMBERED
+            && let Some((client, serial)) = table.order.pop_front()
+            && table.by_client.get(&client).is_some_and(|seen| seen.serial == serial)
+        {
+            table.by_client.remove(&client);
+        }
+        before
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+
+    use super::*;
+
+    #[test]
+    fn whoever_asks_is_answered_by_a_word_or_the_end() {
+        let handle = FinishHandle::default();
+        let (first, mut second) = (handle.request(), Box::pin(handle.request()));
+        assert!(handle.requested().now_or_never().is_some());
+        assert!((&mut second).now_or_never().is_none());
+        handle.complete();
+        assert!(first.now_or_never().is_some() && second.now_or_never().is_some());
+        let third = handle.request();
+        assert!(!handle.is_over());
+        handle.end();
+        assert!(third.now_or_never().is_some() && handle.is_over());
+        assert!(handle.request().now_or_never().is_some(), "nothing more will come");
+    }
+
+    #[test]
+    fn who_was_seen_long_ago_is_forgotten() {
+        let all = RecentConnections::default();
+        let see = |client: usize, serial: usize| {
+            let seen = RecentConnection { serial: serial as u64, finish: Arc::default() };
+            all.see(&client.to_be_bytes(), seen).map(|seen| seen.serial)
+        };
+        assert_eq!((see(0, 1), see(0, 2), see(1, 3)), (None, Some(1), None));
+        for client in 2..REMEMBERED + 2 {
+            assert_eq!(see(client, client + 2), None);
+        }
+        assert_eq!(all.table.lock().by_client.len(), REMEMBERED);
+        assert_eq!((see(0, 0), see(REMEMBERED, 0)), (None, Some(REMEMBERED as u64 + 2)));
+    }
+}

@@ -1,0 +1,31 @@
+//! The clients of this node.
+//!
+//! ```text
+//!   accept ─► connection_task (one for each socket) ─► replica: propose ─► log ─► apply
+//!                   ▲                                                        │
+//!                   └── mailbox (one for each connection) ◄── replica_sink ◄─┘
+//!   qos0: QoS 0 goes beside the log, from node to node, into the same mailboxes
+//! ```
+
+pub mod accept;
+pub mod client_events;
+pub(crate) mod cluster_overrides;
+pub mod connection_task;
+pub mod context;
+pub mod disconnects;
+mod finish;
+pub mod internal_connection;
+pub mod kept_out;
+pub mod links;
+pub mod mailbox;
+pub mod mailboxes;
+pub mod places;
+pub mod qos0;
+mod qos0_backlog;
+mod refusal_events;
+pub(crate) mod reloadable;
+pub mod replica_sink;
+pub mod revoked;
+mod signal;
+pub(crate) mod topic_tree;
+pub mod trace;

@@ -1,0 +1,36 @@
+//! The secrets of links. A link names one, and cannot name a path or any variable: it could send the node's own keys to its target.
+
+use std::path::PathBuf;
+
+use quartet_link_runner::Secrets;
+
+use quartet_text_file as text_file;
+
+/// The maximum size of a secret, in bytes. It is enough for a bundle of CAs.
+const LARGEST: u64 = 1 << 20;
+
+pub(super) struct NodeSecrets {
+    /// `links.secrets`.
+    pub(super) directory: Option<PathBuf>,
+}
+
+impl Secrets for NodeSecrets {
+    fn read(&self, name: &str) -> Result<String, String> {
+        let variable = format!("QUARTET_SECRET_{}", name.to_ascii_uppercase().replace(['-', '.'], "_"));
+        let missing = |place: &str| {
+            format!("this node has no secret {name}; on every node, set {variable} or write {place}")
+        };
+        let text =
+            match (std::env::var(&variable), self.directory.as_ref().map(|directory| directory.join(name))) {
+                (Ok(text), _) => text,
+                (Err(_), None) => return Err(missing("a file into the directory of links.secrets")),
+                (Err(_), Some(path)) => text_file::read(&path, LARGEST).map_err(|fault| {
+                    if fault.is_missing() { missing(&path.to_string_lossy()) } else { fault.at(&path) }
+                })?,
+            };
+        match text.trim_end_matches(['\r', '\n']) {
+            "" => Err(format!("the secret {name} is empty")),
+            text => Ok(text.to_owned()),
+        }
+    }
+}

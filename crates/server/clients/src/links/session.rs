@@ -1,0 +1,204 @@
+//! A link's session for its runner: commands go into this node's numbered stream, and effects come from a mailbox.
+
+use std::sync::Arc;
+
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use quartet_broker::{
+    Ack, Acknowledge, ClusterCommand, ConnectionCommand, LinkNote, LinkView, LogIndex, Publish, Relay,
+    RelayStep, Relayed, ServerPacket, TakeLink,
+};
+use quartet_connection::Connection;
+use quartet_link::mqtt::BridgeCommand;
+use quartet_link::{Record, SessionEvent};
+use quartet_link_runner::{LinkLost, LinkSession};
+use quartet_packet::{PacketId, PublishProperties, Topic};
+
+use crate::connection_task::disconnect;
+use crate::connection_task::fetching::{self, Fetching};
+use crate::context::ClientContext;
+use crate::internal_connection::{InternalConnection, check_message};
+use crate::mailbox::MailboxItem;
+
+/// Fewer acknowledgements wait for this node's next command, which saves an entry. More are needed to open the window.
+const URGENT_ACKS: usize = 64;
+
+/// Most messages of one read from disk: the largest batch, since each costs the target a commit. The replica also bounds their bytes.
+const READ: usize = 4096;
+
+/// A link that this node has taken. Dropping it frees the link.
+pub struct TakenLink {
+    context: Arc<ClientContext>,
+    link: LinkView,
+    connection: InternalConnection,
+    /// The messages of the first stored items, while they are read from disk.
+    reading: Option<Fetching>,
+}
+
+impl TakenLink {
+    /// Holds a link with a window of 0, if it is still as seen.
+    pub async fn hold(context: Arc<ClientContext>, link: LinkView) -> Result<Self, LinkLost> {
+        let read_at = link.taken_at.max(link.link.changed_at);
+        let mut taken = Self { connection: InternalConnection::new(&context), context, link, reading: None };
+        taken.attach(read_at, 0).await.map(|_| taken)
+    }
+
+    async fn attach(&mut self, read_at: LogIndex, window: u16) -> Result<Vec<PacketId>, LinkLost> {
+        let take = TakeLink { name: self.link.name.clone(), runner: self.connection.id, read_at, window };
+        match self.connection.ask(&ClusterCommand::TakeLink(take)).await {
+            Some(ServerPacket::ConnAck { unreleased, .. }) => Ok(unreleased),
+            _ => Err(LinkLost),
+        }
+    }
+
+    /// Reads the next messages that are on disk only: one bounded read at a time, so that a long backlog leaves the disk to others too.
+    async fn read_stored(&mut self) -> Result<(), LinkLost> {
+        let items = &mut self.connection.items;
+        let found = self.reading.get_or_insert_with(|| fetching::start(&self.context, items, READ)).await;
+        self.reading = None;
+        let mut found = found.map_err(|_| LinkLost)?.into_iter();
+        for item in items {
+            if let MailboxItem::Stored { packet, .. } = item
+                && let Some(message) = found.next()
+            {
+                *item = MailboxItem::Packet { packet: packet.clone(), message };
+            }
+        }
+        Ok(())
+    }
+
+    fn acknowledgement(&self, acks: Vec<Ack>) -> ConnectionCommand {
+        ConnectionCommand::Acknowledge(Acknowledge {
+            connection: self.connection.id,
+            session: self.link.slot,
+            acks,
+        })
+    }
+}
+
+impl LinkSession for TakenLink {
+    fn view(&self) -> Result<LinkView, LinkLost> {
+        let view = self.context.replica.read(|broker| broker.inspect().link(self.link.name.as_str()));
+        view.filter(|view| view.runner == Some(self.connection.id)).ok_or(LinkLost)
+    }
+
+    fn take(&mut self, window: u16) -> BoxFuture<'_, Result<Vec<PacketId>, LinkLost>> {
+        Box::pin(async move {
+            let read_at = self.view()?.taken_at;
+            (self.connection, self.reading) = (InternalConnection::new(&self.context), None);
+            self.attach(read_at, window).await
+        })
+    }
+
+    fn receive(&mut self) -> BoxFuture<'_, Result<Vec<SessionEvent>, LinkLost>> {
+        let is_stored = |item: &MailboxItem| matches!(item, MailboxItem::Stored { .. });
+        Box::pin(async move {
+            self.connection.fill().await;
+            if self.connection.items.front().is_some_and(is_stored) {
+                self.read_stored().await?;
+            }
+            let ready = std::iter::from_fn(|| self.connection.items.pop_front_if(|item| !is_stored(item)));
+            let events = ready
+                .map(|item| match item {
+                    // A message is gone only if a later runner has acknowledged it.
+                    MailboxItem::Packet { packet: ServerPacket::Linked(delivery), message } => {
+                        Ok(SessionEvent::Record(Record {
+                            delivery,
+                            message: message.ok_or(LinkLost)?,
+                            birth: None,
+                        }))
+                    }
+                    MailboxItem::Packet { packet, .. } => Ok(SessionEvent::Answer(packet)),
+                    MailboxItem::Stored { .. } | MailboxItem::Close(_) | MailboxItem::Stop(_) => {
+                        Err(LinkLost)
+                    }
+                })
+                .collect();
+            // The next ones are read while the target takes these.
+            if self.reading.is_none() && !self.connection.items.is_empty() {
+                self.reading = Some(fetching::start(&self.context, &self.connection.items, READ));
+            }
+            events
+        })
+    }
+
+    fn check(&self, topic: &Topic, properties: &PublishProperties) -> Result<(), String> {
+        check_message(&self.context, topic, properties)
+    }
+
+    fn cluster_version(&self) -> u16 {
+        self.context.replica.cluster_version()
+    }
+
+    fn notes(&self, prefix: &str, most: usize) -> Vec<LinkNote> {
+        self.context.replica.read(|broker| {
+            broker.receivers().notes().with_prefix(self.link.slot, prefix).take(most).collect()
+        })
+    }
+
+    fn relay(&mut self, steps: Vec<RelayStep>) -> BoxFuture<'_, Result<Relayed, LinkLost>> {
+        Box::pin(async move {
+            let replica = &self.context.replica;
+            let mut permit =
+                replica.permit(Connection::permit_size(steps.iter().map(RelayStep::size).sum())).await;
+            let relay = Relay { connection: self.connection.id, session: self.link.slot, steps };
+            replica.propose(&mut permit, &ConnectionCommand::Relay(relay));
+            drop(permit);
+            // The command is never lost: it is answered, or this connection is closed.
+            let answer = |packet: &ServerPacket| {
+                if let ServerPacket::Relayed(relayed) = packet { Some(*relayed) } else { None }
+            };
+            self.connection.pick(answer).await.ok_or(LinkLost)
+        })
+    }
+
+    fn acknowledge(&mut self, acks: Vec<Ack>) {
+        // They have a few bytes, and the link's window bounds them: so they need not wait for room.
+        let replica = &self.context.replica;
+        match acks.len() {
+            0 => {}
+            1..URGENT_ACKS => {
+                replica.propose_unawaited(&mut replica.permit_for_end(), &self.acknowledgement(acks))
+            }
+            _ => replica.propose(&mut replica.permit_for_end(), &self.acknowledgement(acks)),
+        }
+    }
+
+    fn propose(&mut self, commands: Vec<BridgeCommand>) -> BoxFuture<'_, ()> {
+        let size = |command: &BridgeCommand| match command {
+            BridgeCommand::Acknowledge(acks) => size_of_val(acks.as_slice()),
+            BridgeCommand::Publish { message, .. } => message.size() as usize,
+        };
+        async move {
+            if commands.is_empty() {
+                return;
+            }
+            let mut permit =
+                self.context.replica.permit(Connection::permit_size(commands.iter().map(size).sum())).await;
+            let (connection, session) = (self.connection.id, self.link.slot);
+            for command in commands {
+                let command = match command {
+                    BridgeCommand::Acknowledge(acks) => self.acknowledgement(acks),
+                    BridgeCommand::Publish { packet_id, dup, message, verdict } => {
+                        ConnectionCommand::Publish(Publish {
+                            connection,
+                            session,
+                            packet_id,
+                            message,
+                            verdict,
+                            dup,
+                        })
+                    }
+                };
+                self.context.replica.propose(&mut permit, &command);
+            }
+        }
+        .boxed()
+    }
+}
+
+impl Drop for TakenLink {
+    fn drop(&mut self) {
+        disconnect(&self.context, self.connection.id, self.link.slot);
+    }
+}

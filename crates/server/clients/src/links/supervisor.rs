@@ -1,0 +1,128 @@
+//! Starts and stops this node's runners. It sleeps while the cluster has no links.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use futures::FutureExt;
+use quartet_broker::{LinkView, LogIndex};
+use quartet_link::{LinkDefinition, LinkPlan};
+use quartet_link_runner::LinkLost;
+use quartet_packet::Utf8String;
+use quartet_replica::{Status, tick};
+use tokio::runtime::{Builder, Runtime};
+use tokio_util::task::AbortOnDropHandle;
+
+use super::session::TakenLink;
+use super::{RunningLinks, placement, stream_name};
+use crate::context::ClientContext;
+use quartet_configuration::for_node::NodeConfig;
+
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+/// A node that has given a link up lets others go first for this long: more than one runner tries, so that a third node gets its turn.
+const FAILED_FOR: Duration = Duration::from_secs(100);
+
+pub struct Supervisor {
+    context: Arc<ClientContext>,
+    running: Arc<RunningLinks>,
+    silence: Duration,
+    /// Runners have their own threads, so that a large batch does not delay clients. They start with the first runner.
+    runtime: Option<Runtime>,
+}
+
+/// This node's part in one link.
+#[derive(Default)]
+struct Supervised {
+    /// The runner, and when the link had last been taken before it started.
+    task: Option<(AbortOnDropHandle<Result<(), LinkLost>>, LogIndex)>,
+    /// Since when this node waits for its turn.
+    waits_since: Option<Instant>,
+    gave_up_at: Option<Instant>,
+}
+
+impl Supervisor {
+    pub fn new(context: Arc<ClientContext>, running: Arc<RunningLinks>, config: &NodeConfig) -> Self {
+        Self { context, running, silence: config.replica.timing.election_max, runtime: None }
+    }
+
+    pub fn run(self) -> futures::future::BoxFuture<'static, ()> {
+        // The box makes this crate compile the links' tasks. The caller's crate is not optimised in the quick build.
+        Box::pin(self.supervise())
+    }
+
+    async fn supervise(mut self) {
+        let mut has_links = self.context.replica.has_links();
+        // A link that is changed gets another key, which drops its runner.
+        let mut supervised: BTreeMap<(Utf8String, LogIndex), Supervised> = BTreeMap::new();
+        while !supervised.is_empty() || has_links.wait_for(|has| *has).await.is_ok() {
+            let (status, mut before) = (self.context.replica.status(), std::mem::take(&mut supervised));
+            for link in self.context.replica.read(|broker| broker.inspect().links().collect::<Vec<_>>()) {
+                let key = (link.name.clone(), link.link.changed_at);
+                let mut part = before.remove(&key).unwrap_or_default();
+                self.check(link, &mut part, &status);
+                supervised.insert(key, part);
+            }
+            drop(before);
+            tick(CHECK_INTERVAL).await;
+        }
+    }
+
+    fn check(&mut self, link: LinkView, part: &mut Supervised, status: &Status) {
+        if let Some((task, taken_before)) = &mut part.task {
+            // A runner that waits for its target does not notice that by itself.
+            let is_lost =
+                link.taken_at != *taken_before && link.runner.map(|runner| runner.origin()) != status.origin;
+            match task.now_or_never() {
+                None if status.serving.is_yes() && !is_lost => return,
+                Some(Ok(Ok(())) | Err(_)) => part.gave_up_at = Some(Instant::now()),
+                Some(Ok(Err(LinkLost))) | None => {}
+            }
+            part.task = None;
+        }
+        let has_failed = part.gave_up_at.is_some_and(|at| at.elapsed() < FAILED_FOR);
+        let since = part.waits_since.take().unwrap_or_else(Instant::now);
+        match placement::wait(&link, status, self.silence, has_failed) {
+            Some(wait) if since.elapsed() >= wait => {
+                let taken_before = link.taken_at;
+                part.task = self.start(link, status).map(|task| (task, taken_before));
+            }
+            Some(_) => part.waits_since = Some(since),
+            None => {}
+        }
+    }
+
+    fn start(&mut self, link: LinkView, status: &Status) -> Option<AbortOnDropHandle<Result<(), LinkLost>>> {
+        let (name, stream) = (link.name.as_str().to_owned(), stream_name(status.cluster_id, &link));
+        let (context, running, progress) =
+            (Arc::clone(&self.context), Arc::clone(&self.running), self.running.begin(&name));
+        let task = async move {
+            let plan = LinkDefinition::from_json(&link.link.definition)
+                .and_then(|definition| LinkPlan::new(&name, definition));
+            let mut session = TakenLink::hold(context, link).await?;
+            match plan {
+                Ok(plan) => running.runner(name, stream, plan, progress).run(&mut session).await,
+                Err(why) => {
+                    progress.failed(&format!("{why}; upgrade this node, or replace the link"));
+                    tokio::time::sleep(FAILED_FOR / 2).await;
+                    Ok(())
+                }
+            }
+        };
+        if self.runtime.is_none() {
+            let threads = std::thread::available_parallelism().map_or(1, |cores| cores.get().div_ceil(4));
+            let built =
+                Builder::new_multi_thread().worker_threads(threads).thread_name("links").enable_all().build();
+            self.runtime =
+                built.inspect_err(|error| tracing::warn!("this node cannot run links: {error}")).ok();
+        }
+        Some(AbortOnDropHandle::new(self.runtime.as_ref()?.spawn(task)))
+    }
+}
+
+impl Drop for Supervisor {
+    fn drop(&mut self) {
+        if let Some(runtime) = self.runtime.take() {
+            runtime.shutdown_background();
+        }
+    }
+}

@@ -1,0 +1,180 @@
+//! The mailboxes of all connections of this node, by the connection's serial.
+//!
+//! A CONNACK may come for a connection that is no longer known: it ended after a snapshot skipped its CONNECT. Its session must still be
+//! disconnected, and goes to [`orphaned`](Mailboxes::orphaned).
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+
+use parking_lot::{Mutex, RwLock};
+use quartet_broker::{LogIndex, PagedMap, ServerPacket, SessionSlot};
+use quartet_connection::StopReason;
+use tokio::sync::mpsc;
+
+use crate::finish::FinishHandle;
+use crate::mailbox::{Mailbox, MailboxItem, MessageReservation, PushOutcome};
+use crate::qos0_backlog::{self, Qos0Backlog};
+use quartet_metrics::{MessageDropped, Metrics};
+
+/// The most sessions that wait to be disconnected. They exist only after a snapshot, one for each connection that it ended. Further
+/// sessions are counted, and stay attached until their client connects again or this boot ends.
+const ORPHANED: usize = 4096;
+
+/// A session that was given to a connection which no longer exists.
+#[derive(Clone, Copy, Debug)]
+pub struct OrphanedSession {
+    pub serial: u64,
+    pub session: SessionSlot,
+}
+
+/// Finds the mailbox of a connection.
+#[derive(Debug)]
+pub struct Mailboxes {
+    by_serial: RwLock<PagedMap<u64, Arc<Mailbox>>>,
+    /// Set together with the memory mark, before clients connect.
+    backlog: OnceLock<Arc<Qos0Backlog>>,
+    /// Held while the items of an entry are delivered. `performed` is the last entry with all items delivered.
+    performing: Mutex<()>,
+    performed: AtomicU64,
+    orphaned: mpsc::Sender<OrphanedSession>,
+    metrics: Arc<Metrics>,
+}
+
+impl Mailboxes {
+    /// Creates an empty table, and the receiver of orphaned sessions.
+    pub fn new(metrics: Arc<Metrics>) -> (Self, mpsc::Receiver<OrphanedSession>) {
+        let (orphaned, receiver) = mpsc::channel(ORPHANED);
+        (
+            Self {
+                by_serial: RwLock::default(),
+                backlog: OnceLock::new(),
+                performing: Mutex::default(),
+                performed: AtomicU64::new(0),
+                orphaned,
+                metrics,
+            },
+            receiver,
+        )
+    }
+
+    /// Limits QoS 0 for all connections together, in bytes.
+    pub(crate) fn bound(&self, bytes: usize) {
+        self.backlog.get_or_init(|| Qos0Backlog::new(bytes));
+    }
+
+    fn backlog(&self) -> &Arc<Qos0Backlog> {
+        self.backlog.get_or_init(|| Qos0Backlog::new(qos0_backlog::MOST))
+    }
+
+    /// The last entry with an item for this connection. Waits until all items of that entry are delivered: a publisher may have its answer
+    /// before thousands of subscribers have the message, and its next message must not overtake it.
+    pub(crate) fn entry(&self, mailbox: &Mailbox) -> LogIndex {
+        let entry = mailbox.entry();
+        if self.performed.load(Ordering::Acquire) < entry.0 {
+            drop(self.performing.lock());
+        }
+        entry
+    }
+
+    pub(crate) fn insert(&self, serial: u64, mailbox: Arc<Mailbox>) {
+        self.by_serial.write().insert(serial, mailbox);
+    }
+
+    pub(crate) fn remove(&self, serial: u64) {
+        self.by_serial.write().remove(&serial);
+    }
+
+    /// Stops all connections that exist now.
+    pub fn stop_all(&self, stop: StopReason) {
+        for mailbox in self.by_serial.read().values() {
+            self.push(mailbox, MailboxItem::Stop(stop), &mut MessageReservation::default());
+        }
+    }
+
+    pub fn all(&self) -> Vec<Arc<Mailbox>> {
+        self.by_serial.read().values().cloned().collect()
+    }
+
+    pub fn get(&self, serial: u64) -> Option<Arc<Mailbox>> {
+        self.by_serial.read().get(&serial).cloned()
+    }
+
+    pub fn serials(&self) -> Vec<u64> {
+        self.by_serial.read().iter().map(|(serial, _)| *serial).collect()
+    }
+
+    pub fn stop(&self, serials: &[u64], stop: StopReason) {
+        self.send(serials.iter().map(|serial| (*serial, MailboxItem::Stop(stop))));
+    }
+
+    /// Stops the connections that pass a test. The table is not locked meanwhile.
+    pub fn stop_where(&self, stop: StopReason, test: impl Fn(&Mailbox) -> bool) {
+        for mailbox in self.all().iter().filter(|mailbox| test(mailbox)) {
+            self.push(mailbox, MailboxItem::Stop(stop), &mut MessageReservation::default());
+        }
+    }
+
+    /// The finish handle of a connection, if it is known.
+    pub(crate) fn finish(&self, serial: u64) -> Option<Arc<FinishHandle>> {
+        self.by_serial.read().get(&serial).map(|mailbox| Arc::clone(&mailbox.finish))
+    }
+
+    /// Delivers items to several connections, beside the log.
+    pub(crate) fn send(&self, items: impl IntoIterator<Item = (u64, MailboxItem)>) {
+        let (by_serial, mut reservation) = (self.by_serial.read(), MessageReservation::default());
+        for (serial, item) in items {
+            if let Some(mailbox) = by_serial.get(&serial) {
+                self.push(mailbox, item, &mut reservation);
+            }
+        }
+    }
+
+    /// Delivers the items of an entry. Sessions of unknown connections are passed on as orphaned.
+    pub(crate) fn perform(&self, entry: LogIndex, items: impl IntoIterator<Item = (u64, MailboxItem)>) {
+        let performing = self.performing.lock();
+        let (by_serial, mut reservation) = (self.by_serial.read(), MessageReservation::default());
+        // Tasks are woken at the end, so that each writes its packets of this entry at once.
+        let mut filled = Vec::new();
+        for (serial, item) in items {
+            match by_serial.get(&serial) {
+                Some(mailbox) => {
+                    mailbox.follows(entry);
+                    if let MailboxItem::Packet { packet: ServerPacket::ConnAck { .. }, .. } = &item {
+                        mailbox.finish.connected(entry);
+                    }
+                    self.count(mailbox.push_without_waking(item, self.backlog(), &mut reservation, || {
+                        filled.push(mailbox)
+                    }));
+                }
+                None => self.orphan(serial, item),
+            }
+        }
+        self.performed.store(entry.0, Ordering::Release);
+        drop(performing);
+        filled.into_iter().for_each(|mailbox| mailbox.wake());
+    }
+
+    fn push(&self, mailbox: &Mailbox, item: MailboxItem, reservation: &mut MessageReservation) {
+        self.count(mailbox.push(item, self.backlog(), reservation));
+    }
+
+    fn count(&self, outcome: PushOutcome) {
+        match outcome {
+            PushOutcome::Kept => {}
+            PushOutcome::Full => {
+                self.metrics.dropped(MessageDropped::MailboxFull);
+            }
+            PushOutcome::Overflowed => {
+                self.metrics.mailbox_overflows.inc();
+            }
+        }
+    }
+
+    fn orphan(&self, serial: u64, item: MailboxItem) {
+        if let MailboxItem::Packet { packet: ServerPacket::ConnAck { session, .. }, .. } = item
+            && self.orphaned.try_send(OrphanedSession { serial, session }).is_err()
+        {
+            self.metrics.orphaned_sessions_dropped.inc();
+        }
+    }
+}

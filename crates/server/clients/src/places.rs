@@ -1,0 +1,70 @@
+//! The places for connections. Their number follows the cluster's setting `limits_follow_machine`.
+
+use std::num::NonZeroUsize;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use quartet_replica::tick;
+use tokio::sync::Semaphore;
+
+use super::context::ClientContext;
+use quartet_edge::limits::capacity::Capacity;
+use quartet_edge::limits::{Limits, memory, open_files};
+
+const LOOK: Duration = Duration::from_secs(1);
+
+/// One permit for each connection that all listeners together may have.
+pub struct Places {
+    pub(super) free: Arc<Semaphore>,
+    all: AtomicUsize,
+    pub(super) fixed: Capacity,
+    of_machine: Capacity,
+}
+
+impl Places {
+    pub(super) fn new(limits: &Limits) -> Self {
+        let cores = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
+        let machine = Capacity::of_machine(memory::mark_or_usual(limits.memory_mark), cores);
+        let [fixed, of_machine] =
+            [Capacity::FIXED, machine].map(|usual| limits.capacity.or(usual).within(open_files::limit()));
+        let all = fixed.connections as usize;
+        Self { free: Arc::new(Semaphore::new(all)), all: all.into(), fixed, of_machine }
+    }
+
+    /// The limit in force.
+    pub fn all(&self) -> usize {
+        self.all.load(Ordering::Relaxed)
+    }
+
+    /// Places that are in use go when they are free.
+    fn resize(&self, wanted: usize) {
+        let all = self.all();
+        self.free.add_permits(wanted.saturating_sub(all));
+        self.all
+            .store(all.max(wanted) - self.free.forget_permits(all.saturating_sub(wanted)), Ordering::Relaxed);
+    }
+}
+
+/// Follows the setting until dropped.
+pub async fn follow(context: Arc<ClientContext>) {
+    let (places, mut serving) = (&context.places, context.replica.serving());
+    let mut in_force = places.fixed;
+    loop {
+        let follows = context.replica.read(|broker| broker.settings().limits_follow_machine);
+        let wanted = if follows { places.of_machine } else { places.fixed };
+        places.resize(wanted.connections as usize);
+        if std::mem::replace(&mut in_force, wanted) != wanted {
+            context.connect_limiter.limit_all(wanted);
+            tracing::info!(
+                "this node takes {} connections, and {} CONNECTs a second",
+                wanted.connections,
+                wanted.connects_per_second
+            );
+        }
+        tokio::select! {
+            () = tick(LOOK) => {}
+            Ok(()) = serving.changed() => {}
+        }
+    }
+}

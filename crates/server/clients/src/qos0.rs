@@ -1,0 +1,187 @@
+//! Routes QoS 0 beside the log: matched with this node's copy of the subscriptions, and sent once to each node that has a subscriber.
+//!
+//! For a shared subscription the publisher's node chooses one connected consumer in turn, and tells the node of that consumer.
+//!
+//! Delivery is not guaranteed: a full mailbox or a full queue to a peer drops the message and counts it.
+//!
+//! A message takes the log if it has to wait for an offline session (`settings.queue_qos0_messages`), or has to stay behind messages that
+//! wait there. So messages of one publisher stay in order on both running. With that setting, one offline session with the filter `#` sends
+//! all QoS 0 of the cluster through the log. After a connection is dead and before its end is applied here, messages for its session are
+//! lost.
+
+use std::sync::{Arc, OnceLock};
+
+use parking_lot::RwLock;
+use quartet_broker::{
+    ConnectionId, Message, MessageHandle, NodeId, Origin, Routes, ServerPacket, SessionSlot,
+};
+use quartet_packet::{QoS, sparkplug};
+use quartet_replica::{ChosenConsumer, QoS0Message, QoS0Publisher, Replica};
+use tokio::sync::watch;
+
+use crate::mailbox::{Mailbox, MailboxItem};
+use crate::mailboxes::Mailboxes;
+use quartet_edge::limits::memory::MemoryMark;
+use quartet_metrics::{MessageDropped, Metrics};
+
+#[derive(Debug)]
+pub struct Qos0Router {
+    mailboxes: Arc<Mailboxes>,
+    memory: Arc<MemoryMark>,
+    metrics: Arc<Metrics>,
+    /// Set once the replica runs. No clients are connected before.
+    running: OnceLock<RunningReplica>,
+}
+
+struct RunningReplica {
+    replica: Replica,
+    routes: Arc<RwLock<Routes>>,
+    origin: watch::Receiver<Option<Origin>>,
+}
+
+impl std::fmt::Debug for RunningReplica {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("RunningReplica").finish_non_exhaustive()
+    }
+}
+
+#[derive(Debug, Default)]
+struct Receivers {
+    /// Connections of this node, with their subscription identifiers.
+    here: Vec<(u64, Vec<u32>)>,
+    /// Other nodes, with the chosen consumers of shared subscriptions there. There are few, so a list is faster than a map.
+    nodes: Vec<(NodeId, Vec<ChosenConsumer>)>,
+}
+
+impl Receivers {
+    fn node(&mut self, node: NodeId) -> &mut Vec<ChosenConsumer> {
+        let place = self.nodes.iter().position(|(found, _)| *found == node);
+        let place = place.unwrap_or_else(|| {
+            self.nodes.push((node, Vec::new()));
+            self.nodes.len() - 1
+        });
+        &mut self.nodes[place].1
+    }
+}
+
+impl Qos0Router {
+    pub fn new(mailboxes: Arc<Mailboxes>, memory: Arc<MemoryMark>, metrics: Arc<Metrics>) -> Self {
+        mailboxes.bound(memory.backlog());
+        Self { mailboxes, memory, metrics, running: OnceLock::new() }
+    }
+
+    /// Connects the router to the running replica.
+    pub fn start(&self, replica: &Replica) {
+        self.running.get_or_init(|| RunningReplica {
+            replica: replica.clone(),
+            routes: replica.routes(),
+            origin: replica.origin(),
+        });
+    }
+
+    /// Routes a message of a client on this node, whose connection has this serial number and mailbox. Returns the message if it has to take the log.
+    pub(crate) fn publish(
+        &self,
+        session: SessionSlot,
+        (serial, mailbox): (u64, &Mailbox),
+        message: Message,
+    ) -> Option<Message> {
+        // Without a birth of Sparkplug, later data would get the names of an earlier one.
+        if !sparkplug::is_birth(&message.topic) && self.drops() {
+            return None;
+        }
+        let RunningReplica { replica, routes, origin } = self.running.get()?;
+        let own = (*origin.borrow())?;
+        let receivers = {
+            let routes = routes.read();
+            // A connection that the log has closed may not know it yet. The log fences its message.
+            let is_owner =
+                routes.owner(session).is_some_and(|owner| owner.serial == serial && owner.origin() == own);
+            if !is_owner || routes.takes_log(&message.topic, Some(session)) {
+                return Some(message);
+            }
+            let mut receivers = receivers(&routes, own, Some(session), &message);
+            share(&routes, own, &message, &mut receivers);
+            receivers
+        };
+        // The entry of its CONNECT (which may have published a will) or of a later command. A peer that has not applied it holds the
+        // message back.
+        let publisher = QoS0Publisher { serial, after: self.mailboxes.entry(mailbox) };
+        for (node, chosen) in receivers.nodes {
+            replica.send_qos0(node, &message, &chosen, publisher);
+        }
+        self.deliver(receivers.here, message);
+        None
+    }
+
+    /// Delivers a message from another node to the connections of this one.
+    pub(crate) fn deliver_here(&self, QoS0Message { message, chosen }: QoS0Message) {
+        if self.drops() {
+            return;
+        }
+        let Some(RunningReplica { routes, origin, .. }) = self.running.get() else { return };
+        let Some(own) = *origin.borrow() else { return };
+        let mut here = receivers(&routes.read(), own, None, &message).here;
+        let chosen = chosen.into_iter().filter(|consumer| consumer.boot == own.boot);
+        here.extend(
+            chosen.map(|consumer| (consumer.serial, consumer.identifier.iter().map(|id| id.get()).collect())),
+        );
+        self.deliver(here, message);
+    }
+
+    /// Whether memory is far above its mark. Counts the dropped message.
+    fn drops(&self) -> bool {
+        let drops = self.memory.is_far_above();
+        if drops {
+            self.metrics.dropped(MessageDropped::Memory);
+        }
+        drops
+    }
+
+    fn deliver(&self, here: Vec<(u64, Vec<u32>)>, message: Message) {
+        if here.is_empty() {
+            return;
+        }
+        let message = Arc::new(message);
+        let items = here.into_iter().map(|(serial, subscription_identifiers)| {
+            let packet = ServerPacket::Publish {
+                label: quartet_broker::Label::None,
+                handle: MessageHandle(0),
+                packet_id: None,
+                qos: QoS::AtMostOnce,
+                dup: false,
+                retain: false,
+                message_expiry: message.message_expiry,
+                subscription_identifiers,
+            };
+            (serial, MailboxItem::Packet { packet, message: Some(Arc::clone(&message)) })
+        });
+        self.mailboxes.send(items);
+    }
+}
+
+/// Matches under a short read lock. Subscribers on other nodes are combined by node.
+fn receivers(routes: &Routes, own: Origin, publisher: Option<SessionSlot>, message: &Message) -> Receivers {
+    let mut receivers = Receivers::default();
+    routes.route(&message.topic, publisher, |_, merged, connection: ConnectionId| {
+        if connection.node != own.node {
+            receivers.node(connection.node);
+        } else if connection.boot == own.boot {
+            receivers.here.push((connection.serial, merged.subscription_identifiers));
+        }
+    });
+    receivers
+}
+
+/// Adds the chosen consumer of each shared subscription.
+fn share(routes: &Routes, own: Origin, message: &Message, receivers: &mut Receivers) {
+    routes.share(message, |connection, identifier| {
+        if connection.node != own.node {
+            let ConnectionId { node, boot, serial } = connection;
+            receivers.node(node).push(ChosenConsumer { boot, serial, identifier });
+        } else if connection.boot == own.boot {
+            let identifiers = identifier.iter().map(|id| id.get()).collect();
+            receivers.here.push((connection.serial, identifiers));
+        }
+    });
+}

@@ -1,0 +1,82 @@
+//! The part of the node's configuration for clients that a reload replaces, as one value.
+//!
+//! A connection keeps the value with which it was accepted: CONNACK has announced parts of it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quartet_connection::{AdmissionPolicy, Config};
+use quartet_packet::Utf8String;
+
+use quartet_configuration::for_node::NodeConfig;
+use quartet_edge::listener::Listener;
+
+pub struct ReloadableConfig {
+    /// For listeners with client certificates, with anonymous clients, and all others; each without `$SYS` and with it, and each of
+    /// those with the client's own id and with its user's name.
+    connection: [[[Arc<Config>; 2]; 2]; 3],
+    /// For operators who connect through the HTTP API.
+    pub(crate) operator_connection: Arc<Config>,
+    /// The server reference that MQTT 5.0 clients receive when this node stops.
+    pub(crate) server_reference: Option<Utf8String>,
+    /// How long a client may leave due bytes untaken before it is disconnected.
+    pub(crate) write_timeout: Duration,
+    /// How long clients are served as before after a stop was requested.
+    pub drain_wait: Duration,
+    /// How long a stop may take before the process ends anyway.
+    pub shutdown_timeout: Duration,
+}
+
+impl ReloadableConfig {
+    pub(crate) fn new(config: &NodeConfig) -> Self {
+        let connection = |admission| {
+            [false, true].map(|system_topics| {
+                [false, true].map(|user_as_client_id| {
+                    Arc::new(Config {
+                        admission,
+                        system_topics,
+                        user_as_client_id,
+                        ..(*config.connection).clone()
+                    })
+                })
+            })
+        };
+        let anonymous = AdmissionPolicy::Credentials { anonymous: true };
+        let others = AdmissionPolicy::Credentials { anonymous: false };
+        Self {
+            connection: [AdmissionPolicy::Identified, anonymous, others].map(connection),
+            operator_connection: Arc::new(Config {
+                admission: AdmissionPolicy::Identified,
+                system_topics: true,
+                authentication_methods: Vec::new(),
+                // Browsers delay the timers of hidden tabs.
+                maximum_keep_alive: 0,
+                ..(*config.connection).clone()
+            }),
+            // Checked with the configuration: short, without control characters.
+            server_reference: config
+                .server_reference
+                .as_deref()
+                .and_then(|text| Utf8String::try_from(text).ok()),
+            write_timeout: config.limits.write_timeout,
+            drain_wait: config.drain_wait,
+            shutdown_timeout: config.limits.shutdown_timeout,
+        }
+    }
+
+    /// The configuration of a connection, for the limits that all listeners share.
+    pub fn any_connection(&self) -> &Config {
+        &self.connection[0][0][0]
+    }
+
+    /// The configuration of a connection through this listener.
+    pub(crate) fn connection(&self, listener: &Listener) -> &Arc<Config> {
+        let [certified, anonymous, others] = &self.connection;
+        let admitted = match (&listener.tls, listener.anonymous) {
+            (Some(tls), _) if tls.asks_clients() => certified,
+            (_, true) => anonymous,
+            (_, false) => others,
+        };
+        &admitted[usize::from(listener.system_topics)][usize::from(listener.user_as_client_id)]
+    }
+}

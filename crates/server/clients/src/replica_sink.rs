@@ -1,0 +1,68 @@
+//! Performs the effects of applied entries on the connections of this node.
+//!
+//! The replica calls this [`Sink`] from Raft's thread, in log order. Nothing here waits.
+
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use quartet_broker::LogIndex;
+use quartet_connection::StopReason;
+use quartet_replica::{CloseAllReason, ConnectionEffect, DeliveryContent, QoS0Message, Sink};
+
+use crate::mailbox::MailboxItem;
+use crate::mailboxes::Mailboxes;
+use crate::qos0::Qos0Router;
+
+/// Receives effects and requests of the replica.
+#[derive(Debug)]
+pub struct ReplicaSink {
+    mailboxes: Arc<Mailboxes>,
+    qos0: Arc<Qos0Router>,
+}
+
+impl ReplicaSink {
+    pub fn new(mailboxes: Arc<Mailboxes>, qos0: Arc<Qos0Router>) -> Self {
+        Self { mailboxes, qos0 }
+    }
+}
+
+impl Sink for ReplicaSink {
+    fn perform(&self, entry: LogIndex, deliveries: Vec<ConnectionEffect>) {
+        let items = deliveries.into_iter().map(|delivery| match delivery {
+            ConnectionEffect::Send { to, packet, content } => {
+                let item = match content {
+                    DeliveryContent::None => MailboxItem::Packet { packet, message: None },
+                    DeliveryContent::InMemory(message) => {
+                        MailboxItem::Packet { packet, message: Some(message) }
+                    }
+                    DeliveryContent::OnDisk(handle) => MailboxItem::Stored { packet, handle },
+                };
+                (to, item)
+            }
+            ConnectionEffect::Close { connection, reason } => (connection, MailboxItem::Close(reason)),
+        });
+        self.mailboxes.perform(entry, items);
+    }
+
+    fn finish_connection(&self, connection: u64) -> BoxFuture<'static, ()> {
+        match self.mailboxes.finish(connection) {
+            Some(finish) => Box::pin(finish.request()),
+            None => Box::pin(std::future::ready(())),
+        }
+    }
+
+    fn close_all(&self, why: CloseAllReason) {
+        self.mailboxes.stop_all(match why {
+            CloseAllReason::BootEnded(_) => StopReason::BootEnded,
+            CloseAllReason::NoLeader => StopReason::NotServing,
+            CloseAllReason::Sick => StopReason::Sick,
+            CloseAllReason::SnapshotInstalled => StopReason::SnapshotInstalled,
+        });
+    }
+
+    fn qos0(&self, messages: Vec<QoS0Message>) {
+        for message in messages {
+            self.qos0.deliver_here(message);
+        }
+    }
+}

@@ -1,0 +1,68 @@
+//! Closes connections that rest on this node's files and have lost their proof: a revoked certificate, a user gone from a password file.
+
+use std::collections::HashMap;
+use std::fmt;
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
+
+use quartet_connection::StopReason;
+use quartet_packet::Utf8String;
+use quartet_replica::tick;
+
+use super::context::ClientContext;
+use quartet_edge::tls::{Certificates, SerialId, TlsIdentity};
+
+const LOOK: Duration = Duration::from_secs(1);
+
+/// How long connections are judged after a change. A handshake or a check that began before it ends within this time.
+const AFTER_A_CHANGE: Duration = Duration::from_secs(60);
+
+/// What a connection has shown.
+#[derive(Default)]
+pub(super) struct Proofs {
+    /// The TLS identity of the client's listener, and the certificates of the client's chain.
+    certificates: OnceLock<(Arc<TlsIdentity>, Box<[SerialId]>)>,
+    /// The user that a source of this node has accepted, and when that check began.
+    user: OnceLock<Box<(Utf8String, Instant)>>,
+}
+
+impl Proofs {
+    pub(super) fn note_certificates(&self, listener: &Arc<TlsIdentity>, chain: Box<[SerialId]>) {
+        self.certificates.get_or_init(|| (Arc::clone(listener), chain));
+    }
+
+    pub(super) fn note_user(&self, name: &Utf8String, checked_since: Instant) {
+        self.user.get_or_init(|| Box::new((name.clone(), checked_since)));
+    }
+
+    fn are_lost(&self, gone: &HashMap<Box<str>, Instant>) -> bool {
+        let is_gone =
+            |(name, since): &(Utf8String, Instant)| gone.get(name.as_str()).is_some_and(|at| since <= at);
+        self.user.get().is_some_and(|user| is_gone(user))
+            || self.certificates.get().is_some_and(|(listener, chain)| listener.revokes(chain))
+    }
+}
+
+impl fmt::Debug for Proofs {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Proofs").finish_non_exhaustive()
+    }
+}
+
+/// Judges this node's connections after each change of its files, until dropped.
+pub async fn watch(context: Arc<ClientContext>, certificates: Arc<Certificates>) {
+    let (mut gone, mut lists, mut lists_changed) = (HashMap::new(), certificates.revocation_lists(), None);
+    loop {
+        tick(LOOK).await;
+        gone.extend(context.authentication.take_gone());
+        gone.retain(|_, at: &mut Instant| at.elapsed() < AFTER_A_CHANGE);
+        let now = certificates.revocation_lists();
+        if now != lists {
+            (lists, lists_changed) = (now, Some(Instant::now()));
+        }
+        let has_changed = !gone.is_empty() || lists_changed.is_some_and(|at| at.elapsed() < AFTER_A_CHANGE);
+        if has_changed && context.replica.read(|broker| broker.settings().close_revoked_connections) {
+            context.mailboxes.stop_where(StopReason::Revoked, |mailbox| mailbox.proofs.are_lost(&gone));
+        }
+    }
+}

@@ -1,0 +1,230 @@
+//! The topics that the clients of this node publish to, with their rates and last values.
+//!
+//! A message counts for each branch above its topic. When the tree is full, a new topic counts only for the branches that are there, and
+//! the quietest branches make room from time to time. So busy branches are found, whatever the number of topics.
+
+use std::collections::{HashMap, HashSet};
+
+use quartet_admin::traffic::{BRANCHES, Branch, LastValue, Topics};
+use quartet_connection::MonotonicTime;
+
+/// Most branches. Each has 550 bytes at most, and a third of that with usual topics.
+const MOST_BRANCHES: usize = 12_000;
+
+/// Deeper or longer topics count for their branch of this depth and length.
+const DEEPEST: usize = 12;
+const LONGEST_PATH: usize = 256;
+
+/// Bytes of a last value.
+const VALUE: usize = 120;
+
+/// Milliseconds after which a message counts about a third for a rate.
+const MEMORY: f32 = 30_000.0;
+
+/// Milliseconds between two times at which a full tree makes room. That takes a millisecond.
+const PRUNING: u64 = 10_000;
+
+/// Messages of one connection that are all counted in a second.
+const EXACT: u32 = 32;
+
+/// Beyond that, one of so many counts for all. A prime seldom shares a period with a client's topics.
+const SAMPLE: u32 = 61;
+
+/// Chooses the messages of one connection that are counted, so that a busy one does not pay for each.
+#[derive(Debug, Default)]
+pub(crate) struct TopicSampler {
+    now: u64,
+    in_this_second: u32,
+    skipped: u32,
+}
+
+impl TopicSampler {
+    pub(crate) fn set_time(&mut self, now: MonotonicTime) {
+        if now.0 / 1000 != self.now / 1000 {
+            self.in_this_second = 0;
+        }
+        self.now = now.0;
+    }
+
+    /// The time, and the number of messages that the next one stands for.
+    pub(crate) fn next(&mut self) -> Option<(MonotonicTime, u32)> {
+        if self.in_this_second < EXACT {
+            self.in_this_second += 1;
+            return Some((MonotonicTime(self.now), 1));
+        }
+        self.skipped = (self.skipped + 1) % SAMPLE;
+        (self.skipped == 0).then_some((MonotonicTime(self.now), SAMPLE))
+    }
+}
+
+/// Sums in which older messages count less and less.
+#[derive(Clone, Copy, Debug, Default)]
+struct Traffic {
+    at: u64,
+    messages: f32,
+    bytes: f32,
+}
+
+impl Traffic {
+    fn at(self, now: u64) -> Self {
+        let left = (-(now.saturating_sub(self.at) as f32) / MEMORY).exp();
+        Self { at: now.max(self.at), messages: self.messages * left, bytes: self.bytes * left }
+    }
+
+    fn add(&mut self, more: Self) {
+        *self = self.at(more.at);
+        (self.messages, self.bytes) = (self.messages + more.messages, self.bytes + more.bytes);
+    }
+}
+
+#[derive(Debug, Default)]
+struct TreeBranch {
+    traffic: Traffic,
+    /// The time, the size and the first bytes.
+    last: Option<(u64, usize, Box<[u8]>)>,
+}
+
+/// The tree of one node. Its clock begins with the node.
+#[derive(Debug, Default)]
+pub struct TopicTree {
+    /// The branches, by path.
+    branches: HashMap<Box<str>, TreeBranch>,
+    all: Traffic,
+    pruned_at: u64,
+}
+
+impl TopicTree {
+    /// Counts a message `weight` times.
+    pub(crate) fn add(
+        &mut self,
+        topic: &str,
+        payload: &[u8],
+        (MonotonicTime(now), weight): (MonotonicTime, u32),
+    ) {
+        if self.branches.len() >= MOST_BRANCHES && now >= self.pruned_at + PRUNING {
+            self.prune(now);
+        }
+        let traffic =
+            Traffic { at: now, messages: weight as f32, bytes: weight as f32 * payload.len() as f32 };
+        self.all.add(traffic);
+        let ends = topic.match_indices('/').map(|(end, _)| end).chain([topic.len()]);
+        for path in
+            ends.take(DEEPEST).take_while(|end| *end <= LONGEST_PATH).filter_map(|end| topic.get(..end))
+        {
+            let has_room = self.branches.len() < MOST_BRANCHES;
+            let branch = match self.branches.get_mut(path) {
+                Some(branch) => branch,
+                None if has_room => self.branches.entry(path.into()).or_default(),
+                None => return,
+            };
+            branch.traffic.add(traffic);
+            if path.len() == topic.len() {
+                branch.last = Some((now, payload.len(), payload.get(..VALUE).unwrap_or(payload).into()));
+            }
+        }
+    }
+
+    /// Removes the quietest quarter. A branch has at least the traffic of those below it, so they go first.
+    fn prune(&mut self, now: u64) {
+        let rank = |path: &str, branch: &TreeBranch| {
+            (branch.traffic.at(now).messages.to_bits(), usize::MAX - path.len())
+        };
+        let mut ranks = Vec::from_iter(self.branches.iter().map(|(path, branch)| rank(path, branch)));
+        let (_, &mut border, _) = ranks.select_nth_unstable(MOST_BRANCHES / 4);
+        let mut ties = MOST_BRANCHES / 4 - ranks.iter().filter(|rank| **rank < border).count();
+        self.branches.retain(|path, branch| match rank(path, branch) {
+            rank if rank == border && ties > 0 => {
+                ties -= 1;
+                false
+            }
+            rank => rank >= border,
+        });
+        self.pruned_at = now;
+    }
+
+    /// The level under `prefix`, and all branches with a hundredth of the messages.
+    pub fn level(&self, prefix: &str, MonotonicTime(now): MonotonicTime) -> Topics {
+        // A young tree has not seen a whole period.
+        let seconds = MEMORY * (1.0 - (-(now.max(1000) as f32) / MEMORY).exp()) / 1000.0;
+        let parents = HashSet::<&str>::from_iter(
+            self.branches.keys().filter_map(|path| Some(path.rsplit_once('/')?.0)),
+        );
+        let view = |(path, branch, traffic): (&str, &TreeBranch, Traffic)| Branch {
+            path: path.to_owned(),
+            messages_per_second: (traffic.messages / seconds).into(),
+            bytes_per_second: (traffic.bytes / seconds).into(),
+            has_branches: parents.contains(path),
+            last: branch.last.as_ref().map(|(at, size, start)| LastValue {
+                milliseconds_ago: now.saturating_sub(*at),
+                payload_bytes: *size as u64,
+                text: text_of(start, *size),
+            }),
+        };
+        let all = || self.branches.iter().map(|(path, branch)| (&**path, branch, branch.traffic.at(now)));
+        let is_in_level = |path: &str| path.strip_prefix(prefix).is_some_and(|level| !level.contains('/'));
+        let mut level = Vec::from_iter(all().filter(|(path, ..)| is_in_level(path)));
+        level.sort_unstable_by(|one, other| other.2.messages.total_cmp(&one.2.messages));
+        let total = self.all.at(now).messages;
+        Topics {
+            messages_per_second: (total / seconds).into(),
+            has_more: level.len() > BRANCHES || self.pruned_at > 0 || self.branches.len() >= MOST_BRANCHES,
+            branches: level.into_iter().take(BRANCHES).map(view).collect(),
+            busiest: all().filter(|(.., traffic)| traffic.messages * 100.0 > total).map(view).collect(),
+            silent_nodes: Vec::new(),
+        }
+    }
+}
+
+/// The start of a payload of `size` bytes may end within a character.
+fn text_of(start: &[u8], size: usize) -> Option<String> {
+    let end = match str::from_utf8(start) {
+        Ok(_) => start.len(),
+        Err(error) if error.error_len().is_none() && size > start.len() => error.valid_up_to(),
+        Err(_) => return None,
+    };
+    String::from_utf8(start.get(..end)?.to_vec()).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_busy_topic_is_found_among_endless_others_and_its_rate_is_right() {
+        let (mut tree, mut sampler) = (TopicTree::default(), TopicSampler::default());
+        for now in 0..150_000 {
+            tree.add(&format!("fleet/{now}/state"), b"on", (MonotonicTime(now), 1));
+            sampler.set_time(MonotonicTime(now));
+            if now > 20_000
+                && let Some(sample) = sampler.next()
+            {
+                tree.add("fleet/loud/state", format!("a{}", "ä".repeat(100)).as_bytes(), sample);
+            }
+            assert!(tree.branches.len() <= MOST_BRANCHES);
+        }
+        let level = tree.level("fleet/", MonotonicTime(150_000));
+        let loud = &level.branches[0];
+        assert_eq!((loud.path.as_str(), loud.has_branches, level.has_more), ("fleet/loud", true, true));
+        assert!((950.0..1050.0).contains(&loud.messages_per_second), "{loud:?}");
+        assert!((1900.0..2100.0).contains(&level.messages_per_second));
+        let last = level.busiest.iter().find_map(|branch| branch.last.clone()).expect("the busy topic");
+        assert_eq!(
+            (level.busiest.len(), last.payload_bytes, last.text),
+            (3, 201, Some(format!("a{}", "ä".repeat(59))))
+        );
+    }
+
+    #[test]
+    fn empty_levels_and_endless_topics_have_their_places() {
+        let mut tree = TopicTree::default();
+        for topic in ["/a", &"x/".repeat(1000), &format!("y/{}", "z".repeat(1000))] {
+            tree.add(topic, &[0xff], (MonotonicTime(0), 1));
+        }
+        assert_eq!(tree.branches.len(), 2 + DEEPEST + 1);
+        let under_empty = tree.level("/", MonotonicTime(5)).branches;
+        assert_eq!(
+            under_empty[0].last,
+            Some(LastValue { milliseconds_ago: 5, payload_bytes: 1, text: None })
+        );
+    }
+}

@@ -1,0 +1,216 @@
+//! The configuration in the types of the running node.
+
+use std::net::SocketAddr;
+use std::num::NonZeroU16;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quartet_connection::{AdmissionPolicy, PublishRate, ResponseInformation};
+use quartet_replica::Placement;
+use quartet_units::Span;
+
+use super::Config;
+use super::node::NodeRole;
+use quartet_authentication as authentication;
+use quartet_edge::limits::{Limits, connects, memory};
+use quartet_edge::listener::Listener;
+use quartet_edge::tls;
+
+/// The checked settings of a running node. `clients::terms::ReloadableConfig` has those that a reload replaces.
+#[derive(Clone, Debug)]
+pub struct NodeConfig {
+    /// At least one, unless the node is a witness.
+    pub listeners: Vec<Listener>,
+    pub authentication: authentication::Config,
+    /// Whether ports may be open to other machines without protection.
+    pub insecure: bool,
+    /// Where MQTT 5.0 clients are sent when this node stops (MQTT 5.0, 4.11).
+    pub server_reference: Option<String>,
+    /// The address for peers and operators (gRPC).
+    pub cluster: SocketAddr,
+    pub http: Option<HttpConfig>,
+    /// How long a node that stops still serves clients, until balancers have noticed the stop.
+    pub drain_wait: Duration,
+    /// The certificates of the cluster's port. Without them every machine that reaches the port may do everything.
+    pub cluster_certificates: Option<tls::Config>,
+    /// Limits of each client connection.
+    pub connection: Arc<quartet_connection::Config>,
+    /// Limits of all client connections of this node together.
+    pub limits: Limits,
+    pub name: String,
+    /// The interval of reports for `$SYS`; zero: none.
+    pub system: Duration,
+    /// An ACL that the node watches and loads for the cluster.
+    pub access_file: Option<PathBuf>,
+    /// The directory with the secrets of links.
+    pub link_secrets: Option<PathBuf>,
+    /// The Raft member: identity, directories, seeds, timeouts.
+    pub replica: quartet_replica::Config,
+}
+
+/// The settings of the HTTP port.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HttpConfig {
+    pub address: SocketAddr,
+    /// A second address, for the node's own machine.
+    pub on_loopback: Option<SocketAddr>,
+    pub tls: Option<tls::Config>,
+    /// `None`: there is no API.
+    pub api: ApiConfig,
+}
+
+/// The settings of the API.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ApiConfig {
+    /// The file of operators and their tokens.
+    pub tokens: Option<PathBuf>,
+    /// Whether other machines may use it.
+    pub from_anywhere: bool,
+    /// Whether the port speaks TLS, which other machines then have to use.
+    pub has_tls: bool,
+}
+
+impl Config {
+    /// The settings for the running node.
+    pub fn for_node(&self) -> NodeConfig {
+        let limits = &self.limits;
+        if limits.maximum_packet_size.0 > u64::from(limits.packet_size()) {
+            tracing::warn!(
+                "limits.maximum_packet_size = \"{}\" is more than an MQTT packet can have; the limit is {} B",
+                limits.maximum_packet_size,
+                limits.packet_size()
+            );
+        }
+        NodeConfig {
+            listeners: self.listeners.iter().map(super::listener::Config::listener).collect(),
+            authentication: self.authentication.clone(),
+            insecure: self.node.insecure,
+            server_reference: self.node.server_reference.as_ref().map(|text| text.0.clone()),
+            cluster: self.cluster.address,
+            http: self.http.for_node(self.node.insecure),
+            cluster_certificates: self
+                .cluster
+                .certificates
+                .as_ref()
+                .map(|files| files.of_node(&self.node.name)),
+            connection: Arc::new(quartet_connection::Config {
+                connect_timeout: limits.connect_timeout.0,
+                maximum_packet_size: limits.packet_size(),
+                receive_maximum: NonZeroU16::new(limits.receive_maximum).unwrap_or(NonZeroU16::MIN),
+                topic_alias_maximum: limits.topic_alias_maximum,
+                outbound_alias_maximum: limits.outbound_alias_maximum,
+                payload_format_check: limits.payload_format_check,
+                // The text was checked, so only an empty one fails.
+                response_information: ResponseInformation::new(&limits.response_information).ok(),
+                authentication_methods: authentication::methods(),
+                // `ReloadableConfig` sets it for each listener.
+                admission: AdmissionPolicy::Everyone,
+                mutants: quartet_broker::Mutants::default(),
+                publish_rate: PublishRate {
+                    messages: limits.publishes_per_second,
+                    // The reader has checked that it fits.
+                    bytes: u32::try_from(limits.publish_bytes_per_second.0).unwrap_or(u32::MAX),
+                    excess: limits.publish_excess,
+                },
+                maximum_properties_size: u32::try_from(limits.maximum_properties_size.0).unwrap_or(u32::MAX),
+                // `ClusterOverrides` sets these three from the cluster's settings.
+                drops_reserved_wills: false,
+                control_characters_in_properties: false,
+                events: false,
+                system_topics: true,
+                user_as_client_id: false,
+                maximum_keep_alive: whole_seconds(limits.maximum_keep_alive),
+            }),
+            limits: Limits {
+                capacity: limits.capacity(),
+                maximum_half_open: count(limits.maximum_half_open.into()),
+                memory_mark: limits.memory_mark.map(|size| size.0),
+                disk_reserve: self.storage.disk_reserve.0,
+                connects: connects::ConnectLimits {
+                    of_client: (limits.connects_per_second, limits.connect_burst),
+                    takeovers: (limits.takeovers_per_second, limits.takeover_burst),
+                    of_address: (limits.address_connects_per_second, limits.address_connect_burst),
+                    connections_of_address: limits.maximum_connections_per_address,
+                },
+                tcp_keepalive: limits.tcp_keepalive.0,
+                write_timeout: limits.write_timeout.0,
+                shutdown_timeout: limits.shutdown_timeout.0,
+            },
+            drain_wait: self.node.drain_wait.0,
+            name: self.node.name.clone(),
+            system: self.sys.interval.0,
+            access_file: self.access.file.clone(),
+            link_secrets: self.links.secrets.clone(),
+            replica: self.replica(),
+        }
+    }
+
+    fn replica(&self) -> quartet_replica::Config {
+        let cluster = &self.cluster;
+        // Other nodes pass this address on to clients, most of which speak plain MQTT.
+        let plain = self.listeners.iter().find(|listener| listener.websocket.is_none());
+        let own_client_address =
+            plain.or(self.listeners.first()).map(|listener| listener.address.to_string());
+        let seeds = cluster
+            .seeds
+            .iter()
+            .map(|seed| quartet_replica::Seed {
+                name: seed.name.clone(),
+                peer_address: seed.address.clone(),
+                client_address: match seed.name == self.node.name {
+                    true => own_client_address.clone().unwrap_or_default(),
+                    false => String::new(),
+                },
+            })
+            .collect();
+        let mut replica = quartet_replica::Config::new(&self.node.name, &self.node.data_dir, seeds);
+        let own_seed = cluster.seeds.iter().find(|seed| seed.name == self.node.name);
+        let own_address = cluster.advertised_address.as_ref().or(own_seed.map(|seed| &seed.address));
+        replica.peer_address = own_address.cloned().unwrap_or_default();
+        replica.client_address = own_client_address.unwrap_or_default();
+        replica.placement = Placement {
+            site: self.node.site.clone(),
+            is_witness: self.node.role == NodeRole::Witness,
+            is_standby: self.node.role == NodeRole::Standby,
+            is_preferred: false,
+        };
+        replica.settings = self.settings.clone();
+        replica.access_list = self.access.file.is_some();
+        // Nodes of 0.2.0 accept no larger message.
+        let gathered =
+            cluster.maximum_batch_size.0.min(cluster.maximum_message_size.0.saturating_sub(HEADERS));
+        replica.limits.batch_bytes = count(gathered);
+        replica.limits.older_message = count(cluster.maximum_message_size.0);
+        replica.limits.window = count(cluster.proposal_window.0);
+        replica.limits.message_memory = self.storage.message_memory.0;
+        replica.limits.memory = memory::mark_or_usual(self.limits.memory_mark.map(|size| size.0));
+        // It follows the mark too, but the largest QoS 0 message has to fit.
+        let packet = count(u64::from(self.limits.packet_size()).saturating_add(2 * HEADERS));
+        replica.limits.qos0_queue =
+            replica.limits.qos0_queue.min(count(replica.limits.memory / 16)).max(packet);
+        replica.checkpoint_bytes = self.storage.checkpoint_after.0;
+        replica.log_kept = self.storage.log_kept.0;
+        replica.timing.heartbeat = cluster.heartbeat_interval.0;
+        replica.timing.commit_interval = cluster.commit_interval.0;
+        replica.timing.election_min = cluster.election_timeout_minimum.0;
+        replica.timing.election_max = cluster.election_timeout_maximum.0;
+        replica.timing.leaderless = cluster.no_leader_after.0;
+        replica.timing.silence = cluster.node_down_after.0;
+        replica.timing.upgrade_after = cluster.upgrade_after.0;
+        replica.timing.system = self.sys.interval.0;
+        replica
+    }
+}
+
+/// Most bytes that headers of segments, entries and messages add to their content.
+const HEADERS: u64 = 64 << 10;
+
+/// The number, or the largest that this machine has.
+fn count(number: u64) -> usize {
+    usize::try_from(number).unwrap_or(usize::MAX)
+}
+
+fn whole_seconds(span: Span) -> u16 {
+    u16::try_from(span.0.as_secs()).unwrap_or(u16::MAX)
+}

@@ -1,0 +1,119 @@
+//! `[http]`: the port of probes, metrics and the API; `[http.api]`: access to the API.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
+
+use super::choice::Choice;
+use super::for_node::{ApiConfig, HttpConfig};
+use super::key::Applies::Restart;
+use super::reader::ConfigReader;
+use quartet_edge::tls::{self, ClientCertificate, PemFile, Purpose};
+
+/// Settings of HTTP.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Config {
+    pub address: Option<SocketAddr>,
+    pub(crate) tls: Option<tls::Config>,
+    pub tokens: Option<PathBuf>,
+    pub(crate) from: ApiClients,
+}
+
+/// The machines that may use the API.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ApiClients {
+    /// This machine alone.
+    Loopback,
+    /// Every machine that reaches the port.
+    Anywhere,
+}
+
+impl Choice for ApiClients {
+    const EXPECTED: &'static str = "write \"loopback\" or \"anywhere\"";
+    const NAMES: &'static [(&'static str, Self)] =
+        &[("loopback", Self::Loopback), ("anywhere", Self::Anywhere)];
+}
+
+impl Config {
+    /// Reads the sections.
+    #[rustfmt::skip]
+    pub(super) fn read(reader: &mut ConfigReader) -> Self {
+        let mut section = reader.section("http");
+        let address = section.key("address", Restart,
+            "Where the node answers probes and requests for metrics (HTTP). Without it there is no such port. Nothing that clients \
+             publish can be read there without a token, so it may be open to other machines.").optional();
+        let certificate = section.key("certificate", Restart,
+            "PEM file with a certificate and its chain. With it the port speaks HTTPS too, and other machines can use the API and the \
+             console only over HTTPS. A renewed file is used without a restart.").file();
+        let key = section.key("key", Restart, "PEM file with the private key of `http.certificate`.").file();
+        if certificate.is_some() != key.is_some() {
+            let written = if key.is_some() { "http.key" } else { "http.certificate" };
+            reader.problem(written, "HTTPS needs both http.certificate and http.key; write both or none");
+        }
+        let tls = certificate.zip(key).map(|(certificate, key)| tls::Config {
+            certificate: PemFile { setting: "http.certificate".to_owned(), path: certificate },
+            key: PemFile { setting: "http.key".to_owned(), path: key },
+            authority: None,
+            chain: None,
+            revocation_list: None,
+            client_certificate: ClientCertificate::None,
+            protocols: &["http/1.1"],
+            purpose: Purpose::Hosts,
+        });
+        let mut section = reader.section("http.api");
+        let tokens = section.key("tokens", Restart,
+            "File of the operators who may use the API and the console: each line has a name, a token of 20 characters or more, and \
+             `read` for read-only access. The file is read at each request. Without it only the tokens of \
+             `quartet token add` count.").file();
+        let from = section.key("from", Restart,
+            "Which machines may use the API and the console. With `loopback`, the node's own machine uses them at 127.0.0.1, also if \
+             `http.address` has another address. `anywhere` needs `http.certificate`.").or(ApiClients::Loopback);
+        if tokens.is_some() && address.is_none() {
+            let text = "http.api.tokens is for HTTP, and there is no http.address; write one under [http]";
+            reader.problem("http.api.tokens", text);
+        }
+        Self { address, tls, tokens, from }
+    }
+
+    /// Where the API also listens if `address` leaves out loopback. Only there is a request known to come from this machine: address
+    /// translation and balancers make those of other machines come from its network address.
+    pub fn on_loopback(&self) -> Option<SocketAddr> {
+        self.loopback().filter(|_| self.tokens.is_some())
+    }
+
+    /// The additional loopback address to listen on once there are tokens, from a file or in the cluster.
+    fn loopback(&self) -> Option<SocketAddr> {
+        let address = self.address?;
+        let has_loopback = address.ip().is_loopback() || address.ip().is_unspecified();
+        (!has_loopback).then(|| (Ipv4Addr::LOCALHOST, address.port()).into())
+    }
+
+    /// Converts this section to the form that the running node uses.
+    pub(super) fn for_node(&self, insecure: bool) -> Option<HttpConfig> {
+        // With a file of tokens this is a fault of the configuration. The cluster may get its first token at any time.
+        let is_protected = self.tls.is_some() || insecure || self.address?.ip().is_loopback();
+        let from_anywhere = self.from == ApiClients::Anywhere && is_protected;
+        let api = ApiConfig { tokens: self.tokens.clone(), from_anywhere, has_tls: self.tls.is_some() };
+        Some(HttpConfig { address: self.address?, on_loopback: self.loopback(), tls: self.tls.clone(), api })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_api_always_has_an_address_on_loopback() {
+        let second = |address: &str, tokens: Option<&str>| {
+            let (address, tokens) = (address.parse().ok(), tokens.map(PathBuf::from));
+            let config = Config { address, tls: None, tokens, from: ApiClients::Loopback };
+            config.on_loopback().map(|address| address.to_string())
+        };
+        for address in ["192.0.2.1:7", "[2001:db8::1]:7"] {
+            assert_eq!(second(address, Some("tokens")).as_deref(), Some("127.0.0.1:7"));
+            assert_eq!(second(address, None), None, "probes and metrics need none");
+        }
+        for address in ["127.0.0.2:7", "0.0.0.0:7", "[::]:7", "[::1]:7"] {
+            assert_eq!(second(address, Some("tokens")), None, "{address}");
+        }
+    }
+}

@@ -1,0 +1,235 @@
+//! The configuration of one node.
+//!
+//! ```text
+//! defaults  <  quartet.toml  <  QUARTET__SECTION__KEY  <  --set section.key=value
+//! ```
+//!
+//! Each section has a file with its `Config`. The call that reads a key also describes it, and the reference is made of these
+//! descriptions (`reference.rs`). Rules about several sections are in `check.rs`. All faults are reported at once, one a line: where it was
+//! written, the key, what is wrong, what to write instead. The running node gets plain numbers (`for_node.rs`).
+//!
+//! A reload reads the file, the environment and the node's flags again (`operation/reload.rs`). One fault, and nothing changes: half a
+//! configuration would be worse than the old one.
+
+pub(crate) mod access;
+pub mod access_file;
+mod amount;
+mod authentication;
+pub mod changes;
+mod check;
+pub mod choice;
+pub mod cluster;
+mod field;
+pub mod for_node;
+pub(crate) mod http;
+mod key;
+mod layers;
+pub(crate) mod limits;
+mod links;
+pub(crate) mod listener;
+pub mod log;
+pub mod nearest;
+pub mod node;
+mod print;
+mod problem;
+mod reader;
+pub mod reference;
+mod section;
+mod server_reference;
+pub mod settings;
+pub(crate) mod storage;
+mod syntax;
+mod sys;
+pub mod tokens;
+mod warnings;
+
+use std::path::Path;
+
+use quartet_broker::Settings;
+
+use key::Key;
+use layers::{Layers, Origin};
+pub use problem::Error;
+use problem::Problem;
+use quartet_edge::tls::TlsConfigs;
+use quartet_text_file as text_file;
+use reader::ConfigReader;
+
+/// The maximum size of the file, in bytes. A configuration has a few hundred lines, so a larger file was named by mistake.
+const MAXIMUM_FILE: u64 = 1 << 20;
+
+/// A checked configuration: the settings of each section.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "each section has its file")]
+pub struct Config {
+    pub node: node::Config,
+    /// At least one, unless the node is a witness.
+    pub listeners: Vec<listener::Config>,
+    pub authentication: quartet_authentication::Config,
+    pub cluster: cluster::Config,
+    pub http: http::Config,
+    pub limits: limits::Config,
+    pub storage: storage::Config,
+    /// The replicated settings that the cluster is formed with.
+    pub(crate) settings: Settings,
+    pub(crate) access: access::Config,
+    pub(crate) sys: sys::Config,
+    pub(crate) links: links::Config,
+    pub log: log::Config,
+    keys: Vec<Key>,
+}
+
+/// The layers above the file.
+#[derive(Clone, Debug, Default)]
+pub struct Overrides {
+    /// The environment of the process; only names that begin with `QUARTET__` count.
+    pub(crate) environment: Vec<(String, String)>,
+    /// `--set` flags in the order given.
+    pub(crate) flags: Vec<String>,
+}
+
+impl Overrides {
+    /// The environment of this process, and these flags.
+    pub fn of_process(flags: &[String]) -> Self {
+        let environment = std::env::vars_os()
+            .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
+            .filter(|(name, _)| name.starts_with(layers::PREFIX))
+            .collect();
+        Self { environment, flags: flags.to_vec() }
+    }
+}
+
+impl Config {
+    /// Reads the file at `path` and the layers above it.
+    pub fn load(path: &Path, overrides: Overrides) -> Result<Self, Error> {
+        let text = text_file::read(path, MAXIMUM_FILE).map_err(|fault| Error::File(fault.at(path)))?;
+        Self::read(path, &text, overrides)
+    }
+
+    /// Reads `text`, the content of the file at `path`.
+    pub fn read(path: &Path, text: &str, overrides: Overrides) -> Result<Self, Error> {
+        match Self::read_despite_faults(path, text, overrides) {
+            (Some(config), problems) if problems.is_empty() => Ok(config),
+            (_, problems) => Err(Error::Wrong(problems)),
+        }
+    }
+
+    /// The faults of the file at `path`, and as much of it as can be read. A key with a fault has its default, so the result serves further
+    /// checks, and no node may run with it.
+    pub fn examine(path: &Path, overrides: Overrides) -> (Option<Self>, Vec<String>) {
+        match text_file::read(path, MAXIMUM_FILE) {
+            Ok(text) => {
+                let (config, problems) = Self::read_despite_faults(path, &text, overrides);
+                (config, problems.iter().map(Problem::to_string).collect())
+            }
+            Err(fault) => (None, vec![fault.at(path)]),
+        }
+    }
+
+    fn read_despite_faults(path: &Path, text: &str, overrides: Overrides) -> (Option<Self>, Vec<Problem>) {
+        let mut layers = Layers::default();
+        layers.file(path, text);
+        if !layers.problems.is_empty() {
+            // Keys are not missing only because the file could not be read.
+            return (None, layers.problems);
+        }
+        layers.environment(overrides.environment);
+        for flag in &overrides.flags {
+            layers.flag(flag);
+        }
+        let mut reader = ConfigReader::new(layers, path.parent().unwrap_or(Path::new("")));
+        let config = Self::sections(&mut reader);
+        if let Some(config) = &config {
+            check::all(&mut reader, config);
+        }
+        let (keys, problems) = reader.finish();
+        (config.map(|config| Self { keys, ..config }), problems)
+    }
+
+    /// Checks the files that the configuration names.
+    ///
+    /// # Errors
+    /// The faults of the files.
+    pub fn check_files(&self) -> Result<(), Error> {
+        let certificates = self.tls_identities().filter_map(|tls| TlsConfigs::read(&tls).err());
+        let certificates = certificates.map(|fault| (fault.setting.clone(), fault.to_string()));
+        self.faults(certificates.chain(self.faults_of_access_files()).collect())
+    }
+
+    /// The faults of password files, keys of tokens, operators' tokens and the ACL, each with its key.
+    pub fn faults_of_access_files(&self) -> impl Iterator<Item = (String, String)> {
+        let clients = quartet_authentication::check(&self.authentication).err().into_iter().flatten();
+        let clients = clients.map(|fault| (fault.setting.to_owned(), fault.to_string()));
+        clients.chain(self.watched_files())
+    }
+
+    /// The directory with the secrets of links.
+    pub fn link_secrets(&self) -> Option<&Path> {
+        self.links.secrets.as_deref()
+    }
+
+    /// The files of TLS: for the listeners, the cluster and HTTP.
+    pub fn tls_identities(&self) -> impl Iterator<Item = quartet_edge::tls::Config> {
+        let of_clients =
+            self.listeners.iter().filter_map(|listener| Some(listener.tls.as_ref()?.config.clone()));
+        let of_nodes = self.cluster.certificates.as_ref().map(|files| files.of_node(&self.node.name));
+        of_clients.chain(of_nodes).chain(self.http.tls.clone())
+    }
+
+    /// Checks the files that a running node reads again by itself: the tokens and the ACL.
+    ///
+    /// # Errors
+    /// The faults of the files.
+    pub fn check_watched_files(&self) -> Result<(), Error> {
+        self.faults(self.watched_files().collect())
+    }
+
+    /// The faults of these files, each with its key.
+    fn watched_files(&self) -> impl Iterator<Item = (String, String)> {
+        let tokens = self.http.tokens.as_ref().and_then(|path| tokens::read(path).err());
+        let access = self.access.file.as_ref().and_then(|path| access_file::read(path).err());
+        let tokens = tokens.into_iter().map(|fault| (tokens::SETTING, fault));
+        let access = access.into_iter().flatten().map(|fault| (access_file::SETTING, fault));
+        tokens.chain(access).map(|(setting, fault)| (setting.to_owned(), format!("{setting} {fault}")))
+    }
+
+    fn faults(&self, faults: Vec<(String, String)>) -> Result<(), Error> {
+        if faults.is_empty() { Ok(()) } else { Err(self.file_faults(faults)) }
+    }
+
+    /// An error from faults of files: for each the key that names the file, and the text.
+    pub fn file_faults(&self, faults: Vec<(String, String)>) -> Error {
+        let problem = |(setting, text)| {
+            let value = self.keys.iter().find(|key| key.path() == setting).and_then(|key| key.value.as_ref());
+            Problem::new(value.map_or(Origin::Default, |(_, origin)| origin.clone()), text)
+        };
+        Error::Wrong(faults.into_iter().map(problem).collect())
+    }
+
+    /// Reads all sections, in the order of the reference; `None` if a required key is missing.
+    fn sections(reader: &mut ConfigReader) -> Option<Self> {
+        let node = node::Config::read(reader);
+        let listeners =
+            listener::read(reader, node.as_ref().is_some_and(|node| node.role == node::NodeRole::Witness));
+        let authentication = authentication::read(reader);
+        let cluster = cluster::Config::read(reader);
+        Some(Self {
+            listeners,
+            authentication,
+            http: http::Config::read(reader),
+            limits: limits::Config::read(reader),
+            storage: storage::Config::read(reader),
+            settings: settings::read_over(reader, &Settings::of_new_clusters()),
+            access: access::Config::read(reader),
+            sys: sys::Config::read(reader),
+            links: links::Config::read(reader),
+            log: log::Config::read(reader),
+            node: node?,
+            cluster: cluster?,
+            keys: Vec::new(),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,292 @@
+//! `[settings]`: the replicated settings that a cluster is formed with, and their form in `quartet settings`.
+//!
+//! The section counts once, when the cluster is formed. After that the settings in force are those in the log, the same on every node.
+//! `quartet settings` reads and changes them by the same code, so keys, units and rules are the same.
+
+use quartet_broker::{Capability, SETTINGS, Setting, SettingKind, Settings, WhenQueueFull, release_with};
+use quartet_units::{ByteSize, Span};
+
+use super::amount::{Amount, Limit};
+use super::field::{self, Field};
+use super::key::Applies::Formation;
+use super::key::Key;
+use super::layers::{Layers, Origin, Value};
+use super::problem::{Error, Problem};
+use super::reader::ConfigReader;
+use super::section::KeyReader;
+
+/// The section's name.
+const SECTION: &str = "settings";
+
+/// Stands for the default in place of a value.
+const DEFAULT: &str = "default";
+
+/// The expiry of what lasts for ever.
+const NEVER: &str = "never";
+
+/// The keys, with the values that these settings have. A value that means "for ever" is not written.
+pub fn keys(settings: &Settings) -> Vec<Key> {
+    let mut reader = ConfigReader::default();
+    read_over(&mut reader, settings);
+    reader.finish().0
+}
+
+/// Changes `settings` by `KEY=VALUE`; the value `default` stands for the default.
+///
+/// # Errors
+/// All faults, as the configuration would have them.
+pub fn changed(settings: &Settings, assignments: &[String]) -> Result<Settings, Error> {
+    let mut layers = Layers::default();
+    let written = |key: Key| (key.name, Some(key.value.map_or(NEVER.to_owned(), |(toml, _)| toml)));
+    let mut kept: Vec<_> = keys(settings).into_iter().map(written).collect();
+    let mut wanted = Vec::new();
+    for assignment in assignments {
+        let (name, value) = assignment.split_once('=').unwrap_or((assignment, ""));
+        match kept.iter_mut().find(|(key, _)| *key == name.trim()) {
+            Some((_, toml)) if value.trim() == DEFAULT => *toml = None,
+            _ => wanted.push(assignment),
+        }
+    }
+    for (name, toml) in kept {
+        if let Some(toml) = toml {
+            // Flags have no quotes.
+            layers.flag(&format!("{SECTION}.{name}={}", toml.trim_matches('"')));
+        }
+    }
+    for assignment in wanted {
+        layers.flag(&format!("{SECTION}.{assignment}"));
+    }
+    let mut reader = ConfigReader::new(layers, "");
+    let settings = read_over(&mut reader, &Settings::of_new_clusters());
+    let (_, problems) = reader.finish();
+    if problems.is_empty() {
+        return Ok(settings);
+    }
+    // The origin would be a flag that nobody wrote.
+    let problems = problems.into_iter().map(|problem| Problem::new(Origin::Default, problem.text));
+    Err(Error::Wrong(problems.collect()))
+}
+
+/// Refuses a setting that differs from its old value before its cluster version is in force.
+///
+/// # Errors
+/// The setting, and the release that it needs.
+pub fn check_known(settings: &Settings, cluster_version: u16) -> Result<(), String> {
+    let (key, since) = match (
+        settings.changed().find(|(setting, _)| setting.since > cluster_version),
+        settings.when_queue_full,
+    ) {
+        (Some((setting, _)), _) => (setting.key, setting.since),
+        (None, WhenQueueFull::Keep) if !Capability::Backlogs.is_in(cluster_version) => {
+            ("when_queue_full=keep", Capability::Backlogs.since())
+        }
+        (None, WhenQueueFull::DropOldest) if !Capability::Backlogs.is_in(cluster_version) => {
+            ("when_queue_full=drop-oldest", Capability::Backlogs.since())
+        }
+        (None, _) => return Ok(()),
+    };
+    let release = release_with(since).unwrap_or("the newest release");
+    Err(format!(
+        "not all nodes know {key} yet: it needs {release} on every member; then quartet cluster upgrade, or wait"
+    ))
+}
+
+/// Reads the section. Keys that are not written have the values of `defaults`.
+pub(super) fn read_over(reader: &mut ConfigReader, defaults: &Settings) -> Settings {
+    let mut section = reader.section(SECTION);
+    let mut settings = defaults.clone();
+    for setting in SETTINGS {
+        let value = read(section.key(setting.key, Formation, setting.text), setting, (setting.get)(defaults));
+        // Always fits: it was read with the type of the field.
+        (setting.set)(&mut settings, value);
+    }
+    settings
+}
+
+/// The value of one setting as a number.
+fn read(key: KeyReader<'_>, setting: &Setting, default: u64) -> u64 {
+    let may_be_zero = setting.kind == SettingKind::Count;
+    // What new clusters do not limit.
+    let may_be_unlimited = (setting.get)(&Settings::of_new_clusters()) == setting.most;
+    match setting.kind {
+        SettingKind::CountAboveZero if may_be_unlimited && setting.most == u64::from(u32::MAX) => {
+            amount(key, default as u32, 0).into()
+        }
+        SettingKind::CountAboveZero if may_be_unlimited => amount(key, default, 0),
+        SettingKind::Bytes | SettingKind::BytesAboveZero if may_be_unlimited => {
+            amount(key, ByteSize(default), ByteSize(0)).0
+        }
+        SettingKind::Count if setting.key.ends_with("_percent") => key.or(Percent(default)).0,
+        SettingKind::Flag => key.or(default != 0).into(),
+        SettingKind::Count | SettingKind::CountAboveZero => match setting.most {
+            0xffff => count(key, default as u16, may_be_zero),
+            0xffff_ffff => count(key, default as u32, may_be_zero),
+            _ => count(key, default, may_be_zero),
+        },
+        SettingKind::Bytes => key.or(ByteSize(default)).0,
+        SettingKind::BytesAboveZero => key.or_if(ByteSize(default), some_bytes).0,
+        SettingKind::Expiry => session_expiry(key, default as u32).into(),
+        SettingKind::Choice(names) => key.one_of(names, default),
+    }
+}
+
+fn count<T: Field + Copy + Into<u64>>(key: KeyReader<'_>, default: T, may_be_zero: bool) -> u64 {
+    let rule = |value: &T| match (*value).into() {
+        0 if !may_be_zero => Err("zero would stop the core; write at least 1".to_owned()),
+        _ => Ok(()),
+    };
+    key.or_if(default, rule).into()
+}
+
+fn amount<T: Limit>(key: KeyReader<'_>, default: T, zero: T) -> T {
+    let rule = |amount: &Amount<T>| match amount.0 == zero {
+        true => Err("zero would let nothing wait; write at least 1, or \"unlimited\"".to_owned()),
+        false => Ok(()),
+    };
+    key.or_if(Amount(default), rule).0
+}
+
+fn some_bytes(size: &ByteSize) -> Result<(), String> {
+    match size.0 {
+        0 => Err("zero would refuse all of them; write at least \"1 KiB\"".to_owned()),
+        _ => Ok(()),
+    }
+}
+
+/// A share.
+struct Percent(u64);
+
+impl Field for Percent {
+    const EXPECTED: &'static str = "write a whole number from 0 to 100";
+
+    fn read(value: &Value) -> Result<Self, String> {
+        Some(u64::read(value)?).filter(|share| *share <= 100).map(Self).ok_or_else(String::new)
+    }
+
+    fn toml(&self) -> String {
+        self.0.toml()
+    }
+}
+
+/// When a session expires.
+enum Expiry {
+    After(Span),
+    Never,
+}
+
+impl Field for Expiry {
+    const EXPECTED: &'static str = "write a whole number and s, min, h or d, as \"7d\", or \"never\"";
+
+    fn read(value: &Value) -> Result<Self, String> {
+        match field::text(value).map(str::trim) {
+            Ok(NEVER) => Ok(Self::Never),
+            _ => Span::read(value).map(Self::After),
+        }
+    }
+
+    fn toml(&self) -> String {
+        match self {
+            Self::After(span) => span.toml(),
+            Self::Never => format!("{NEVER:?}"),
+        }
+    }
+}
+
+/// Whole seconds; the largest number means "never".
+fn session_expiry(key: KeyReader<'_>, default: u32) -> u32 {
+    let seconds = |expiry: &Expiry| match expiry {
+        Expiry::After(span) => u32::try_from(span.0.as_secs()).ok(),
+        Expiry::Never => Some(u32::MAX),
+    };
+    let rule = |expiry: &Expiry| match seconds(expiry) {
+        Some(1..) => Ok(()),
+        Some(0) => Err("less than a second would keep nothing; write at least \"1s\"".to_owned()),
+        None => Err("longer than 136 years; write \"never\"".to_owned()),
+    };
+    let expiry = match default {
+        u32::MAX => key.optional_if(rule),
+        _ => Some(key.or_if(Expiry::After(Span::seconds(default.into())), rule)),
+    };
+    expiry.as_ref().and_then(seconds).unwrap_or(default)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn change(settings: &Settings, assignments: &[&str]) -> Result<Settings, String> {
+        let assignments: Vec<String> = assignments.iter().map(|text| (*text).to_owned()).collect();
+        changed(settings, &assignments).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn only_what_is_named_changes() {
+        let before =
+            Settings { maximum_inflight: 7, maximum_session_expiry: 60, ..Settings::of_new_clusters() };
+        let after = change(&before, &["maximum_queued_bytes=3 MiB", "maximum_sessions = 5"]);
+        let expected = Settings { maximum_queued_bytes: 3 << 20, maximum_sessions: 5, ..before.clone() };
+        assert_eq!(after, Ok(expected));
+        assert_eq!(change(&before, &[]), Ok(before.clone()), "what is written reads back");
+        let expiry = keys(&before).into_iter().find(|key| key.name == "maximum_session_expiry");
+        assert_eq!(expiry.and_then(|key| key.value).expect("written").0, "\"1 min\"");
+    }
+
+    #[test]
+    fn a_default_can_be_asked_for() {
+        let before =
+            Settings { maximum_session_expiry: 60, maximum_inflight: 7, ..Settings::of_new_clusters() };
+        let after = change(&before, &["maximum_session_expiry=default", "maximum_inflight=default"]);
+        assert_eq!(after, Ok(Settings::of_new_clusters()), "sessions live for ever again");
+        assert_eq!(
+            change(&Settings::of_new_clusters(), &["maximum_session_expiry=default"]),
+            Ok(Settings::of_new_clusters())
+        );
+    }
+
+    #[test]
+    fn limits_of_queues_may_be_unlimited() {
+        let names = ["messages", "bytes"]
+            .map(|of| [format!("maximum_queued_{of}"), format!("maximum_user_queued_{of}")]);
+        for name in names.as_flattened() {
+            let lifted = change(&Settings::default(), &[&format!("{name}=unlimited")]).expect("valid");
+            let shown = keys(&lifted).into_iter().find(|key| key.name == name).and_then(|key| key.value);
+            assert_eq!(shown.expect("written").0, "\"unlimited\"");
+            assert_eq!(change(&Settings::default(), &[&format!("{name}=default")]), Ok(lifted));
+        }
+        assert!(change(&Settings::default(), &["maximum_sessions=unlimited"]).is_err());
+    }
+
+    #[test]
+    fn a_fault_is_said_as_the_configuration_says_it() {
+        let fault = |text| change(&Settings::of_new_clusters(), &[text]).expect_err("refused");
+        assert!(fault("maximum_session=5").contains("did you mean maximum_sessions?"));
+        assert!(fault("maximum_session=default").contains("did you mean maximum_sessions?"));
+        assert!(fault("maximum_sessions=0").contains("write at least 1"));
+        assert!(fault("maximum_session_expiry=10").contains("the unit is missing"));
+        assert!(fault("maximum_sessions").contains("write it as"));
+        assert!(fault("backlog_disk_percent=101").contains("from 0 to 100"));
+        assert!(fault("maximum_inflight=65536").contains("from 0 to 65535"));
+        assert!(
+            fault("when_queue_full=refuze")
+                .contains(r#"did you mean "refuse"?; write "drop", "drop-newest", "#)
+        );
+    }
+
+    #[test]
+    fn a_setting_waits_for_its_cluster_version() {
+        let wanted = change(&Settings::default(), &["maximum_sessions=5", "events=true"]).expect("valid");
+        let refused = check_known(&wanted, 2).expect_err("too early");
+        assert!(refused.starts_with("not all nodes know events yet: it needs 0.3.0"), "{refused}");
+        assert_eq!(check_known(&wanted, 3), Ok(()));
+        for (rule, is_old) in
+            [("drop-newest", true), ("refuse", true), ("keep", false), ("drop-oldest", false)]
+        {
+            let wanted = change(&Settings::default(), &[&format!("when_queue_full={rule}")]).expect("valid");
+            assert_eq!(
+                [3, 4].map(|cluster_version| check_known(&wanted, cluster_version).is_ok()),
+                [is_old, true],
+                "{rule}"
+            );
+        }
+    }
+}

@@ -1,0 +1,168 @@
+//! Operators who may use the API, besides those with a token of the cluster: a file with a name and a token in each line.
+//!
+//! ```text
+//!   # comment
+//!   alice  f3b0c1…       Authorization: Bearer f3b0c1…
+//!   bob    9d27e4… read  changes nothing
+//! ```
+//! The file is read at each request, since there are few: a new or removed token counts at once. While the file is missing, empty or has a
+//! fault, the last good version counts.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use aws_lc_rs::constant_time::verify_slices_are_equal;
+use parking_lot::Mutex;
+use quartet_broker::TokenRole;
+
+use quartet_text_file as text_file;
+
+/// The configuration key that names the file.
+pub const SETTING: &str = "http.api.tokens";
+
+/// Largest file, in bytes: enough for a thousand operators.
+const MAXIMUM_FILE: u64 = 64 << 10;
+
+/// Shortest token, in characters: a shorter one could be guessed.
+const MINIMUM_TOKEN: usize = 20;
+
+/// The file.
+pub struct Tokens {
+    path: PathBuf,
+    /// The last good version.
+    last: Mutex<Option<Arc<[TokenLine]>>>,
+}
+
+/// One line of the file.
+#[derive(Clone)]
+pub struct TokenLine {
+    pub operator: Operator,
+    pub token: String,
+}
+
+/// The holder of a token, of the file or of the cluster.
+#[derive(Clone)]
+pub struct Operator {
+    pub name: String,
+    pub role: TokenRole,
+    /// See [`ApiToken::groups`](quartet_broker::ApiToken::groups).
+    pub groups: Vec<Box<str>>,
+}
+
+impl Tokens {
+    pub fn new(path: PathBuf) -> Self {
+        Self { path, last: Mutex::default() }
+    }
+
+    /// The operators that the file has now.
+    ///
+    /// # Errors
+    /// The fault of the file, if no version of it was good yet.
+    pub async fn operators(&self) -> Result<Arc<[TokenLine]>, String> {
+        let path = self.path.clone();
+        let read = tokio::task::spawn_blocking(move || read(&path)).await;
+        Ok(match (read.unwrap_or_else(|error| Err(error.to_string())), &mut *self.last.lock()) {
+            (Ok(operators), last) => Arc::clone(last.insert(operators.into())),
+            (Err(fault), Some(last)) => {
+                tracing::error!("{SETTING} {fault}; the last valid version stays in force");
+                Arc::clone(last)
+            }
+            (Err(fault), None) => return Err(fault),
+        })
+    }
+}
+
+/// Reads the file.
+///
+/// # Errors
+/// The first fault, with file and line.
+pub(crate) fn read(path: &Path) -> Result<Vec<TokenLine>, String> {
+    let text = text_file::read(path, MAXIMUM_FILE).map_err(|fault| fault.at(path))?;
+    if text.trim().is_empty() {
+        return Err(format!("{}: it is empty; write a line with a name and a token", path.display()));
+    }
+    parse(&text).map_err(|(line, wrong)| format!("{}:{line}: {wrong}", path.display()))
+}
+
+fn parse(text: &str) -> Result<Vec<TokenLine>, (usize, String)> {
+    let mut operators = Vec::new();
+    for (number, line) in (1..).zip(text.lines()) {
+        let mut words = line.split_whitespace();
+        match (words.next(), words.next(), words.next()) {
+            (None, ..) => {}
+            (Some(comment), ..) if comment.starts_with('#') => {}
+            _ if let Some((_, found)) = text_file::lookalike(line) => {
+                return Err((number, format!("here is {found}")));
+            }
+            (Some(name), Some(token), role @ (None | Some("read")))
+                if token.len() >= MINIMUM_TOKEN && words.next().is_none() =>
+            {
+                let role = if role.is_some() { TokenRole::Read } else { TokenRole::Write };
+                operators.push(TokenLine {
+                    operator: Operator { name: name.to_owned(), role, groups: Vec::new() },
+                    token: token.to_owned(),
+                });
+            }
+            _ => {
+                return Err((
+                    number,
+                    format!(
+                        "write a name and a token of at least {MINIMUM_TOKEN} characters; only the word read may follow"
+                    ),
+                ));
+            }
+        }
+    }
+    Ok(operators)
+}
+
+/// The operator who has this token.
+pub fn find<'a>(operators: &'a [TokenLine], token: &str) -> Option<&'a Operator> {
+    let is = |known: &TokenLine| verify_slices_are_equal(known.token.as_bytes(), token.as_bytes()).is_ok();
+    // All tokens are compared, each in constant time, so the time says nothing about them.
+    operators.iter().fold(None, |found, known| if is(known) { Some(&known.operator) } else { found })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn only_a_whole_token_is_found() {
+        let text = "# operators\nalice\t0123456789abcdefghij\n\nbob   abcdefghij0123456789 \n";
+        let operators = parse(text).expect("good");
+        assert_eq!(find(&operators, "abcdefghij0123456789").map(|found| found.name.as_str()), Some("bob"));
+        for token in ["", "alice", "abcdefghij012345678", "0123456789abcdefghij\n"] {
+            assert!(find(&operators, token).is_none(), "{token:?}");
+        }
+        for wrong in [
+            "alice",
+            "alice short",
+            "alice 0123456789abcdefghij read write",
+            "alice 0123456789abcdefghij more",
+            "alice\u{a0}0123456789abcdefghij",
+            "alice “0123456789abcdefghij”",
+        ] {
+            assert!(parse(wrong).is_err(), "{wrong}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_file_that_is_being_written_locks_no_operator_out() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let path = directory.path().join("tokens");
+        let tokens = Tokens::new(path.clone());
+        let alice = "0123456789abcdefghij";
+        assert!(tokens.operators().await.is_err_and(|fault| fault.contains("no such file")));
+        let operator = async |text: &str| {
+            fs::write(&path, text).expect("written");
+            find(&tokens.operators().await.expect("one was good"), alice).map(|found| found.name.clone())
+        };
+        assert_eq!(operator("\u{feff}alice 0123456789abcdefghij\r\n").await.as_deref(), Some("alice"));
+        assert_eq!(operator("").await.as_deref(), Some("alice"));
+        assert_eq!(operator("alice 01234").await.as_deref(), Some("alice"));
+        assert_eq!(operator("bob abcdefghij0123456789").await, None, "a good one counts");
+    }
+}

@@ -1,0 +1,151 @@
+//! Accepts connections to the cluster port, and authenticates them.
+//!
+//! ```text
+//!   accepted ─► unidentified ── TLS handshake, certificate verified ─► GrpcSocket ─► HTTP/2
+//!   (bounded)     │  │           (plain port: the first byte is not TLS)
+//!                 │  └ in time, or closed
+//!                 └ one too many: the oldest of the address with the most is closed
+//! ```
+//! An unidentified connection costs a descriptor and at most one handshake. No HTTP/2 is read from it. tonic's own TLS is not used, so that
+//! each handshake takes the certificate that is in force, and a renewal needs no restart.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::io::AsyncWriteExt;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio_rustls::TlsAcceptor;
+
+use super::caller::{Caller, Connection};
+use super::refusal::{LogThrottle, RefusedConnection};
+use super::socket::{GrpcSocket, GrpcStream};
+use crate::limits::half_open::HalfOpenSockets;
+use crate::limits::open_files;
+use crate::tls::TlsIdentity;
+use quartet_metrics::Metrics;
+use quartet_metrics::cluster_port::ClusterRefusal;
+
+/// The most connections. A peer has a few and a command has one, so nine voters and some dozen learners need a few hundred.
+const CONNECTIONS: usize = 384;
+
+/// The most unidentified connections among them. Whole clusters start at once, and each handshake takes milliseconds.
+pub(super) const UNIDENTIFIED: usize = 64;
+
+/// How long a connection may be unidentified, even over a slow network.
+const AUTHENTICATION_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Pause after a failed accept, until resources are freed.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// The first byte of a TLS connection: a handshake record (RFC 8446, 5.1).
+const HANDSHAKE: u8 = 0x16;
+
+/// The answer to TLS on a plain port. It is not valid TLS, so the client reports a protocol error.
+const NO_TLS: &[u8] = b"no TLS is spoken here\n";
+
+pub(super) struct Acceptor {
+    /// The node's TLS identity; without it the port is plain.
+    identity: Option<Arc<TlsIdentity>>,
+    metrics: Arc<Metrics>,
+    unidentified: Arc<HalfOpenSockets>,
+    log: LogThrottle,
+}
+
+impl Acceptor {
+    pub(super) fn new(identity: Option<Arc<TlsIdentity>>, metrics: Arc<Metrics>) -> Self {
+        let unidentified =
+            Arc::new(HalfOpenSockets::new(UNIDENTIFIED, metrics.cluster_port.unidentified.clone()));
+        Self { identity, metrics, unidentified, log: LogThrottle::default() }
+    }
+
+    /// Accepts until the receiver of `inside` is dropped, then closes the port.
+    pub(super) async fn accept(self, listener: TcpListener, inside: mpsc::Sender<io::Result<GrpcSocket>>) {
+        let acceptor = Arc::new(self);
+        let places = Arc::new(Semaphore::new(open_files::sockets(CONNECTIONS)));
+        loop {
+            let next = async {
+                let place = Arc::clone(&places).acquire_owned().await.map_err(io::Error::other)?;
+                listener.accept().await.map(|(socket, from)| (socket, from, place))
+            };
+            let accepted = tokio::select! {
+                accepted = next => accepted,
+                () = inside.closed() => return,
+            };
+            match accepted {
+                Ok((socket, from, place)) => {
+                    let (acceptor, inside) = (Arc::clone(&acceptor), inside.clone());
+                    tokio::spawn(async move {
+                        if let Some(socket) = acceptor.enter(socket, from, place).await {
+                            // Without a receiver the socket is closed.
+                            inside.send(Ok(socket)).await.ok();
+                        }
+                    });
+                }
+                Err(error) => {
+                    tracing::warn!("accepting on the cluster port: {error}; trying again in {PAUSE:?}");
+                    tokio::time::sleep(PAUSE).await;
+                }
+            }
+        }
+    }
+
+    /// Authenticates a connection. Refusals are counted and logged.
+    async fn enter(
+        &self,
+        socket: TcpStream,
+        from: SocketAddr,
+        place: OwnedSemaphorePermit,
+    ) -> Option<GrpcSocket> {
+        let unidentified = self.unidentified.enter(from.ip());
+        let shown = tokio::select! {
+            shown = tokio::time::timeout(AUTHENTICATION_TIMEOUT, self.authenticate(socket)) => {
+                shown.unwrap_or_else(|_| Err(Some(RefusedConnection::of(ClusterRefusal::Silent))))
+            }
+            () = unidentified.evicted() => Err(Some(RefusedConnection::of(ClusterRefusal::Crowded))),
+        };
+        match shown {
+            Ok((stream, caller)) => {
+                Some(GrpcSocket { stream, connection: Connection { caller, from }, _place: place })
+            }
+            Err(refusal) => {
+                if let Some(refusal) = refusal {
+                    self.metrics.cluster_port.refused(refusal.why);
+                    self.log.refused(from.ip(), &refusal);
+                }
+                None
+            }
+        }
+    }
+
+    /// Returns `Err(None)` for a connection that closed without sending anything.
+    async fn authenticate(
+        &self,
+        mut socket: TcpStream,
+    ) -> Result<(GrpcStream, Caller), Option<RefusedConnection>> {
+        // Small batches are sent at once.
+        if let Err(error) = socket.set_nodelay(true) {
+            tracing::debug!("tcp_nodelay: {error}");
+        }
+        let Some(identity) = &self.identity else {
+            let mut first = [0];
+            return match socket.peek(&mut first).await {
+                Ok(0) | Err(_) => Err(None),
+                Ok(_) if first == [HANDSHAKE] => {
+                    socket.write_all(NO_TLS).await.ok();
+                    Err(Some(RefusedConnection::of(ClusterRefusal::Tls)))
+                }
+                Ok(_) => Ok((GrpcStream::Plain(socket), Caller::Unauthenticated)),
+            };
+        };
+        let stream = TlsAcceptor::from(identity.server()).accept(socket).await;
+        let stream = stream.map_err(|error| RefusedConnection::of_handshake(&error))?;
+        let shown = stream.get_ref().1.peer_certificates().and_then(|certificates| certificates.first());
+        // Without a certificate the handshake has failed already.
+        let caller =
+            Caller::certified(shown.ok_or_else(|| RefusedConnection::of(ClusterRefusal::Certificate))?);
+        Ok((GrpcStream::Tls(Box::new(stream)), caller))
+    }
+}

@@ -1,0 +1,39 @@
+//! Limits of one node: connections, CONNECTs, memory, file descriptors, disk space.
+
+mod budget_rise;
+pub mod capacity;
+mod check_interval;
+pub mod connects;
+mod control_group;
+pub mod disk;
+pub mod half_open;
+pub mod keyed_table;
+pub mod memory;
+pub mod open_files;
+pub(crate) mod rate;
+mod room;
+pub mod uploads;
+
+use std::time::Duration;
+
+/// The configured limits of one node.
+#[derive(Clone, Debug)]
+pub struct Limits {
+    /// The limits for all clients together.
+    pub capacity: capacity::WrittenCapacity,
+    /// The most sockets without a CONNECT. Beyond it the oldest socket is closed, of the address that has the most. At most half of the
+    /// connections, so that idle sockets cannot keep clients out.
+    pub maximum_half_open: usize,
+    /// Anonymous memory in bytes above which no new client is accepted; `None`: three quarters of what the process may use.
+    pub memory_mark: Option<u64>,
+    /// Bytes to keep free on the disk with the data; 0 for none.
+    pub disk_reserve: u64,
+    /// Rates of CONNECTs, and connections for each address.
+    pub connects: connects::ConnectLimits,
+    /// How long a client may leave due bytes untaken before it is disconnected.
+    pub write_timeout: Duration,
+    /// A silent TCP connection is probed after this time; zero: never.
+    pub tcp_keepalive: Duration,
+    /// How long a stop may take before the process ends anyway.
+    pub shutdown_timeout: Duration,
+}

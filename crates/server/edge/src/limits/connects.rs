@@ -1,0 +1,194 @@
+//! Limits how often clients connect, and how many connections an address has. Checked before a CONNECT is proposed, since each CONNECT is a
+//! part of a log entry.
+//!
+//! ```text
+//!   CONNECT ─► slot for its address? ─► rate of its client id ─► of its address ─► of all clients ─► proposed
+//!                   └──────────────────── no: held until there is one ────────────────────┘
+//! ```
+//! Two clients with the same id take the session from each other as fast as they can. Each takeover counts for the id. After too many of
+//! them the client that has the session keeps it for a while.
+//!
+//! Limits for addresses are off by default: behind a balancer or a router all clients have the same one.
+
+use std::collections::HashMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Instant;
+
+use arc_swap::ArcSwap;
+use parking_lot::Mutex;
+use quartet_connection::ConnectRefusal;
+
+use crate::limits::capacity::Capacity;
+use crate::limits::half_open::client_network;
+use crate::limits::rate::RateLimit;
+
+/// The configured limits. A rate is the number of CONNECTs a second, and the size of a burst; 0 a second is no limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ConnectLimits {
+    /// For each client id: each CONNECT is a part of a log entry.
+    pub of_client: (u32, u32),
+    /// How often a client id may lose its session to another connection on this node.
+    pub takeovers: (u32, u32),
+    /// For each address.
+    pub of_address: (u32, u32),
+    /// The most connections of one address; 0 is no limit.
+    pub connections_of_address: u32,
+}
+
+/// Applies the limits.
+#[derive(Debug)]
+pub struct ConnectLimiter {
+    of_client: RateLimit,
+    takeovers: RateLimit,
+    of_address: RateLimit,
+    /// For all clients together. Clients that reconnect after a failover pass, a flood does not.
+    in_all: ArcSwap<RateLimit>,
+    connections_of_address: u32,
+    /// Connections by address. Used only with a limit, and has at most one entry for each connection.
+    addresses: Mutex<HashMap<IpAddr, u32>>,
+}
+
+/// The slot of a connection among those of its address, released when dropped.
+#[derive(Debug)]
+pub struct AddressSlot {
+    all: Arc<ConnectLimiter>,
+    address: IpAddr,
+}
+
+impl ConnectLimiter {
+    pub fn new(limits: ConnectLimits, capacity: Capacity) -> Self {
+        let rate = |(per_second, burst)| RateLimit::new(per_second, burst);
+        Self {
+            of_client: rate(limits.of_client),
+            takeovers: rate(limits.takeovers),
+            of_address: rate(limits.of_address),
+            in_all: ArcSwap::from_pointee(rate((capacity.connects_per_second, capacity.connect_burst))),
+            connections_of_address: limits.connections_of_address,
+            addresses: Mutex::default(),
+        }
+    }
+
+    /// Replaces the limit for all clients together.
+    pub fn limit_all(&self, capacity: Capacity) {
+        self.in_all.store(Arc::new(RateLimit::new(capacity.connects_per_second, capacity.connect_burst)));
+    }
+
+    /// Whether a CONNECT may be proposed. Returns its slot if connections of an address are limited.
+    pub fn admit(
+        self: &Arc<Self>,
+        client_id: &[u8],
+        address: IpAddr,
+        now: Instant,
+    ) -> Result<Option<AddressSlot>, ConnectRefusal> {
+        let address = client_network(address);
+        let place = self.place(address)?;
+        if !self.takeovers.would_admit(client_id, now) {
+            return Err(ConnectRefusal::TakenOverTooOften);
+        }
+        // A CONNECT counts only if all limits admit it: a held one is checked again and again.
+        if !self.of_client.would_admit(client_id, now) {
+            return Err(ConnectRefusal::ConnectionRateExceeded);
+        }
+        if !self.of_address.would_admit(address, now) {
+            return Err(ConnectRefusal::AddressRateExceeded);
+        }
+        if !self.in_all.load().admit((), now) {
+            return Err(ConnectRefusal::NodeRateExceeded);
+        }
+        let _counted = (self.of_client.admit(client_id, now), self.of_address.admit(address, now));
+        Ok(place)
+    }
+
+    fn place(self: &Arc<Self>, address: IpAddr) -> Result<Option<AddressSlot>, ConnectRefusal> {
+        if self.connections_of_address == 0 {
+            return Ok(None);
+        }
+        let mut addresses = self.addresses.lock();
+        let count = addresses.entry(address).or_default();
+        if *count >= self.connections_of_address {
+            return Err(ConnectRefusal::AddressFull);
+        }
+        *count += 1;
+        Ok(Some(AddressSlot { all: Arc::clone(self), address }))
+    }
+
+    /// Counts a connection that lost its session to another one with its client id.
+    pub fn taken_over(&self, client_id: &[u8], now: Instant) {
+        // Without a token left, further CONNECTs of the id are refused in `admit`.
+        let _counted = self.takeovers.admit(client_id, now);
+    }
+}
+
+impl Drop for AddressSlot {
+    fn drop(&mut self) {
+        let mut addresses = self.all.addresses.lock();
+        if let Some(count) = addresses.get_mut(&self.address) {
+            *count -= 1;
+            if *count == 0 {
+                addresses.remove(&self.address);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    const NONE: ConnectLimits =
+        ConnectLimits { of_client: (0, 1), takeovers: (0, 1), of_address: (0, 1), connections_of_address: 0 };
+
+    fn address(text: &str) -> IpAddr {
+        text.parse().expect("an address")
+    }
+
+    #[test]
+    fn places_of_an_address_come_back() {
+        let limits = Arc::new(ConnectLimiter::new(
+            ConnectLimits { connections_of_address: 2, ..NONE },
+            Capacity::FIXED,
+        ));
+        let now = Instant::now();
+        let admit = |from: &str| limits.admit(b"a", address(from), now);
+        let first = admit("192.0.2.1").expect("admitted");
+        let _second = admit("192.0.2.1").expect("admitted");
+        assert_eq!(admit("192.0.2.1").map(|_| ()), Err(ConnectRefusal::AddressFull));
+        let _other = admit("192.0.2.2").expect("another address");
+        drop(first);
+        assert!(admit("192.0.2.1").is_ok());
+        assert_eq!(limits.addresses.lock().len(), 2);
+    }
+
+    #[test]
+    fn after_too_many_takeovers_a_client_keeps_its_session() {
+        let limits =
+            Arc::new(ConnectLimiter::new(ConnectLimits { takeovers: (1, 2), ..NONE }, Capacity::FIXED));
+        let (now, from) = (Instant::now(), address("192.0.2.1"));
+        for _ in 0..2 {
+            assert!(limits.admit(b"a", from, now).is_ok());
+            limits.taken_over(b"a", now);
+        }
+        assert_eq!(limits.admit(b"a", from, now).map(|_| ()), Err(ConnectRefusal::TakenOverTooOften));
+        assert!(limits.admit(b"b", from, now).is_ok());
+        assert!(limits.admit(b"a", from, now + Duration::from_secs(1)).is_ok());
+    }
+
+    #[test]
+    fn each_rate_has_its_refusal() {
+        let (now, from) = (Instant::now(), address("192.0.2.1"));
+        let (usual, slow) =
+            (Capacity::FIXED, Capacity { connects_per_second: 1, connect_burst: 1, ..Capacity::FIXED });
+        for (limits, capacity, refusal) in [
+            (ConnectLimits { of_client: (1, 1), ..NONE }, usual, ConnectRefusal::ConnectionRateExceeded),
+            (ConnectLimits { of_address: (1, 1), ..NONE }, usual, ConnectRefusal::AddressRateExceeded),
+            (NONE, slow, ConnectRefusal::NodeRateExceeded),
+        ] {
+            let limits = Arc::new(ConnectLimiter::new(limits, capacity));
+            assert!(limits.admit(b"a", from, now).is_ok());
+            assert_eq!(limits.admit(b"a", from, now).map(|_| ()), Err(refusal));
+        }
+    }
+}

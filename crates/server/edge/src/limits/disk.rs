@@ -1,0 +1,182 @@
+//! Keeps a reserve of free disk space. A node below its reserve leaves service. If no majority is fit without it, it stays and reports its
+//! shortage through the log. The cluster then refuses everything that makes its state grow (see `quartet_broker::ReportDisk`).
+//!
+//! ```text
+//!                       reserve                 reserve + 1/4
+//!   ── short, reported ───┼── unchanged state ─────┼── normal ─────►  free space on the file system of `node.data_dir`
+//! ```
+//! The reserve has room for what the log and checkpoints still need. A node that has left service follows the log, which may free disk,
+//! until half of its reserve is used. If the disk fills up nevertheless, the node stops.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use quartet_broker::{ClusterCommand, NodeRoom, ReportDisk};
+use quartet_replica::{Replica, Shortage, TestSwitch};
+
+use crate::limits::budget_rise::BudgetRise;
+use crate::limits::check_interval::CheckInterval;
+use crate::limits::memory::MemoryMark;
+use crate::limits::room::RoomReports;
+use quartet_metrics::Metrics;
+
+/// A report that is not applied after this time is repeated.
+const AGAIN: Duration = Duration::from_secs(2);
+
+/// A shortage ends when one quarter of the reserve is free above the reserve. Otherwise the state would change with each message.
+const PART: u64 = 4;
+
+/// The bytes that stand for a disk whose free space the system does not report: more than any other node has.
+const UNKNOWN_ROOM: u64 = 1 << 52;
+
+/// The free disk space of this node, and the state of the cluster.
+#[derive(Debug)]
+pub struct DiskReserve {
+    directory: PathBuf,
+    /// The disk space to keep free, in bytes; 0 disables the check.
+    reserve: u64,
+    /// For tests: a file with the free space in bytes, from [`TestSwitch::DiskRoom`].
+    instead: Option<PathBuf>,
+    /// Whether the cluster is short of disk space, as of the entries applied here.
+    cluster_short: AtomicBool,
+    /// See [`room_for_backlogs`](Self::room_for_backlogs).
+    for_backlogs: AtomicU64,
+    metrics: Arc<Metrics>,
+}
+
+impl DiskReserve {
+    /// Keeps `reserve` bytes free on the file system of `directory`.
+    pub fn new(directory: PathBuf, reserve: u64, metrics: Arc<Metrics>) -> Self {
+        let instead = TestSwitch::DiskRoom.value().map(PathBuf::from);
+        metrics.disk_reserve.set(reserve);
+        Self {
+            directory,
+            reserve,
+            instead,
+            cluster_short: AtomicBool::new(false),
+            for_backlogs: AtomicU64::new(UNKNOWN_ROOM),
+            metrics,
+        }
+    }
+
+    /// Whether the cluster refuses everything that makes its state grow.
+    pub fn cluster_is_short(&self) -> bool {
+        self.cluster_short.load(Ordering::Relaxed)
+    }
+
+    /// Bytes that backlogs could use on this disk above the reserve, with those that they use.
+    pub fn room_for_backlogs(&self) -> u64 {
+        self.for_backlogs.load(Ordering::Relaxed)
+    }
+
+    /// Watches the disk and the state of the cluster until dropped, and reports the room of this node.
+    pub async fn watch(self: Arc<Self>, replica: Replica, memory: Arc<MemoryMark>) {
+        let (mut interval, mut reports) = (CheckInterval::default(), RoomReports::default());
+        let (mut short, mut origin) = (self.look(self.room(), false), replica.origin());
+        let mut rise = BudgetRise::default();
+        let mut reported: Option<Instant> = None;
+        loop {
+            tokio::select! {
+                () = interval.after(self.metrics.disk_room.get()) => {}
+                // A new cluster has no budget until its nodes have reported.
+                Ok(()) = origin.changed() => {}
+            }
+            let room = self.room();
+            short = self.look(room, short);
+            let shortage = Shortage {
+                of_disk: short,
+                of_reserve: room.is_some_and(|room| room < self.reserve / 2),
+                of_memory: memory.is_far_above(),
+            };
+            let Shortage { of_disk: short, of_memory, .. } =
+                if replica.set_shortage(shortage) { shortage } else { Shortage::default() };
+            let Some(origin) = *origin.borrow_and_update() else { continue };
+            let look = move |broker: &quartet_broker::Broker| {
+                (broker.is_short_of_disk(), broker.short_of_disk().any(|node| node == origin.node))
+            };
+            let (cluster, said) = replica.inspect(look).await;
+            if self.cluster_short.swap(cluster, Ordering::Relaxed) != cluster {
+                tell(cluster);
+            }
+            if said == short {
+                reported = None;
+            } else if reported.is_none_or(|at| at.elapsed() >= AGAIN) {
+                replica.propose_cluster(&ClusterCommand::ReportDisk(ReportDisk { origin, short }));
+                reported = Some(Instant::now());
+            }
+            let disk = room
+                .unwrap_or(UNKNOWN_ROOM)
+                .saturating_add(replica.backlog_files().bytes)
+                .saturating_sub(self.reserve);
+            self.for_backlogs.store(disk, Ordering::Relaxed);
+            // The disk of a standby never limits the main site. Its status says if it is too small.
+            let disk = if replica.stands_by() { UNKNOWN_ROOM } else { disk };
+            reports.look(&replica, origin, &memory, NodeRoom { disk, short_of_memory: of_memory }).await;
+            rise.look(&replica);
+        }
+    }
+
+    /// Whether this node is short of disk space. `was` is the previous answer.
+    fn look(&self, room: Option<u64>, was: bool) -> bool {
+        let Some(room) = room else { return false };
+        self.metrics.disk_room.set(room);
+        let short = is_short(room, self.reserve, was);
+        if short != was {
+            let (room, reserve) = (room >> 20, self.reserve >> 20);
+            match short {
+                true => tracing::warn!(
+                    "disk: {room} MiB left, below the reserve of {reserve} MiB (storage.disk_reserve); make room where \
+                     {} is",
+                    self.directory.display()
+                ),
+                false => tracing::info!("disk: {room} MiB left, above the reserve again"),
+            }
+        }
+        short
+    }
+
+    /// The free space for this process in bytes; `None` if the system does not report it.
+    fn room(&self) -> Option<u64> {
+        if let Some(file) = &self.instead {
+            return std::fs::read_to_string(file).ok()?.trim().parse().ok();
+        }
+        let system = nix::sys::statvfs::statvfs(&self.directory).ok()?;
+        Some(system.blocks_available().saturating_mul(system.fragment_size()))
+    }
+}
+
+fn is_short(room: u64, reserve: u64, was: bool) -> bool {
+    room < if was { reserve.saturating_add(reserve / PART) } else { reserve }
+}
+
+fn tell(short: bool) {
+    match short {
+        true => tracing::warn!(
+            "the cluster is short of disk: messages at QoS 1 and 2, new sessions and new subscriptions are refused"
+        ),
+        false => tracing::info!("the cluster has room on its disks again"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_shortage_ends_above_where_it_began() {
+        let mut short = false;
+        let told = [100, 99, 110, 124, 125, 101, 0].map(|room| {
+            short = is_short(room, 100, short);
+            short
+        });
+        assert_eq!(told, [false, true, true, true, false, false, true]);
+    }
+
+    #[test]
+    fn this_machine_has_a_disk() {
+        let disk = DiskReserve::new(std::env::temp_dir(), 1, Arc::default());
+        assert!(disk.room().expect("a Linux system") > 0);
+    }
+}

@@ -1,0 +1,220 @@
+//! The memory mark: above it a node accepts only clients that resume a session, and far above it drops QoS 0 and slows publishers.
+//!
+//! ```text
+//!                mark                     mark + 1/8
+//!   ───── normal ──┼── new sessions refused ─┼── QoS 0 dropped too, and publishers slowed on all nodes ─────
+//! ```
+//! QoS 1 and 2 are never dropped for lack of memory. Windows, queues and the proposal window bound what waits of them, and their publishers
+//! are slowed down. Refused clients find another node. Those that resume a session are let in, since they empty the queues.
+//!
+//! The measured value is the anonymous memory of the process (`RssAnon` in `/proc/self/status`). Cached pages of files do not count, since
+//! the system can take them back. Freed memory that the allocator keeps does count.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
+
+use crate::limits::check_interval::CheckInterval;
+use crate::limits::control_group;
+use crate::limits::uploads::Uploads;
+use quartet_metrics::Metrics;
+use quartet_metrics::process_memory::kibibytes;
+
+/// A process with fewer bytes has little to return to the system.
+const SMALL: u64 = 16 << 20;
+
+/// The second mark is this part (one eighth) above the first. A level ends this part below its mark: otherwise it would change with each
+/// new client.
+const PART: u64 = 8;
+
+/// The most QoS 0 data that waits for all clients, in bytes. More would only arrive later.
+const MOST_BACKLOG: u64 = 1 << 30;
+
+/// The default mark, in percent of the memory that the process may use. RocksDB's writes, received snapshots and file pages need the rest.
+const USUAL_PERCENT: u64 = 75;
+
+/// This part (one quarter) of the mark is for large packets that are incomplete. Complete packets wait in the proposal window and in
+/// queues, which have bounds of their own.
+const UPLOADS: u64 = 4;
+
+/// What is refused at the current use of memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Level {
+    Usual,
+    RefusesConnects,
+    DropsQos0,
+}
+
+impl Level {
+    fn from_u8(value: u8) -> Self {
+        match value {
+            0 => Self::Usual,
+            1 => Self::RefusesConnects,
+            _ => Self::DropsQos0,
+        }
+    }
+
+    /// The next level at `used` bytes, with the previous level `self`.
+    fn next(self, used: u64, mark: u64) -> Self {
+        let above = mark.saturating_add(mark / PART);
+        let held = |level: Self, mark: u64| used > if self >= level { mark - mark / PART } else { mark };
+        if held(Self::DropsQos0, above) {
+            Self::DropsQos0
+        } else if held(Self::RefusesConnects, mark) {
+            Self::RefusesConnects
+        } else {
+            Self::Usual
+        }
+    }
+}
+
+/// The configured mark, or the default. Without a limit if the system reports no size.
+pub fn mark_or_usual(configured: Option<u64>) -> u64 {
+    configured.unwrap_or_else(|| allowed().map_or(u64::MAX, |allowed| allowed / 100 * USUAL_PERCENT))
+}
+
+/// Compares the memory of the process with the mark.
+#[derive(Debug)]
+pub struct MemoryMark {
+    mark: u64,
+    /// Large packets that are incomplete.
+    pub uploads: Arc<Uploads>,
+    level: AtomicU8,
+    /// Whether any live node is far above its mark, as of the entries applied here.
+    cluster_short: AtomicBool,
+    metrics: Arc<Metrics>,
+}
+
+impl MemoryMark {
+    /// Uses this mark in bytes, or the default.
+    pub fn new(mark: Option<u64>, metrics: Arc<Metrics>) -> Self {
+        let mark = mark_or_usual(mark);
+        metrics.memory_mark.set(mark);
+        let uploads = Arc::new(Uploads::new(mark / UPLOADS));
+        Self {
+            mark,
+            uploads,
+            level: AtomicU8::new(Level::Usual as u8),
+            cluster_short: AtomicBool::new(false),
+            metrics,
+        }
+    }
+
+    /// Measures until dropped.
+    pub async fn watch(self: Arc<Self>) {
+        let mut interval = CheckInterval::default();
+        // Without a measurement there is no mark.
+        while let Some(used) = used() {
+            self.measured(used);
+            if used > SMALL {
+                return_freed_memory();
+            }
+            interval.after(used).await;
+        }
+    }
+
+    fn measured(&self, used: u64) {
+        self.metrics.memory_used.set(used);
+        let before = self.level();
+        let level = before.next(used, self.mark);
+        if level == before {
+            return;
+        }
+        self.level.store(level as u8, Ordering::Relaxed);
+        let (used, mark) = (used >> 20, self.mark >> 20);
+        match level {
+            Level::Usual => {
+                tracing::info!("memory: {used} MiB, below the mark of {mark} MiB again; clients are accepted")
+            }
+            Level::RefusesConnects => tracing::warn!(
+                "memory: {used} MiB, above the mark of {mark} MiB (limits.memory_mark); clients are refused unless they resume a session"
+            ),
+            Level::DropsQos0 => tracing::warn!(
+                "memory: {used} MiB, far above the mark of {mark} MiB (limits.memory_mark); QoS 0 is dropped too, and publishers are slowed"
+            ),
+        }
+    }
+
+    /// The size of the QoS 0 backlog in bytes: the distance between the marks. So slow clients alone cannot move a node from below the
+    /// first mark to above the second.
+    pub fn backlog(&self) -> usize {
+        usize::try_from((self.mark / PART).min(MOST_BACKLOG)).unwrap_or(usize::MAX)
+    }
+
+    fn level(&self) -> Level {
+        Level::from_u8(self.level.load(Ordering::Relaxed))
+    }
+
+    pub fn refuses_connects(&self) -> bool {
+        self.level() >= Level::RefusesConnects
+    }
+
+    /// Whether QoS 0 is dropped.
+    pub fn is_far_above(&self) -> bool {
+        self.level() >= Level::DropsQos0
+    }
+
+    /// Every node keeps what any node accepts, so one that is short slows the publishers of all.
+    pub fn slows_publishers(&self) -> bool {
+        self.is_far_above() || self.cluster_short.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn set_cluster_short(&self, short: bool) {
+        if self.cluster_short.swap(short, Ordering::Relaxed) != short {
+            match short {
+                true => tracing::warn!(
+                    "a node is far above its memory mark: publishers at QoS 1 and 2 are slowed"
+                ),
+                false => tracing::info!("no node is far above its memory mark any more"),
+            }
+        }
+    }
+}
+
+/// The allocator returns memory that has been free for a second, but only when it takes or frees a page. An idle node does neither, and
+/// could stay above its mark. A large block has a page of its own, and costs no memory while it is not written.
+fn return_freed_memory() {
+    drop(std::hint::black_box(Vec::<u8>::with_capacity(4 << 20)));
+}
+
+/// The anonymous memory of this process in bytes.
+pub fn used() -> Option<u64> {
+    kibibytes(&std::fs::read_to_string("/proc/self/status").ok()?, "RssAnon:")
+}
+
+/// What this process may use: the memory of the machine, or of its control groups if that is less.
+fn allowed() -> Option<u64> {
+    let machine =
+        std::fs::read_to_string("/proc/meminfo").ok().and_then(|text| kibibytes(&text, "MemTotal:"));
+    let group = control_group::memory_limit(|path| std::fs::read_to_string(path).ok());
+    [machine, group].into_iter().flatten().min()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MIB: u64 = 1 << 20;
+
+    #[test]
+    fn a_level_is_left_below_where_it_was_entered() {
+        let memory = MemoryMark::new(Some(80 * MIB), Arc::default());
+        let told = [79, 81, 75, 71, 69, 91, 85, 78, 71, 69].map(|used| {
+            memory.measured(used * MIB);
+            (memory.refuses_connects(), memory.is_far_above())
+        });
+        let (usual, refuses, drops) = ((false, false), (true, false), (true, true));
+        assert_eq!(told, [usual, refuses, refuses, refuses, usual, drops, drops, refuses, refuses, usual]);
+    }
+
+    #[test]
+    fn this_process_is_measured() {
+        assert!(used().expect("a Linux system") > MIB / 4);
+        assert!(allowed().expect("a size") > 64 * MIB);
+    }
+
+    #[test]
+    fn without_a_mark_there_is_a_usual_one() {
+        let mark = MemoryMark::new(None, Arc::default()).mark;
+        assert!(mark > 0 && mark < allowed().expect("a size"));
+    }
+}

@@ -1,0 +1,68 @@
+//! Divides the open files of the process between the node itself and its clients.
+//!
+//! ```text
+//!   limit of the system = the node's own (databases 512, peers and commands 384, HTTP 64, others) + clients
+//! ```
+//! A node that cannot open its next log file has to stop, so its own descriptors are reserved. Clients share the rest: at that number of
+//! connections the listeners stop accepting until one ends. With a small limit all parts shrink in proportion.
+//!
+//! Systems start processes with a small soft limit (often 1024) and a much larger hard one, for old programs that use `select`. Quartet
+//! does not use it, and raises the soft limit at the start.
+
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
+
+/// The node's own descriptors: 256 for each of its two databases, and the sockets of peers, commands and probes.
+const OWN: u64 = 1024;
+
+/// Raises the soft limit to the hard one, and returns the limit in force. Without permission it stays as it was.
+pub fn raise_limit() -> u64 {
+    let Ok((soft, hard)) = getrlimit(Resource::RLIMIT_NOFILE) else { return 0 };
+    match setrlimit(Resource::RLIMIT_NOFILE, hard, hard) {
+        Ok(()) => hard,
+        Err(_) => soft,
+    }
+}
+
+/// The limit in force.
+pub fn limit() -> u64 {
+    getrlimit(Resource::RLIMIT_NOFILE).map_or(u64::MAX, |(soft, _)| soft)
+}
+
+/// The limit that is needed for so many client connections.
+pub fn needed(connections: u64) -> u64 {
+    connections.saturating_add(OWN)
+}
+
+/// The number of client connections that fit under this limit, at most `wanted`.
+pub fn connections(limit: u64, wanted: u64) -> u64 {
+    wanted.min(limit.saturating_sub(own(limit)))
+}
+
+/// The node's own part of this limit, at most half of it.
+fn own(limit: u64) -> u64 {
+    OWN.min(limit / 2)
+}
+
+/// The sockets for a part of the node that normally has `usual`.
+pub fn sockets(usual: usize) -> usize {
+    let part = u64::try_from(usual).unwrap_or(u64::MAX).saturating_mul(own(limit())) / OWN;
+    usize::try_from(part.max(FEWEST)).unwrap_or(usize::MAX).min(usual)
+}
+
+/// With fewer sockets, probes and commands would wait for each other.
+const FEWEST: u64 = 4;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn clients_never_take_what_the_node_needs() {
+        assert_eq!(connections(1 << 20, 10_000), 10_000);
+        assert_eq!(connections(needed(10_000), 10_000), 10_000);
+        assert_eq!(connections(needed(10_000) - 1, 10_000), 9_999);
+        assert_eq!(connections(4096, 10_000), 3072);
+        assert_eq!(connections(200, 10_000), 100, "a small limit is shared");
+        assert!(sockets(64) <= 64 && sockets(64) >= 4);
+    }
+}

@@ -1,0 +1,74 @@
+//! Reports this node's room through the log: its disk for the budget of backlogs, whether it is far above its memory mark, and its last
+//! measure of the backlogs. It reports only what differs from the state, so an idle cluster writes nothing.
+
+use std::time::{Duration, Instant};
+
+use quartet_broker::{Broker, Capability, ClusterCommand, NodeRoom, Origin, ReportRoom};
+use quartet_replica::Replica;
+
+use crate::limits::memory::MemoryMark;
+
+/// The shortest time between two reports. A report that was lost is repeated after it.
+const APART: Duration = Duration::from_millis(500);
+
+/// A change of the disk is reported beyond this part (one hundredth) of the room.
+const PART: u64 = 100;
+
+/// A reported change must also exceed this many bytes. On a nearly full disk, each report would otherwise cause the next one.
+const SMALLEST_CHANGE: u64 = 1 << 20;
+
+/// When this node last reported.
+#[derive(Default)]
+pub(super) struct RoomReports(Option<Instant>);
+
+impl RoomReports {
+    /// Reports if there is news, and learns whether any node is short of memory.
+    pub(super) async fn look(
+        &mut self,
+        replica: &Replica,
+        origin: Origin,
+        memory: &MemoryMark,
+        NodeRoom { disk, short_of_memory }: NodeRoom,
+    ) {
+        let measure = replica.backlog_files().measure;
+        let look = move |broker: &Broker| {
+            let disk = broker.ledger().disk_to_report(disk);
+            let measured = measure.filter(|measure| broker.ledger().is_corrected_by(*measure));
+            let is_news = measured.is_some()
+                || differs(broker.ledger().room_of(origin.node), NodeRoom { disk, short_of_memory });
+            let report = ReportRoom { origin, disk, short_of_memory, measured };
+            (
+                broker.ledger().is_short_of_memory(),
+                (is_news && Capability::Backlogs.is_in(broker.cluster_version())).then_some(report),
+            )
+        };
+        let (cluster_is_short, news) = replica.inspect(look).await;
+        memory.set_cluster_short(cluster_is_short);
+        if let Some(report) = news.filter(|_| self.0.is_none_or(|at| at.elapsed() >= APART)) {
+            replica.propose_cluster(&ClusterCommand::ReportRoom(report));
+            self.0 = Some(Instant::now());
+        }
+    }
+}
+
+fn differs(reported: Option<NodeRoom>, now: NodeRoom) -> bool {
+    reported.is_none_or(|reported| {
+        reported.short_of_memory != now.short_of_memory
+            || reported.disk.abs_diff(now.disk) > (reported.disk / PART).max(SMALLEST_CHANGE)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_change_that_matters_is_news() {
+        let room = |mebibytes: u64| NodeRoom { disk: mebibytes << 20, short_of_memory: false };
+        let news = |before, now| differs(Some(room(before)), room(now));
+        assert!(differs(None, room(0)));
+        assert_eq!([news(1000, 990), news(1000, 989), news(1000, 1011)], [false, true, true]);
+        assert_eq!([news(0, 1), news(0, 2)], [false, true]);
+        assert!(differs(Some(room(5)), NodeRoom { short_of_memory: true, ..room(5) }));
+    }
+}

@@ -1,0 +1,122 @@
+//! Listeners for clients, and the protocols that they speak.
+
+mod keepalive;
+pub mod proxy_header;
+pub mod tcp;
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use quartet_packet::Utf8String;
+use quartet_websocket::Origins;
+
+use crate::tls::{self, TlsIdentity};
+pub use quartet_broker::Network;
+use quartet_metrics::ProtocolLabel;
+
+/// A configured listener.
+#[derive(Clone, Debug)]
+pub struct Listener {
+    /// The address. An IPv6 address accepts no IPv4 connections; use a listener for each.
+    pub address: SocketAddr,
+    pub protocol: Protocol,
+    /// Whether anonymous clients are accepted.
+    pub anonymous: bool,
+    /// Whether clients may subscribe to `$SYS`.
+    pub system_topics: bool,
+    /// Whether the user's name replaces the client id.
+    pub user_as_client_id: bool,
+    /// The certificate, if the listener speaks TLS.
+    pub tls: Option<ListenerTls>,
+    /// The balancers that send a PROXY header, if the listener requires one.
+    pub proxies: Option<Vec<Network>>,
+}
+
+/// TLS on a listener.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ListenerTls {
+    /// The files, and whether clients show certificates.
+    pub config: tls::Config,
+    /// The name in a client's certificate that identifies it. `None`: user name and password identify the client, and the certificate is
+    /// required in addition.
+    pub identity: Option<tls::ClientNameKind>,
+}
+
+impl ListenerTls {
+    /// Whether a client certificate can identify the client.
+    pub fn asks_clients(&self) -> bool {
+        self.config.client_certificate != tls::ClientCertificate::None && self.identity.is_some()
+    }
+}
+
+impl Listener {
+    /// Whether clients on other machines need no authentication.
+    pub fn is_open(&self) -> bool {
+        let certified = |tls: &ListenerTls| tls.config.client_certificate == tls::ClientCertificate::Required;
+        !self.address.ip().is_loopback() && self.anonymous && !self.tls.as_ref().is_some_and(certified)
+    }
+
+    /// Whether a client could connect that no source of users knows.
+    pub fn admits_someone(&self) -> bool {
+        self.anonymous || self.tls.as_ref().is_some_and(ListenerTls::asks_clients)
+    }
+
+    /// A warning, if passwords from other machines arrive unencrypted.
+    pub fn exposed_passwords(&self) -> Option<String> {
+        let (what, address) = (self.protocol.what(), self.address);
+        let remedy = if self.proxies.is_some() { ", and let the balancer pass TLS through" } else { "" };
+        (!address.ip().is_loopback() && self.tls.is_none() && !self.is_open())
+            .then(|| format!("{what} {address} speaks no TLS: passwords can be read on the network; write tls = true for it{remedy}"))
+    }
+}
+
+/// A listener that accepts connections.
+pub struct OpenListener {
+    pub listener: Listener,
+    /// The listener's TLS identity, which is reloaded when its files change.
+    pub identity: Option<Arc<TlsIdentity>>,
+}
+
+/// A client as the network identifies it.
+#[derive(Clone, Debug)]
+pub struct ClientPeer {
+    /// The address of the client, and not of the balancer where that sends a PROXY header.
+    pub address: SocketAddr,
+    /// The name in the verified certificate.
+    pub certificate: Option<Utf8String>,
+}
+
+#[derive(Clone, Debug)]
+pub enum Protocol {
+    /// MQTT over the plain stream.
+    Mqtt,
+    /// MQTT in WebSocket messages.
+    WebSocket(WebSocketRules),
+}
+
+/// Which HTTP requests are upgraded to a WebSocket.
+#[derive(Clone, Debug)]
+pub struct WebSocketRules {
+    /// The required path; `None` allows any.
+    pub path: Option<String>,
+    /// The allowed origins of web pages.
+    pub origins: Origins,
+}
+
+impl Protocol {
+    /// The label in metrics.
+    pub fn label(&self) -> ProtocolLabel {
+        match self {
+            Self::Mqtt => ProtocolLabel::Mqtt,
+            Self::WebSocket(_) => ProtocolLabel::WebSocket,
+        }
+    }
+
+    /// The name in errors.
+    pub fn what(&self) -> &'static str {
+        match self {
+            Self::Mqtt => "MQTT listener",
+            Self::WebSocket(_) => "WebSocket listener",
+        }
+    }
+}

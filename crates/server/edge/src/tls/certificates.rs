@@ -1,0 +1,214 @@
+//! All TLS identities of this node, and the task that follows their files.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use quartet_admin::alarms::LoginFile;
+use x509_parser::time::ASN1Time;
+
+use super::ends::{self, CertificateEnd};
+use super::file_error::TlsFileError;
+use super::identity::{TlsConfigs, TlsIdentity};
+use super::{Config, PemFile};
+use quartet_metrics::Metrics;
+
+/// Pause between two looks: three system calls for each file. A renewed certificate is in force after two looks.
+const LOOK: Duration = Duration::from_secs(5);
+
+/// Pause in seconds between two warnings about the same certificate.
+const REMINDER: i64 = 86_400;
+
+/// All loaded identities: one for each TLS listener, and one for the cluster.
+pub struct Certificates {
+    all: Mutex<Vec<Arc<TlsIdentity>>>,
+    metrics: Arc<Metrics>,
+    /// The upcoming expiries that the last check found.
+    pub ends: Mutex<Vec<CertificateEnd>>,
+}
+
+/// A replaced certificate or revocation list.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Renewal {
+    /// The configuration key that names the file.
+    pub setting: String,
+    /// The old file in words, usually its validity.
+    pub from: String,
+    pub to: String,
+}
+
+impl Certificates {
+    pub fn new(metrics: Arc<Metrics>) -> Self {
+        Self { all: Mutex::default(), ends: Mutex::default(), metrics }
+    }
+
+    /// Reads the files of an identity, and follows them from now on.
+    ///
+    /// # Errors
+    /// The first fault found.
+    pub fn load(&self, config: Config) -> Result<Arc<TlsIdentity>, TlsFileError> {
+        let identity = Arc::new(TlsIdentity::load(config)?);
+        self.report_end(&identity, ASN1Time::now());
+        self.all.lock().push(Arc::clone(&identity));
+        self.find_ends(ASN1Time::now());
+        Ok(identity)
+    }
+
+    /// Reads all files again, and returns the replaced ones.
+    ///
+    /// # Errors
+    /// All faults. Nothing has changed in that case.
+    pub fn reload(&self) -> Result<Vec<Renewal>, Vec<TlsFileError>> {
+        let all = self.all.lock().clone();
+        let (mut read, mut faults) = (Vec::new(), Vec::new());
+        for identity in all {
+            match identity.read_again() {
+                Ok(new) => read.push((identity, new)),
+                Err(fault) => faults.push(fault),
+            }
+        }
+        if faults.is_empty() {
+            return Ok(read.into_iter().flat_map(|(identity, new)| self.renew(&identity, new)).collect());
+        }
+        for fault in &faults {
+            self.metrics.edge.certificate_refused(&fault.setting);
+        }
+        Err(faults)
+    }
+
+    /// The configuration keys of the certificates in force that have expired.
+    pub fn expired(&self) -> Vec<String> {
+        let all = self.all.lock();
+        let expired = all.iter().filter(|identity| identity.in_force().validity.left(ASN1Time::now()) < 0);
+        expired.map(|identity| identity.config.certificate.setting.clone()).collect()
+    }
+
+    /// The versions of the revocation lists in force, by which nodes are compared.
+    pub fn revocation_lists(&self) -> Vec<LoginFile> {
+        let version = |identity: &Arc<TlsIdentity>| {
+            let setting = identity.config.revocation_list.as_ref()?.setting.clone();
+            let in_force = identity.in_force();
+            let revocation = in_force.revocation.as_ref()?;
+            let holds = format!("{} revoked", revocation.revoked.len());
+            Some(LoginFile { setting, digest: revocation.digest.clone(), holds })
+        };
+        self.all.lock().iter().filter_map(version).collect()
+    }
+
+    /// Follows the files until dropped.
+    pub async fn follow(self: Arc<Self>) {
+        loop {
+            quartet_replica::tick(LOOK).await;
+            if self.all.lock().is_empty() {
+                continue;
+            }
+            let all = Arc::clone(&self);
+            // A disk that hangs delays only the next look.
+            tokio::task::spawn_blocking(move || all.look(ASN1Time::now())).await.ok();
+        }
+    }
+
+    /// Reads changed files, and puts valid ones in force.
+    pub(super) fn look(&self, now: ASN1Time) {
+        let all = self.all.lock().clone();
+        for identity in all {
+            if identity.has_changed() {
+                match identity.read_again() {
+                    Ok(new) => drop(self.renew(&identity, new)),
+                    Err(fault) => {
+                        self.metrics.edge.certificate_refused(&fault.setting);
+                        tracing::error!(
+                            "a changed file cannot be used, and the previous version stays in force: {fault}"
+                        );
+                    }
+                }
+            }
+            self.report_end(&identity, now);
+        }
+        self.find_ends(now);
+    }
+
+    fn find_ends(&self, now: ASN1Time) {
+        let all = self.all.lock().clone();
+        let found = all
+            .iter()
+            .flat_map(|identity| ends::of(&identity.config, identity.in_force().validity, now))
+            .collect();
+        *self.ends.lock() = found;
+    }
+
+    /// Puts new configurations in force, and returns the replaced files.
+    fn renew(&self, identity: &TlsIdentity, new: TlsConfigs) -> Vec<Renewal> {
+        let old = identity.in_force();
+        let PemFile { setting, path } = &identity.config.certificate;
+        let mut renewals = Vec::new();
+        if !old.is_of(&new) {
+            tracing::info!(setting, "new handshakes have the certificate in {path:?}, {}", new.validity);
+            let (from, to) = (old.validity.to_string(), new.validity.to_string());
+            renewals.push(Renewal { setting: setting.clone(), from, to });
+        }
+        if let (Some(old), Some(new), Some(file)) =
+            (&old.revocation, &new.revocation, &identity.config.revocation_list)
+            && old != new
+        {
+            let PemFile { setting, path } = file;
+            tracing::info!(setting, "new handshakes have the revocation list in {path:?}, {new}");
+            renewals.push(Renewal { setting: setting.clone(), from: old.to_string(), to: new.to_string() });
+        }
+        identity.put_in_force(new);
+        {
+            let mut watch = identity.watch.lock();
+            (watch.warned, watch.warned_of_list) = (None, None);
+        }
+        self.report_end(identity, ASN1Time::now());
+        renewals
+    }
+
+    /// Updates the metrics, and warns before the certificate expires.
+    fn report_end(&self, identity: &TlsIdentity, now: ASN1Time) {
+        self.report_list_end(identity, now);
+        let validity = identity.in_force().validity;
+        let PemFile { setting, path } = &identity.config.certificate;
+        self.metrics.edge.certificate_ends(setting, validity.until());
+        let mut watch = identity.watch.lock();
+        if !validity.is_ending(now) || was_warned(watch.warned, now) {
+            return;
+        }
+        watch.warned = Some(now);
+        match validity.left(now) {
+            ..0 => {
+                tracing::error!(setting, "the certificate in {path:?} has expired; put a renewed one there")
+            }
+            left => tracing::warn!(
+                setting,
+                hours_left = left / 3600,
+                "the certificate in {path:?} is {validity}; put a renewed one there, it is used without a restart"
+            ),
+        }
+    }
+
+    /// Warns about revocation lists that are due for renewal. An overdue list stays in force.
+    fn report_list_end(&self, identity: &TlsIdentity, now: ASN1Time) {
+        let in_force = identity.in_force();
+        let (Some(revocation), Some(file)) = (&in_force.revocation, &identity.config.revocation_list) else {
+            return;
+        };
+        let PemFile { setting, path } = file;
+        self.metrics.edge.revocation_list_due(setting, revocation.validity.until());
+        let mut watch = identity.watch.lock();
+        if !revocation.validity.is_ending(now) || was_warned(watch.warned_of_list, now) {
+            return;
+        }
+        watch.warned_of_list = Some(now);
+        tracing::warn!(
+            setting,
+            "the revocation list in {path:?} has to be renewed: {}; put the new one there, it is used without a restart",
+            revocation.due(now)
+        );
+    }
+}
+
+/// Whether a warning was given recently.
+fn was_warned(at: Option<ASN1Time>, now: ASN1Time) -> bool {
+    at.is_some_and(|at| now.timestamp() - at.timestamp() < REMINDER)
+}

@@ -1,0 +1,49 @@
+//! Reads certificates and keys from PEM files.
+
+use rustls::pki_types::pem::{Error, PemObject};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+
+use super::PemFile;
+use super::file_error::{FileProblem, TlsFileError};
+use quartet_text_file as text_file;
+
+/// The largest file: all CAs that browsers trust take a quarter of it.
+const LARGEST: u64 = 1 << 20;
+
+/// All certificates of a file, at least one.
+///
+/// # Errors
+/// What is wrong with the file.
+pub(super) fn certificates(file: &PemFile) -> Result<Vec<CertificateDer<'static>>, TlsFileError> {
+    let pem = read(file, LARGEST)?;
+    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&pem).collect();
+    match found {
+        Ok(found) if found.is_empty() => Err(file.fault(FileProblem::NoCertificate)),
+        Ok(found) => Ok(found),
+        Err(error) => Err(file.fault(FileProblem::NotPem(error))),
+    }
+}
+
+/// The first private key of a file.
+///
+/// # Errors
+/// What is wrong with the file.
+pub(super) fn key(file: &PemFile) -> Result<PrivateKeyDer<'static>, TlsFileError> {
+    let pem = read(file, LARGEST)?;
+    PrivateKeyDer::from_pem_slice(&pem).map_err(|error| {
+        let encrypted = pem.windows(ENCRYPTED.len()).any(|word| word == ENCRYPTED);
+        file.fault(match error {
+            _ if encrypted => FileProblem::EncryptedKey,
+            Error::NoItemsFound => FileProblem::NoKey,
+            error => FileProblem::NotPem(error),
+        })
+    })
+}
+
+/// In the header of an encrypted key, in the old and the new format.
+const ENCRYPTED: &[u8] = b"ENCRYPTED";
+
+/// Reads a file of at most `most` bytes.
+pub(super) fn read(file: &PemFile, most: u64) -> Result<Vec<u8>, TlsFileError> {
+    text_file::read_pem(&file.path, most).map_err(|fault| file.fault(FileProblem::Unreadable(fault)))
+}

@@ -1,0 +1,143 @@
+//! Valid files, each kind of invalid file, and files that change while the node runs.
+
+use std::fs;
+use std::sync::Arc;
+
+use x509_parser::time::ASN1Time;
+
+use super::issuing::Authority;
+use super::*;
+use quartet_metrics::Metrics;
+
+#[test]
+fn each_fault_names_the_file_and_what_to_do() {
+    let authority = Authority::new();
+    let (good, key) = authority.issue(2000, 3000);
+    let (_, other_key) = authority.issue(2000, 3000);
+    let (old, old_key) = authority.issue(2000, 2001);
+    let (young, young_key) = authority.issue(3000, 3001);
+    let read = |certificate: &str, key: &str| {
+        authority.write(certificate, key);
+        TlsConfigs::read(&authority.config())
+    };
+    assert!(read(&good, &key).is_ok());
+    let half = good.split_at(good.len() / 2).0;
+    let encrypted = key.replace("PRIVATE KEY", "ENCRYPTED PRIVATE KEY");
+    let cases = [
+        ("", &*key, "certificate", "there is no certificate in it"),
+        (half, &key, "certificate", "it is not whole PEM"),
+        (
+            "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n",
+            &key,
+            "certificate",
+            "issued again",
+        ),
+        (&old, &old_key, "certificate", "has expired on Jan  1 00:00:00 2001"),
+        (&young, &young_key, "certificate", "is valid from Jan  1 00:00:00 3000"),
+        (&good, "", "key", "there is no private key in it"),
+        (&good, &encrypted, "key", "openssl pkey"),
+        (&good, &other_key, "key", "does not fit the certificate in"),
+    ];
+    for (certificate, key, setting, said) in cases {
+        let fault = read(certificate, key).err().expect(said).to_string();
+        assert!(fault.starts_with(&format!("listener.0.{setting} = \"/")), "{fault}");
+        assert!(fault.contains(said) && fault.contains(';') && !fault.contains('\n'), "{fault}");
+    }
+    authority.write(&good, &key);
+    let mut elsewhere = authority.config();
+    elsewhere.authority = Some(PemFile { setting: "x".to_owned(), path: "/nowhere/ca.pem".into() });
+    let fault = TlsConfigs::read(&elsewhere).err().expect("refused").to_string();
+    assert!(fault.starts_with("x = \"/nowhere/ca.pem\": there is no such file"), "{fault}");
+}
+
+/// A certificate without extensions, as `openssl x509 -req` makes it.
+const VERSION_1: &str = "\
+-----BEGIN CERTIFICATE-----
+MIIBIjCByAIUf/7X4UkggsbxkV3TP64BqRvs49QwCgYIKoZIzj0EAwIwEzERMA8G
+A1UEAwwIUGxhbnQgQ0EwIBcNMjYxMjIyMjMyNTEwWhgPMjEyNjExMjgyMzI1MTBa
+MBIxEDAOBgNVBAMMB3ByZXNzLTcwWTATBgcqhkjOPQIBBggqhkjOPQMBBwNCAATG
+3lRYqMxJZEH6mYVFx+REJWGgQsH8EuWChyFy6gZj9ZJRGILgesYqS1YkSNS5VdgK
+1gIiXKAWrq9r+n7hWJOVMAoGCCqGSM49BAMCA0kAMEYCIQC3C3gPjhSd4s8ubTSj
+DIZ1/Dcq2WcIF+JTPclbzuNXTQIhAJ7ehjMrF62tCXj1Q+KDBlqA9uxcIwgqvZej
+Pnin4Sgr
+-----END CERTIFICATE-----
+";
+
+#[test]
+fn version_1_is_named_with_the_command_that_makes_a_right_one() {
+    let authority = Authority::new();
+    let (_, key) = authority.issue(2000, 3000);
+    authority.write(VERSION_1, &key);
+    let fault = TlsConfigs::read(&authority.config()).err().expect("refused").to_string();
+    for words in ["listener.0.certificate = ", "X.509 version 1", "-extfile", "quartet cert node NAME HOST"] {
+        assert!(fault.contains(words), "{fault}");
+    }
+}
+
+#[test]
+fn certificates_that_clients_refuse_cause_warnings() {
+    let authority = Authority::new();
+    let now = ASN1Time::now();
+    let warned = |names: &[&str], usage: Option<rcgen::ExtendedKeyUsagePurpose>| {
+        let (certificate, key) = authority.issue_for(names, usage);
+        authority.write(&certificate, &key);
+        let config = authority.config();
+        let read = TlsConfigs::read(&config).expect("good enough to start");
+        assert_eq!(read.overdue(&config, now), []);
+        read.doubtful(&config).map(|warning| format!("{}: {}", warning.text, warning.remedy))
+    };
+    assert_eq!(warned(&["localhost"], None), None);
+    assert_eq!(warned(&["127.0.0.1"], Some(rcgen::ExtendedKeyUsagePurpose::ServerAuth)), None);
+    let nameless = warned(&[], None).expect("warned");
+    assert!(nameless.contains("names no host") && nameless.contains("subjectAltName"), "{nameless}");
+    let of_client = warned(&["localhost"], Some(rcgen::ExtendedKeyUsagePurpose::ClientAuth)).expect("warned");
+    assert!(of_client.contains("no serverAuth"), "{of_client}");
+}
+
+#[test]
+fn changed_files_are_followed_if_they_are_good() {
+    let authority = Authority::new();
+    let metrics = Arc::new(Metrics::default());
+    let certificates = Certificates::new(Arc::clone(&metrics));
+    let now = ASN1Time::now();
+    let (certificate, key) = authority.issue(2000, 3000);
+    authority.write(&certificate, &key);
+    let identity = certificates.load(authority.config()).expect("good");
+    let first = identity.server();
+    let look_twice = || (0..2).for_each(|_| certificates.look(now));
+    look_twice();
+    assert!(Arc::ptr_eq(&first, &identity.server()), "nothing has changed");
+
+    // Only the certificate has changed: its key will follow later, or never.
+    let (certificate, key) = authority.issue(2000, 3001);
+    let own = authority.path();
+    fs::write(own.join("a.crt"), &certificate).expect("written");
+    certificates.look(now);
+    assert_eq!(
+        metrics.edge.certificates_refused("listener.0.key"),
+        0,
+        "a file that has just changed is left to settle"
+    );
+    certificates.look(now);
+    certificates.look(now);
+    assert_eq!(metrics.edge.certificates_refused("listener.0.key"), 1, "told once");
+    assert!(Arc::ptr_eq(&first, &identity.server()), "the old one holds");
+    let faults = certificates.reload().expect_err("refused, and said");
+    assert!(faults.len() == 1 && faults[0].to_string().contains("does not fit"), "{faults:?}");
+    assert!(Arc::ptr_eq(&first, &identity.server()), "the old one still holds");
+
+    fs::write(own.join("a.key"), &key).expect("written");
+    look_twice();
+    let second = identity.server();
+    assert!(!Arc::ptr_eq(&first, &second), "the new one is in force");
+
+    // A reload reads the files at once.
+    let (certificate, key) = authority.issue(2000, 3002);
+    authority.write(&certificate, &key);
+    let renewals = certificates.reload().expect("good");
+    assert_eq!(renewals.len(), 1);
+    assert_eq!(renewals[0].setting, "listener.0.certificate");
+    assert!(renewals[0].from.contains("3001") && renewals[0].to.contains("3002"), "{renewals:?}");
+    assert!(!Arc::ptr_eq(&second, &identity.server()));
+    assert_eq!(certificates.reload().expect("good"), [], "nothing is new");
+}

@@ -1,0 +1,178 @@
+//! A stream of bytes: a TCP socket, or TLS over it.
+
+use std::future::Future;
+use std::io::{self, ErrorKind, IoSlice, Read};
+use std::os::fd::AsFd;
+
+use bytes::{BufMut, BytesMut};
+use futures::FutureExt;
+use tokio::io::{AsyncReadExt, AsyncWriteExt, Interest};
+use tokio::net::TcpStream;
+
+use super::ReadOutcome;
+
+/// A byte stream: TCP or TLS. A stream with decrypted bytes is readable, whatever the socket reports.
+pub trait Stream: Send + Sync {
+    /// Waits until a read may succeed.
+    fn readable(&self) -> impl Future<Output = io::Result<()>> + Send;
+
+    fn writable(&self) -> impl Future<Output = io::Result<()>> + Send;
+
+    /// Reads, and appends at most `most` bytes to `into`.
+    fn read(&mut self, into: &mut BytesMut, most: usize) -> ReadOutcome;
+
+    /// Like [`read`](Self::read), with the state that the system has now.
+    fn read_now(&mut self, into: &mut BytesMut, most: usize) -> ReadOutcome;
+
+    /// Reads into a slice like [`read`](Self::read), or like [`read_now`](Self::read_now); 0 when the peer has closed.
+    ///
+    /// # Errors
+    /// [`ErrorKind::WouldBlock`], or the error of the stream.
+    fn read_slice(&mut self, into: &mut [u8], now: bool) -> io::Result<usize>;
+
+    /// Whether the runtime knows that the peer has closed.
+    fn has_heard_close(&self) -> bool;
+
+    /// A count that changes whenever the peer's TCP confirms bytes, if the system tells.
+    fn delivered_bytes(&self) -> Option<u64>;
+
+    /// Writes as much as the stream takes at once.
+    ///
+    /// # Errors
+    /// [`ErrorKind::WouldBlock`], or the error of the stream. After `WouldBlock` the next write must begin with the same bytes.
+    fn write(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize>;
+
+    /// Closes the sending side.
+    fn shut(&mut self) -> impl Future<Output = io::Result<()>> + Send;
+}
+
+impl Stream for TcpStream {
+    async fn readable(&self) -> io::Result<()> {
+        // One task reads, so it needs no place in a list of waiting tasks.
+        std::future::poll_fn(|context| self.poll_read_ready(context)).await
+    }
+
+    async fn writable(&self) -> io::Result<()> {
+        Self::writable(self).await
+    }
+
+    fn read(&mut self, into: &mut BytesMut, most: usize) -> ReadOutcome {
+        into.reserve(most);
+        let mut limited = into.limit(most);
+        match self.read_buf(&mut limited).now_or_never() {
+            None => ReadOutcome::Nothing,
+            Some(Ok(0)) => ReadOutcome::Closed,
+            Some(Ok(count)) => ReadOutcome::Bytes(count),
+            Some(Err(error)) => failed(&error),
+        }
+    }
+
+    fn read_now(&mut self, into: &mut BytesMut, most: usize) -> ReadOutcome {
+        let had = into.len();
+        into.resize(had + most, 0);
+        let result = self.read_slice(into.get_mut(had..).unwrap_or_default(), true);
+        into.truncate(had + result.as_ref().map_or(0, |count| *count));
+        match result {
+            Ok(0) => ReadOutcome::Closed,
+            Ok(count) => ReadOutcome::Bytes(count),
+            Err(error) if error.kind() == ErrorKind::WouldBlock => ReadOutcome::Nothing,
+            Err(error) => failed(&error),
+        }
+    }
+
+    fn read_slice(&mut self, into: &mut [u8], now: bool) -> io::Result<usize> {
+        // If the descriptor cannot be copied, the state that the runtime knows has to do.
+        if now && let Ok(second) = self.as_fd().try_clone_to_owned() {
+            let mut second = std::net::TcpStream::from(second);
+            loop {
+                match Read::read(&mut second, into) {
+                    Err(error) if error.kind() == ErrorKind::Interrupted => {}
+                    result => return result,
+                }
+            }
+        }
+        AsyncReadExt::read(self, into).now_or_never().unwrap_or_else(|| Err(ErrorKind::WouldBlock.into()))
+    }
+
+    fn has_heard_close(&self) -> bool {
+        match self.ready(Interest::READABLE).now_or_never() {
+            Some(Ok(ready)) => ready.is_read_closed(),
+            Some(Err(_)) => true,
+            None => false,
+        }
+    }
+
+    fn delivered_bytes(&self) -> Option<u64> {
+        crate::system::delivered_bytes(self)
+    }
+
+    fn write(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
+        // For one slice, `send` takes a shorter way through the kernel than `writev`.
+        let written =
+            if let [slice] = slices { self.try_write(slice) } else { self.try_write_vectored(slices) };
+        match written {
+            Ok(0) => Err(ErrorKind::WriteZero.into()),
+            result => result,
+        }
+    }
+
+    async fn shut(&mut self) -> io::Result<()> {
+        self.shutdown().await
+    }
+}
+
+fn failed(error: &io::Error) -> ReadOutcome {
+    tracing::trace!("read: {error}");
+    ReadOutcome::Closed
+}
+
+/// Closes the sending side, then discards input until the peer closes too. Unread data at the close makes the system reset the connection,
+/// and the peer would lose the last bytes.
+pub async fn shut_and_read_out(stream: &mut impl Stream) -> io::Result<()> {
+    stream.shut().await?;
+    let mut thrown_away = BytesMut::new();
+    loop {
+        stream.readable().await?;
+        thrown_away.clear();
+        match stream.read(&mut thrown_away, 4 << 10) {
+            ReadOutcome::Closed => return Ok(()),
+            ReadOutcome::Bytes(_) => {}
+            // The runtime limits the reads of one turn, while the socket stays readable.
+            ReadOutcome::Nothing => tokio::task::yield_now().await,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc;
+    use std::time::Duration;
+
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    /// Far more than the runtime lets a task read in one turn.
+    const MUCH: usize = 8 << 20;
+
+    async fn read_much_out() -> io::Result<()> {
+        let listener = TcpListener::bind("127.0.0.1:0").await?;
+        let mut peer = TcpStream::connect(listener.local_addr()?).await?;
+        let (mut own, _) = listener.accept().await?;
+        let sending = tokio::spawn(async move { peer.write_all(&vec![0; MUCH]).await });
+        shut_and_read_out(&mut own).await?;
+        sending.await?
+    }
+
+    /// A client that goes on sending a packet that is too large must not occupy a thread of the runtime.
+    #[test]
+    fn remaining_input_is_discarded_in_turns() {
+        let (done, is_done) = mpsc::sync_channel(1);
+        // A task that does not yield would block the whole runtime, including a time-out in it.
+        std::thread::spawn(move || {
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+            done.send(runtime.and_then(|runtime| runtime.block_on(read_much_out()))).ok();
+        });
+        is_done.recv_timeout(Duration::from_secs(60)).expect("it ends").expect("all is read");
+    }
+}

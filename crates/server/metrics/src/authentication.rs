@@ -1,0 +1,136 @@
+//! The metrics of authentication.
+
+use std::fmt;
+use std::sync::Arc;
+
+use prometheus_client::encoding::{EncodeLabelSet, EncodeLabelValue, LabelValueEncoder};
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::registry::Registry;
+use quartet_connection::ClientIdentity;
+use quartet_packet::ReasonCode;
+use quartet_replica::DurationHistogram;
+
+use crate::label::{self, Always};
+use crate::{CountGauge, Histogram};
+
+/// Clones share their counters.
+#[derive(Clone, Debug, Default)]
+pub struct AuthenticationMetrics {
+    answers: Family<OfAnswer, Counter>,
+    /// Clients refused without a check, after too many wrong credentials from their address or for their user.
+    pub held_off: Counter,
+    /// Expensive password hashes.
+    pub hashes: Counter,
+    /// Clients that wait for a hash now.
+    pub hashes_waiting: CountGauge,
+    /// Passwords that this node or another one has verified.
+    pub verified: CountGauge,
+    /// Changed files that could not be used.
+    pub files_refused: Counter,
+    /// The duration of checks of user name, password or token.
+    pub lasted: Arc<DurationHistogram>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct OfAnswer {
+    by: DecidedBy,
+    outcome: Outcome,
+}
+
+/// What decided about a client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum DecidedBy {
+    /// The listener: the client sent no credentials, or there is nothing to check them with.
+    Nobody,
+    Certificate,
+    /// The users of the cluster.
+    Users,
+    PasswordFile,
+    Jwt,
+    Http,
+    Scram,
+    /// No check knew the client.
+    Unknown,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Outcome {
+    Accepted,
+    Refused,
+    /// No check was possible: too many at once, or too many wrong credentials before.
+    NotNow,
+}
+
+impl EncodeLabelValue for DecidedBy {
+    fn encode(&self, encoder: &mut LabelValueEncoder<'_>) -> fmt::Result {
+        label::word(self, encoder)
+    }
+}
+
+impl EncodeLabelValue for Outcome {
+    fn encode(&self, encoder: &mut LabelValueEncoder<'_>) -> fmt::Result {
+        label::word(self, encoder)
+    }
+}
+
+impl Outcome {
+    pub fn of(answer: &Result<ClientIdentity, ReasonCode>) -> Self {
+        match answer {
+            Ok(_) => Self::Accepted,
+            Err(reason) => Self::of_refusal(*reason),
+        }
+    }
+
+    pub fn of_refusal(reason: ReasonCode) -> Self {
+        use ReasonCode::{
+            ConnectionRateExceeded, ImplementationSpecificError, ServerBusy, ServerUnavailable,
+        };
+        match reason {
+            ConnectionRateExceeded | ServerBusy | ServerUnavailable | ImplementationSpecificError => {
+                Self::NotNow
+            }
+            _ => Self::Refused,
+        }
+    }
+}
+
+impl AuthenticationMetrics {
+    pub fn answered(&self, by: DecidedBy, outcome: Outcome) {
+        self.answers.get_or_create(&OfAnswer { by, outcome }).inc();
+    }
+
+    pub(crate) fn register(&self, registry: &mut Registry) {
+        registry.register(
+            "authentications",
+            "Results of authentication, by check and outcome",
+            Always(self.answers.clone()),
+        );
+        registry.register(
+            "auth_seconds",
+            "Time to check a user name, password or token",
+            Histogram(self.lasted.read()),
+        );
+        registry.register(
+            "authentications_held_off",
+            "Clients refused without a check after too many wrong credentials",
+            self.held_off.clone(),
+        );
+        registry.register("password_hashes", "Expensive password hashes computed", self.hashes.clone());
+        registry.register(
+            "password_hashes_waiting",
+            "Clients that wait for a password hash",
+            self.hashes_waiting.clone(),
+        );
+        registry.register(
+            "verified_passwords",
+            "Passwords that this node accepts without a hash, since a node has verified them",
+            self.verified.clone(),
+        );
+        registry.register(
+            "authentication_files_refused",
+            "Changed files of [authentication] that cannot be used; the previous ones stay in force",
+            self.files_refused.clone(),
+        );
+    }
+}

@@ -1,0 +1,170 @@
+//! The metrics of everything before CONNECT: PROXY headers, TLS handshakes and certificates.
+
+use std::fmt;
+
+use prometheus_client::encoding::{EncodeLabelSet, EncodeLabelValue, LabelValueEncoder};
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::registry::Registry;
+
+use super::label::{self, Always};
+
+#[derive(Debug, Default)]
+pub struct EdgeMetrics {
+    /// When certificates expire, in seconds since 1970.
+    certificates_end: Family<OfSetting, Gauge>,
+    /// When the next revocation lists are due, in seconds since 1970.
+    revocation_lists_due: Family<OfSetting, Gauge>,
+    /// Changed files that could not be used.
+    certificates_refused: Family<OfSetting, Counter>,
+    handshakes: Family<OfHandshake, Counter>,
+    handshakes_failed: Family<OfTlsHandshakeFailure, Counter>,
+    /// Sockets closed without a valid PROXY header.
+    proxies_refused: Family<OfProxyRefused, Counter>,
+}
+
+/// The label of a file: the configuration key that names it.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct OfSetting {
+    setting: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct OfTlsHandshakeFailure {
+    reason: TlsHandshakeFailure,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct OfProxyRefused {
+    reason: ProxyRefused,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct OfHandshake {
+    kind: TlsHandshakeKind,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum TlsHandshakeKind {
+    /// With a signature.
+    Full,
+    /// With the ticket of an earlier one.
+    Resumed,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum TlsHandshakeFailure {
+    /// The client has closed.
+    Closed,
+    /// The time-out for CONNECT has passed.
+    Timeout,
+    /// The client sent no valid TLS.
+    Malformed,
+    /// No version or cipher in common.
+    Incompatible,
+    /// The client refused, usually because of the node's certificate.
+    ByClient,
+    /// The client has no certificate, and needs one.
+    NoCertificate,
+    /// The client's certificate is of another CA, or has expired.
+    Certificate,
+    /// The client's certificate does not have exactly one name of the required kind.
+    Nameless,
+}
+
+/// Why a socket has no valid PROXY header.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum ProxyRefused {
+    /// The peer is not a trusted proxy.
+    Untrusted,
+    /// The data begins with something else.
+    Missing,
+    /// The header is too long or invalid.
+    Malformed,
+    /// The header did not arrive in time.
+    Timeout,
+    /// The socket closed before, usually by a port check of a balancer.
+    Closed,
+}
+
+impl EncodeLabelValue for TlsHandshakeKind {
+    fn encode(&self, encoder: &mut LabelValueEncoder<'_>) -> fmt::Result {
+        label::word(self, encoder)
+    }
+}
+
+impl EncodeLabelValue for TlsHandshakeFailure {
+    fn encode(&self, encoder: &mut LabelValueEncoder<'_>) -> fmt::Result {
+        label::word(self, encoder)
+    }
+}
+
+impl EncodeLabelValue for ProxyRefused {
+    fn encode(&self, encoder: &mut LabelValueEncoder<'_>) -> fmt::Result {
+        label::word(self, encoder)
+    }
+}
+
+impl EdgeMetrics {
+    /// Notes when the certificate of this setting expires, in seconds since 1970.
+    pub fn certificate_ends(&self, setting: &str, at: i64) {
+        self.certificates_end.get_or_create(&OfSetting { setting: setting.to_owned() }).set(at);
+    }
+
+    /// Notes when the next revocation list of this setting is due, in seconds since 1970.
+    pub fn revocation_list_due(&self, setting: &str, at: i64) {
+        self.revocation_lists_due.get_or_create(&OfSetting { setting: setting.to_owned() }).set(at);
+    }
+
+    /// Counts a changed file of this setting that cannot be used.
+    pub fn certificate_refused(&self, setting: &str) {
+        self.certificates_refused.get_or_create(&OfSetting { setting: setting.to_owned() }).inc();
+    }
+
+    /// The number of such changes.
+    pub fn certificates_refused(&self, setting: &str) -> u64 {
+        self.certificates_refused.get_or_create(&OfSetting { setting: setting.to_owned() }).get()
+    }
+
+    pub fn secured(&self, kind: TlsHandshakeKind) {
+        self.handshakes.get_or_create(&OfHandshake { kind }).inc();
+    }
+
+    pub fn handshake_failed(&self, reason: TlsHandshakeFailure) {
+        self.handshakes_failed.get_or_create(&OfTlsHandshakeFailure { reason }).inc();
+    }
+
+    pub fn proxy_refused(&self, reason: ProxyRefused) {
+        self.proxies_refused.get_or_create(&OfProxyRefused { reason }).inc();
+    }
+
+    pub(super) fn register(&self, registry: &mut Registry) {
+        registry.register(
+            "certificate_not_after_seconds",
+            "When each certificate expires, in seconds since 1970",
+            Always(self.certificates_end.clone()),
+        );
+        registry.register(
+            "revocation_list_next_update_seconds",
+            "When the next revocation list is due, in seconds since 1970",
+            Always(self.revocation_lists_due.clone()),
+        );
+        registry.register(
+            "certificates_refused",
+            "Changed certificates, keys and CAs that cannot be used; the previous ones stay in force",
+            Always(self.certificates_refused.clone()),
+        );
+        registry.register("tls_handshakes", "TLS handshakes of clients", Always(self.handshakes.clone()));
+        registry.register(
+            "tls_handshakes_failed",
+            "TLS handshakes of clients that failed, by reason",
+            Always(self.handshakes_failed.clone()),
+        );
+        registry.register(
+            "proxy_headers_refused",
+            "Sockets closed without a valid PROXY header, by reason",
+            Always(self.proxies_refused.clone()),
+        );
+    }
+}

@@ -1,0 +1,470 @@
+//! The counters of this node, and all its metrics as text.
+//!
+//! Every limit has a counter for the times that it is reached. The counters decide nothing. Names begin with `quartet_` and end in their
+//! base unit, counters in `_total`. docs/metrics.md lists them all; a test compares.
+
+pub mod authentication;
+pub mod backlog;
+pub mod cluster_port;
+pub mod collectors;
+mod edge;
+pub mod handshakes;
+pub(crate) mod label;
+pub mod limits_reached;
+pub mod links;
+pub mod process_memory;
+mod replica;
+mod times;
+mod traffic;
+
+use std::fmt::{self, Write as _};
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::time::Duration;
+
+use prometheus_client::encoding::{EncodeLabelSet, EncodeLabelValue, LabelValueEncoder, text};
+use prometheus_client::metrics::counter::{ConstCounter, Counter};
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
+use prometheus_client::metrics::info::Info;
+use prometheus_client::registry::Registry;
+use quartet_broker::CloseReason;
+use quartet_connection::{ConnectRefusal, DisconnectReason, DropReason, Error, StopReason};
+use quartet_packet::ReasonCode;
+use quartet_replica::Status;
+
+use crate::limits_reached::limit;
+use crate::traffic::TrafficShards;
+pub(crate) use cluster_port::ClusterPortMetrics;
+pub use edge::{EdgeMetrics, ProxyRefused, TlsHandshakeFailure, TlsHandshakeKind};
+use handshakes::HandshakeTimes;
+use label::Always;
+pub(crate) use times::Histogram;
+
+/// A gauge for counts.
+pub type CountGauge = Gauge<u64, AtomicU64>;
+
+/// The counters of connections and clients.
+#[derive(Debug, Default)]
+pub struct Metrics {
+    /// Open client sockets, by protocol.
+    connections: Family<OfProtocol, CountGauge>,
+    /// Open client sockets that have not sent a CONNECT.
+    pub half_open: CountGauge,
+    /// The anonymous memory of this process, and the mark above which no clients are accepted; in bytes.
+    pub memory_used: CountGauge,
+    pub memory_mark: CountGauge,
+    pub accepted: Counter,
+    /// Failed accepts, for example without file descriptors.
+    pub accept_failures: Counter,
+    /// HTTP requests that were not upgraded to a WebSocket, by status.
+    upgrades_refused: Family<OfStatus, Counter>,
+    ended: Family<OfDisconnect, Counter>,
+    messages_dropped: Family<OfDrop, Counter>,
+    /// Mailboxes with more items than can be owed: a fault of this server.
+    pub mailbox_overflows: Counter,
+    /// Orphaned sessions that could not be disconnected at once.
+    pub orphaned_sessions_dropped: Counter,
+    pub bytes_read: Counter,
+    pub bytes_written: Counter,
+    /// Reads that waited for a permit of the proposal window.
+    pub room_waits: Counter,
+    /// Clients that have their CONNACK.
+    clients: CountGauge,
+    /// Reached limits of this node, by limit.
+    limits_reached: Family<OfLimit, Counter>,
+    /// Free disk space, and the reserve; 0 if the disk is not watched.
+    pub disk_room: CountGauge,
+    pub disk_reserve: CountGauge,
+    /// Connections with a refused subscription under `$SYS`.
+    pub system_denied: Counter,
+    /// Results of authentication.
+    pub authentication: authentication::AuthenticationMetrics,
+    /// Actions that the ACL or the ownership of a session denied, by action.
+    access_denied: Family<OfAction, Counter>,
+    /// The packets of all connections.
+    pub traffic: TrafficShards,
+    /// PROXY headers, TLS handshakes and certificates.
+    pub edge: EdgeMetrics,
+    /// The duration of handshake steps.
+    pub handshakes: Arc<HandshakeTimes>,
+    /// The port for peers and operators.
+    pub cluster_port: ClusterPortMetrics,
+}
+
+/// The label of denied actions.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct OfAction {
+    action: DeniedAction,
+}
+
+/// A denied action.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum DeniedAction {
+    /// To use a session of another user, or a will.
+    Connect,
+    Publish,
+    Subscribe,
+    /// To receive a message: at QoS 0, or published under an earlier list.
+    Receive,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct OfLimit {
+    limit: &'static str,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct OfProtocol {
+    protocol: ProtocolLabel,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum ProtocolLabel {
+    /// MQTT over the plain stream.
+    Mqtt,
+    /// MQTT in WebSocket messages.
+    WebSocket,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct OfStatus {
+    status: u32,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct OfDisconnect {
+    reason: EndReason,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct OfDrop {
+    reason: MessageDropped,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+enum EndReason {
+    Disconnect,
+    PeerClosed,
+    ClientError,
+    TakenOver,
+    ClosedByState,
+    ConnectNotServing,
+    ConnectRate,
+    AddressFull,
+    Stopping,
+    NotServing,
+    BootEnded,
+    SnapshotInstalled,
+    SlowPeer,
+    HalfOpen,
+    SlowUpload,
+    Administrative,
+    ConnectMemory,
+    LoginNotChecked,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum MessageDropped {
+    /// QoS 0: the subscriber's mailbox was full.
+    MailboxFull,
+    /// QoS 0: memory was far above its mark.
+    Memory,
+    /// QoS 0 or a will to a reserved topic.
+    DollarTopic,
+    /// Under `$SYS`, for a client that may not receive it.
+    SystemTopic,
+    /// The credentials or the ACL of the client do not allow the topic.
+    NotAuthorized,
+    /// QoS 0 whose payload is not UTF-8, as announced.
+    PayloadFormat,
+    /// QoS 0 with too many properties.
+    PropertiesTooLarge,
+    /// With a character in its topic or a property for which many subscribers close their connection.
+    DisallowedCharacter,
+    Damaged,
+    /// Larger than the subscriber's maximum packet size.
+    TooLargeForClient,
+}
+
+impl EncodeLabelValue for ProtocolLabel {
+    fn encode(&self, encoder: &mut LabelValueEncoder<'_>) -> fmt::Result {
+        // Not `web_socket`.
+        encoder.write_str(match self {
+            Self::Mqtt => "mqtt",
+            Self::WebSocket => "websocket",
+        })
+    }
+}
+
+impl EncodeLabelValue for EndReason {
+    fn encode(&self, encoder: &mut LabelValueEncoder<'_>) -> fmt::Result {
+        label::word(self, encoder)
+    }
+}
+
+impl EncodeLabelValue for DeniedAction {
+    fn encode(&self, encoder: &mut LabelValueEncoder<'_>) -> fmt::Result {
+        label::word(self, encoder)
+    }
+}
+
+impl EncodeLabelValue for MessageDropped {
+    fn encode(&self, encoder: &mut LabelValueEncoder<'_>) -> fmt::Result {
+        label::word(self, encoder)
+    }
+}
+
+impl From<DropReason> for MessageDropped {
+    fn from(dropped: DropReason) -> Self {
+        match dropped {
+            DropReason::DollarTopic => Self::DollarTopic,
+            DropReason::SystemTopic => Self::SystemTopic,
+            DropReason::NotAuthorized => Self::NotAuthorized,
+            DropReason::PayloadFormat => Self::PayloadFormat,
+            DropReason::PropertiesTooLarge => Self::PropertiesTooLarge,
+            DropReason::DisallowedCharacter => Self::DisallowedCharacter,
+            DropReason::Damaged => Self::Damaged,
+            DropReason::TooLargeForClient => Self::TooLargeForClient,
+        }
+    }
+}
+
+impl From<DisconnectReason> for EndReason {
+    fn from(disconnect_reason: DisconnectReason) -> Self {
+        match disconnect_reason {
+            DisconnectReason::Disconnected(_) => Self::Disconnect,
+            DisconnectReason::PeerClosed => Self::PeerClosed,
+            DisconnectReason::Broken(Error::Authentication(
+                ReasonCode::ServerBusy | ReasonCode::ServerUnavailable,
+            )) => Self::LoginNotChecked,
+            DisconnectReason::Broken(_) => Self::ClientError,
+            DisconnectReason::Closed(CloseReason::SessionTakenOver) => Self::TakenOver,
+            DisconnectReason::Closed(CloseReason::AdministrativeAction | CloseReason::Withdrawn(_)) => {
+                Self::Administrative
+            }
+            DisconnectReason::Closed(_) => Self::ClosedByState,
+            DisconnectReason::Refused(ConnectRefusal::NotServing) => Self::ConnectNotServing,
+            DisconnectReason::Refused(
+                ConnectRefusal::ConnectionRateExceeded
+                | ConnectRefusal::TakenOverTooOften
+                | ConnectRefusal::AddressRateExceeded
+                | ConnectRefusal::NodeRateExceeded,
+            ) => Self::ConnectRate,
+            DisconnectReason::Refused(ConnectRefusal::AddressFull) => Self::AddressFull,
+            DisconnectReason::Stopped(StopReason::ServerStopping) => Self::Stopping,
+            DisconnectReason::Stopped(StopReason::NotServing | StopReason::Sick) => Self::NotServing,
+            DisconnectReason::Stopped(StopReason::BootEnded) => Self::BootEnded,
+            DisconnectReason::Stopped(StopReason::SnapshotInstalled) => Self::SnapshotInstalled,
+            DisconnectReason::Stopped(StopReason::SlowPeer) => Self::SlowPeer,
+            DisconnectReason::Stopped(StopReason::HalfOpen) => Self::HalfOpen,
+            DisconnectReason::Stopped(StopReason::SlowUpload) => Self::SlowUpload,
+            DisconnectReason::Stopped(StopReason::Administrative | StopReason::Revoked) => {
+                Self::Administrative
+            }
+            DisconnectReason::Refused(ConnectRefusal::Memory) => Self::ConnectMemory,
+        }
+    }
+}
+
+impl Metrics {
+    pub fn opened(&self, protocol: ProtocolLabel) {
+        self.accepted.inc();
+        self.connections.get_or_create(&OfProtocol { protocol }).inc();
+    }
+
+    /// Counts a closed socket. `disconnect_reason` is `None` if the task was dropped.
+    pub fn closed(&self, protocol: ProtocolLabel, disconnect_reason: Option<DisconnectReason>) {
+        self.connections.get_or_create(&OfProtocol { protocol }).dec();
+        if let Some(disconnect_reason) = disconnect_reason {
+            self.ended.get_or_create(&OfDisconnect { reason: disconnect_reason.into() }).inc();
+            limit(disconnect_reason).into_iter().for_each(|limit| self.limit_reached(limit));
+        }
+    }
+
+    pub fn limit_reached(&self, limit: &'static str) {
+        self.limits_reached.get_or_create(&OfLimit { limit }).inc();
+    }
+
+    pub fn dropped(&self, reason: MessageDropped) {
+        if reason == MessageDropped::PropertiesTooLarge {
+            self.limit_reached("maximum_properties_size");
+        }
+        self.messages_dropped.get_or_create(&OfDrop { reason }).inc();
+    }
+
+    pub fn denied(&self, action: DeniedAction, count: u64) {
+        if count > 0 {
+            self.access_denied.get_or_create(&OfAction { action }).inc_by(count);
+        }
+    }
+
+    pub fn connections(&self) -> u64 {
+        let of = |protocol| self.connections.get_or_create(&OfProtocol { protocol }).get();
+        of(ProtocolLabel::Mqtt) + of(ProtocolLabel::WebSocket)
+    }
+
+    /// Counts an HTTP request that was not upgraded to a WebSocket.
+    pub fn upgrade_refused(&self, status: u16) {
+        self.upgrades_refused.get_or_create(&OfStatus { status: status.into() }).inc();
+    }
+
+    /// Counts a client that received its CONNACK.
+    pub fn client_accepted(&self) {
+        self.clients.inc();
+    }
+
+    /// Counts the end of a client that had received its CONNACK.
+    pub fn client_gone(&self) {
+        self.clients.dec();
+    }
+
+    /// The number of clients that have their CONNACK.
+    pub fn clients(&self) -> u64 {
+        self.clients.get()
+    }
+
+    /// Messages dropped for subscribers that did not keep up.
+    pub fn fell_behind(&self) -> u64 {
+        self.messages_dropped.get_or_create(&OfDrop { reason: MessageDropped::MailboxFull }).get()
+    }
+
+    /// QoS 0 messages dropped far above the memory mark.
+    pub fn dropped_for_memory(&self) -> u64 {
+        self.messages_dropped
+            .get(&OfDrop { reason: MessageDropped::Memory })
+            .map_or(0, |dropped| dropped.get())
+    }
+
+    /// All metrics of this node in the Prometheus text format (OpenMetrics). `uptime` is the time since the start.
+    pub fn text(
+        &self,
+        status: &Status,
+        (links, collectors): (&[links::LinkReport], &collectors::CollectorReport),
+        (backlog, files): (&quartet_admin::backlog::Backlog, &quartet_replica::BacklogFiles),
+        uptime: Duration,
+    ) -> String {
+        let mut registry = Registry::with_prefix("quartet");
+        let build = Info::new([("version", env!("CARGO_PKG_VERSION"))]);
+        registry.register("build", "The release of this node", build);
+        let help = "Time since this process began to serve";
+        registry.register("uptime_seconds", help, ConstGauge::new(uptime.as_secs_f64()));
+        self.register(&mut registry);
+        replica::register(&mut registry, status);
+        backlog::register(&mut registry, backlog, files);
+        links::register(&mut registry, links);
+        collectors.register(&mut registry);
+        let mut out = String::new();
+        if text::encode(&mut out, &registry).is_err() {
+            // Writing to a string does not fail. An empty answer is still valid.
+            out.clear();
+            out.write_str("# EOF\n").ok();
+        }
+        out
+    }
+
+    fn register(&self, registry: &mut Registry) {
+        // Shows both protocols, also before the first client.
+        self.connections();
+        registry.register("connections", "Client sockets open now, by protocol", self.connections.clone());
+        registry.register(
+            "websocket_upgrades_refused",
+            "HTTP requests that were not upgraded to a WebSocket, by status",
+            Always(self.upgrades_refused.clone()),
+        );
+        let resident = ConstGauge::new(process_memory::resident().0);
+        registry.register("resident_memory_bytes", "Resident memory of this process", resident);
+        registry.register("half_open", "Client sockets without a CONNECT yet", self.half_open.clone());
+        registry.register("memory_used_bytes", "Anonymous memory of this process", self.memory_used.clone());
+        registry.register(
+            "memory_mark_bytes",
+            "Memory above which only clients that resume a session are accepted",
+            self.memory_mark.clone(),
+        );
+        registry.register("disk_room_bytes", "Free bytes on the disk with the data", self.disk_room.clone());
+        registry.register(
+            "disk_reserve_bytes",
+            "Bytes that are kept free on the data disk",
+            self.disk_reserve.clone(),
+        );
+        registry.register(
+            "limits_reached",
+            "Times that a limit of this node was reached, by limit",
+            Always(self.limits_reached.clone()),
+        );
+        registry.register("connections_accepted", "Client sockets accepted", self.accepted.clone());
+        registry.register(
+            "accept_failures",
+            "Failed attempts to accept a client socket",
+            self.accept_failures.clone(),
+        );
+        registry.register(
+            "connections_ended",
+            "Client connections that ended, by reason",
+            Always(self.ended.clone()),
+        );
+        registry.register(
+            "messages_dropped",
+            "Messages dropped by this node, by reason",
+            Always(self.messages_dropped.clone()),
+        );
+        registry.register(
+            "mailbox_overflows",
+            "Connection mailboxes that exceeded their bound; indicates a bug",
+            self.mailbox_overflows.clone(),
+        );
+        registry.register(
+            "strays_dropped",
+            "Orphaned sessions that could not be disconnected at once",
+            self.orphaned_sessions_dropped.clone(),
+        );
+        registry.register("read_bytes", "Bytes read from clients", self.bytes_read.clone());
+        registry.register("written_bytes", "Bytes written to clients", self.bytes_written.clone());
+        registry.register("clients", "Clients connected to this node", self.clients.clone());
+        registry.register(
+            "system_denied",
+            "Connections that were refused a subscription under $SYS",
+            self.system_denied.clone(),
+        );
+        self.edge.register(registry);
+        self.authentication.register(registry);
+        registry.register(
+            "access_denied",
+            "Actions of clients that were denied, by action",
+            Always(self.access_denied.clone()),
+        );
+        self.cluster_port.register(registry);
+        self.register_traffic(registry);
+        registry.register(
+            "reads_waited",
+            "Reads that waited for room in the proposal window",
+            self.room_waits.clone(),
+        );
+        registry.register(
+            "handshake_seconds",
+            "Time from a packet to its response, by step (sampled)",
+            handshakes::HandshakeHistogram(Arc::clone(&self.handshakes)),
+        );
+    }
+}
+
+impl Metrics {
+    fn register_traffic(&self, registry: &mut Registry) {
+        let traffic = self.traffic.sum();
+        let mut counter = |name: &str, help: &str, value: u64| {
+            registry.register(name, help, ConstCounter::new(value));
+        };
+        counter("packets_received", "Packets received from clients", traffic.packets_received);
+        counter("packets_sent", "Packets sent to clients", traffic.packets_sent);
+        counter("publishes_received", "PUBLISH packets received from clients", traffic.publishes_received);
+        counter("publishes_sent", "PUBLISH packets sent to clients", traffic.publishes_sent);
+        counter("payload_received_bytes", "Their payloads, received", traffic.payload_received);
+        counter("payload_sent_bytes", "Their payloads, sent", traffic.payload_sent);
+        counter("connects_received", "CONNECT packets received", traffic.connects);
+        counter(
+            "qos2_duplicates_suppressed",
+            "Repeated QoS 2 PUBLISH packets of open handshakes: answered, and not delivered again",
+            traffic.duplicates,
+        );
+    }
+}

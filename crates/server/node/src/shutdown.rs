@@ -1,0 +1,106 @@
+//! Stops a node: in order when a stop is requested, at once after a failure.
+//!
+//! ```text
+//!   unready, clients served as before ─► no accepts ─► leadership handed over
+//!     ─► DISCONNECT to clients, in slices ─► end of this boot committed ─► gRPC closed
+//! ```
+//! Safety does not depend on these steps: committed entries survive a kill at any moment. They spare the other nodes an election and the
+//! time-out for a silent node, and tell clients the reason. The node stays a member of the cluster.
+
+use std::time::Duration;
+
+use quartet_connection::StopReason;
+
+use crate::systemd::{self, Notification};
+use quartet_clients::context::ClientContext;
+use quartet_edge::grpc;
+use quartet_operators::life::{Life, Phase};
+
+/// How long clients have to receive their last bytes. A client that does not read must not delay the stop.
+const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Clients that are disconnected at once.
+const SLICE: usize = 100;
+
+/// Pause between two slices. This makes ten thousand clients a second, which the other nodes can take without falling behind (each CONNECT
+/// is a part of a log entry).
+const SLICE_INTERVAL: Duration = Duration::from_millis(10);
+
+/// Disconnecting clients takes at most this part (one third) of the shutdown time-out. Slices grow so that it fits.
+const PACE_SHARE: u32 = 3;
+
+/// Reports the node as not ready, and serves clients as before until balancers have noticed.
+pub(crate) async fn let_balancers_notice(context: &ClientContext, life: &Life) {
+    life.enter(Phase::Draining);
+    systemd::notify(Notification::Stopping);
+    let wait = context.reloadable().drain_wait;
+    if !wait.is_zero() {
+        tracing::info!(
+            "draining: not ready any more; clients are served for {wait:?} more, until balancers have noticed"
+        );
+        tokio::time::sleep(wait).await;
+    }
+}
+
+/// Stops a node whose listeners are closed.
+pub(crate) async fn in_order(context: &ClientContext, grpc: grpc::GrpcServer) {
+    tracing::info!(
+        connections = context.metrics.connections(),
+        "handing over leadership and closing client connections"
+    );
+    let steps = async {
+        // First the leadership: the cluster goes on under another leader while clients are closed.
+        context.replica.transfer_leadership().await;
+        disconnect_clients(context).await;
+        close_clients(context, StopReason::ServerStopping).await;
+        // Peers must be able to reach this node until the end of its boot is committed.
+        context.replica.shutdown().await;
+        grpc.close().await;
+    };
+    in_time(context, steps).await;
+}
+
+/// Closes the clients of a node whose replica has failed.
+pub(crate) async fn after_failure(context: &ClientContext) {
+    let steps = async {
+        close_clients(context, StopReason::NotServing).await;
+        context.replica.abort().await;
+    };
+    in_time(context, steps).await;
+}
+
+/// Runs the steps for at most the shutdown time-out: a failed disk may block them.
+async fn in_time(context: &ClientContext, steps: impl Future<Output = ()>) {
+    let most = context.reloadable().shutdown_timeout;
+    if tokio::time::timeout(most, steps).await.is_err() {
+        tracing::warn!("the stop did not finish within {most:?}; the process ends now");
+    }
+}
+
+/// Disconnects clients in slices, so that they do not reach the other nodes in one wave.
+async fn disconnect_clients(context: &ClientContext) {
+    let serials = context.mailboxes.serials();
+    let steps = (context.reloadable().shutdown_timeout / PACE_SHARE).as_millis() / SLICE_INTERVAL.as_millis();
+    let steps = usize::try_from(steps).unwrap_or(usize::MAX).max(1);
+    let slice = SLICE.max(serials.len().div_ceil(steps));
+    let mut slices = serials.chunks(slice).peekable();
+    while let Some(slice) = slices.next() {
+        context.mailboxes.stop(slice, StopReason::ServerStopping);
+        if slices.peek().is_some() {
+            tokio::time::sleep(SLICE_INTERVAL).await;
+        }
+    }
+}
+
+async fn close_clients(context: &ClientContext, stop: StopReason) {
+    context.mailboxes.stop_all(stop);
+    // This also reaches clients whose CONNECT is held.
+    context.mailboxes.stop_all(StopReason::ServerStopping);
+    context.tasks.close();
+    if tokio::time::timeout(DISCONNECT_TIMEOUT, context.tasks.wait()).await.is_err() {
+        tracing::warn!(
+            connections = context.metrics.connections(),
+            "some clients were closed without a DISCONNECT"
+        );
+    }
+}

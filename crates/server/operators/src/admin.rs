@@ -1,0 +1,56 @@
+//! The handlers of the operations that the crate `admin` describes, a file for each subject, and their server for gRPC.
+
+mod access;
+pub(crate) mod actor;
+pub mod address;
+mod audit;
+mod backlog;
+mod backup;
+mod bans;
+mod clock;
+mod cluster;
+mod collectors;
+mod connections;
+mod dead_letters;
+mod delayed;
+mod grpc;
+mod jobs;
+mod link_test;
+mod links;
+mod members;
+pub(super) mod publish;
+mod registry;
+mod reload;
+mod retained;
+mod scan;
+mod service;
+mod session;
+mod sessions;
+mod settings;
+mod sites;
+mod status;
+mod streams;
+mod tokens;
+mod trace;
+mod traffic;
+pub mod user_fields;
+mod users;
+pub mod verified;
+mod why;
+mod work_queues;
+
+pub use backlog::shown as queue_rule;
+pub(crate) use service::TABLE;
+pub use service::{Service, services};
+pub use session::session;
+pub(crate) use status::node_name;
+pub use users::MAXIMUM_SLOW;
+
+/// The admin service, in two forms.
+#[derive(Default)]
+pub struct Services {
+    /// For the cluster's port (gRPC).
+    pub routes: tonic::service::Routes,
+    /// For HTTP.
+    pub admin: Option<std::sync::Arc<Service>>,
+}

@@ -1,0 +1,53 @@
+//! The operator of the request that a task carries out.
+
+use std::net::SocketAddr;
+
+use quartet_broker::Deed;
+
+use quartet_units::words::shortened;
+
+/// Most characters of each field in the audit trail. A client id may have 65,535.
+const LONGEST: usize = 300;
+
+/// The most characters in the subject of a change, which may list many users. An audit trail full of such records takes 40 MB.
+pub(super) const LONGEST_SUBJECT: usize = 4000;
+
+tokio::task_local! {
+    /// `None` for a request that another node passes on.
+    static ACTOR: Option<Actor>;
+}
+
+/// Who asks, what has proved that, and from where.
+#[derive(Clone, Debug)]
+pub(crate) struct Actor {
+    pub(crate) who: String,
+    pub(crate) proof: &'static str,
+    pub(crate) from: String,
+    /// The groups whose users it may manage. Empty: all users.
+    pub(crate) groups: Vec<Box<str>>,
+}
+
+impl Actor {
+    /// `forwarded_for` is what a proxy says of its client. Only one on this machine is believed.
+    pub(crate) fn new(who: &str, proof: &'static str, from: SocketAddr, forwarded_for: Option<&str>) -> Self {
+        let from = from.ip().to_canonical();
+        let client = forwarded_for.filter(|_| from.is_loopback()).and_then(|all| all.rsplit(',').next());
+        let from = client.map_or_else(|| from.to_string(), |client| format!("{} via {from}", client.trim()));
+        Self { who: who.to_owned(), proof, from, groups: Vec::new() }
+    }
+
+    /// Runs `work` for this operator.
+    pub(crate) async fn run<T>(actor: Option<Self>, work: impl Future<Output = T>) -> T {
+        ACTOR.scope(actor, work).await
+    }
+
+    pub(super) fn now() -> Option<Self> {
+        ACTOR.try_with(Clone::clone).ok().flatten()
+    }
+
+    pub(super) fn deed(&self, node: &str, action: &str, subject: &str) -> Box<Deed> {
+        let [who, proof, from, node, action] =
+            [&self.who, self.proof, &self.from, node, action].map(|text| shortened(text, LONGEST));
+        Box::new(Deed { who, proof, from, node, action, subject: shortened(subject, LONGEST_SUBJECT) })
+    }
+}

@@ -1,0 +1,80 @@
+//! Lists and closes the connections of clients. Only their own node has their addresses and sockets.
+
+use quartet_admin::sessions::{
+    ConnectionSummary, Connections, ConnectionsHere, Kick, KickClient, KickHere, ListConnections, page_size,
+};
+use quartet_admin::{Audit, Perform, everywhere};
+use quartet_broker::Broker;
+use quartet_connection::StopReason;
+use tonic::Status;
+
+use super::actor::Actor;
+use super::status::node_name;
+use super::{Service, scan};
+use quartet_clients::mailbox::ConnectionView;
+
+impl Perform<ListConnections> for Service {
+    async fn perform(&self, request: ListConnections) -> Result<Connections, Status> {
+        Ok(everywhere::connections(&self.nodes()?, request.of_each).await)
+    }
+}
+
+impl Perform<ConnectionsHere> for Service {
+    async fn perform(&self, request: ConnectionsHere) -> Result<Connections, Status> {
+        let handle = self.handle.clone();
+        scan::in_turn(move || {
+            let mailboxes = handle.context.mailboxes.all();
+            let mut found: Vec<_> = mailboxes
+                .iter()
+                .filter_map(|mailbox| mailbox.view())
+                .filter(|view| matches(&request, view))
+                .collect();
+            found.sort_unstable_by_key(|view| view.client_id);
+            let node = handle.replica.status().name;
+            let summaries = found.iter().take(page_size(request.limit)).map(|view| ConnectionSummary {
+                client_id: view.client_id.to_owned(),
+                address: view.address.to_string(),
+                node: node.clone(),
+                blocked: view.blocked,
+                unsent_packets: view.unsent_packets as u64,
+                dropped: view.dropped,
+            });
+            Connections { connections: summaries.collect(), ..Connections::default() }
+        })
+        .await
+    }
+}
+
+fn matches(request: &ConnectionsHere, view: &ConnectionView<'_>) -> bool {
+    view.client_id > request.from.as_str()
+        && (request.client_id.is_empty() || request.client_id == view.client_id)
+        && (!request.slow || view.blocked || view.dropped > 0)
+        && (request.address.is_empty() || view.address.to_string().contains(&request.address))
+}
+
+impl Perform<KickClient> for Service {
+    async fn perform(&self, request: KickClient) -> Result<Kick, Status> {
+        // It has its record already.
+        let here = Actor::run(None, self.perform(KickHere { client_id: request.client_id.clone() })).await?;
+        let on = here.node().to_owned();
+        let answer = everywhere::kick(&self.nodes()?, &request.client_id, here).await;
+        answer.map_err(|error| Status::unavailable(format!("{on} {error}")))
+    }
+}
+
+impl Perform<KickHere> for Service {
+    async fn perform(&self, KickHere { client_id }: KickHere) -> Result<Kick, Status> {
+        let (context, asked) = (&self.handle.context, client_id.clone());
+        let find =
+            move |broker: &Broker| broker.inspect().session(&asked).and_then(|session| session.connection);
+        let owner = self.replica().inspect(find).await;
+        let closed = owner.is_some_and(|owner| context.origin() == Some(owner.origin()));
+        if let Some(owner) = owner.filter(|_| closed) {
+            tracing::info!(client_id, "an operator closes the connection of this client");
+            self.record(("client kick", client_id), false).await;
+            context.mailboxes.stop(&[owner.serial], StopReason::Administrative);
+        }
+        let members = self.replica().status().members;
+        Ok(Kick { closed, node: owner.map(|owner| node_name(&members, owner.node.0)) })
+    }
+}

@@ -1,0 +1,159 @@
+//! Lists, retries and clears the dead letters of a link, and skips the messages at its current position.
+
+use std::sync::Arc;
+
+use quartet_admin::Perform;
+use quartet_admin::links::{
+    ChangedLink, ClearRefused, Cleared, GetLink, KafkaPlace, ListRefused, RefusedMessage, RefusedMessages,
+    Retried, RetryRefused, SkipMessages,
+};
+use quartet_broker::{
+    Capability, LinkChange, LinkView, LogIndex, Message, MessageHandle, dead_letter_queue_name,
+};
+use quartet_link::kafka::OffsetRange;
+use quartet_link::message_json::MessageJson;
+use quartet_link::note;
+use quartet_replica::Replica;
+use serde_json::json;
+use tonic::Status;
+
+use super::links::{commit, find, look_up, no_such_link};
+use super::service::{Service, check_cluster_version, refused};
+use quartet_clients::links::session::TakenLink;
+
+/// Messages of a page, by default and at most.
+const USUAL_PAGE: usize = 100;
+const LARGEST_PAGE: usize = 1000;
+/// Most bytes of a payload in a list. A page then stays below the size of an answer.
+const SHOWN_BYTES: usize = 1024;
+/// Most messages that one request retries: they take about a second.
+const RETRIED_AT_ONCE: u64 = 10_000;
+
+impl Service {
+    /// A link and its dead-letter queue, if it has one.
+    fn with_refused(&self, name: &str) -> Result<(LogIndex, LinkView, Option<LinkView>), Status> {
+        let (read_at, link) = look_up(&self.handle, name)?;
+        Ok((
+            read_at,
+            link.ok_or_else(|| no_such_link(name))?,
+            self.replica().read(|broker| broker.inspect().link(&dead_letter_queue_name(name))),
+        ))
+    }
+}
+
+impl Perform<ListRefused> for Service {
+    async fn perform(
+        &self,
+        ListRefused { name, from, limit }: ListRefused,
+    ) -> Result<RefusedMessages, Status> {
+        let (replica, (_, link, _)) = (self.replica(), self.with_refused(&name)?);
+        let most = if limit == 0 { USUAL_PAGE } else { LARGEST_PAGE.min(limit as usize) };
+        let mut page = replica.read(|broker| broker.inspect().dead_letter_page(&name, from, most));
+        if let Some(request) = page.on_disk {
+            page.handles
+                .extend(replica.read_items(request).await.map_err(refused)?.iter().map(|item| item.handle));
+        }
+        let replica = replica.clone();
+        let messages =
+            tokio::task::spawn_blocking(move || shown(&replica, &page.handles)).await.map_err(refused)?;
+        Ok(RefusedMessages { total: link.dead_letters, messages, next: page.next })
+    }
+}
+
+/// A message that was retried meanwhile is left out.
+fn shown(replica: &Replica, handles: &[MessageHandle]) -> Vec<RefusedMessage> {
+    let one = |handle: &MessageHandle| {
+        let quartet_link::DeadLetter { position, time, refusal, message } =
+            quartet_link::DeadLetter::read(&*replica.message(*handle)?)?;
+        let cut = str::from_utf8(&message.payload)
+            .map_or(SHOWN_BYTES.min(message.payload.len()), |text| text.floor_char_boundary(SHOWN_BYTES));
+        let properties = if message.properties.as_bytes().len() > SHOWN_BYTES {
+            Default::default()
+        } else {
+            message.properties.clone()
+        };
+        let name = |text: &quartet_packet::Utf8String| {
+            Some(text.as_str().to_owned()).filter(|text| !text.is_empty())
+        };
+        Some(RefusedMessage {
+            position,
+            time: time.0,
+            reason: json!(refusal.reason).as_str()?.to_owned(),
+            answer: refusal.answer,
+            client_id: message.published_by.as_ref().and_then(|by| name(&by.client_id)),
+            user: message.published_by.as_ref().and_then(|by| name(&by.user)),
+            payload_bytes: message.payload.len() as u64,
+            message: json!(MessageJson::from(&Message {
+                payload: message.payload.slice(..cut),
+                properties,
+                ..message
+            }))
+            .to_string(),
+        })
+    };
+    handles.iter().filter_map(one).collect()
+}
+
+impl Perform<RetryRefused> for Service {
+    async fn perform(&self, RetryRefused { name, count }: RetryRefused) -> Result<Retried, Status> {
+        let (_, link, Some(queue)) = self.with_refused(&name)? else {
+            return Ok(Retried { retried: 0, stopped: None });
+        };
+        let taken = TakenLink::hold(Arc::clone(&self.handle.context), queue).await;
+        let mut session =
+            taken.map_err(|_| refused("another operator retries or clears them at the same time"))?;
+        let (retried, stopped) =
+            quartet_link_runner::retry(&mut session, count.unwrap_or(link.dead_letters).min(RETRIED_AT_ONCE))
+                .await;
+        tracing::info!(link = name, retried, "an operator has retried dead letters");
+        Ok(Retried { retried, stopped })
+    }
+}
+
+impl Perform<ClearRefused> for Service {
+    async fn perform(&self, ClearRefused { name }: ClearRefused) -> Result<Cleared, Status> {
+        let (read_at, link, queue) = self.with_refused(&name)?;
+        commit(self.replica(), &dead_letter_queue_name(&name), (read_at, queue.as_ref()), LinkChange::Remove)
+            .await?;
+        Ok(Cleared { dropped: link.dead_letters })
+    }
+}
+
+impl Perform<SkipMessages> for Service {
+    async fn perform(&self, SkipMessages { name, count }: SkipMessages) -> Result<ChangedLink, Status> {
+        let (read_at, link, _) = self.with_refused(&name)?;
+        check_cluster_version(self.replica(), Capability::Relay.since(), "skipped messages")?;
+        let (count, mut here) = (count.unwrap_or(1), link.queued + link.inflight);
+        let in_kafka =
+            if here == 0 { self.perform(GetLink { name: name.clone() }).await?.stands_at } else { None };
+        let (waiting, change) = match in_kafka {
+            Some(KafkaPlace { topic, partition, offset, waiting }) => {
+                check_cluster_version(
+                    self.replica(),
+                    Capability::LinkNotes.since(),
+                    "skipped records of Kafka",
+                )?;
+                here = waiting;
+                (
+                    waiting,
+                    LinkChange::Note(note(
+                        OffsetRange::SKIPPED,
+                        &OffsetRange { topic, partition, first: offset, end: offset.saturating_add(count) },
+                    )),
+                )
+            }
+            None => (
+                link.last_position + link.queued + 1 - link.first_open,
+                LinkChange::Skip((link.first_open - 1).saturating_add(count)),
+            ),
+        };
+        if !(1..=waiting).contains(&count) {
+            return Err(refused(format!(
+                "the link has {}, so it cannot skip {count}",
+                quartet_units::words::count(here, "waiting message")
+            )));
+        }
+        commit(self.replica(), &name, (read_at, Some(&link)), change).await?;
+        Ok(ChangedLink { link: find(&self.handle, &name).unwrap_or_default(), added: false })
+    }
+}

@@ -1,0 +1,98 @@
+//! Serves the table of operations on the cluster's port. `edge/grpc/caller.rs` has let only operators and nodes through.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use quartet_admin::grpc::{self, FROM_NODE, LOGIN_NAME, SERVICE, Unchanged};
+use quartet_admin::{Entry, Parts, Work};
+use tonic::body::Body;
+use tonic::codegen::http;
+use tonic::metadata::MetadataMap;
+use tonic::server::{Grpc, NamedService, ServerStreamingService};
+use tonic::{Request, Response, Status};
+
+use super::actor::Actor;
+use super::{Service, TABLE};
+use quartet_edge::grpc::caller::{Caller, Connection};
+
+#[derive(Clone)]
+pub(super) struct Server(pub(super) Arc<Service>);
+
+impl NamedService for Server {
+    const NAME: &str = SERVICE;
+}
+
+impl tonic::codegen::Service<http::Request<Body>> for Server {
+    type Response = http::Response<Body>;
+    type Error = Infallible;
+    type Future = BoxFuture<'static, Result<Self::Response, Infallible>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
+        let name = request.uri().path().splitn(3, '/').nth(2).unwrap_or_default();
+        let call = Call { service: Arc::clone(&self.0), entry: TABLE.call(name) };
+        Box::pin(async { Ok(Grpc::new(Unchanged).server_streaming(call, request).await) })
+    }
+}
+
+struct Call {
+    service: Arc<Service>,
+    entry: Option<&'static Entry<Service>>,
+}
+
+impl ServerStreamingService<Bytes> for Call {
+    type Response = Bytes;
+    type ResponseStream = Parts<Bytes>;
+    type Future = BoxFuture<'static, Result<Response<Parts<Bytes>>, Status>>;
+
+    fn call(&mut self, request: Request<Bytes>) -> Self::Future {
+        let (service, entry) = (Arc::clone(&self.service), self.entry);
+        Box::pin(async move {
+            let Some(Entry { about, work: Work::Handler { grpc: perform, .. } }) = entry else {
+                return Err(Status::unimplemented("this node has no such call"));
+            };
+            let (metadata, extensions, message) = request.into_parts();
+            grpc::check_header(message.clone(), &service.cluster_id())?;
+            if about.logged {
+                let parameters =
+                    grpc::parameters(message.clone()).map(|all| format!(" {all}")).unwrap_or_default();
+                tracing::info!(who = who(extensions.get()), "{}{parameters}", about.name);
+            }
+            Actor::run(actor(extensions.get(), &metadata), perform(&service, message))
+                .await
+                .map(Response::new)
+        })
+    }
+}
+
+/// The operator of a call; `None` if a node passes it on.
+fn actor(connection: Option<&Connection>, metadata: &MetadataMap) -> Option<Actor> {
+    let Connection { caller, from } = connection?;
+    let login =
+        metadata.get_bin(LOGIN_NAME).and_then(|name| String::from_utf8(name.to_bytes().ok()?.into()).ok());
+    let login = login.as_deref().unwrap_or("a command");
+    Some(match caller {
+        Caller::Certified { operator: Some(name), .. } => Actor::new(name, "certificate", *from, None),
+        _ if metadata.contains_key(FROM_NODE) => return None,
+        Caller::Certified { nodes, .. } => {
+            Actor::new(&format!("{login}@{}", nodes.first()?), "node-certificate", *from, None)
+        }
+        Caller::Unauthenticated => Actor::new(login, "none", *from, None),
+    })
+}
+
+/// The caller, for the log.
+fn who(connection: Option<&Connection>) -> &str {
+    match connection.map(|connection| &connection.caller) {
+        Some(Caller::Certified { nodes, operator }) => {
+            operator.as_deref().or(nodes.first().map(String::as_str)).unwrap_or_default()
+        }
+        Some(Caller::Unauthenticated) | None => "a command",
+    }
+}

@@ -1,0 +1,266 @@
+//! Lists, repeats and deletes the jobs of a work queue.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use quartet_admin::Perform;
+use quartet_admin::sessions::page_size;
+use quartet_admin::work_queues::{ChangedJobs, Job, JobChoice, Jobs, ListJobs, PurgeJobs, RetryJobs};
+use quartet_broker::{
+    Broker, Capability, CollectorKind, Delivery, JobAction, JobChange, JobKey, JobView, LinkChange, LinkView,
+    LogIndex, Mark, Message, Stage, Timestamp, Undelivered, WorkQueue, link_client_id,
+};
+use tonic::Status;
+
+use super::collectors::not_found;
+use super::links::commit;
+use super::scan::in_turn;
+use super::service::{Service, check_cluster_version, refused};
+use crate::stalls::{JobId, cut, key_of};
+
+/// Most ids in one request. Each may cost a read of the disk.
+const MAXIMUM_IDS: usize = 100;
+
+/// Most failed jobs in one log entry: about a millisecond of `apply`.
+const IN_AN_ENTRY: usize = 2000;
+
+/// After this time a request answers with what it has.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+/// The last entry that was applied before jobs were read, and the link of their queue then.
+type Seen = (LogIndex, Option<LinkView>);
+
+impl Perform<ListJobs> for Service {
+    async fn perform(&self, ListJobs { name, failed, from, limit }: ListJobs) -> Result<Jobs, Status> {
+        let (key, most) = (self.of_queue(&name, |queue| queue.rules.key)?, page_size(limit));
+        let from = match (from.as_str(), failed) {
+            ("", false) => JobId::Current(0),
+            ("", true) => JobId::Failed(0),
+            _ => job_id(&from)?,
+        };
+        let (current, place) = match from {
+            JobId::Current(first) => (
+                self.replica()
+                    .read(|broker| broker.inspect().current_jobs(&name, |number| number >= first, most + 1)),
+                0,
+            ),
+            JobId::Failed(place) => (Vec::new(), place),
+        };
+        let failed = self.read_failed(&name, place..u64::MAX, most + 1 - current.len()).await?;
+        let failed = failed.into_iter().filter_map(|(place, job)| {
+            let Mark::Failed(_, attempts, failure) = job.mark else { return None };
+            Some((
+                JobId::Failed(place),
+                JobView { job, stage: Stage::Dead(failure), attempts, holder: None, behind: 0 },
+            ))
+        });
+        let all = current.into_iter().map(|view| (JobId::of(&view), view)).chain(failed);
+        let replica = self.replica().clone();
+        in_turn(move || {
+            let (now, began, mut jobs) = (replica.read(Broker::time), Instant::now(), Vec::new());
+            for (at, (id, view)) in all.enumerate() {
+                if at == most || at > 0 && began.elapsed() > PATIENCE {
+                    return Jobs { jobs, next: Some(id.to_string()) };
+                }
+                // A job that has ended meanwhile is left out.
+                jobs.extend(
+                    replica.message(view.job.handle).map(|message| shown((id, &view), &message, key, now)),
+                );
+            }
+            Jobs { jobs, next: None }
+        })
+        .await
+    }
+}
+
+impl Perform<RetryJobs> for Service {
+    async fn perform(&self, RetryJobs { name, body }: RetryJobs) -> Result<ChangedJobs, Status> {
+        match body {
+            JobChoice { ids, failed: true, all: false } if ids.is_empty() => self.retry_failed(&name).await,
+            JobChoice { ids, failed: false, all: false } if !ids.is_empty() => {
+                self.change_named(&name, &ids, JobAction::Retry).await
+            }
+            _ => Err(Status::invalid_argument("say which jobs to repeat: either ids, or failed")),
+        }
+    }
+}
+
+impl Perform<PurgeJobs> for Service {
+    async fn perform(&self, PurgeJobs { name, body }: PurgeJobs) -> Result<ChangedJobs, Status> {
+        let change = match (body.ids.is_empty(), body.failed, body.all) {
+            (false, false, false) => return self.change_named(&name, &body.ids, JobAction::Purge).await,
+            (true, true, false) => JobChange::PurgeFailed,
+            (true, false, true) => JobChange::PurgeAll,
+            _ => {
+                return Err(Status::invalid_argument(
+                    "say which jobs to delete: either ids, or failed, or all",
+                ));
+            }
+        };
+        let removed = |broker: &Broker| {
+            let session = link_client_id(&CollectorKind::Queue.link(&name))
+                .and_then(|id| broker.inspect().session(id.as_str()));
+            session.map_or(0, |session| session.undelivered.of(Undelivered::Removed))
+        };
+        let (seen, before) = (self.see(&name)?, self.replica().read(removed));
+        self.change_jobs(&name, seen, change).await?;
+        Ok(ChangedJobs { jobs: self.replica().read(removed).saturating_sub(before), left: 0 })
+    }
+}
+
+impl Service {
+    fn of_queue<R>(&self, name: &str, read: impl FnOnce(&WorkQueue) -> R) -> Result<R, Status> {
+        self.replica()
+            .read(|broker| broker.receivers().work_queue(name).map(read))
+            .ok_or_else(|| not_found(CollectorKind::Queue, name))
+    }
+
+    /// A change counts only if no operator has changed the queue since this call.
+    fn see(&self, name: &str) -> Result<Seen, Status> {
+        self.check_serving()?;
+        check_cluster_version(self.replica(), Capability::CommonGates.since(), "changes of jobs")?;
+        self.of_queue(name, |_| ())?;
+        Ok(self
+            .replica()
+            .read(|broker| (broker.index(), broker.inspect().link(&CollectorKind::Queue.link(name)))))
+    }
+
+    async fn change_jobs(&self, name: &str, (read_at, link): Seen, change: JobChange) -> Result<(), Status> {
+        let change = LinkChange::Jobs(rand::random::<u64>().max(1), change);
+        commit(self.replica(), &CollectorKind::Queue.link(name), (read_at, link.as_ref()), change).await
+    }
+
+    /// Up to `most` failed jobs among these places.
+    async fn read_failed(
+        &self,
+        name: &str,
+        mut places: std::ops::Range<u64>,
+        most: usize,
+    ) -> Result<Vec<(u64, Delivery)>, Status> {
+        let mut jobs = Vec::new();
+        while jobs.len() < most
+            && let Some(request) = self
+                .replica()
+                .read(|broker| broker.inspect().failed_jobs(name, places.start, (most - jobs.len()) as u64))
+            && request.from < places.end
+        {
+            let items = self.replica().read_items(request).await.map_err(refused)?;
+            places.start = request.from + if items.is_empty() { request.count } else { items.len() as u64 };
+            jobs.extend((request.from..places.end).zip(items));
+        }
+        Ok(jobs)
+    }
+
+    /// Jobs that fail again meanwhile are not repeated a second time.
+    async fn retry_failed(&self, name: &str) -> Result<ChangedJobs, Status> {
+        let (end, all) = self
+            .of_queue(name, |queue| (queue.failed.as_ref().map_or(0, |failed| failed.end), queue.kept()))?;
+        let (began, mut jobs) = (Instant::now(), 0);
+        while began.elapsed() < PATIENCE {
+            let (seen, next) = (self.see(name)?, self.read_failed(name, 0..end, IN_AN_ENTRY).await?);
+            if next.is_empty() {
+                return Ok(ChangedJobs { jobs, left: 0 });
+            }
+            jobs += next.len() as u64;
+            self.change_jobs(name, seen, JobChange::Failed(JobAction::Retry, next)).await?;
+        }
+        Ok(ChangedJobs { jobs, left: all.saturating_sub(jobs) })
+    }
+
+    /// Changes nothing unless all of these jobs can be changed.
+    async fn change_named(
+        &self,
+        name: &str,
+        ids: &[String],
+        action: JobAction,
+    ) -> Result<ChangedJobs, Status> {
+        if ids.len() > MAXIMUM_IDS {
+            return Err(Status::invalid_argument(format!(
+                "one request names {MAXIMUM_IDS} jobs at most; send several"
+            )));
+        }
+        let ids = ids.iter().map(|id| job_id(id)).collect::<Result<BTreeSet<_>, _>>()?;
+        let (seen, mut failed, mut numbers) = (self.see(name)?, Vec::new(), Vec::new());
+        let current = self.replica().read(|broker| {
+            broker.inspect().current_jobs(name, |number| ids.contains(&JobId::Current(number)), MAXIMUM_IDS)
+        });
+        for id in &ids {
+            let missing = || {
+                Status::not_found(format!(
+                    "the queue has no {id}, and nothing is changed; see quartet queue jobs {name}"
+                ))
+            };
+            match *id {
+                JobId::Failed(place) => failed.push(
+                    self.read_failed(name, place..place.saturating_add(1), 1)
+                        .await?
+                        .pop()
+                        .ok_or_else(missing)?,
+                ),
+                JobId::Current(number) => {
+                    match current.iter().find(|view| JobId::of(view) == *id).ok_or_else(missing)? {
+                        JobView { stage: Stage::Open(_), holder: Some((worker, true)), .. } => {
+                            return Err(refused(format!(
+                                "the connected worker {:?} has {id}, and nothing is changed; stop that worker first",
+                                cut(worker.as_str())
+                            )));
+                        }
+                        _ => numbers.push(number),
+                    }
+                }
+            }
+        }
+        let places = Vec::from_iter(failed.iter().map(|(place, _)| *place));
+        if !failed.is_empty() {
+            self.change_jobs(name, seen, JobChange::Failed(action, failed)).await?;
+        }
+        if !numbers.is_empty() {
+            self.change_jobs(name, self.see(name)?, JobChange::Current(action, numbers)).await?;
+        }
+        let left = self.of_queue(name, |queue| {
+            places
+                .iter()
+                .filter(|place| queue.failed.as_ref().is_some_and(|failed| failed.has(**place)))
+                .count()
+        })?;
+        if left > 0 {
+            return Err(refused(format!(
+                "{left} of these jobs are unchanged, since the list of failed jobs has too many gaps; take the oldest ones first"
+            )));
+        }
+        Ok(ChangedJobs { jobs: ids.len() as u64, left: 0 })
+    }
+}
+
+fn job_id(text: &str) -> Result<JobId, Status> {
+    JobId::parse(text).ok_or_else(|| {
+        Status::invalid_argument(format!(
+            "{:?} is no id of a job; write job-N or failed-N, as quartet queue jobs shows it",
+            cut(text)
+        ))
+    })
+}
+
+fn shown((id, view): (JobId, &JobView), message: &Message, key: JobKey, now: Timestamp) -> Job {
+    let (state, reason) = match view.stage {
+        Stage::Ready => ("ready", None),
+        Stage::Open(_) => ("open", None),
+        Stage::Paused(_) => ("paused", None),
+        Stage::Withheld(_) => ("denied", None),
+        Stage::Dead(failure) => ("failed", Some(failure.name().to_owned())),
+    };
+    Job {
+        id: id.to_string(),
+        state: state.to_owned(),
+        reason,
+        failed_attempts: view.attempts,
+        topic: cut(message.topic.as_str()),
+        key: key_of(key, message),
+        worker: view.holder.as_ref().map(|(worker, _)| cut(worker.as_str())),
+        worker_connected: matches!(view.holder, Some((_, true))),
+        behind: view.behind,
+        age_milliseconds: now.0.saturating_sub(view.job.link_time.0),
+        payload_bytes: message.payload.len() as u64,
+        payload: str::from_utf8(&message.payload).ok().map(cut),
+    }
+}

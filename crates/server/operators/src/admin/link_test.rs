@@ -1,0 +1,95 @@
+//! Shows what a link would make of a message, and checks its target from this node.
+
+use std::sync::Arc;
+
+use quartet_admin::Perform;
+use quartet_admin::links::{LinkTest, LinkTested, TestLink};
+use quartet_broker::{Broker, Message, PublishedBy};
+use quartet_link::message_json::MessageJson;
+use quartet_link::{LinkDefinition, LinkPlan, Record, TargetPlan};
+use quartet_link_runner::{LinkProgress, Trial};
+use quartet_packet::{Utf8String, matches};
+use serde_json::Value;
+use tonic::Status;
+
+use super::links::{look_up, no_such_link};
+use super::service::{Service, refused};
+use quartet_clients::links::stream_name;
+
+impl Perform<TestLink> for Service {
+    async fn perform(&self, TestLink { name, body }: TestLink) -> Result<LinkTested, Status> {
+        let (_, link) = look_up(&self.handle, &name)?;
+        let stored = link.as_ref().map(|link| link.link.definition.to_string());
+        let definition =
+            body.definition.as_ref().map(Value::to_string).or(stored).ok_or_else(|| no_such_link(&name))?;
+        let plan = LinkDefinition::from_json(&definition)
+            .and_then(|read| LinkPlan::new(&name, read))
+            .and_then(
+                |plan| if body.definition.is_some() { plan.check_new().map(|()| plan) } else { Ok(plan) },
+            )
+            .map_err(Status::invalid_argument)?;
+        let position = link.as_ref().map_or(0, |link| link.last_position + link.queued) + 1;
+        let record = message(body)
+            .map_err(Status::invalid_argument)?
+            .map(|message| Record::outside(position, self.replica().read(Broker::date), message));
+        let is_wanted = |record: &Record| {
+            plan.definition.from.is_some()
+                || plan.filters.iter().any(|filter| matches(filter, &record.message.topic))
+        };
+        let matches_filters = record.as_ref().is_none_or(is_wanted);
+        let stream = link.map_or_else(
+            || format!("quartet-{name}"),
+            |link| stream_name(self.replica().status().cluster_id, &link),
+        );
+        let earlier = record
+            .as_ref()
+            .filter(|_| matches!(plan.target, TargetPlan::Local(_)))
+            .and_then(|record| self.republisher_on(record.message.topic.as_str()));
+        let runner = self.handle.links.runner(name.clone(), stream, plan, Arc::new(LinkProgress::new(&name)));
+        // Not on the threads of clients: jq may take a tenth of a second.
+        let runtime = tokio::runtime::Handle::current();
+        let work = move || runtime.block_on(runner.try_out(record.as_ref().filter(|_| matches_filters)));
+        let Trial { target, outputs } = tokio::task::spawn_blocking(work).await.map_err(refused)?;
+        let target = target.map(|found| match earlier {
+            Some(link) => format!(
+                "{found}; but what the link {link} publishes on this topic is filtered: no message is \
+                 republished twice"
+            ),
+            None => found,
+        });
+        Ok(LinkTested {
+            target_works: target.is_ok(),
+            target: quartet_link::one_line(&target.unwrap_or_else(|why| why)),
+            matches_filters,
+            refused: outputs.as_ref().err().map(|why| quartet_link::one_line(why)),
+            outputs: outputs.unwrap_or_default(),
+        })
+    }
+}
+
+impl Service {
+    /// A link that may republish on this topic.
+    fn republisher_on(&self, topic: &str) -> Option<String> {
+        self.replica().read(|broker| Vec::from_iter(broker.inspect().links())).iter().find_map(|view| {
+            let definition = LinkDefinition::from_json(&view.link.definition)
+                .ok()
+                .filter(|definition| definition.topic.is_some())?;
+            let TargetPlan::Local(plan) = LinkPlan::new(view.name.as_str(), definition).ok()?.target else {
+                return None;
+            };
+            plan.may_publish_on(topic).then(|| view.name.as_str().to_owned())
+        })
+    }
+}
+
+fn message(LinkTest { message, client_id, user, .. }: LinkTest) -> Result<Option<Message>, String> {
+    let Some(json) = message else { return Ok(None) };
+    let message = serde_json::from_value::<MessageJson>(json)
+        .map_err(|error| format!("the message cannot be read: {error}"))?
+        .into_message()?;
+    let name = |text: Option<String>| {
+        Utf8String::try_from(text.unwrap_or_default()).map_err(|problem| problem.to_string())
+    };
+    let by = PublishedBy { client_id: name(client_id)?, user: name(user)?, is_republished: false };
+    Ok(Some(Message { published_by: Some(by.into()), ..message }))
+}

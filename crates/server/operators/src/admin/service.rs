@@ -1,0 +1,83 @@
+//! What all handlers share.
+
+use std::fmt::Display;
+use std::sync::{Arc, LazyLock};
+
+use quartet_admin::Table;
+use quartet_broker::release_with;
+use quartet_packet::{Topic, TopicFilter};
+use quartet_replica::Replica;
+use tonic::Status;
+use tonic::codegen::InterceptedService;
+use tonic::service::Routes;
+
+use super::Services;
+use super::grpc::Server;
+use crate::handle::Handle;
+use crate::reload::Reload;
+use quartet_edge::grpc::caller::operators;
+
+/// All operations, with their handlers.
+pub(crate) static TABLE: LazyLock<Table<Service>> = LazyLock::new(Table::default);
+
+/// The admin service of a running node, for its gRPC port and for HTTP.
+pub fn services(handle: Handle, reload: Arc<Reload>) -> Services {
+    let service = Arc::new(Service { handle, reload, changes: tokio::sync::Mutex::default() });
+    let known = InterceptedService::new(Server(Arc::clone(&service)), operators);
+    Services { routes: Routes::new(known), admin: Some(service) }
+}
+
+/// Answers operators.
+pub struct Service {
+    pub(crate) handle: Handle,
+    pub(super) reload: Arc<Reload>,
+    /// One change of the settings at a time.
+    pub(super) changes: tokio::sync::Mutex<()>,
+}
+
+impl Service {
+    pub(super) fn replica(&self) -> &Replica {
+        &self.handle.replica
+    }
+
+    /// Refuses a change that would start from an old state.
+    pub(super) fn check_serving(&self) -> Result<(), Status> {
+        self.handle
+            .context
+            .serves()
+            .then_some(())
+            .ok_or_else(|| refused("this node has no leader or lags behind; see quartet cluster status"))
+    }
+
+    /// The cluster's id as people copy it; empty while the cluster forms.
+    pub(super) fn cluster_id(&self) -> String {
+        self.replica().status().cluster_id.map(|id| format!("{id:032x}")).unwrap_or_default()
+    }
+}
+
+/// The state of the cluster does not allow a request: FAILED_PRECONDITION with one line that says why and what to do.
+pub(super) fn refused(error: impl Display) -> Status {
+    Status::failed_precondition(error.to_string())
+}
+
+/// Refuses a feature of cluster version `since` until that version is in force.
+pub(super) fn check_cluster_version(replica: &Replica, since: u16, what: &str) -> Result<(), Status> {
+    if replica.cluster_version() >= since {
+        return Ok(());
+    }
+    let release = release_with(since).unwrap_or("the newest release");
+    Err(refused(format!(
+        "{what} wait for behaviour {since}: every member has to run {release} or newer; then quartet cluster upgrade, or wait"
+    )))
+}
+
+/// The topic of a request.
+pub(super) fn topic_name(text: &str) -> Result<Topic, Status> {
+    Topic::try_from(text).map_err(|error| Status::invalid_argument(format!("{text:?} is no topic: {error}")))
+}
+
+/// The topic filter of a request.
+pub(super) fn topic_filter(text: &str) -> Result<TopicFilter, Status> {
+    TopicFilter::try_from(text)
+        .map_err(|error| Status::invalid_argument(format!("{text:?} is no topic filter: {error}")))
+}

@@ -1,0 +1,116 @@
+//! The settings of the cluster, read and changed by the keys of the configuration's section `[settings]`.
+//!
+//! The leader makes one change at a time, since each begins with the result of the one before. It answers once the change is applied here:
+//! from then on the change applies to every command that any node proposes.
+
+use std::time::Duration;
+
+use quartet_admin::Perform;
+use quartet_admin::settings::{self as answers, ChangeSettings, GetSettings, Setting};
+use quartet_broker::{Broker, ClusterCommand, Configure, Settings};
+use quartet_replica::{Replica, Role};
+use tokio::time::{Instant, timeout};
+use tonic::Status;
+
+use super::service::{Service, refused};
+use crate::backlog::lowering;
+use quartet_configuration::settings;
+
+/// The time after which a change is proposed again: it may be lost with the leader that took it.
+const PROPOSE_AGAIN: Duration = Duration::from_secs(1);
+
+/// Longest time for a change to be applied: it outlasts some elections.
+const MAXIMUM_WAIT: Duration = Duration::from_secs(10);
+
+/// How often the applied settings are compared with the wanted ones.
+const POLL: Duration = Duration::from_millis(10);
+
+impl Perform<GetSettings> for Service {
+    async fn perform(&self, _: GetSettings) -> Result<answers::Settings, Status> {
+        let now = read(self.replica()).await;
+        Ok(answers::Settings { cluster_id: self.cluster_id(), settings: listed(&now, &now) })
+    }
+}
+
+impl Perform<ChangeSettings> for Service {
+    async fn perform(&self, request: ChangeSettings) -> Result<answers::Settings, Status> {
+        let (now, before) = change(self.replica(), &self.changes, &request).await?;
+        Ok(answers::Settings { cluster_id: self.cluster_id(), settings: listed(&now, &before) })
+    }
+}
+
+/// The settings as they are, and as they were before a change.
+fn listed(now: &Settings, before: &Settings) -> Vec<Setting> {
+    // All three have the same keys in the same order.
+    let (before, default) = (settings::keys(before), settings::keys(&Settings::of_new_clusters()));
+    let toml = |value: Option<(String, _)>| value.map(|(toml, _)| toml);
+    let settings =
+        settings::keys(now).into_iter().zip(before).zip(default).map(|((key, before), default)| {
+            let (value, before) = (toml(key.value), toml(before.value));
+            let changed = value != before;
+            Setting {
+                key: key.name.to_owned(),
+                text: key.text.to_owned(),
+                default: toml(default.value),
+                before: before.filter(|_| changed),
+                value,
+                changed,
+            }
+        });
+    settings.collect()
+}
+
+/// The settings in force.
+async fn read(replica: &Replica) -> Settings {
+    replica.inspect(|broker| broker.settings().clone()).await
+}
+
+/// Changes settings, and returns the new and the old ones. `alone` is locked meanwhile.
+///
+/// # Errors
+/// ABORTED if this node does not lead, FAILED_PRECONDITION with the faults of the request, one a line.
+async fn change(
+    replica: &Replica,
+    alone: &tokio::sync::Mutex<()>,
+    request: &ChangeSettings,
+) -> Result<(Settings, Settings), Status> {
+    let _alone = alone.lock().await;
+    if replica.status().role != Role::Leader {
+        return Err(Status::aborted("this node does not lead"));
+    }
+    let before = read(replica).await;
+    let wanted = settings::changed(&before, &request.assignments).map_err(refused)?;
+    settings::check_known(&wanted, replica.inspect(Broker::cluster_version).await).map_err(refused)?;
+    if let Some(loss) = replica.read(|broker| lowering::loss(broker, &wanted)) {
+        if !request.force {
+            return Err(refused(format!(
+                "{loss}; nothing is changed. Let the receivers catch up first, or accept the loss with --force (over HTTP: force=true)"
+            )));
+        }
+        tracing::warn!("settings: an operator has accepted that {loss}");
+    }
+    if timeout(MAXIMUM_WAIT, propose(replica, &wanted)).await.is_err() {
+        return Err(refused(format!(
+            "the change was not committed within {} s and may still come: see quartet cluster status, then quartet \
+             settings",
+            MAXIMUM_WAIT.as_secs()
+        )));
+    }
+    for setting in listed(&wanted, &before).into_iter().filter(|setting| setting.changed) {
+        tracing::info!("settings: {} = {}", setting.key, setting.value.as_deref().unwrap_or("never"));
+    }
+    Ok((wanted, before))
+}
+
+/// Proposes the settings until they are applied here.
+async fn propose(replica: &Replica, wanted: &Settings) {
+    let mut proposed: Option<Instant> = None;
+    while read(replica).await != *wanted {
+        if proposed.is_none_or(|at| at.elapsed() >= PROPOSE_AGAIN) {
+            let command = Configure::new(wanted.clone(), replica.inspect(Broker::cluster_version).await);
+            replica.propose_cluster(&ClusterCommand::Configure(command));
+            proposed = Some(Instant::now());
+        }
+        tokio::time::sleep(POLL).await;
+    }
+}

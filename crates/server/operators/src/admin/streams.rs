@@ -1,0 +1,144 @@
+//! Shows and changes streams.
+
+use quartet_admin::Perform;
+use quartet_admin::streams::{
+    AddStream, ChangeStream, GetStream, ListStreams, RemoveStream, Stream, StreamValues, Streams,
+};
+use quartet_broker::{
+    Broker, CollectorKind, CollectorRules, LinkChange, MessageStream, StreamRules, Timestamp,
+};
+use quartet_link::LinkDefinition;
+use quartet_units::parse_size;
+use tonic::Status;
+
+use super::clock::Clock;
+use super::collectors::{collected_filter, not_found, seconds};
+use super::service::{Service, refused};
+use quartet_units::words;
+
+const KIND: CollectorKind = CollectorKind::Stream;
+
+/// A week, as in EMQX and Kafka.
+const USUAL_KEEP: u32 = 7 * 86_400;
+
+/// Most filters. One log entry subscribes to all of them.
+const MAXIMUM_FILTERS: usize = 64;
+
+impl Perform<ListStreams> for Service {
+    async fn perform(&self, _: ListStreams) -> Result<Streams, Status> {
+        Ok(Streams { streams: self.replica().read(all) })
+    }
+}
+
+impl Perform<GetStream> for Service {
+    async fn perform(&self, GetStream { name }: GetStream) -> Result<Stream, Status> {
+        self.replica().read(|broker| find(broker, &name).map(|stream| shown(stream, broker)))
+    }
+}
+
+impl Perform<AddStream> for Service {
+    async fn perform(&self, AddStream { name, body }: AddStream) -> Result<Stream, Status> {
+        let rules = changed(StreamRules { filters: Vec::new(), keep: USUAL_KEEP, maximum: u64::MAX }, &body)?;
+        self.add_collector(&name, rules).await?;
+        self.perform(GetStream { name }).await
+    }
+}
+
+impl Perform<ChangeStream> for Service {
+    async fn perform(&self, ChangeStream { name, body }: ChangeStream) -> Result<Stream, Status> {
+        self.change_collector(KIND, &name, |broker| {
+            changed(find(broker, &name)?.rules.clone(), &body).map(LinkChange::Collect)
+        })
+        .await?;
+        self.perform(GetStream { name }).await
+    }
+}
+
+impl Perform<RemoveStream> for Service {
+    async fn perform(&self, RemoveStream { name, force }: RemoveStream) -> Result<Stream, Status> {
+        let last_seen = self.perform(GetStream { name: name.clone() }).await?;
+        let reads_it = |definition: LinkDefinition| definition.from_stream.as_ref() == Some(&name);
+        let plan = |broker: &Broker| match broker
+            .inspect()
+            .links()
+            .find(|view| LinkDefinition::from_json(&view.link.definition).is_ok_and(reads_it))
+        {
+            Some(view) => Err(refused(format!(
+                "the link {} reads this stream, and would get nothing more; remove it first",
+                view.name
+            ))),
+            None if last_seen.messages > 0 && !force => {
+                let messages = words::count(last_seen.messages, "message");
+                Err(refused(format!(
+                    "the stream has {messages}; to delete them, add --force (over HTTP: ?force=true)"
+                )))
+            }
+            None => Ok(LinkChange::Remove),
+        };
+        self.change_collector(KIND, &name, plan).await.map(|()| last_seen)
+    }
+}
+
+fn all(broker: &Broker) -> Vec<Stream> {
+    broker
+        .receivers()
+        .collector_names(KIND)
+        .filter_map(|name| broker.receivers().stream(name))
+        .map(|stream| shown(stream, broker))
+        .collect()
+}
+
+pub(super) fn find<'a>(broker: &'a Broker, name: &str) -> Result<&'a MessageStream, Status> {
+    broker.receivers().stream(name).ok_or_else(|| not_found(KIND, name))
+}
+
+/// The rules with the values that are written.
+fn changed(
+    mut rules: StreamRules,
+    StreamValues { filters, keep, maximum }: &StreamValues,
+) -> Result<CollectorRules, Status> {
+    if !filters.is_empty() {
+        rules.filters = filters.iter().map(|text| collected_filter(text)).collect::<Result<_, _>>()?;
+    }
+    if !(1..=MAXIMUM_FILTERS).contains(&rules.filters.len()) {
+        return Err(Status::invalid_argument(format!(
+            "a stream has 1 to {MAXIMUM_FILTERS} filters; name its topics with --filter"
+        )));
+    }
+    if let Some(text) = keep {
+        rules.keep = seconds("keep", text, 1, Some("forever"))?;
+    }
+    if let Some(text) = maximum {
+        let size = parse_size(text)
+            .ok()
+            .map(|size| size.0)
+            .filter(|size| *size > 0)
+            .or((text == "unlimited").then_some(u64::MAX));
+        let wrong = || {
+            Status::invalid_argument(format!(
+                "maximum: {text:?} is not possible; write a size such as 50GiB, or unlimited"
+            ))
+        };
+        rules.maximum = size.ok_or_else(wrong)?;
+    }
+    Ok(CollectorRules::Stream(rules))
+}
+
+fn shown(stream: &MessageStream, broker: &Broker) -> Stream {
+    let date =
+        |time: Option<Timestamp>| Clock::of(broker).end(time.map(|time| broker.calendar().date_of(time)));
+    let (rules, positions) = (&stream.rules, stream.positions());
+    Stream {
+        name: stream.name.to_string(),
+        filters: rules.filters.iter().map(|filter| filter.as_str().to_owned()).collect(),
+        keep_seconds: Some(rules.keep).filter(|keep| *keep < u32::MAX),
+        maximum_bytes: Some(rules.maximum).filter(|most| *most < u64::MAX),
+        messages: stream.items.messages(),
+        bytes: stream.bytes(),
+        first_position: positions.start,
+        next_position: positions.end,
+        first_time: date(stream.first_time()),
+        last_time: date((!positions.is_empty()).then_some(stream.last_time)),
+        given_way: stream.given_way,
+    }
+}

@@ -1,0 +1,200 @@
+//! Checks what an operator says about a user, and makes an edit of it. Commands use the checks too, before they send anything.
+
+use quartet_acl::Lookalike;
+use quartet_admin::users::UserFields;
+use quartet_broker::{SecretEdit, SecretHash, UserEdit};
+use quartet_packet::Utf8String;
+
+use super::clock::Clock;
+use quartet_authentication::password_hash::PasswordHash;
+use quartet_authentication::scram_keys::ScramKeys;
+use quartet_authentication::{OPERATOR_PREFIX, secret};
+
+/// Bytes of a name, a group or a client id, and of a note or a secret. Every node keeps them in memory.
+const LONGEST_NAME: usize = 256;
+const LONGEST_TEXT: usize = 1024;
+
+/// Most groups and client ids of one user. Each group is looked up for each message.
+const MOST_NAMES: usize = 64;
+
+/// Checks the fields of a user that may be new.
+///
+/// # Errors
+/// The first fault. It has no secret.
+pub fn check(fields: &UserFields) -> Result<(), String> {
+    check_name("the name", &fields.name)?;
+    if fields.name.starts_with(OPERATOR_PREFIX) {
+        return Err(format!("names that begin with {OPERATOR_PREFIX} are those of operators; take another"));
+    }
+    check_values(fields)
+}
+
+/// Checks the fields of a user, except the name.
+pub(super) fn check_values(fields: &UserFields) -> Result<(), String> {
+    for (what, names) in [("group", &fields.groups), ("client id", &fields.client_ids)] {
+        if names.as_ref().is_some_and(|names| names.len() > MOST_NAMES) {
+            return Err(format!("a user has at most {MOST_NAMES} {what}s"));
+        }
+        names.iter().flatten().try_for_each(|name| check_name(&format!("a {what}"), name))?;
+    }
+    check_note("the note", fields.note.as_deref().unwrap_or_default())?;
+    fields.until.iter().try_for_each(|until| Clock::now(None).read_end(until).map(drop))?;
+    let secrets: Vec<_> = [&fields.password, &fields.secret, &fields.hash].into_iter().flatten().collect();
+    match (secrets.as_slice(), fields.no_secret) {
+        ([], _) => Ok(()),
+        ([_], true) | ([_, _, ..], _) => Err("give at most one of password, secret, hash and no_secret".to_owned()),
+        ([one], _) if one.is_empty() || one.len() > LONGEST_TEXT => Err(format!("a password has 1 to {LONGEST_TEXT} bytes")),
+        ([one], _) if fields.secret.is_some() && !secret::is_long_enough(one) => {
+            Err("the secret is too short for 128 bits: it needs 22 letters and digits, or 32 of hex; give it as a password".to_owned())
+        }
+        ([one], _) if fields.hash.is_some() => match PasswordHash::read(one) {
+            Ok(_) if one.contains(' ') => Err("the hash has a space".to_owned()),
+            Ok(_) => Ok(()),
+            Err(wrong) => Err(format!("the hash: {}", wrong.split(';').next().unwrap_or_default())),
+        },
+        ([_], _) => Ok(()),
+    }
+}
+
+pub(super) fn check_name(what: &str, name: &str) -> Result<(), String> {
+    // Within a name a typographic quotation mark may be intended.
+    let mut lookalikes = name.chars().enumerate().filter_map(|(at, found)| Some((at, Lookalike::of(found)?)));
+    Err(match lookalikes.find(|(at, found)| *at == 0 || !found.is_quote()) {
+        _ if name.is_empty() || name.len() > LONGEST_NAME => {
+            format!("{what} must have 1 to {LONGEST_NAME} bytes")
+        }
+        Some((_, found)) => format!("in {what} is {found}"),
+        None if name.contains(is_unseen) => {
+            format!("{what} has a character that nobody sees: {name:?}; remove it")
+        }
+        None if name.trim() != name => format!("{what} begins or ends with a space: {name:?}; remove it"),
+        None if Utf8String::try_from(name).is_err() => format!("MQTT does not allow {what}: {name:?}"),
+        None => return Ok(()),
+    })
+}
+
+pub(super) fn check_note(what: &str, note: &str) -> Result<(), String> {
+    if note.len() > LONGEST_TEXT { Err(format!("{what} has more than {LONGEST_TEXT} bytes")) } else { Ok(()) }
+}
+
+/// Control characters, and those that turn the direction of text.
+fn is_unseen(character: char) -> bool {
+    character.is_control()
+        || matches!(character, '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
+/// Whether hashing the secret in `fields` takes milliseconds.
+#[must_use]
+pub fn is_slow(fields: &UserFields) -> bool {
+    fields.password.is_some() || fields.scram && fields.secret.is_some()
+}
+
+/// The hash of a password, as in a password file. `beside` has the keys of a secret that still counts.
+///
+/// # Errors
+/// The error of the library.
+pub fn hash_password(password: &str, scram: bool, beside: Option<&ScramKeys>) -> Result<String, String> {
+    match scram {
+        true => Ok(ScramKeys::beside(beside, password.as_bytes()).to_string()),
+        false => PasswordHash::make(password.as_bytes()).map_err(|error| error.to_string()),
+    }
+}
+
+/// Finds the existing hash that matches the secret in `fields`. A new hash would have another salt and close the user's connections.
+pub(super) fn same_secret<'a>(fields: &UserFields, present: &'a [SecretHash]) -> Option<&'a SecretHash> {
+    present.iter().find(|hash| match fields.password.as_ref().or(fields.secret.as_ref()) {
+        Some(given) => {
+            (!fields.scram || secret::scram_keys(hash).is_some())
+                && secret::is_hash_of(hash, given.as_bytes())
+        }
+        None => matches!(hash, SecretHash::Text(text) if Some(&**text) == fields.hash.as_deref()),
+    })
+}
+
+/// The hash of the secret in checked fields, if they have one.
+pub(super) fn hash(fields: &UserFields, beside: Option<&ScramKeys>) -> Result<Option<SecretHash>, String> {
+    if let Some(secret) = &fields.secret {
+        let keys = fields.scram.then(|| ScramKeys::beside(beside, secret.as_bytes()));
+        return Ok(Some(secret::of_generated(secret, keys.as_ref())));
+    }
+    let of_password = fields.password.as_ref().map(|password| hash_password(password, fields.scram, beside));
+    Ok(of_password.transpose()?.or_else(|| fields.hash.clone()).map(|text| SecretHash::Text(text.into())))
+}
+
+/// The edit for checked fields, with the hash of their secret.
+pub(super) fn edit(fields: &UserFields, hash: Option<SecretHash>, clock: Clock) -> Result<UserEdit, String> {
+    let secret = hash.map(if fields.keep_secret { SecretEdit::IfNone } else { SecretEdit::Replace });
+    Ok(UserEdit {
+        name: fields.name.as_str().into(),
+        secret: secret.or((fields.no_secret && !fields.keep_secret).then_some(SecretEdit::EndAll)),
+        groups: fields.groups.as_ref().map(|groups| groups.iter().collect()),
+        is_disabled: fields.disabled,
+        until: fields.until.as_ref().map(|until| clock.read_end(until)).transpose()?,
+        client_ids: fields.client_ids.as_ref().map(|ids| ids.iter().map(|id| id.as_str().into()).collect()),
+        only_own_client_ids: fields.only_own_client_ids,
+        note: fields.note.as_deref().map(Box::from),
+        ..UserEdit::default()
+    })
+}
+
+/// What the fields change, for the audit trail. Of a secret it only says that there is one.
+pub(super) fn in_words(fields: &UserFields) -> String {
+    let has_secret = fields.password.is_some() || fields.secret.is_some() || fields.hash.is_some();
+    let list = |what: &str, names: &Option<Vec<String>>| {
+        names.as_ref().map(|names| format!("{what} [{}]", names.join(", ")))
+    };
+    let parts = [
+        Some(fields.name.clone()),
+        list("groups", &fields.groups),
+        fields.disabled.map(|disabled| if disabled { "disabled" } else { "enabled" }.to_owned()),
+        has_secret.then(|| "a new secret".to_owned()),
+        fields.no_secret.then(|| "no secret".to_owned()),
+        fields.until.as_ref().map(|until| format!("until {until}")),
+        list("client ids", &fields.client_ids),
+        fields
+            .only_own_client_ids
+            .map(|only| if only { "no other client ids" } else { "any client id" }.to_owned()),
+        fields.note.as_ref().map(|_| "a note".to_owned()),
+    ];
+    parts.into_iter().flatten().collect::<Vec<_>>().join("; ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_that_could_deceive_are_refused_and_odd_ones_are_not() {
+        let named = |name: &str| check(&UserFields { name: name.to_owned(), ..UserFields::default() });
+        for good in ["press-7", "a/b+#", "..", "-", "<b>", "=1+1", "Zoë O’Neil", "a:b", "%u"] {
+            assert_eq!(named(good), Ok(()), "{good}");
+        }
+        for bad in [
+            "",
+            " a",
+            "a\n",
+            "a\0",
+            "a\u{1b}[0m",
+            "a\u{a0}b",
+            "a\u{200b}",
+            "\u{202e}a",
+            "console:ann",
+            &"a".repeat(257),
+        ] {
+            assert!(named(bad).is_err(), "{bad:?}");
+        }
+    }
+
+    #[test]
+    fn no_fault_repeats_a_secret() {
+        let (name, text) = ("ann".to_owned(), Some("hunter2".to_owned()));
+        for fields in [
+            UserFields { name: name.clone(), secret: text.clone(), ..UserFields::default() },
+            UserFields { name: name.clone(), hash: text.clone(), ..UserFields::default() },
+            UserFields { name, password: text, no_secret: true, ..UserFields::default() },
+        ] {
+            assert!(check(&fields).is_err_and(|fault| !fault.contains("hunter2")));
+            assert!(!in_words(&fields).contains("hunter2"));
+        }
+    }
+}

@@ -1,0 +1,262 @@
+//! Adds, changes and removes users. Secrets are hashed here, before anything is proposed.
+
+mod heirs;
+mod import;
+mod list;
+mod scope;
+
+use quartet_admin::Perform;
+use quartet_admin::users::{
+    AddUser, ChangeUser, ChangedUser, DisableUser, EnableUser, EndSecret, NewSecret, RemoveUser, SetSecret,
+    UserFields, WhichSecret,
+};
+use quartet_broker::{
+    Broker, Changed, Expects, Obstacle, RegistryChange, SecretEdit, SecretHash, Timestamp, Unchanged,
+    UserEdit,
+};
+use tonic::Status;
+
+use super::registry::Reach;
+use super::service::{Service, refused};
+use super::user_fields;
+use quartet_authentication::scram_keys::ScramKeys;
+use quartet_authentication::secret;
+use quartet_units::words;
+
+pub use import::MAXIMUM_SLOW;
+
+impl Perform<AddUser> for Service {
+    async fn perform(&self, AddUser { body: mut fields }: AddUser) -> Result<ChangedUser, Status> {
+        user_fields::check(&fields).map_err(Status::invalid_argument)?;
+        self.clock().read_future_end(fields.until.as_deref()).map_err(Status::invalid_argument)?;
+        self.check_heirs(std::slice::from_ref(&fields)).await?;
+        let (subject, secret, first) =
+            (user_fields::in_words(&fields), generate(&mut fields), self.first_user_warning());
+        let edit = UserEdit { expects: Expects::Absent, ..self.edit_of(&fields).await? };
+        let reach = if self.replica().read(|broker| import::grants(broker, &edit)) {
+            Reach::Grants
+        } else {
+            Reach::Withdraws
+        };
+        self.edit_users(("user add", &subject), vec![edit], reach).await?;
+        Ok(ChangedUser { user: self.user(&fields.name), secret, warnings: first.into_iter().collect() })
+    }
+}
+
+impl Perform<ChangeUser> for Service {
+    async fn perform(&self, ChangeUser { name, body }: ChangeUser) -> Result<ChangedUser, Status> {
+        if !body.name.is_empty() && body.name != name {
+            return Err(Status::invalid_argument("a user keeps its name; add another, and remove this one"));
+        }
+        let fields = UserFields { name, ..body };
+        user_fields::check_values(&fields).map_err(Status::invalid_argument)?;
+        self.edit_user(
+            ("user change", &user_fields::in_words(&fields)),
+            self.edit_of(&fields).await?,
+            Reach::Withdraws,
+        )
+        .await
+    }
+}
+
+impl Perform<DisableUser> for Service {
+    async fn perform(&self, DisableUser { name }: DisableUser) -> Result<ChangedUser, Status> {
+        self.edit_user(
+            ("user disable", &name),
+            UserEdit { is_disabled: Some(true), ..of(&name) },
+            Reach::Withdraws,
+        )
+        .await
+    }
+}
+
+impl Perform<EnableUser> for Service {
+    async fn perform(&self, EnableUser { name }: EnableUser) -> Result<ChangedUser, Status> {
+        let mut changed = self
+            .edit_user(
+                ("user enable", &name),
+                UserEdit { is_disabled: Some(false), ..of(&name) },
+                Reach::Grants,
+            )
+            .await?;
+        if changed.user.as_ref().is_some_and(|user| user.ended) {
+            changed.warnings.push(
+                "its end date has come, so it is still refused; set another with quartet user change --until"
+                    .to_owned(),
+            );
+        }
+        Ok(changed)
+    }
+}
+
+impl Perform<SetSecret> for Service {
+    async fn perform(&self, SetSecret { name, body }: SetSecret) -> Result<ChangedUser, Status> {
+        let NewSecret { password, secret, scram, keep_old_until, replace } = body;
+        let mut fields = UserFields { name: name.clone(), password, secret, scram, ..UserFields::default() };
+        user_fields::check_values(&fields).map_err(Status::invalid_argument)?;
+        let old_until = keep_old_until.as_deref().map(|until| self.clock().read_future_end(Some(until)));
+        let old_until = old_until.transpose().map_err(Status::invalid_argument)?;
+        let present = self.replica().read(|broker| secrets_of(broker, &name));
+        let beside = present.first().filter(|_| old_until.is_some()).and_then(secret::scram_keys);
+        let secret = generate(&mut fields);
+        let hash = self.hash(&fields, beside).await?.ok_or_else(|| Status::internal("no secret was made"))?;
+        let changes = match old_until {
+            Some(until) => rotation(hash, until, &present, replace)?,
+            None => vec![SecretEdit::Replace(hash)],
+        };
+        let subject =
+            keep_old_until.map_or_else(|| name.clone(), |until| format!("{name}; the old one until {until}"));
+        let edits = changes.into_iter().map(|change| UserEdit {
+            secret: Some(change),
+            expects: Expects::Present,
+            ..of(&name)
+        });
+        self.edit_users(("user passwd", &subject), edits.collect(), Reach::Withdraws).await?;
+        Ok(ChangedUser { user: self.user(&name), secret, warnings: Vec::new() })
+    }
+}
+
+/// The edits that put a new secret beside a present one. Of two present ones, only the operator knows which the devices use.
+fn rotation(
+    new: SecretHash,
+    until: Option<Timestamp>,
+    present: &[SecretHash],
+    replace: Option<WhichSecret>,
+) -> Result<Vec<SecretEdit>, Status> {
+    match (present, replace) {
+        ([newer, _], None) if *newer != new => Err(refused(
+            "it has two secrets already, and one would end; add --replace older if no device uses that \
+             one any more, or --replace newer if that one was lost",
+        )),
+        ([newer, older], Some(WhichSecret::Newer)) if *newer != new => {
+            Ok(vec![SecretEdit::Replace(older.clone()), SecretEdit::Rotate(new, until)])
+        }
+        _ => Ok(vec![SecretEdit::Rotate(new, until)]),
+    }
+}
+
+impl Perform<EndSecret> for Service {
+    async fn perform(&self, EndSecret { name }: EndSecret) -> Result<ChangedUser, Status> {
+        let edit = UserEdit { secret: Some(SecretEdit::EndOld), ..of(&name) };
+        self.edit_user(("user passwd --end-old", &name), edit, Reach::Withdraws).await
+    }
+}
+
+impl Perform<RemoveUser> for Service {
+    async fn perform(&self, RemoveUser { name }: RemoveUser) -> Result<ChangedUser, Status> {
+        self.check_scope(&[of(&name)])?;
+        let has_other_source = self.user(&name).is_some_and(|user| user.secrets.is_empty())
+            || self.handle.context.authentication.has_file_user(&name);
+        let change = (RegistryChange::RemoveUser(name.as_str().into()), Reach::Withdraws);
+        self.change_registry(("user remove", &name), change, |_| missing(&name)).await?;
+        let (sessions, _) = self.replica().read(|broker| broker.inspect().sessions_of(&name));
+        let warnings = [
+            has_other_source.then(|| "a certificate, a JWT or a file may still prove this name; quartet ban add --user keeps it out".to_owned()),
+            (sessions > 0).then(|| {
+                format!("it has {}, for which messages are still kept; quartet session delete ends one", words::count(sessions, "session"))
+            }),
+        ];
+        Ok(ChangedUser { user: None, secret: None, warnings: warnings.into_iter().flatten().collect() })
+    }
+}
+
+impl Service {
+    async fn edit_of(&self, fields: &UserFields) -> Result<UserEdit, Status> {
+        user_fields::edit(fields, self.hash(fields, None).await?, self.clock())
+            .map_err(Status::invalid_argument)
+    }
+
+    async fn hash(
+        &self,
+        fields: &UserFields,
+        beside: Option<ScramKeys>,
+    ) -> Result<Option<SecretHash>, Status> {
+        if !user_fields::is_slow(fields) {
+            return user_fields::hash(fields, None).map_err(Status::internal);
+        }
+        let (fields, present) =
+            (fields.clone(), self.replica().read(|broker| secrets_of(broker, &fields.name)));
+        let hash = self
+            .handle
+            .context
+            .authentication
+            .hash(move || {
+                user_fields::same_secret(&fields, &present).map_or_else(
+                    || user_fields::hash(&fields, beside.as_ref()),
+                    |same| Ok(Some(same.clone())),
+                )
+            })
+            .await;
+        hash.map_err(|_| Status::resource_exhausted("too many passwords wait for their hash; try again"))?
+            .map_err(Status::internal)
+    }
+
+    async fn edit_user(
+        &self,
+        deed: (&str, &str),
+        edit: UserEdit,
+        reach: Reach,
+    ) -> Result<ChangedUser, Status> {
+        let name = edit.name.clone();
+        self.edit_users(deed, vec![UserEdit { expects: Expects::Present, ..edit }], reach).await?;
+        Ok(ChangedUser { user: self.user(&name), secret: None, warnings: Vec::new() })
+    }
+
+    async fn edit_users(
+        &self,
+        deed: (&str, &str),
+        edits: Vec<UserEdit>,
+        reach: Reach,
+    ) -> Result<Changed, Status> {
+        self.check_scope(&edits)?;
+        let names: Vec<_> = edits.iter().map(|edit| edit.name.clone()).collect();
+        let explain = |Unchanged { why, edit }| {
+            let name = names.get(edit as usize).map_or("", |name| name);
+            match why {
+                Obstacle::Missing => missing(name),
+                Obstacle::Exists => {
+                    refused(format!("there is a user {name:?}; quartet user passwd gives it a new secret"))
+                }
+                Obstacle::ClientIdTaken => refused(format!(
+                    "a client id of {name:?} belongs to another user; quartet user list --search ID finds it"
+                )),
+                Obstacle::Full => refused(
+                    "the cluster has reached its limit of users; see maximum_users in quartet settings",
+                ),
+                Obstacle::ShortOfDisk => {
+                    refused("a node is short of disk, so no user is added; see quartet status")
+                }
+            }
+        };
+        self.change_registry(deed, (RegistryChange::EditUsers(edits), reach), explain).await
+    }
+
+    /// Until the first user, a listener for anonymous clients ignores user names.
+    fn first_user_warning(&self) -> Option<String> {
+        let is_first = !self.replica().read(|broker| broker.registry().head().has_had_users);
+        (is_first && !self.handle.context.authentication.has_other_sources())
+            .then(|| "this is the first user: from now on every user name is checked, also where anonymous clients are allowed".to_owned())
+    }
+}
+
+/// The secrets of a user that count, the newer one first.
+fn secrets_of(broker: &Broker, name: &str) -> Vec<SecretHash> {
+    broker.registry().users().get(name).iter().flat_map(|user| user.secrets(broker.date())).cloned().collect()
+}
+
+fn of(name: &str) -> UserEdit {
+    UserEdit { name: name.into(), ..UserEdit::default() }
+}
+
+/// Puts a new secret into fields that say nothing about one, and returns it.
+fn generate(fields: &mut UserFields) -> Option<String> {
+    if fields.password.is_some() || fields.secret.is_some() || fields.hash.is_some() || fields.no_secret {
+        return None;
+    }
+    (fields.secret, fields.scram) = (Some(secret::generate()), true);
+    fields.secret.clone()
+}
+
+fn missing(name: &str) -> Status {
+    Status::not_found(format!("there is no user {name:?}; see quartet user list"))
+}

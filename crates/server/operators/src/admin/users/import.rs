@@ -1,0 +1,125 @@
+//! Adds or changes many users in one entry.
+
+use std::collections::HashSet;
+
+use quartet_admin::Perform;
+use quartet_admin::users::{ImportUsers, ImportedUsers, UserFields};
+use quartet_broker::{Broker, MAXIMUM_EDITS, SecretEdit, SecretHash, User, UserEdit};
+use tonic::Status;
+
+use super::secrets_of;
+use crate::admin::actor::LONGEST_SUBJECT;
+use crate::admin::registry::Reach;
+use crate::admin::scan::in_turn;
+use crate::admin::service::Service;
+use crate::admin::user_fields;
+use quartet_authentication::secret;
+
+/// Most secrets of one request that are expensive to hash: two seconds of a core.
+pub const MAXIMUM_SLOW: usize = 100;
+
+impl Perform<ImportUsers> for Service {
+    async fn perform(&self, request: ImportUsers) -> Result<ImportedUsers, Status> {
+        let (users, clock) = (request.body.users, self.clock());
+        if users.len() > MAXIMUM_EDITS
+            || users.iter().filter(|fields| user_fields::is_slow(fields)).count() > MAXIMUM_SLOW
+        {
+            return Err(Status::out_of_range(format!(
+                "one request takes {MAXIMUM_EDITS} users, and {MAXIMUM_SLOW} of them with a password or scram; send the rest in another"
+            )));
+        }
+        let present = self
+            .replica()
+            .read(|broker| Vec::from_iter(users.iter().map(|fields| secrets_of(broker, &fields.name))));
+        self.check_heirs(&users).await?;
+        let prepare = move || {
+            let mut names = HashSet::new();
+            let edit = |fields: &UserFields, present: &[SecretHash]| {
+                user_fields::check(fields)?;
+                // During a change of secrets, a table with either of them changes nothing.
+                let is_new = user_fields::same_secret(fields, present).is_none();
+                user_fields::edit(fields, if is_new { user_fields::hash(fields, None)? } else { None }, clock)
+            };
+            let edits = users.iter().enumerate().map(|(place, fields)| match names.insert(&fields.name) {
+                true => edit(fields, &present[place]).map_err(|fault| format!("users[{place}]: {fault}")),
+                false => Err(format!("users[{place}]: {:?} comes twice; remove one", fields.name)),
+            });
+            edits.collect::<Result<Vec<_>, _>>().map(|edits| (users, edits))
+        };
+        let (users, edits) = in_turn(prepare).await?.map_err(Status::invalid_argument)?;
+        let subject = match users.as_slice() {
+            [] => {
+                return Ok(ImportedUsers {
+                    added: 0,
+                    kept: Vec::new(),
+                    without_secret: 0,
+                    warnings: Vec::new(),
+                });
+            }
+            [one] => user_fields::in_words(one),
+            many => self.batch_in_words(many.len(), &edits),
+        };
+        let (warnings, all_new) = (
+            self.first_user_warning(),
+            self.replica().read(|broker| edits.iter().all(|edit| grants(broker, edit))),
+        );
+        let reach = if all_new { Reach::Grants } else { Reach::Withdraws };
+        let changed = self.edit_users(("user import", &subject), edits.clone(), reach).await?;
+        let now: Vec<_> = self.replica().read(|broker| {
+            edits.iter().map(|edit| broker.registry().users().get(&edit.name).cloned()).collect()
+        });
+        let all = || {
+            users
+                .iter()
+                .zip(&edits)
+                .zip(&now)
+                .filter_map(|((fields, edit), user)| Some((fields, edit, user.as_deref()?)))
+        };
+        Ok(ImportedUsers {
+            added: changed.added.into(),
+            kept: all()
+                .filter(|(fields, edit, user)| has_kept(fields, edit, user))
+                .map(|(fields, ..)| fields.name.clone())
+                .collect(),
+            without_secret: all().filter(|(.., user)| user.secret.is_none()).count() as u64,
+            warnings: warnings.into_iter().collect(),
+        })
+    }
+}
+
+impl Service {
+    /// Names the users that change. The audit trail has room for some hundred, so the log gets all of them.
+    fn batch_in_words(&self, count: usize, edits: &[UserEdit]) -> String {
+        let changes = |broker: &Broker, edit: &UserEdit| {
+            broker.registry().users().get(&edit.name).is_none_or(|user| edit.changes(user, broker.date()))
+        };
+        let names = self.replica().read(|broker| {
+            Vec::from_iter(edits.iter().filter(|edit| changes(broker, edit)).map(|edit| &*edit.name))
+        });
+        let words = format!("{count} users, {} of them new or changed: {}", names.len(), names.join(", "));
+        if words.len() > LONGEST_SUBJECT {
+            tracing::info!("user import of {words}");
+        }
+        words
+    }
+}
+
+/// Whether an edit can keep nobody out.
+pub(super) fn grants(broker: &Broker, edit: &UserEdit) -> bool {
+    let restricts = edit.is_disabled == Some(true)
+        || edit.until.flatten().is_some()
+        || edit.only_own_client_ids == Some(true);
+    let takes_a_client_id =
+        edit.client_ids.iter().flatten().any(|id| broker.inspect().last_connect(id).is_some());
+    !restricts && !takes_a_client_id && broker.registry().users().get(&edit.name).is_none()
+}
+
+/// A request that is made again finds its own secret there, with other keys for SCRAM.
+fn has_kept(fields: &UserFields, edit: &UserEdit, user: &User) -> bool {
+    let (Some(SecretEdit::IfNone(offered)), Some(present)) = (&edit.secret, &user.secret) else {
+        return false;
+    };
+    offered != present
+        && fields.secret.as_ref().and_then(|given| secret::is_generated(present, given.as_bytes()))
+            != Some(true)
+}

@@ -1,0 +1,115 @@
+//! Lists and shows users.
+
+use std::sync::Arc;
+
+use quartet_admin::Perform;
+use quartet_admin::sessions::page_size;
+use quartet_admin::users::{GetUser, ListUsers, Secret, User, Users};
+use quartet_broker::{self as state, Broker, Page, SecretHash, Timestamp};
+use tonic::Status;
+
+use super::missing;
+use crate::admin::clock::{Clock, rfc3339};
+use crate::admin::scan;
+use crate::admin::service::Service;
+use quartet_authentication::secret;
+
+/// Users that are looked at between two entries: about a millisecond.
+const STEP: usize = 8192;
+
+/// A user, with what the state says about it besides.
+struct Found {
+    user: Arc<state::User>,
+    now: Timestamp,
+    sessions: (u64, u64),
+}
+
+impl Perform<ListUsers> for Service {
+    async fn perform(&self, mut request: ListUsers) -> Result<Users, Status> {
+        request.search = request.search.to_lowercase();
+        let (from, most) = (std::mem::take(&mut request.from), page_size(request.limit));
+        let Page { items, next } = scan::fill(self.replica(), from, most, move |broker, from, most| {
+            page(broker, &request, from, most)
+        })
+        .await?;
+        let (clock, total) =
+            (self.clock(), self.replica().read(|broker| broker.registry().users().len() as u64));
+        Ok(Users { users: items.iter().map(|found| found.shown(clock)).collect(), total, next })
+    }
+}
+
+impl Perform<GetUser> for Service {
+    async fn perform(&self, GetUser { name }: GetUser) -> Result<User, Status> {
+        self.user(&name).ok_or_else(|| missing(&name))
+    }
+}
+
+impl Service {
+    pub(super) fn user(&self, name: &str) -> Option<User> {
+        let found =
+            self.replica().read(|broker| Some(Found::of(broker, broker.registry().users().get(name)?)))?;
+        Some(found.shown(self.clock()))
+    }
+}
+
+fn page(broker: &Broker, request: &ListUsers, from: &str, most: usize) -> Page<Found> {
+    let (mut users, mut items) = (broker.registry().users().after(from).peekable(), Vec::new());
+    let mut last = from;
+    for user in users.by_ref().take(STEP) {
+        last = &user.name;
+        items.extend(matches(request, user).then(|| Found::of(broker, user)));
+        if items.len() == most {
+            break;
+        }
+    }
+    Page { items, next: users.peek().map(|_| last.to_owned()) }
+}
+
+fn matches(request: &ListUsers, user: &state::User) -> bool {
+    let search = request.search.as_str();
+    // Most texts are in lower case already.
+    let has = |text: &str| {
+        text.contains(search)
+            || text.bytes().any(|byte| byte.is_ascii_uppercase() || !byte.is_ascii())
+                && text.to_lowercase().contains(search)
+    };
+    (user.is_disabled || !request.disabled)
+        && (request.group.is_empty() || user.groups.names().iter().any(|group| **group == request.group))
+        && (has(&user.name)
+            || user.details.is_some() && (has(user.note()) || user.client_ids().iter().any(|id| has(id))))
+}
+
+impl Found {
+    fn of(broker: &Broker, user: &Arc<state::User>) -> Self {
+        Self {
+            user: Arc::clone(user),
+            now: broker.date(),
+            sessions: broker.inspect().sessions_of(&user.name),
+        }
+    }
+
+    fn shown(&self, clock: Clock) -> User {
+        let Self { user, now, sessions: (sessions, connections) } = self;
+        let texts = |names: &[Box<str>]| names.iter().map(ToString::to_string).collect();
+        let ends = [None, user.old_secret().and_then(|(_, until)| *until)];
+        let secret = |(hash, until): (&SecretHash, _)| Secret {
+            generated: secret::is_generated(hash, &[]).is_some(),
+            scram: secret::scram_keys(hash).is_some(),
+            until: clock.end(until),
+        };
+        User {
+            name: user.name.to_string(),
+            disabled: user.is_disabled,
+            ended: user.until().is_some_and(|until| until <= *now),
+            groups: texts(user.groups.names()),
+            client_ids: texts(user.client_ids()),
+            only_own_client_ids: user.only_own_client_ids,
+            until: clock.end(user.until()),
+            note: user.note().to_owned(),
+            added: rfc3339(Timestamp(u64::from(user.added) * 1000)),
+            secrets: user.secrets(*now).zip(ends).map(secret).collect(),
+            sessions: *sessions,
+            connections: *connections,
+        }
+    }
+}

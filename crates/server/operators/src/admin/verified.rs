@@ -1,0 +1,90 @@
+//! Tells the other nodes which passwords are verified, so that their clients cost no hash after a failover. A node that has started gets
+//! all that this one knows.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use futures::future::join_all;
+use quartet_admin::users::{Done, TellVerified};
+use quartet_admin::{Address, Error, Perform};
+use quartet_broker::Capability;
+use quartet_replica::tick;
+use tonic::Status;
+
+use super::actor::Actor;
+use super::service::Service;
+use quartet_authentication::verified_passwords::{Verified, VerifiedPasswords};
+
+/// How often the boots of the others are looked at.
+const LOOK: Duration = Duration::from_secs(1);
+
+/// New passwords gather for this long.
+const GATHER: Duration = Duration::from_millis(100);
+
+/// Passwords in one call: 700 KB.
+const PART: usize = 8192;
+
+impl Perform<TellVerified> for Service {
+    async fn perform(&self, request: TellVerified) -> Result<Done, Status> {
+        if Actor::now().is_some() {
+            return Err(Status::permission_denied("only nodes tell this"));
+        }
+        let bytes =
+            STANDARD.decode(request.body).map_err(|_| Status::invalid_argument("the body is no base64"))?;
+        self.handle.context.authentication.verified().learn(bytes.as_chunks().0);
+        Ok(Done {})
+    }
+}
+
+/// Runs until dropped.
+pub async fn tell(service: Arc<Service>) {
+    let verified = service.handle.context.authentication.verified();
+    // The boot of each node that has everything but the untold ones.
+    let mut in_step = HashMap::new();
+    loop {
+        tokio::select! {
+            () = tick(LOOK) => {}
+            () = verified.has_untold.notified() => tokio::time::sleep(GATHER).await,
+        }
+        if !Capability::Registry.is_in(service.replica().cluster_version())
+            || verified.page(None, 1).is_empty()
+        {
+            continue;
+        }
+        let (untold, status) = (verified.take_untold(), service.replica().status());
+        let alive = status
+            .members
+            .iter()
+            .filter(|member| member.name != status.name && matches!(member.boot, Some((_, true))));
+        let told = alive.map(|member| {
+            let news = (in_step.get(&member.node) == Some(&member.boot)).then_some(&untold);
+            let service = &service;
+            async move {
+                if news.is_none_or(|news| !news.is_empty()) {
+                    send(&service.address().ok()?.beside(member.peer_address.clone()), verified, news)
+                        .await
+                        .ok()?;
+                }
+                Some((member.node, member.boot))
+            }
+        });
+        in_step = join_all(told.collect::<Vec<_>>()).await.into_iter().flatten().collect();
+    }
+}
+
+/// Sends the news, or all.
+async fn send(to: &Address, verified: &VerifiedPasswords, news: Option<&Vec<Verified>>) -> Result<(), Error> {
+    let request = |part: &[Verified]| TellVerified { body: STANDARD.encode(part.as_flattened()) };
+    for part in news.into_iter().flat_map(|news| news.chunks(PART)).map(request).collect::<Vec<_>>() {
+        to.ask(part).await?;
+    }
+    let mut part = if news.is_none() { verified.page(None, PART) } else { Vec::new() };
+    while !part.is_empty() {
+        to.ask(request(&part)).await?;
+        part = verified.page(part.last(), PART);
+    }
+    Ok(())
+}

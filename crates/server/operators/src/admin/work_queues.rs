@@ -1,0 +1,200 @@
+//! Shows and changes work queues.
+
+use quartet_admin::Perform;
+use quartet_admin::work_queues::{
+    AddWorkQueue, ChangeWorkQueue, GetWorkQueue, ListWorkQueues, RemoveWorkQueue, WorkQueue, WorkQueues,
+    WorkValues, Worker,
+};
+use quartet_broker::{Broker, Capability, CollectorKind, CollectorRules, JobKey, LinkChange, WorkRules};
+use quartet_packet::{Topic, matches};
+use quartet_replica::Replica;
+use tonic::Status;
+
+use super::collectors::{LONGEST_TOPIC, collected_filter, not_found, seconds};
+use super::scan::in_turn;
+use super::service::{Service, refused, topic_name};
+use crate::stalls;
+use quartet_units::words;
+
+const KIND: CollectorKind = CollectorKind::Queue;
+
+/// With dead letters. Without them a job is tried for ever, so that its key keeps its order.
+const USUAL_ATTEMPTS: u32 = 5;
+
+/// The default number of jobs in flight to one worker. It equals Mosquitto's in-flight window.
+const USUAL_WINDOW: u16 = 20;
+
+/// The default pause before a job is retried, in seconds.
+const USUAL_PAUSE: u32 = 1;
+const USUAL_TIMEOUT: u32 = 300;
+
+impl Perform<ListWorkQueues> for Service {
+    async fn perform(&self, _: ListWorkQueues) -> Result<WorkQueues, Status> {
+        let replica = self.replica().clone();
+        let names = replica
+            .read(|broker| Vec::from_iter(broker.receivers().collector_names(KIND).map(str::to_owned)));
+        // A queue that was removed meanwhile is left out.
+        in_turn(move || WorkQueues {
+            queues: names.iter().filter_map(|name| shown(&replica, name).ok()).collect(),
+        })
+        .await
+    }
+}
+
+impl Perform<GetWorkQueue> for Service {
+    async fn perform(&self, GetWorkQueue { name }: GetWorkQueue) -> Result<WorkQueue, Status> {
+        let replica = self.replica().clone();
+        in_turn(move || shown(&replica, &name)).await?
+    }
+}
+
+impl Perform<AddWorkQueue> for Service {
+    async fn perform(&self, AddWorkQueue { name, body }: AddWorkQueue) -> Result<WorkQueue, Status> {
+        let filter = body.filter.as_deref().ok_or_else(|| {
+            Status::invalid_argument("a queue needs a filter; name its topics with --filter")
+        })?;
+        // A request that is repeated after an upgrade must find the rules that it has made.
+        let one_in_doubt = self.replica().read(|broker| {
+            broker
+                .receivers()
+                .work_queue(&name)
+                .map_or(Capability::CommonGates.is_in(broker.cluster_version()), |queue| {
+                    queue.rules.one_in_doubt
+                })
+        });
+        let usual = WorkRules {
+            one_in_doubt,
+            filter: collected_filter(filter)?,
+            key: JobKey::None,
+            window: USUAL_WINDOW,
+            attempts: if body.dead_letters.as_ref().is_some_and(|topic| !topic.is_empty()) {
+                USUAL_ATTEMPTS
+            } else {
+                u32::MAX
+            },
+            pause: USUAL_PAUSE,
+            timeout: USUAL_TIMEOUT,
+            dead_letters: None,
+        };
+        self.add_collector(&name, changed(usual, &body)?).await?;
+        self.perform(GetWorkQueue { name }).await
+    }
+}
+
+impl Perform<ChangeWorkQueue> for Service {
+    async fn perform(&self, ChangeWorkQueue { name, body }: ChangeWorkQueue) -> Result<WorkQueue, Status> {
+        let plan = |broker: &Broker| {
+            let queue = broker.receivers().work_queue(&name).ok_or_else(|| not_found(KIND, &name))?;
+            changed(queue.rules.clone(), &body).map(LinkChange::Collect)
+        };
+        self.change_collector(KIND, &name, plan).await?;
+        self.perform(GetWorkQueue { name }).await
+    }
+}
+
+impl Perform<RemoveWorkQueue> for Service {
+    async fn perform(&self, RemoveWorkQueue { name, force }: RemoveWorkQueue) -> Result<WorkQueue, Status> {
+        let last_seen = self.perform(GetWorkQueue { name: name.clone() }).await?;
+        if last_seen.waiting + last_seen.kept > 0 && !force {
+            let jobs = [(last_seen.waiting, "waiting job"), (last_seen.kept, "failed job")]
+                .into_iter()
+                .filter(|(count, _)| *count > 0);
+            let jobs = Vec::from_iter(jobs.map(|(count, what)| words::count(count, what))).join(" and ");
+            return Err(refused(format!(
+                "the queue has {jobs}; to drop them, add --force (over HTTP: ?force=true)"
+            )));
+        }
+        self.change_collector(KIND, &name, |_| Ok(LinkChange::Remove)).await.map(|()| last_seen)
+    }
+}
+
+/// The rules with the values that are written.
+fn changed(mut rules: WorkRules, values: &WorkValues) -> Result<CollectorRules, Status> {
+    let WorkValues { filter, key, window, attempts, pause, timeout, dead_letters } = values;
+    let wrong = |what, text: &str, expected| {
+        Status::invalid_argument(format!("{what}: {text:?} is not possible; write {expected}"))
+    };
+    if let Some(text) = filter {
+        rules.filter = collected_filter(text)?;
+    }
+    if let Some(text) = key {
+        rules.key = JobKey::parse(text)
+            .ok_or_else(|| wrong("key", text, "none, all, publisher, topic, or a level from topic.1 on"))?;
+    }
+    if let Some(text) = window {
+        rules.one_in_doubt = false;
+        rules.window = text
+            .parse()
+            .ok()
+            .filter(|count| *count > 0)
+            .ok_or_else(|| wrong("window", text, "a whole number from 1 to 65535"))?;
+    }
+    if let Some(text) = attempts {
+        let count =
+            text.parse().ok().filter(|count| *count > 0).or((text == "unlimited").then_some(u32::MAX));
+        rules.attempts =
+            count.ok_or_else(|| wrong("attempts", text, "a whole number from 1 on, or unlimited"))?;
+    }
+    if let Some(text) = pause {
+        rules.pause = seconds("pause", text, 0, None)?;
+    }
+    if let Some(text) = timeout {
+        rules.timeout = seconds("timeout", text, 1, Some("never"))?;
+    }
+    if let Some(text) = dead_letters {
+        rules.dead_letters = (!text.is_empty()).then(|| topic_name(text)).transpose()?;
+    }
+    let is_unusable = |topic: &&Topic| {
+        topic.is_reserved() || topic.disallowed().is_some() || topic.as_bytes().len() > LONGEST_TOPIC
+    };
+    if let Some(topic) = rules.dead_letters.as_ref().filter(is_unusable) {
+        return Err(wrong("dead letters", topic.as_str(), "a short topic to which a client could publish"));
+    }
+    if let Some(topic) = rules.dead_letters.as_ref().filter(|topic| matches(&rules.filter, topic)) {
+        return Err(wrong(
+            "dead letters",
+            topic.as_str(),
+            "a topic outside the queue's filter, or they would be its jobs again",
+        ));
+    }
+    Ok(CollectorRules::Queue(rules))
+}
+
+fn shown(replica: &Replica, name: &str) -> Result<WorkQueue, Status> {
+    let (view, now) = replica.read(|broker| (broker.inspect().work_view(name), broker.time()));
+    let view = view.ok_or_else(|| not_found(KIND, name))?;
+    let (rules, limited) = (&view.rules, |number: u32| Some(number).filter(|number| *number < u32::MAX));
+    Ok(WorkQueue {
+        name: name.to_owned(),
+        filter: rules.filter.as_str().to_owned(),
+        former_filters: view.former_filters.iter().map(|filter| filter.as_str().to_owned()).collect(),
+        key: rules.key.to_string(),
+        window: rules.window,
+        one_in_doubt: rules.one_in_doubt,
+        attempts: limited(rules.attempts),
+        pause_seconds: rules.pause,
+        timeout_seconds: limited(rules.timeout),
+        dead_letters: rules.dead_letters.as_ref().map(|topic| topic.as_str().to_owned()),
+        waiting: view.waiting,
+        open: view.open,
+        paused: view.paused,
+        oldest_milliseconds: view.oldest.map(|at| now.0.saturating_sub(at.0)),
+        done: view.progress.done,
+        failed_attempts: view.progress.failed,
+        dead: view.dead,
+        kept: view.kept,
+        dropped: view.dropped,
+        expired: view.expired,
+        worker_count: view.worker_count,
+        stalled: stalls::in_words(replica, name, &view).map(|(cause, remedy)| format!("{cause}; {remedy}")),
+        workers: view
+            .workers
+            .iter()
+            .map(|(id, open, timed_out)| Worker {
+                client_id: id.as_str().to_owned(),
+                open: *open,
+                timed_out: *timed_out,
+            })
+            .collect(),
+    })
+}

@@ -1,0 +1,119 @@
+//! The present alarms of this node, for its status. `quartet_admin::members` makes one verdict of those of all nodes.
+//!
+//! ```text
+//!   conditions   hold now, or do not: memory, connections, disk, files, links that fail ───────────────┐
+//!   readings     counts of refusals and drops, positions of links ─► recent: has risen, stands still ──┴─► status
+//! ```
+//! What one client does wrong raises no alarm: a wrong password, a denied topic, its own rate or packet size. Nor does what clients have
+//! asked for, such as the expiry of a message. No probe and no command that waits depends on alarms.
+
+mod conditions;
+mod notices;
+mod readings;
+mod recent;
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use arc_swap::ArcSwapOption;
+use parking_lot::Mutex;
+use quartet_admin::alarms::Alarm;
+use quartet_admin::backlog::Backlog;
+use quartet_broker::Settings;
+use quartet_replica::{Status, tick};
+
+use crate::handle::Handle;
+use recent::{Reading, Recent};
+
+/// Pause between two looks at the counters: the time of a refusal or a drop is known this exactly.
+const LOOK: Duration = Duration::from_secs(1);
+
+/// What this node remembers of its counters.
+pub struct Alarms {
+    node: String,
+    recent: Mutex<Recent>,
+    /// The section `[settings]` at the start.
+    configured: Settings,
+    /// The text of `access.file`.
+    pub access_file: Arc<ArcSwapOption<String>>,
+    /// The stalled work queues, each with a position. Naming a key reads the disk, which a status must not wait for.
+    stalls: Mutex<Vec<(Alarm, u64)>>,
+}
+
+impl Alarms {
+    /// For the node of this name.
+    pub fn new(node: String, configured: Settings) -> Self {
+        Self {
+            node,
+            configured,
+            access_file: Arc::default(),
+            recent: Mutex::default(),
+            stalls: Mutex::default(),
+        }
+    }
+
+    /// All alarms that this node has or sees now, and all notices.
+    pub(crate) fn present(&self, handle: &Handle, status: &Status, backlog: &Backlog) -> [Vec<Alarm>; 2] {
+        let (mut notices, mut alarms): (Vec<_>, _) = self
+            .look(handle)
+            .into_iter()
+            .partition(|found| notices::is_notice(found, status.cluster_version.0));
+        alarms.extend(conditions::of(handle, status, backlog).into_iter().map(|alarm| alarm.on(&self.node)));
+        alarms.extend(conditions::of_room(backlog));
+        alarms.extend(conditions::of_losses(handle, true));
+        notices.extend(conditions::of_losses(handle, false));
+        alarms.extend(conditions::of_clock(handle).map(|alarm| alarm.on(&self.node)));
+        notices.extend(
+            conditions::of_certificates(handle, false)
+                .into_iter()
+                .chain(conditions::of_access_file(handle))
+                .chain(conditions::of_settings(handle, &self.configured))
+                .map(|notice| notice.on(&self.node)),
+        );
+        [alarms, notices]
+    }
+
+    fn look(&self, handle: &Handle) -> Vec<Alarm> {
+        // Locked first, so that readings are handled in the order in which they were taken.
+        let mut recent = self.recent.lock();
+        let serves = handle.context.serves();
+        let mut readings = readings::of(handle, &self.node);
+        readings.extend(
+            self.stalls.lock().iter().map(|(alarm, position)| Reading::Position(alarm.clone(), *position)),
+        );
+        recent.look(readings, serves, Instant::now())
+    }
+}
+
+/// Looks at the counters and the work queues until dropped.
+pub async fn watch(handle: Handle) {
+    tokio::join!(watch_counters(&handle), watch_queues(&handle));
+}
+
+async fn watch_queues(handle: &Handle) {
+    loop {
+        tick(LOOK).await;
+        let (replica, names) = (handle.replica.clone(), readings::queue_names(&handle.replica));
+        let stalls = match names.is_empty() {
+            true => Vec::new(),
+            false => tokio::task::spawn_blocking(move || {
+                names.iter().filter_map(|name| readings::stalled(&replica, name)).collect()
+            })
+            .await
+            .unwrap_or_default(),
+        };
+        *handle.alarms.stalls.lock() = stalls;
+    }
+}
+
+async fn watch_counters(handle: &Handle) {
+    let mut serving = handle.replica.serving();
+    loop {
+        handle.alarms.look(handle);
+        tokio::select! {
+            () = tick(LOOK) => {}
+            // What is counted from the first client on is news.
+            Ok(()) = serving.changed() => {}
+        }
+    }
+}

@@ -1,0 +1,223 @@
+//! The alarms that end with their cause.
+
+use std::time::Duration;
+
+use quartet_admin::alarms::{Alarm, AlarmKind};
+use quartet_admin::backlog::Backlog;
+use quartet_broker::{Broker, Capability, SETTINGS, Settings};
+use quartet_link_runner::RunnerState;
+use quartet_replica::{CLOCKS_AGREE, Status};
+
+use crate::backlog::receiver;
+use crate::handle::Handle;
+use quartet_clients::kept_out::NoRoom;
+use quartet_units::words;
+
+/// A sync that takes this long hangs. Disks that need a second work.
+const HANGS_AFTER: Duration = Duration::from_secs(5);
+
+/// Room for waiting messages that lasts less than this needs somebody now.
+const ROOM_ENDS_SOON: Duration = Duration::from_secs(3600);
+
+pub(super) fn of(handle: &Handle, status: &Status, backlog: &Backlog) -> Vec<Alarm> {
+    let mut alarms = Vec::from_iter(no_room(handle));
+    alarms.extend(disk_below_budget(handle.context.disk.room_for_backlogs(), backlog));
+    if handle.context.memory.is_far_above() {
+        let cause = "it is far above its memory mark, so publishers at QoS 1 and 2 are slowed";
+        alarms.push(Alarm::new(AlarmKind::PublishersSlowed, "", cause, "give it more memory, or stop it"));
+    }
+    let damaged = handle.replica.backlog_files().damaged;
+    if damaged > 0 {
+        let cause = format!(
+            "no peer has given it a good copy of {} of waiting messages",
+            words::count(damaged, "damaged file")
+        );
+        let remedy = "bring back the nodes that are missing, and check its disk; its log names the files";
+        alarms.push(Alarm::new(AlarmKind::BacklogDamaged, "", cause, remedy));
+    }
+    if status.log.syncing_for >= HANGS_AFTER {
+        let cause = format!("a write to its log is not synced after {} s", status.log.syncing_for.as_secs());
+        alarms.push(Alarm::new(AlarmKind::DiskHangs, "", cause, "check the disk of node.data_dir"));
+    }
+    alarms.extend(of_certificates(handle, true));
+    for setting in handle.certificates.expired() {
+        let cause = format!("the certificate of {setting} has expired, so handshakes fail");
+        alarms.push(Alarm::new(
+            AlarmKind::CertificateExpired,
+            &setting,
+            cause,
+            "put a renewed one in its place",
+        ));
+    }
+    if let Some(fault) = handle.context.authentication.refusal() {
+        let remedy = "the version before stays in force until the file is corrected";
+        alarms.push(Alarm::new(AlarmKind::LoginFileRefused, fault.setting, fault.to_string(), remedy));
+    }
+    if let Some(cause) = handle.context.authentication.key_server_failure() {
+        let remedy = "see to that server, and to authentication.jwt.authority";
+        alarms.push(Alarm::new(AlarmKind::LoginServerDown, "authentication.jwt.jwks_url", cause, remedy));
+    }
+    for link in handle.links.reports(&handle.replica) {
+        if !link.view.link.paused
+            && link.progress.is_some_and(|progress| progress.state == RunnerState::Failing)
+        {
+            let name = link.view.name.as_str();
+            let cause = format!("the link {name} fails and tries again");
+            alarms.push(Alarm::new(
+                AlarmKind::LinkFails,
+                name,
+                cause,
+                format!("quartet link show {name} says why"),
+            ));
+        }
+    }
+    if handle.life.is_leaving() {
+        alarms.push(Alarm::new(AlarmKind::Stopping, "", "it was asked to stop", "start it again afterwards"));
+    }
+    alarms
+}
+
+/// The cluster-wide alarm that space for queued messages is running out.
+pub(super) fn of_room(backlog: &Backlog) -> Option<Alarm> {
+    let left = backlog.lasts_milliseconds.filter(|left| Duration::from_millis(*left) < ROOM_ENDS_SOON)?;
+    let budget = words::size(backlog.budget_bytes?);
+    let when = match left {
+        0 => "is used up".to_owned(),
+        _ => format!("lasts {} more at the present rate", words::span(left)),
+    };
+    let longest = backlog
+        .owners()
+        .first()
+        .map(|queue| format!(", and {} has {}", receiver(queue), words::size(queue.bytes)));
+    let cause = format!("the budget of {budget} for waiting messages {when}{}", longest.unwrap_or_default());
+    let remedy = "let the receiver catch up, or make room: see quartet backlog show";
+    Some(Alarm::new(AlarmKind::BacklogRoom, "", cause, remedy))
+}
+
+fn disk_below_budget(room: u64, backlog: &Backlog) -> Option<Alarm> {
+    let budget = backlog.budget_bytes.filter(|budget| *budget > room)?;
+    let cause = format!(
+        "its disk has room for {} of waiting messages, less than the budget of {}; beyond that, publishers are refused",
+        words::size(room),
+        words::size(budget)
+    );
+    let remedy = "make room on the disk of node.data_dir, or lower the budget: quartet settings set backlog_budget=SIZE";
+    Some(Alarm::new(AlarmKind::DiskBelowBudget, "", cause, remedy))
+}
+
+fn no_room(handle: &Handle) -> Option<Alarm> {
+    Some(match handle.context.no_room()? {
+        NoRoom::Memory => {
+            let [used, mark] = [&handle.metrics.memory_used, &handle.metrics.memory_mark]
+                .map(|bytes| words::bytes(bytes.get()));
+            let cause = format!(
+                "it uses {used} and has passed its mark of {mark}, so clients are refused unless they resume a session"
+            );
+            Alarm::new(
+                AlarmKind::MemoryMark,
+                "",
+                cause,
+                "give it more memory (limits.memory_mark), or remove sessions and retained messages",
+            )
+        }
+        NoRoom::Connections => {
+            let most = words::count(handle.context.places.all() as u64, "connection");
+            let cause = format!("it is at its limit of {most}, so new clients wait");
+            Alarm::new(
+                AlarmKind::ConnectionLimit,
+                "",
+                cause,
+                "raise limits.maximum_connections and the limit of open files, or add a node",
+            )
+        }
+    })
+}
+
+/// Only a node that serves has a recent entry, and so knows the date.
+pub(super) fn of_clock(handle: &Handle) -> Option<Alarm> {
+    let date = (handle.context.serves() && Capability::Calendar.is_in(handle.replica.cluster_version()))
+        .then(|| handle.replica.read(Broker::date))?;
+    let own = quartet_replica::wall_clock().0;
+    let (apart, side) = (own.abs_diff(date.0), if own < date.0 { "behind" } else { "ahead of" });
+    let cause = format!("its clock is {} {side} the date of the cluster", words::span(apart));
+    (apart > CLOCKS_AGREE).then(|| {
+        Alarm::new(
+            AlarmKind::WrongClock,
+            "",
+            cause,
+            "set it, best with NTP; this node judges JWTs and certificates by it",
+        )
+    })
+}
+
+pub(super) fn of_access_file(handle: &Handle) -> Option<Alarm> {
+    let (file, list) =
+        (handle.alarms.access_file.load_full()?, handle.replica.access().borrow().list.clone());
+    let remedy = "an edit of the file would replace that list, so first write `quartet acl show` into it";
+    file.lines().ne(list.text().lines()).then(|| {
+        Alarm::new(
+            AlarmKind::AccessFileDiffers,
+            "access.file",
+            "its access.file differs from the ACL in force",
+            remedy,
+        )
+    })
+}
+
+/// The certificates whose end is urgent, or else those whose end is only near.
+pub(super) fn of_certificates(handle: &Handle, is_urgent: bool) -> Vec<Alarm> {
+    let remedy = "put a renewed one in its place; for those of quartet init see quartet cert renew \
+        --help, and for its CA quartet cert rotate --help";
+    let ends = handle.certificates.ends.lock();
+    let chosen = ends.iter().filter(|end| end.is_urgent == is_urgent);
+    chosen
+        .map(|end| {
+            Alarm::new(
+                AlarmKind::CertificateEnds,
+                &end.file,
+                format!("the certificate in {} is {}", end.file, end.validity),
+                remedy,
+            )
+        })
+        .collect()
+}
+
+/// Only values that the file has chosen are compared.
+pub(super) fn of_settings(handle: &Handle, configured: &Settings) -> Option<Alarm> {
+    let others = [
+        handle.context.serves().then(|| handle.replica.read(|broker| broker.settings().clone()))?,
+        Settings::of_new_clusters(),
+    ];
+    let differing = SETTINGS
+        .iter()
+        .filter(|setting| others.iter().all(|other| (setting.get)(other) != (setting.get)(configured)));
+    let keys = Vec::from_iter(differing.map(|setting| setting.key)).join(", ");
+    let remedy = "that section is only for a new cluster; quartet settings shows and changes those in force";
+    (!keys.is_empty()).then(|| {
+        Alarm::new(
+            AlarmKind::SettingsDiffer,
+            "settings",
+            format!("its [settings] differ from those in force: {keys}"),
+            remedy,
+        )
+    })
+}
+
+/// The losses of links that no operator has dismissed: those with a count, or else those in which perhaps nothing was lost.
+pub(super) fn of_losses(handle: &Handle, is_counted: bool) -> impl Iterator<Item = Alarm> {
+    handle.links.reports(&handle.replica).into_iter().filter_map(move |link| {
+        let (name, loss) =
+            (link.view.name.as_str(), link.losses.open().filter(|loss| (loss.count > 0) == is_counted)?);
+        let lacks = if is_counted {
+            format!(" lacks up to {}", words::count(loss.count, "message"))
+        } else {
+            String::new()
+        };
+        Some(Alarm::new(
+            AlarmKind::LinkLoss,
+            name,
+            format!("the link {name}{lacks}: {}", loss.what),
+            format!("when you have seen to that, run quartet link dismiss {name}"),
+        ))
+    })
+}

@@ -1,0 +1,232 @@
+//! The numbers that show refusals, drops and stuck links, each with its words.
+
+use quartet_admin::alarms::AlarmKind::{
+    ClientsRefused, LinkStuck, LoginServerDown, LoginsBusy, MessagesDropped, MessagesRefused,
+};
+use quartet_admin::alarms::{Alarm, AlarmKind};
+use quartet_broker::{Broker, CollectorKind, Limit, MessageStream, Stall, Statistics, Undelivered};
+use quartet_replica::Replica;
+
+use super::recent::{Reading, STUCK_AFTER};
+use crate::handle::Handle;
+use crate::stalls;
+use quartet_clients::kept_out::Obstacle;
+use quartet_metrics::links::LinkReport;
+
+/// A kind, a subject, what is counted, and the remedy.
+type Words = (AlarmKind, &'static str, &'static str, &'static str);
+
+const LONGEST_QUEUES: &str = "quartet backlog show has the longest queues, their limits and the budget";
+const SETTINGS: &str = "quartet settings shows the limit and changes it";
+const CONFIGURATION: &str = "raise that limit, or add a node";
+
+/// The readings of the cluster, and those of this node.
+pub(super) fn of(handle: &Handle, node: &str) -> Vec<Reading> {
+    let statistics = handle.replica.read(Broker::statistics);
+    let alarm = |(kind, subject, cause, remedy): Words| Alarm::new(kind, subject, cause, remedy);
+    let has_happened = |(_, total): &(Words, u64)| *total > 0;
+    let of_cluster = undelivered(&statistics).chain(at_limits(&statistics)).filter(has_happened);
+    let of_node = qos0_dropped(handle).chain(kept_out(handle)).filter(has_happened);
+    let mut readings: Vec<Reading> =
+        of_cluster.map(|(words, total)| Reading::Count(alarm(words), total)).collect();
+    readings.extend(of_node.map(|(words, total)| Reading::Count(alarm(words).on(node), total)));
+    readings.extend(handle.links.reports(&handle.replica).iter().flat_map(|link| of_link(link, node)));
+    readings.extend(handle.replica.read(streams_giving_way));
+    readings
+        .extend(queue_names(&handle.replica).iter().filter_map(|name| failed_jobs(&handle.replica, name)));
+    readings
+}
+
+pub(super) fn queue_names(replica: &Replica) -> Vec<String> {
+    replica
+        .read(|broker| broker.receivers().collector_names(CollectorKind::Queue).map(str::to_owned).collect())
+}
+
+/// The alarm of a stalled work queue, with its position, so that a worker which reconnects soon raises no alarm. This may read the disk.
+pub(super) fn stalled(replica: &Replica, name: &str) -> Option<(Alarm, u64)> {
+    let queue = replica.read(|broker| broker.inspect().work_view(name))?;
+    let (cause, remedy) = stalls::in_words(replica, name, &queue)?;
+    let position = match queue.stall? {
+        Stall::Job(view, _) => view.job.handle.number(),
+        Stall::NoWorker => queue.progress.done,
+    };
+    let cause = format!("the work queue {name} makes no progress: {cause}");
+    Some((Alarm::new(AlarmKind::QueueStalled, name, cause, remedy), position))
+}
+
+fn failed_jobs(replica: &Replica, name: &str) -> Option<Reading> {
+    let total = replica
+        .read(|broker| Some(broker.receivers().work_queue(name)?.ever_kept()))
+        .filter(|total| *total > 0)?;
+    let cause = format!("jobs whose last attempt has failed, and that the work queue {name} keeps");
+    Some(Reading::Count(
+        Alarm::new(
+            AlarmKind::JobsFailed,
+            name,
+            cause,
+            format!("quartet queue jobs {name} --failed lists them"),
+        ),
+        total,
+    ))
+}
+
+fn streams_giving_way(broker: &Broker) -> Vec<Reading> {
+    let streams = broker
+        .receivers()
+        .collector_names(CollectorKind::Stream)
+        .filter_map(|name| broker.receivers().stream(name));
+    let reading = |stream: &MessageStream| {
+        let cause = format!(
+            "messages that the stream {} deleted before their time, since the budget was used up",
+            stream.name
+        );
+        let remedy = "raise the budget, or give the stream a maximum that fits; see quartet backlog show";
+        Reading::Count(Alarm::new(AlarmKind::BacklogRoom, &stream.name, cause, remedy), stream.given_way)
+    };
+    streams.filter(|stream| stream.given_way > 0).map(reading).collect()
+}
+
+/// Messages that the replicated state did not deliver, though nobody had asked for that.
+fn undelivered(statistics: &Statistics) -> impl Iterator<Item = (Words, u64)> {
+    let counters = statistics.counters;
+    Undelivered::ALL.into_iter().filter_map(move |reason| {
+        let counted = counters.accounts.undelivered.of(reason);
+        // The first two have counters from before the accounts.
+        let (cause, total) = match reason {
+            Undelivered::QueueFull => ("messages dropped by full queues", counters.overflowed),
+            Undelivered::NoMember => (
+                "messages dropped when the last member left their shared subscription",
+                counters.abandoned.max(counted),
+            ),
+            Undelivered::SessionExpired => ("messages dropped when their session expired", counted),
+            Undelivered::CleanStart => ("messages dropped by a Clean Start", counted),
+            Undelivered::TooLarge => ("messages dropped as too large for their client", counted),
+            Undelivered::Refused => ("messages refused by their receiver (a link keeps them aside)", counted),
+            Undelivered::PublisherDenied => {
+                ("messages acknowledged and dropped because their publisher is denied", counted)
+            }
+            Undelivered::Characters => ("messages dropped for their control characters", counted),
+            Undelivered::ShortOfDisk => ("QoS 0 messages for links dropped while disk was short", counted),
+            Undelivered::Deleted => ("messages deleted from a stream before a reader got them", counted),
+            Undelivered::Damaged => ("messages that a recovery could not read", counted),
+            Undelivered::DeadLetter => ("jobs whose last attempt has failed", counted),
+            Undelivered::Expired
+            | Undelivered::ConnectionEnded
+            | Undelivered::Removed
+            | Undelivered::AwayAtQos0
+            | Undelivered::ReceiverDenied => return None,
+        };
+        let remedy = if reason == Undelivered::QueueFull { LONGEST_QUEUES } else { reason.remedy() };
+        Some(((MessagesDropped, reason.name(), cause, remedy), total))
+    })
+}
+
+/// What the replicated state has refused at limits that clients share.
+fn at_limits(statistics: &Statistics) -> impl Iterator<Item = (Words, u64)> {
+    let counters = &statistics.counters;
+    let reached = counters.reached.iter().filter_map(|(limit, total)| {
+        let (kind, cause) = match limit {
+            Limit::Sessions => (ClientsRefused, "clients refused at the limit of sessions"),
+            Limit::UserSessions => (ClientsRefused, "clients refused at their user's limit of sessions"),
+            Limit::UserConnections => {
+                (ClientsRefused, "clients refused at their user's limit of connections")
+            }
+            Limit::Retained => (MessagesRefused, "messages not retained at the limit"),
+            Limit::UserRetained => (MessagesRefused, "messages not retained at their user's limit"),
+            // A session's own.
+            Limit::Subscriptions | Limit::SharedSubscriptions => return None,
+            // Their messages are counted, and a short disk shows while it lasts.
+            Limit::SessionQueue | Limit::SharedQueue | Limit::UserQueue | Limit::DiskReserve => return None,
+            Limit::BacklogBudget => {
+                let cause = "times that the budget of all queues made one refuse or drop messages";
+                return Some(((AlarmKind::BacklogRoom, limit.name(), cause, LONGEST_QUEUES), total));
+            }
+        };
+        Some(((kind, limit.name(), cause, SETTINGS), total))
+    });
+    let full = (MessagesRefused, "queue_full", "messages refused for full queues", LONGEST_QUEUES);
+    let skipped = (MessagesRefused, "poisoned", "commands of clients skipped", "report this, with the logs");
+    reached.chain([(full, counters.newer.refused_for_full_queue), (skipped, counters.poisoned)])
+}
+
+fn qos0_dropped(handle: &Handle) -> impl Iterator<Item = (Words, u64)> {
+    let slow = (
+        "mailbox_full",
+        "QoS 0 messages dropped for slow subscribers",
+        "quartet client connections --slow shows them",
+    );
+    let memory = ("memory", "QoS 0 messages dropped far above the memory mark", "give the node more memory");
+    let peer =
+        ("peer", "QoS 0 messages dropped between nodes", "if all nodes ran meanwhile, check their network");
+    let metrics = &handle.metrics;
+    [
+        (slow, metrics.fell_behind()),
+        (memory, metrics.dropped_for_memory()),
+        (peer, handle.replica.qos0_dropped()),
+    ]
+    .into_iter()
+    .map(|((subject, cause, remedy), total)| ((MessagesDropped, subject, cause, remedy), total))
+}
+
+fn kept_out(handle: &Handle) -> impl Iterator<Item = (Words, u64)> {
+    let words = |obstacle| match obstacle {
+        Obstacle::NodeRate => (
+            ClientsRefused,
+            "total_connects_per_second",
+            "clients refused at limits.total_connects_per_second",
+            CONFIGURATION,
+        ),
+        Obstacle::AddressRate => (
+            ClientsRefused,
+            "address_connects_per_second",
+            "clients refused at limits.address_connects_per_second",
+            CONFIGURATION,
+        ),
+        Obstacle::AddressFull => (
+            ClientsRefused,
+            "maximum_connections_per_address",
+            "clients refused at limits.maximum_connections_per_address",
+            CONFIGURATION,
+        ),
+        Obstacle::UnfinishedPackets => (
+            ClientsRefused,
+            "unfinished_packets",
+            "clients closed for lack of memory for large packets",
+            "give the node more memory",
+        ),
+        Obstacle::LoginsBusy => (
+            LoginsBusy,
+            "",
+            "logins that found the queue for password hashes full",
+            "the clients try again; if it lasts, give the node more processors",
+        ),
+        Obstacle::LoginServerDown => (
+            LoginServerDown,
+            "",
+            "logins that the server of authentication.http.url or authentication.jwt.jwks_url did not decide",
+            "the node's log says why",
+        ),
+    };
+    let failed = (ClientsRefused, "accept", "failures to accept a socket", "the node's log says why");
+    let counts = handle.context.kept_out.counts().map(move |(obstacle, total)| (words(obstacle), total));
+    counts.chain([(failed, handle.metrics.accept_failures.get())])
+}
+
+/// Every node sees the position of a link, whichever node runs it, or none. A paused link is meant to stand still.
+fn of_link(link: &LinkReport, node: &str) -> impl Iterator<Item = Reading> {
+    let (view, name) = (&link.view, link.view.name.as_str());
+    let alarm = |kind, cause| Alarm::new(kind, name, cause, format!("see quartet link show {name}"));
+    let stuck = (view.queued + view.inflight > 0 && !view.link.paused).then(|| {
+        let seconds = STUCK_AFTER.as_secs();
+        let cause = format!(
+            "messages wait for the link {name}, and its target has taken none for {seconds} s or more"
+        );
+        Reading::Position(alarm(LinkStuck, cause), view.position())
+    });
+    let refused = link.progress.as_ref().map(|progress| {
+        let cause = format!("messages that the target of the link {name} has refused");
+        let remedy = format!("quartet link refused {name} lists them");
+        Reading::Count(Alarm::new(MessagesRefused, name, cause, remedy).on(node), progress.refused)
+    });
+    stuck.into_iter().chain(refused)
+}

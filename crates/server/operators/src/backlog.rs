@@ -1,0 +1,258 @@
+//! The backlog for operators: its use of the budget, the longest queues, and how long their room lasts at the rates that this node has
+//! seen.
+
+mod forecast;
+pub(super) mod lowering;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use quartet_admin::backlog::{Backlog, BudgetDisk, LongQueue, QueueLimits, ReceiverKind};
+use quartet_broker::{
+    Broker, Holding, ITEM_BYTES, LEFT_FOR_OTHERS, Owner, Receiver, WhenQueueFull, dead_letter_queue_name,
+};
+use quartet_replica::{MemberStatus, Replica, tick};
+
+use forecast::{Trend, lasts};
+
+/// The most queues that are followed and shown.
+pub(crate) const LONGEST: usize = 10;
+
+/// Pause between two samples.
+const LOOK: Duration = Duration::from_secs(1);
+
+/// The most characters of a name in a sentence. A client id may have 65,535 bytes.
+const LONGEST_NAME: usize = 100;
+
+/// The recent history of the use, and of the queues that are now the longest.
+pub struct BacklogHistory {
+    began: Instant,
+    trends: Mutex<Trends>,
+}
+
+#[derive(Default)]
+struct Trends {
+    used: Trend,
+    queues: BTreeMap<(ReceiverKind, String), QueueTrends>,
+}
+
+#[derive(Default)]
+struct QueueTrends {
+    messages: Trend,
+    bytes: Trend,
+}
+
+impl Default for BacklogHistory {
+    fn default() -> Self {
+        Self { began: Instant::now(), trends: Mutex::default() }
+    }
+}
+
+impl BacklogHistory {
+    /// Takes samples until dropped.
+    pub async fn watch(self: Arc<Self>, replica: Replica) {
+        loop {
+            tick(LOOK).await;
+            // A node that replays or catches up sees hours pass in seconds.
+            if !replica.serving().borrow().is_yes() {
+                *self.trends.lock() = Trends::default();
+                continue;
+            }
+            let (all, longest) =
+                replica.inspect(|broker| (broker.ledger().usage(), broker.ledger().largest(LONGEST))).await;
+            let (at, mut trends) = (self.began.elapsed(), self.trends.lock());
+            trends.used.add(at, all.used);
+            let mut before = std::mem::take(&mut trends.queues);
+            for queue in longest {
+                let key = key(&queue.owner);
+                let mut of_queue = before.remove(&key).unwrap_or_default();
+                of_queue.messages.add(at, queue.messages);
+                of_queue.bytes.add(at, queue.bytes);
+                trends.queues.insert(key, of_queue);
+            }
+        }
+    }
+
+    /// The backlog now, with up to `most` queues.
+    pub(crate) fn report(&self, replica: &Replica, members: &[MemberStatus], most: usize) -> Backlog {
+        let (all, longest, messages, budget_disk) = replica.read(|broker| {
+            let all = broker.ledger().usage();
+            let disk = all.basis.map(|basis| BudgetDisk {
+                node: super::admin::node_name(members, basis.node.0),
+                room_bytes: basis.disk,
+                percent: broker.settings().backlog_disk_percent.into(),
+            });
+            (all, broker.ledger().largest(LONGEST), Broker::statistics(broker).queued_messages, disk)
+        });
+        let trends = self.trends.lock();
+        let budget = Budget {
+            room: all.budget.map(|budget| budget.saturating_sub(all.used)),
+            rate: trends.used.rate(),
+        };
+        let outlooks = longest.iter().map(|queue| {
+            let of_queue = trends.queues.get(&key(&queue.owner));
+            outlook(queue, of_queue.map_or((0.0, 0.0), |of| (of.messages.rate(), of.bytes.rate())), budget)
+        });
+        let (mut queues, ends): (Vec<_>, Vec<_>) = outlooks.unzip();
+        queues.truncate(most);
+        let (others, queues) = queues
+            .into_iter()
+            .partition(|one| matches!(one.kind(), ReceiverKind::Stream | ReceiverKind::Delayed));
+        let end = ends.into_iter().chain([budget.lasts(0, 0.0).filter(|_| all.used > 0)]).flatten().min();
+        Backlog {
+            used_bytes: all.used,
+            budget_bytes: all.budget,
+            budget_disk,
+            messages,
+            messages_on_disk: all.messages_on_disk,
+            bytes_per_second: budget.rate.round() as i64,
+            lasts_milliseconds: end.map(milliseconds),
+            queues,
+            others,
+        }
+    }
+}
+
+/// What is left of the budget, if there is one, and how fast it is used.
+#[derive(Clone, Copy)]
+struct Budget {
+    room: Option<u64>,
+    rate: f64,
+}
+
+impl Budget {
+    /// The time until it stops a queue of this size and growth, in bytes.
+    fn lasts(self, size: u64, growth: f64) -> Option<Duration> {
+        lasts(self.room?.saturating_sub(size / LEFT_FOR_OTHERS), self.rate + growth / LEFT_FOR_OTHERS as f64)
+    }
+}
+
+/// A queue that grows by so many messages and bytes each second, and the time until the budget stops it.
+fn outlook(queue: &Holding, (messages, bytes): (f64, f64), budget: Budget) -> (LongQueue, Option<Duration>) {
+    // A queue is full when its next message does not fit, a little before the limit.
+    let next = queue.bytes / queue.messages.max(1) + ITEM_BYTES;
+    let for_next = Budget { room: budget.room.map(|room| room.saturating_sub(next)), ..budget };
+    let (kind, name) = key(&queue.owner);
+    // A stream leaves no room for others: it gives way when they need it.
+    let by_budget = match kind {
+        ReceiverKind::Stream => for_next.lasts(0, 0.0),
+        _ => for_next.lasts(queue.weight(), bytes + messages * ITEM_BYTES as f64),
+    };
+    let ends = [
+        lasts(queue.limits.messages.saturating_sub(queue.messages), messages),
+        lasts(queue.limits.bytes.saturating_sub(queue.bytes + next - ITEM_BYTES), bytes),
+        by_budget.filter(|left| left.is_zero() || bytes > 0.0),
+    ];
+    let shown = LongQueue {
+        kind: kind.into(),
+        name,
+        messages: queue.messages,
+        bytes: queue.bytes,
+        messages_on_disk: queue.on_disk,
+        limits: limits(queue.limits),
+        bytes_per_second: bytes.round() as i64,
+        lasts_milliseconds: ends.into_iter().flatten().min().map(milliseconds),
+    };
+    (shown, by_budget)
+}
+
+fn key(owner: &Owner) -> (ReceiverKind, String) {
+    use quartet_broker::ReceiverKind::{Client, DeadLetters, Link, SharedGroup, Stream, WorkQueue};
+    let Receiver { kind, name } = match owner {
+        Owner::Receiver(receiver) => receiver,
+        Owner::Delayed(user) => return (ReceiverKind::Delayed, user.to_string()),
+    };
+    let shown = match kind {
+        Client => ReceiverKind::Session,
+        SharedGroup => ReceiverKind::SharedSubscription,
+        Link => ReceiverKind::Link,
+        Stream => ReceiverKind::Stream,
+        WorkQueue => ReceiverKind::WorkQueue,
+        DeadLetters => return (ReceiverKind::Link, dead_letter_queue_name(name.as_str())),
+    };
+    (shown, name.as_str().to_owned())
+}
+
+fn milliseconds(left: Duration) -> u64 {
+    left.as_secs() * 1000
+}
+
+/// The limits of a queue, without the numbers that stand for none.
+pub(crate) fn limits(limits: quartet_broker::QueueLimits) -> QueueLimits {
+    QueueLimits {
+        messages: Some(limits.messages).filter(|most| *most < u64::MAX),
+        bytes: Some(limits.bytes).filter(|most| *most < u64::MAX),
+        age_seconds: Some(limits.age).filter(|most| *most < u32::MAX),
+        when_full: rule_name(limits.when_full).to_owned(),
+    }
+}
+
+/// The name that `quartet backlog limit` has for a rule.
+pub fn rule_name(rule: WhenQueueFull) -> &'static str {
+    match rule {
+        WhenQueueFull::Drop => "drop-newest",
+        WhenQueueFull::DropOldest => "drop-oldest",
+        WhenQueueFull::Keep => "keep",
+        WhenQueueFull::Refuse => "refuse",
+    }
+}
+
+/// Whose queue it is, for a sentence: `the link "db"`. The name is quoted, and cut if it is long.
+pub fn receiver(queue: &LongQueue) -> String {
+    named(queue.kind(), &queue.name)
+}
+
+fn named(kind: ReceiverKind, name: &str) -> String {
+    let kind = match kind {
+        ReceiverKind::Session => "session",
+        ReceiverKind::Link => "link",
+        ReceiverKind::Delayed if name.is_empty() => {
+            return "the store of delayed messages without a user".to_owned();
+        }
+        ReceiverKind::Delayed => "store of delayed messages of the user",
+        ReceiverKind::Stream => "stream",
+        ReceiverKind::WorkQueue => "work queue",
+        ReceiverKind::SharedSubscription => "shared subscription",
+    };
+    let cut: String = name.chars().take(LONGEST_NAME).collect();
+    format!("the {kind} {cut:?}{}", if cut.len() < name.len() { "…" } else { "" })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The seconds until a queue of 1,000 messages of 92 bytes is full, and until the budget stops it. It grows by 10 messages a second.
+    fn seconds(messages: u64, bytes: u64, room: Option<u64>) -> [Option<u64>; 2] {
+        let queue = Holding {
+            owner: Owner::Receiver(Receiver::of_link("db")),
+            messages: 1000,
+            bytes: 92_000,
+            on_disk: 0,
+            limits: quartet_broker::QueueLimits {
+                messages,
+                bytes,
+                age: u32::MAX,
+                when_full: WhenQueueFull::Keep,
+            },
+        };
+        let (shown, by_budget) = outlook(&queue, (10.0, 920.0), Budget { room, rate: 1000.0 });
+        assert_eq!(receiver(&shown), "the link \"db\"");
+        [shown.lasts_milliseconds.map(|left| left / 1000), by_budget.map(|left| left.as_secs())]
+    }
+
+    #[test]
+    fn a_queue_is_full_at_the_first_of_its_limits() {
+        const NONE: u64 = u64::MAX;
+        assert_eq!(seconds(NONE, NONE, None), [None, None]);
+        assert_eq!(seconds(1500, NONE, None), [Some(50), None]);
+        assert_eq!(seconds(1000, NONE, None), [Some(0), None]);
+        assert_eq!(seconds(NONE, 92_050, None), [Some(0), None], "the next message does not fit");
+        // Of a budget of 900,000 it gets 800,000: 700 s more.
+        assert_eq!(seconds(NONE, NONE, Some(800_100)), [Some(700), Some(700)]);
+        assert_eq!(seconds(1500, NONE, Some(800_100)), [Some(50), Some(700)]);
+        assert_eq!(seconds(NONE, NONE, Some(12_500)), [Some(0), Some(0)]);
+    }
+}

@@ -1,0 +1,56 @@
+//! Access to the running node, for the admin service and HTTP.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Instant;
+
+use quartet_replica::{Replica, Status};
+
+use crate::alarms::Alarms;
+use crate::backlog::BacklogHistory;
+use crate::life::Life;
+use crate::rates::RateHistory;
+use quartet_clients::context::ClientContext;
+use quartet_clients::links::RunningLinks;
+use quartet_edge::tls::Certificates;
+use quartet_metrics::Metrics;
+use quartet_metrics::backlog::RANKED;
+use quartet_metrics::collectors::CollectorReport;
+
+/// The parts of the running node that operators can read or change.
+#[derive(Clone)]
+pub struct Handle {
+    /// The Raft member.
+    pub replica: Replica,
+    pub metrics: Arc<Metrics>,
+    /// The start of this process.
+    pub started: Instant,
+    /// The clients' side of the node.
+    pub context: Arc<ClientContext>,
+    /// The node's certificates.
+    pub certificates: Arc<Certificates>,
+    /// The phase of the process. A stop is requested here.
+    pub life: Arc<Life>,
+    pub links: Arc<RunningLinks>,
+    pub backlog: Arc<BacklogHistory>,
+    pub rates: Arc<RateHistory>,
+    pub alarms: Arc<Alarms>,
+    /// No listener takes a client without a certificate.
+    pub needs_certificates: bool,
+    /// Where the node answers HTTP.
+    pub http: Option<SocketAddr>,
+}
+
+impl Handle {
+    /// All metrics of this node; see [`Metrics::text`].
+    pub(crate) fn metrics_text(&self, status: &Status) -> String {
+        let (backlog, files) =
+            (self.backlog.report(&self.replica, &status.members, RANKED), self.replica.backlog_files());
+        self.metrics.text(
+            status,
+            (&self.links.reports(&self.replica), &self.replica.read(CollectorReport::of)),
+            (&backlog, &files),
+            self.started.elapsed(),
+        )
+    }
+}

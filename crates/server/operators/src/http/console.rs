@@ -1,0 +1,55 @@
+//! Serves the files of the console (`crates/server/operators/console`), which are part of the binary. They hold no data and need no token.
+
+use hyper::header::{ACCEPT, LOCATION};
+use hyper::{Request, StatusCode};
+
+use super::answer::{Answer, reads};
+
+pub(super) const PATH: &str = "/console/";
+
+macro_rules! files {
+    ($($name:literal)*) => {
+        &[$(($name, include_str!(concat!("../../console/", $name)))),*]
+    };
+}
+
+const FILES: &[(&str, &str)] = files! {
+    "api.js" "console.css" "dom.js" "icon.svg" "index.html" "live.js" "main.js" "message.js" "mqtt.js"
+    "parts.js" "sparkplug.js" "views/access.js" "views/audit.js" "views/backlog.js" "views/bans.js" "views/client.js"
+    "views/clients.js" "views/lagging.js" "views/links.js" "views/members.js" "views/overview.js"
+    "views/jobs.js" "views/plot.js" "views/queues.js" "views/receivers.js" "views/retained.js" "views/settings.js"
+    "views/streams.js" "views/tokens.js" "views/topics.js" "views/link_form.js" "views/why.js" "views/trace.js"
+    "views/user.js" "views/user_parts.js" "views/users.js" "views/watch.js" "words.js"
+};
+
+/// The answer, if the request is for the console.
+pub(super) fn answer<B>(request: &Request<B>) -> Option<Answer> {
+    let path = request.uri().path();
+    let is_browser =
+        request.headers().get(ACCEPT).is_some_and(|types| types.as_bytes().starts_with(b"text/html"));
+    if path == "/console" || (path == "/" && is_browser) {
+        // Relative, so that it also works under the path of a proxy.
+        return Some(Answer::empty(StatusCode::FOUND).with(LOCATION, "console/"));
+    }
+    let name = if path == PATH { "index.html" } else { path.strip_prefix(PATH)? };
+    let (_, text) = FILES.iter().find(|(known, _)| *known == name)?;
+    let content = match name.rsplit_once('.')?.1 {
+        "html" => "text/html; charset=utf-8",
+        "css" => "text/css; charset=utf-8",
+        "svg" => "image/svg+xml",
+        _ => "text/javascript; charset=utf-8",
+    };
+    Some(if reads(request.method()) {
+        Answer::new(StatusCode::OK, content, (*text).to_owned())
+    } else {
+        Answer::only_reads(path)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn all_files_together_are_small() {
+        assert!(super::FILES.iter().map(|(_, text)| text.len()).sum::<usize>() < 150_000);
+    }
+}

@@ -1,0 +1,84 @@
+//! Which handler answers which path.
+
+use std::sync::{Arc, LazyLock};
+
+use axum::extract::{Request, State};
+use axum::handler::Handler;
+use axum::routing::{MethodFilter, MethodRouter, any, on};
+use axum::{Extension, Router};
+use hyper::{HeaderMap, StatusCode, Uri};
+
+use super::answer::Answer;
+use super::api::{Api, HttpPeer};
+use super::{Sources, console, exposition};
+use crate::admin::TABLE;
+
+/// The description of the API for programs.
+static OPENAPI: LazyLock<String> = LazyLock::new(|| format!("{:#}\n", TABLE.openapi()));
+
+pub(super) fn router(sources: Arc<Sources>) -> Router {
+    Router::new()
+        .route("/livez", read_only(livez))
+        .route("/startupz", read_only(startupz))
+        .route("/readyz", read_only(readyz))
+        .route("/metrics", read_only(metrics))
+        .route("/openapi.json", read_only(|| async { Answer::description(&OPENAPI) }))
+        .route("/api/", any(api))
+        .route("/api/{*operation}", any(api))
+        .fallback(console_file)
+        .with_state(sources)
+}
+
+/// OPTIONS is what HAProxy's checks send by default.
+fn read_only<T: 'static>(handler: impl Handler<T, Arc<Sources>>) -> MethodRouter<Arc<Sources>> {
+    on(MethodFilter::GET.or(MethodFilter::OPTIONS), handler)
+        .fallback(|uri: Uri| async move { Answer::only_reads(uri.path()) })
+}
+
+fn has_flag(uri: &Uri, flag: &str) -> bool {
+    uri.query().is_some_and(|query| query.split('&').any(|word| word == flag))
+}
+
+async fn livez(State(sources): State<Arc<Sources>>, uri: Uri) -> Answer {
+    Answer::probe(&sources.probes.live().await, has_flag(&uri, "verbose"))
+}
+
+async fn startupz(State(sources): State<Arc<Sources>>, uri: Uri) -> Answer {
+    Answer::probe(&sources.probes.started(), has_flag(&uri, "verbose"))
+}
+
+async fn readyz(State(sources): State<Arc<Sources>>, uri: Uri) -> Answer {
+    Answer::readiness(&sources.probes.ready(), has_flag(&uri, "verbose"), has_flag(&uri, "full=404"))
+}
+
+async fn metrics(State(sources): State<Arc<Sources>>, headers: HeaderMap) -> Answer {
+    match sources.node.get() {
+        Some(node) => exposition::answer(&headers, node.metrics_text(&node.replica.status())),
+        None => Answer::not_yet(),
+    }
+}
+
+async fn api(
+    State(sources): State<Arc<Sources>>,
+    Extension(peer): Extension<HttpPeer>,
+    request: Request,
+) -> Answer {
+    let api = sources.api.get().filter(|api| Api::user_of(&request).is_some() || api.is_on());
+    match api {
+        Some(api) => api.answer(peer, request).await,
+        None if sources.node.get().is_none() => {
+            Answer::error(StatusCode::SERVICE_UNAVAILABLE, "the state is being read from the disk")
+        }
+        None => Answer::error(
+            StatusCode::NOT_FOUND,
+            "there is no API here: the cluster has no token (quartet token add), and http.api.tokens is not set",
+        ),
+    }
+}
+
+async fn console_file(State(sources): State<Arc<Sources>>, request: Request) -> Answer {
+    sources
+        .api()
+        .and_then(|_| console::answer(&request))
+        .unwrap_or_else(|| Answer::unknown(request.uri().path()))
+}

@@ -1,0 +1,147 @@
+//! The probes of balancers and orchestrators: is the process alive, has it started, is it ready.
+//!
+//! ```text
+//!   livez      the event loops of clients and of Raft answer
+//!   startupz   state read, joined, log replayed; once it succeeds, it always does
+//!   readyz     joined ─► leader ─► applied ─► boot      (as the replica reports it; a change counts after a second)
+//!              listeners open, not draining             (the phase of the process; a change counts at once)
+//!              room for a new client                    (memory and connections; a change counts at once)
+//! ```
+//! A process that fails `livez` is killed. A restart does not help a node without quorum, with a slow disk or far behind, and a cluster
+//! whose nodes are all killed for it never recovers: so `livez` checks none of that. `readyz` fails for what keeps every CONNECT out. With a
+//! short disk or at the limit of sessions it does not: those hit all nodes at once, and the clients that resume their sessions are the ones
+//! that empty the queues.
+
+pub(crate) mod check;
+mod heartbeat;
+mod settled;
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Instant;
+
+use parking_lot::Mutex;
+use quartet_replica::{Replica, Role, Serving};
+use tokio::runtime::Handle;
+
+use crate::life::Life;
+use check::Check;
+use heartbeat::Heartbeat;
+use quartet_clients::context::ClientContext;
+use quartet_clients::kept_out::NoRoom;
+use quartet_edge::tls::Certificates;
+use settled::SettledServing;
+
+/// A start is over when fewer committed entries wait to be applied. A busy cluster always has some.
+const REPLAYED: u64 = 256;
+
+/// The state that the probes read.
+pub struct Probes {
+    life: Arc<Life>,
+    clients: Heartbeat,
+    raft: OnceLock<Heartbeat>,
+    context: OnceLock<Arc<ClientContext>>,
+    /// With the number of listeners.
+    certificates: OnceLock<(Arc<Certificates>, usize)>,
+    serving: Mutex<SettledServing>,
+    started: AtomicBool,
+}
+
+impl Probes {
+    /// For a process that begins. It is called on the runtime that serves clients.
+    pub fn new(life: Arc<Life>) -> Self {
+        Self {
+            life,
+            clients: Heartbeat::of(&Handle::current()),
+            raft: OnceLock::new(),
+            context: OnceLock::new(),
+            certificates: OnceLock::new(),
+            serving: Mutex::new(SettledServing::new(Serving::Forming, Instant::now())),
+            started: AtomicBool::new(false),
+        }
+    }
+
+    /// Adds the replica and the clients, once the state is read from the disk.
+    pub fn attach(&self, context: &Arc<ClientContext>, certificates: &Arc<Certificates>, listeners: usize) {
+        self.certificates.get_or_init(|| (Arc::clone(certificates), listeners));
+        self.raft.get_or_init(|| Heartbeat::of(&context.replica.runtime()));
+        self.context.get_or_init(|| Arc::clone(context));
+    }
+
+    /// Follows whether the replica can serve clients, until it is gone.
+    pub async fn follow(self: Arc<Self>, replica: Replica) {
+        let mut serving = replica.serving();
+        loop {
+            let now = *serving.borrow_and_update();
+            self.serving.lock().change(now, Instant::now());
+            if serving.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// Whether the process is alive.
+    pub(crate) async fn live(&self) -> Vec<Check> {
+        let raft = async {
+            match self.raft.get() {
+                Some(raft) => raft.answers().await,
+                None => true,
+            }
+        };
+        let (clients, raft) = tokio::join!(self.clients.answers(), raft);
+        let check = |name, answers| match answers {
+            true => Check::good(name),
+            false => Check::fault(name, "its event loop does not answer"),
+        };
+        vec![check("clients", clients), check("raft", raft)]
+    }
+
+    /// Whether the start is over.
+    pub(crate) fn started(&self) -> Vec<Check> {
+        const NAMES: [&str; 3] = ["state", "joined", "replayed"];
+        if self.started.load(Ordering::Relaxed) {
+            return NAMES.map(Check::good).into();
+        }
+        let Some(context) = self.context.get() else {
+            return check::chain(NAMES, Some((0, "being read from the disk")));
+        };
+        let status = context.replica.status();
+        // Not the lag: catching up with the leader is no part of the start.
+        let fault = match (status.cluster_id, status.committed.0.saturating_sub(status.applied.0)) {
+            (None, _) => Some((1, Serving::Forming.reason())),
+            (Some(_), REPLAYED..) => Some((2, "the log is being replayed")),
+            (Some(_), _) => None,
+        };
+        self.started.fetch_or(fault.is_none(), Ordering::Relaxed);
+        check::chain(NAMES, fault)
+    }
+
+    /// Whether balancers should send clients here.
+    pub(crate) fn ready(&self) -> Vec<Check> {
+        let serving = self.serving.lock().reported(Instant::now());
+        // After a switch-over it serves on until balancers have seen this.
+        let stands_by =
+            serving.is_yes() && self.context.get().is_some_and(|context| context.replica.stands_by());
+        let serving = if stands_by { Serving::Standby } else { serving };
+        let no_room = |context: &Arc<ClientContext>| {
+            context.no_room().filter(|lack| *lack != NoRoom::Memory || !is_way_to_queues(&context.replica))
+        };
+        let mut checks = check::readiness(self.life.phase(), serving, self.context.get().and_then(no_room));
+        let all_expired = |(all, listeners): &(Arc<Certificates>, usize)| {
+            all.expired().iter().filter(|setting| setting.starts_with("listener")).count()
+                >= *listeners.max(&1)
+        };
+        // Like a full node, it keeps the clients that it has.
+        if let Some(room) = checks.last_mut().filter(|_| self.certificates.get().is_some_and(all_expired)) {
+            *room = Check::fault(room.name, "the certificates of all listeners have expired");
+        }
+        checks
+    }
+}
+
+/// All nodes hold the same state, so all may be above their memory marks at once. While messages wait, the leader then stays ready:
+/// behind a balancer, clients could otherwise not come back for them.
+fn is_way_to_queues(replica: &Replica) -> bool {
+    let status = replica.status();
+    status.role == Role::Leader && status.statistics.queued_messages > 0
+}

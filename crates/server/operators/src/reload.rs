@@ -1,0 +1,142 @@
+//! Reads the configuration again, on SIGHUP or by `quartet reload`. Changes that need no restart take effect, and the others are listed.
+//!
+//! ```text
+//!   SIGHUP ────────────┐              ┌─► log level
+//!                      ├─► Reload ────┼─► clients: settings of new connections, limits
+//!   `quartet reload` ──┘   (checks    ├─► certificates, passwords, keys, ACL: read now
+//!                           all of it)└─► the list of changes, and of those that need a restart
+//! ```
+//! A configuration with a fault changes nothing, and each fault is reported as at a start. Sessions survive a restart of their node, so
+//! settings that are hard to change in a running process (sockets, directories, times of Raft) wait for one.
+
+use std::path::PathBuf;
+use std::sync::{Arc, OnceLock};
+
+use parking_lot::Mutex;
+use quartet_admin::Address;
+
+use crate::admin::address;
+use crate::logging::SetLevel;
+use quartet_authentication::{self as authentication, AuthenticationRules};
+use quartet_clients::context::ClientContext;
+use quartet_configuration::changes::{Change, changes};
+use quartet_configuration::reference::Applies;
+use quartet_configuration::{Config, Error, Overrides};
+use quartet_edge::tls::{self, Certificates, Renewal};
+
+/// The configuration of a running node.
+pub struct Reload {
+    path: PathBuf,
+    flags: Vec<String>,
+    /// The node was started with it, so it has the values in force of keys that need a restart. A change of
+    /// those is listed at each reload until then.
+    started: Config,
+    /// The last one read: it has the values in force of all other keys.
+    read: Mutex<Config>,
+    set_level: SetLevel,
+    context: OnceLock<Arc<ClientContext>>,
+    certificates: OnceLock<Arc<Certificates>>,
+}
+
+/// What a reload has done.
+#[derive(Debug)]
+pub struct Reloaded {
+    pub(crate) changes: Vec<Change>,
+    /// The files for authentication, in words. Their content may have changed although no key has.
+    pub(crate) files_read: Vec<String>,
+}
+
+impl Reload {
+    /// For a node that starts with `config`, which was read from `path` with these flags.
+    pub fn new(path: PathBuf, flags: Vec<String>, config: &Config, set_level: SetLevel) -> Self {
+        let read = Mutex::new(config.clone());
+        let (context, certificates) = (OnceLock::new(), OnceLock::new());
+        Self { path, flags, started: config.clone(), read, set_level, context, certificates }
+    }
+
+    /// Adds the context of clients and the certificates of the running node.
+    pub fn attach(&self, context: Arc<ClientContext>, certificates: Arc<Certificates>) {
+        // A process runs one node.
+        let _first = (self.context.set(context), self.certificates.set(certificates));
+    }
+
+    /// The address of this node for operators, with its certificate.
+    ///
+    /// # Errors
+    /// The first fault of its certificates.
+    pub fn address(&self) -> Result<Address, tls::TlsFileError> {
+        address::of(&self.started)
+    }
+
+    /// Reads the configuration again, and logs and returns every change, by path.
+    ///
+    /// # Errors
+    /// The faults of the configuration or of the files that it names, one a line. Then nothing has changed.
+    pub fn now(&self) -> Result<Reloaded, Error> {
+        let mut read = self.read.lock();
+        let config = Config::load(&self.path, Overrides::of_process(&self.flags));
+        // Certificates come last, since they are in force once they are read.
+        let files = config.and_then(|config| {
+            config.check_watched_files()?;
+            let rules = self.rules(&config)?;
+            Ok((rules, self.renewed(&config)?, config))
+        });
+        let (config, rules, renewed) = match files {
+            Ok((rules, renewed, config)) => (config, rules, renewed),
+            Err(error) => {
+                tracing::error!("the configuration is not reloaded, and nothing changes: {error}");
+                return Err(error);
+            }
+        };
+        let mut found = changes(&read, &config);
+        found.retain(|change| matches!(change.applies, Applies::AtOnce | Applies::NextConnection));
+        let started = changes(&self.started, &config).into_iter();
+        found
+            .extend(started.filter(|change| matches!(change.applies, Applies::Restart | Applies::Formation)));
+        found.extend(renewed);
+        found.sort_by(|a, b| a.path.cmp(&b.path));
+        (self.set_level)(config.log.level);
+        if let Some(context) = self.context.get() {
+            context.renew(&config.for_node());
+        }
+        let files_read = rules.as_ref().map(AuthenticationRules::files_read).unwrap_or_default();
+        if let (Some(context), Some(rules)) = (self.context.get(), rules) {
+            context.authentication.put_in_force(rules);
+        }
+        tracing::info!(changes = found.len(), "the configuration is reloaded");
+        for change in &found {
+            match change.applies {
+                Applies::AtOnce | Applies::NextConnection => tracing::info!("{change}"),
+                Applies::Restart | Applies::Formation => tracing::warn!("{change}"),
+            }
+        }
+        for file in &files_read {
+            tracing::info!("has read {file}");
+        }
+        *read = config;
+        Ok(Reloaded { changes: found, files_read })
+    }
+
+    /// Reads the certificates in force again. Each new one is a change.
+    fn renewed(&self, config: &Config) -> Result<Vec<Change>, Error> {
+        let Some(certificates) = self.certificates.get() else { return Ok(Vec::new()) };
+        let text = |fault: &tls::TlsFileError| (fault.setting.clone(), fault.to_string());
+        let renewals = certificates.reload();
+        let renewals = renewals.map_err(|faults| config.file_faults(faults.iter().map(text).collect()))?;
+        let change = |renewal: Renewal| Change {
+            path: renewal.setting,
+            from: Some(renewal.from),
+            to: Some(renewal.to),
+            applies: Applies::NextConnection,
+        };
+        Ok(renewals.into_iter().map(change).collect())
+    }
+
+    /// Reads the files for authentication again.
+    fn rules(&self, config: &Config) -> Result<Option<AuthenticationRules>, Error> {
+        let Some(context) = self.context.get() else { return Ok(None) };
+        let text = |fault: &authentication::AuthFileError| (fault.setting.to_owned(), fault.to_string());
+        let rules = context.authentication.read(&config.authentication);
+        rules.map(Some).map_err(|faults| config.file_faults(faults.iter().map(text).collect()))
+    }
+}

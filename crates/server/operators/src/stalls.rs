@@ -1,0 +1,94 @@
+//! How jobs are named to operators, and why a work queue makes no progress, in words.
+
+use quartet_broker::{JobKey, JobView, Message, Stage, Stall, WorkView};
+use quartet_replica::Replica;
+
+use quartet_units::words;
+
+/// Most bytes of a client's text in a list or a sentence.
+const SHOWN_BYTES: usize = 256;
+
+/// The name of a job.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum JobId {
+    /// The first job of a line, by the number of its message.
+    Current(u64),
+    /// A failed job, by its place among those.
+    Failed(u64),
+}
+
+impl JobId {
+    pub(super) fn of(view: &JobView) -> Self {
+        Self::Current(view.job.handle.number())
+    }
+
+    pub(super) fn parse(text: &str) -> Option<Self> {
+        match text.split_once('-')? {
+            ("job", number) => number.parse().ok().map(Self::Current),
+            ("failed", place) => place.parse().ok().map(Self::Failed),
+            _ => None,
+        }
+    }
+}
+
+impl std::fmt::Display for JobId {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Current(number) => write!(f, "job-{number}"),
+            Self::Failed(place) => write!(f, "failed-{place}"),
+        }
+    }
+}
+
+pub(super) fn cut(text: &str) -> String {
+    text[..text.floor_char_boundary(SHOWN_BYTES)].to_owned()
+}
+
+/// The state has only the hash of a key, so its text comes from the message.
+pub(super) fn key_of(key: JobKey, message: &Message) -> Option<String> {
+    let publisher = message.published_by.as_ref().map_or(&[][..], |by| by.client_id.as_bytes());
+    str::from_utf8(key.text(&message.topic, publisher)?).ok().filter(|text| !text.is_empty()).map(cut)
+}
+
+/// The cause of a stall and its remedy. It may read one message from disk, so the state must not be locked.
+pub(super) fn in_words(replica: &Replica, name: &str, queue: &WorkView) -> Option<(String, String)> {
+    let Stall::Job(job, count) = queue.stall.as_ref()? else {
+        let cause = format!(
+            "it has {}, and no worker that may take them is connected",
+            words::count(queue.waiting, "waiting job")
+        );
+        return Some((
+            cause,
+            format!("start a worker for $queue/{name}, or check its rights with quartet acl test"),
+        ));
+    };
+    let (id, key) = (
+        JobId::of(job),
+        replica.message(job.job.handle).and_then(|message| key_of(queue.rules.key, &message)),
+    );
+    let holder = job.holder.as_ref().map(|(worker, is_connected)| (cut(worker.as_str()), *is_connected));
+    let purge = format!("quartet queue purge {name} {id} deletes the job");
+    let (state, remedy) = match (job.stage, holder) {
+        (Stage::Open(_), Some((worker, false))) => (
+            format!("is held by the absent worker {worker:?}"),
+            format!("bring that worker back; quartet queue retry {name} {id} gives the job to another"),
+        ),
+        (Stage::Open(_), Some((worker, true))) => {
+            (format!("is held by the worker {worker:?}"), "see the log of that worker".to_owned())
+        }
+        (Stage::Withheld(_), _) => {
+            ("is denied to the workers".to_owned(), format!("allow a worker its topic; {purge}"))
+        }
+        (_, holder) => {
+            let last =
+                holder.map(|(worker, _)| format!(", last at the worker {worker:?}")).unwrap_or_default();
+            (
+                format!("has failed {}{last}", words::count(job.attempts.into(), "time")),
+                format!("see the logs of the workers; {purge}"),
+            )
+        }
+    };
+    let key = key.map(|key| format!(" of the key {key:?}")).unwrap_or_default();
+    let more = if *count > 1 { format!(" ({count} jobs are stalled)") } else { String::new() };
+    Some((format!("{id}{key} {state}{more}"), remedy))
+}
