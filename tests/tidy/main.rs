@@ -93,7 +93,7 @@ fn every_name_has_a_meaning() -> Result<()> {
 /// Dependencies point only down; what is not listed is not allowed.
 #[test]
 fn crates_depend_only_downwards() -> Result<()> {
-    let allowed: [(&str, &[&str]); 25] = [
+    let allowed: [(&str, &[&str]); 32] = [
         ("kafka-ffi", &[]),
         ("sparkplug", &["packet"]),
         ("egress", &[]),
@@ -109,21 +109,106 @@ fn crates_depend_only_downwards() -> Result<()> {
         ("link", &["broker", "packet", "sparkplug"]),
         ("link-runner", &["kafka-ffi", "broker", "link", "packet", "egress"]),
         ("replica", &["acl", "broker", "codec", "replica-core", "packet", "raft-log"]),
+        ("text-file", &["acl"]),
+        ("metrics", &["admin", "broker", "connection", "link", "link-runner", "packet", "replica"]),
         (
-            "node",
+            "edge",
+            &[
+                "admin",
+                "broker",
+                "connection",
+                "egress",
+                "metrics",
+                "packet",
+                "replica",
+                "text-file",
+                "websocket",
+            ],
+        ),
+        (
+            "authentication",
             &[
                 "acl",
                 "admin",
-                "codec",
+                "broker",
                 "connection",
+                "edge",
+                "egress",
+                "metrics",
+                "packet",
+                "replica",
+                "text-file",
+                "units",
+            ],
+        ),
+        (
+            "configuration",
+            &[
+                "acl",
+                "authentication",
+                "broker",
+                "connection",
+                "edge",
+                "replica",
+                "text-file",
+                "units",
+                "websocket",
+            ],
+        ),
+        (
+            "clients",
+            &[
+                "acl",
+                "admin",
+                "authentication",
+                "broker",
+                "configuration",
+                "connection",
+                "edge",
                 "link",
                 "link-runner",
-                "replica",
-                "websocket",
-                "broker",
+                "metrics",
                 "packet",
+                "replica",
+                "text-file",
                 "units",
-                "egress",
+                "websocket",
+            ],
+        ),
+        (
+            "operators",
+            &[
+                "acl",
+                "admin",
+                "authentication",
+                "broker",
+                "clients",
+                "codec",
+                "configuration",
+                "connection",
+                "edge",
+                "link",
+                "link-runner",
+                "metrics",
+                "packet",
+                "replica",
+                "text-file",
+                "units",
+                "websocket",
+            ],
+        ),
+        (
+            "node",
+            &[
+                "authentication",
+                "broker",
+                "clients",
+                "configuration",
+                "connection",
+                "edge",
+                "metrics",
+                "operators",
+                "replica",
             ],
         ),
         ("admin", &[]),
@@ -142,6 +227,12 @@ fn crates_depend_only_downwards() -> Result<()> {
                 "import",
                 "link",
                 "node",
+                "edge",
+                "authentication",
+                "configuration",
+                "clients",
+                "operators",
+                "text-file",
                 "packet",
                 "replica",
                 "units",
@@ -177,52 +268,59 @@ fn crates_depend_only_downwards() -> Result<()> {
     none(faults)
 }
 
+/// The groups of crates, each below those that may use it.
+const GROUPS: [&str; 7] = ["core", "base", "links", "server", "tools", "testing", "quartet"];
+
+#[test]
+fn no_arrow_between_the_groups_runs_up() -> Result<()> {
+    let manifests = sources("Cargo.toml")?;
+    let height = |path: &str| GROUPS.iter().position(|group| path.starts_with(&format!("crates/{group}/")));
+    let path_of = |name: &str| {
+        manifests.iter().map(|(path, _)| path).find(|path| path.ends_with(&format!("/{name}/Cargo.toml")))
+    };
+    let mut faults = Vec::new();
+    for (path, text) in manifests.iter().filter(|(path, _)| path.starts_with("crates/")) {
+        let own = height(path).with_context(|| format!("{path} is in no known group"))?;
+        let manifest: toml::Table = text.parse()?;
+        let used = manifest.get("dependencies").and_then(toml::Value::as_table).into_iter().flatten();
+        for other in used.filter_map(|(name, _)| path_of(name.strip_prefix("quartet-")?)) {
+            if height(other).is_none_or(|other| other > own) {
+                faults.push(format!("{path} may not depend on {other}, whose group stands above it"));
+            }
+        }
+    }
+    none(faults)
+}
+
 /// The folders of a crate, each below those that may use it.
-const FOLDERS: [(&str, &[&str]); 2] = [
-    (
+const FOLDERS: [(&str, &[&str]); 1] = [(
+    "replica",
+    &[
+        "tick",
+        "long_work",
+        "raft_rules",
+        "error",
+        "counters",
+        "dial",
+        "config",
+        "sink",
+        "status",
+        "state",
+        "view",
+        "shutdown",
+        "disk",
+        "proposing",
+        "peers",
+        "applying",
+        "formed",
+        "members",
+        "maintenance",
+        "driving",
+        "start",
+        "service",
         "replica",
-        &[
-            "tick",
-            "long_work",
-            "raft_rules",
-            "error",
-            "counters",
-            "dial",
-            "config",
-            "sink",
-            "status",
-            "state",
-            "view",
-            "shutdown",
-            "disk",
-            "proposing",
-            "peers",
-            "applying",
-            "formed",
-            "members",
-            "maintenance",
-            "driving",
-            "start",
-            "service",
-            "replica",
-        ],
-    ),
-    (
-        "node",
-        &[
-            "text_file",
-            "words",
-            "metrics",
-            "edge",
-            "authentication",
-            "configuration",
-            "clients",
-            "links",
-            "operation",
-            "server",
-        ],
-    ),
-];
+    ],
+)];
 
 /// A folder uses only those below it, so that each can be read without those above.
 #[test]

@@ -1,6 +1,6 @@
 //! Who a client is, over sockets: a cluster that takes no anonymous clients, and each kind of credential, right and wrong.
 //!
-//! The rules are tested where they are kept (`crates/server/node/src/authentication`, `crates/core/connection`); here is seen that real clients
+//! The rules are tested where they are kept (`crates/server/authentication/src`, `crates/core/connection`); here is seen that real clients
 //! come in by them on every node, that a session stays its user's, that files may change, and that guessing harms nobody else.
 
 mod guessing;

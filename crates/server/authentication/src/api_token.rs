@@ -8,14 +8,17 @@ use quartet_broker::TokenDigest;
 
 use super::secret::sha256;
 
+/// The hash under which a token is stored.
 pub fn digest(bytes: &[u8]) -> TokenDigest {
     TokenDigest(sha256(bytes))
 }
 
+/// The part of a console's cookie that is derived from its token.
 pub fn cookie_part(token: &str) -> [u8; 32] {
     sha256(format!("cookie\n{token}").as_bytes())
 }
 
+/// Compares in constant time.
 pub fn are_equal(one: &TokenDigest, other: &TokenDigest) -> bool {
     verify_slices_are_equal(&one.0, &other.0).is_ok()
 }

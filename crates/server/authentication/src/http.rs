@@ -35,6 +35,7 @@ const MOST_REQUESTS: usize = 64;
 /// The server, and how to use it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
+    /// The address of the login service.
     pub url: Url,
     /// The CA of its certificate; `None`: those of the machine.
     pub authority: Option<PathBuf>,
@@ -42,6 +43,7 @@ pub struct Config {
     pub timeout: Duration,
     /// How long accepted clients are cached; zero: not at all.
     pub cache: Duration,
+    /// What happens while the service is down.
     pub when_down: WhenDown,
 }
 

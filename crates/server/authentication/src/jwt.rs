@@ -43,11 +43,15 @@ const MOST_TRIED: usize = 8;
 /// How to check tokens, and which claims are used.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
+    /// Where the keys come from.
     pub key: KeySource,
+    /// The accepted signature algorithms.
     pub algorithms: Vec<Algorithm>,
+    /// The value that `iss` must have.
     pub issuer: Option<String>,
     /// `aud` has to name one of these. Without any, tokens that have an `aud` are refused.
     pub audiences: Vec<String>,
+    /// Values that a token's claims must have.
     pub required_claims: Vec<claims::RequiredClaim>,
     /// The claim with the user name.
     pub user_claim: String,
@@ -60,7 +64,9 @@ pub struct Config {
 /// Where the keys are.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KeySource {
+    /// A file on this node.
     File(KeyFile),
+    /// A key server.
     Server(key_server::Config),
 }
 
@@ -86,7 +92,9 @@ pub enum KeyFile {
 /// The names of claims that hold one topic filter or a list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicClaims {
+    /// The claim with the topics that the client may publish to.
     pub publish: String,
+    /// The claim with the topics that the client may receive.
     pub subscribe: String,
 }
 

@@ -66,6 +66,7 @@ const LOOK: Duration = Duration::from_secs(1);
 pub struct Config {
     /// The checks of user name and password, in this order. Each is configured below.
     pub order: Vec<IdentitySource>,
+    /// How JWTs are checked, if they are.
     pub jwt: Option<jwt::Config>,
     /// User names with password hashes.
     pub password_file: Option<PathBuf>,
@@ -77,17 +78,23 @@ pub struct Config {
     pub wrong_passwords_per_address: u32,
 }
 
+/// A way to check a user name and a password.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IdentitySource {
+    /// The password is a JWT.
     Jwt,
+    /// A file of password hashes.
     PasswordFile,
+    /// A login service.
     Http,
 }
 
 /// A client to identify, without an authentication method.
 #[derive(Clone, Debug)]
 pub struct LoginRequest {
+    /// The client's address and certificate.
     pub peer: ClientPeer,
+    /// What its CONNECT says.
     pub credentials: ClientCredentials,
     /// Whether the listener accepts anonymous clients.
     pub anonymous: bool,
@@ -206,6 +213,7 @@ impl Authentication {
         self.rules.load().key_server()?.failure()
     }
 
+    /// The passwords that were found right lately.
     pub fn verified(&self) -> &VerifiedPasswords {
         &self.guard.remembered
     }

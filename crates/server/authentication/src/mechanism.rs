@@ -9,5 +9,6 @@ use quartet_connection::AuthenticationResult;
 
 /// The exchange with one client. It may be dropped at any time. The connection limits its duration, steps and bytes.
 pub trait Exchange: Send {
+    /// Answers the client's next Authentication Data.
     fn step(&mut self, data: Option<Bytes>) -> BoxFuture<'_, AuthenticationResult>;
 }

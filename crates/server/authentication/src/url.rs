@@ -31,10 +31,12 @@ impl Url {
         }
     }
 
+    /// The URL as text.
     pub fn whole(&self) -> String {
         self.0.to_string()
     }
 
+    /// Whether the URL asks for TLS.
     pub fn is_https(&self) -> bool {
         self.0.scheme_str() == Some("https")
     }

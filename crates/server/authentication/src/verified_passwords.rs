@@ -1,7 +1,7 @@
 //! Remembers verified passwords, so that a client that reconnects does not cost another expensive hash.
 //!
 //! It keeps a salted digest of the password and of the stored hash, so a changed hash makes it useless. Such a digest is quick to guess
-//! from, so it stays in memory. Nodes tell each other theirs (`operation/admin/verified.rs`): a client that fails over is accepted at once.
+//! from, so it stays in memory. Nodes tell each other theirs (`operators/admin/verified.rs`): a client that fails over is accepted at once.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -26,11 +26,13 @@ type Salt = [u8; 16];
 /// One verified password: key, salt and digest.
 pub type Verified = [u8; 64];
 
+/// A cache of right passwords, which saves hashing them again.
 #[derive(Default)]
 pub struct VerifiedPasswords {
     digests: Mutex<BTreeMap<Key, (Salt, Digest)>>,
     /// Verified here, and not told yet.
     untold: Mutex<Vec<Verified>>,
+    /// Signals that there are entries which the other nodes do not have yet.
     pub has_untold: Notify,
     count: CountGauge,
 }
@@ -76,6 +78,7 @@ impl VerifiedPasswords {
         self.count.set(digests.len() as u64);
     }
 
+    /// Takes the entries that the other nodes do not have yet.
     pub fn take_untold(&self) -> Vec<Verified> {
         std::mem::take(&mut self.untold.lock())
     }

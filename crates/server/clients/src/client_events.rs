@@ -25,11 +25,14 @@ const LONGEST: usize = 200;
 /// What the allocator and the table add for one client, in bytes.
 const OVERHEAD: usize = 96;
 
+/// What has happened to a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Happened {
     /// The connection ended after its CONNACK.
     Ended(DisconnectReason),
+    /// A connection ended without a CONNACK that accepts it.
     NotAccepted(DisconnectReason),
+    /// A request was refused.
     Refused(RefusedRequest),
     /// QoS 0 messages were dropped, since it read too slowly. Each counts as one time.
     FellBehind,
@@ -38,11 +41,17 @@ pub enum Happened {
 /// One thing that has happened to a client, once or several times.
 #[derive(Clone, Debug)]
 pub struct RememberedEvent {
+    /// The event.
     pub happened: Happened,
+    /// The topic or filter that it concerns.
     pub topic: Option<Box<str>>,
+    /// The client's user.
     pub user: Box<str>,
+    /// The client's network address.
     pub address: SocketAddr,
+    /// When it last happened.
     pub at: Instant,
+    /// How often it has happened.
     pub times: u64,
 }
 
@@ -144,6 +153,7 @@ impl ClientEventMemory {
         self.older.began
     }
 
+    /// The events of one client.
     pub fn of(&self, client_id: &str) -> &[RememberedEvent] {
         let key = self.hasher.hash_one(client_id);
         let client = self.newer.clients.get(&key).or_else(|| self.older.clients.get(&key));

@@ -38,29 +38,39 @@ const HELD: usize = 1024;
 
 /// Shared by listeners and connection tasks.
 pub struct ClientContext {
+    /// This node's member of the cluster.
     pub replica: Replica,
+    /// The mailboxes of all connections.
     pub mailboxes: Arc<Mailboxes>,
     pub(crate) qos0: Arc<Qos0Router>,
+    /// The node's counters.
     pub metrics: Arc<Metrics>,
     /// Only tests set this: a SUBSCRIBE with this packet identifier makes its connection task panic.
     pub panics_at: std::sync::OnceLock<quartet_packet::PacketId>,
     pub(crate) limits: Limits,
     reloadable: ArcSwap<ReloadableConfig>,
+    /// Checks the credentials of clients.
     pub authentication: Arc<Authentication>,
+    /// Limits the number of connections.
     pub places: Places,
     pub(crate) connect_limiter: Arc<ConnectLimiter>,
     pub(crate) half_open: Arc<HalfOpenSockets>,
     pub(crate) recent: RecentConnections,
     pub(super) refusal_events: RefusalEvents,
+    /// Counts the clients that this node could not admit.
     pub kept_out: KeptOut,
+    /// Sampled traffic by topic, for operators.
     pub topics: Mutex<TopicTree>,
+    /// Recent disconnects and refusals, for operators.
     pub client_events: Mutex<ClientEventMemory>,
     /// Permits for CONNECTs that cannot be accepted now.
     pub(crate) held: Arc<Semaphore>,
+    /// Whether memory is short.
     pub memory: Arc<MemoryMark>,
     pub(crate) cluster_overrides: ClusterOverrides,
     /// The clients that operators trace.
     pub traces: Arc<Traces>,
+    /// Whether disk space is short.
     pub disk: Arc<DiskReserve>,
     /// All connection tasks, so that a stop can wait for them.
     pub tasks: TaskTracker,
@@ -73,6 +83,7 @@ pub struct ClientContext {
 }
 
 impl ClientContext {
+    /// Joins the parts that all connections share.
     pub fn new(
         replica: Replica,
         mailboxes: Arc<Mailboxes>,
@@ -124,6 +135,7 @@ impl ClientContext {
         self.reloadable.load_full()
     }
 
+    /// Applies a reloaded configuration.
     pub fn renew(&self, config: &NodeConfig) {
         self.reloadable.store(Arc::new(ReloadableConfig::new(config)));
     }

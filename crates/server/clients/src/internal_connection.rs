@@ -15,8 +15,10 @@ const PROPOSE_AGAIN: Duration = Duration::from_secs(1);
 /// Longest wait for an answer: it outlasts some elections.
 pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// A connection without a socket, which the node itself drives.
 pub struct InternalConnection {
     context: Arc<ClientContext>,
+    /// Its name in the log.
     pub id: ConnectionId,
     mailbox: Arc<Mailbox>,
     /// Taken from the mailbox and not processed yet.
@@ -24,6 +26,7 @@ pub struct InternalConnection {
 }
 
 impl InternalConnection {
+    /// Opens a connection with a mailbox of its own.
     pub fn new(context: &Arc<ClientContext>) -> Self {
         let (id, mailbox) =
             (context.next_id(), Arc::new(Mailbox::new(&quartet_connection::Config::default())));

@@ -10,11 +10,17 @@ use crate::context::ClientContext;
 /// Why a client was kept out: something that it shares with others. Limits of the replicated state are counted there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Obstacle {
+    /// The node's rate of CONNECTs.
     NodeRate,
+    /// The rate of CONNECTs from one address.
     AddressRate,
+    /// The limit of connections from one address.
     AddressFull,
+    /// Too many packets are only partly read.
     UnfinishedPackets,
+    /// Too many logins wait for their check.
     LoginsBusy,
+    /// A login service or key server is down.
     LoginServerDown,
 }
 
@@ -46,7 +52,9 @@ impl Obstacle {
 /// Why this node has no room for any new client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NoRoom {
+    /// Memory is above its mark.
     Memory,
+    /// The node has its maximum of connections.
     Connections,
 }
 
@@ -75,6 +83,7 @@ impl KeptOut {
         room
     }
 
+    /// How many clients each obstacle has kept out.
     pub fn counts(&self) -> impl Iterator<Item = (Obstacle, u64)> {
         Obstacle::ALL
             .into_iter()

@@ -6,6 +6,10 @@
 //!                   └── mailbox (one for each connection) ◄── replica_sink ◄─┘
 //!   qos0: QoS 0 goes beside the log, from node to node, into the same mailboxes
 //! ```
+//! The way of a PUBLISH: a transport of `quartet-edge` reads the bytes, `connection_task` decodes and proposes them, the replica commits
+//! and applies them. `replica_sink` puts the effects into the `mailbox` of each subscriber, whose `connection_task` writes them.
+//!
+//! A link is a client without a socket (`links`).
 
 pub mod accept;
 pub mod client_events;

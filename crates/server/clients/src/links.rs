@@ -33,6 +33,7 @@ pub struct RunningLinks {
 }
 
 impl RunningLinks {
+    /// The links of a node that runs none yet.
     pub fn new(config: &NodeConfig) -> Self {
         let secrets = Arc::new(NodeSecrets { directory: config.link_secrets.clone() });
         Self {
@@ -101,6 +102,7 @@ pub fn stream_name(cluster_id: Option<u128>, view: &LinkView) -> String {
     format!("quartet-{:016x}-{}-{}", cluster_id.unwrap_or(0) >> 64, view.name.as_str(), view.link.added_at.0)
 }
 
+/// What a link's target or source has lost.
 pub fn losses(replica: &Replica, link: &LinkView) -> Losses {
     replica.read(|broker| {
         Losses::read(|key| broker.receivers().notes().get(link.slot, key).cloned().unwrap_or_default())

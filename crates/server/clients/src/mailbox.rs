@@ -89,12 +89,19 @@ pub struct Mailbox {
 
 /// A connection, for operators.
 pub struct ConnectionView<'a> {
+    /// The client's id.
     pub client_id: &'a str,
+    /// The client's network address.
     pub address: SocketAddr,
+    /// The time of its CONNACK.
     pub since: Instant,
+    /// Whether the log lacks its address, as before cluster version 4.
     pub lacks_login: bool,
+    /// Whether its socket takes no more bytes.
     pub blocked: bool,
+    /// The packets that wait in its mailbox.
     pub unsent_packets: usize,
+    /// The QoS 0 messages that did not fit there.
     pub dropped: u64,
 }
 

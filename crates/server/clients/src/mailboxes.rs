@@ -23,7 +23,9 @@ const ORPHANED: usize = 4096;
 /// A session that was given to a connection which no longer exists.
 #[derive(Clone, Copy, Debug)]
 pub struct OrphanedSession {
+    /// The serial of that connection.
     pub serial: u64,
+    /// The session.
     pub session: SessionSlot,
 }
 
@@ -91,18 +93,22 @@ impl Mailboxes {
         }
     }
 
+    /// The mailboxes of all connections.
     pub fn all(&self) -> Vec<Arc<Mailbox>> {
         self.by_serial.read().values().cloned().collect()
     }
 
+    /// The mailbox of one connection.
     pub fn get(&self, serial: u64) -> Option<Arc<Mailbox>> {
         self.by_serial.read().get(&serial).cloned()
     }
 
+    /// The serials of all connections.
     pub fn serials(&self) -> Vec<u64> {
         self.by_serial.read().iter().map(|(serial, _)| *serial).collect()
     }
 
+    /// Stops the connections with these serials.
     pub fn stop(&self, serials: &[u64], stop: StopReason) {
         self.send(serials.iter().map(|serial| (*serial, MailboxItem::Stop(stop))));
     }

@@ -24,6 +24,7 @@ use crate::mailboxes::Mailboxes;
 use quartet_edge::limits::memory::MemoryMark;
 use quartet_metrics::{MessageDropped, Metrics};
 
+/// Sends QoS 0 messages to the connections of this node, and to other nodes.
 #[derive(Debug)]
 pub struct Qos0Router {
     mailboxes: Arc<Mailboxes>,
@@ -65,6 +66,7 @@ impl Receivers {
 }
 
 impl Qos0Router {
+    /// A router that delivers nothing until [`start`](Self::start).
     pub fn new(mailboxes: Arc<Mailboxes>, memory: Arc<MemoryMark>, metrics: Arc<Metrics>) -> Self {
         mailboxes.bound(memory.backlog());
         Self { mailboxes, memory, metrics, running: OnceLock::new() }

@@ -21,6 +21,7 @@ pub struct ReplicaSink {
 }
 
 impl ReplicaSink {
+    /// A sink that fills these mailboxes.
     pub fn new(mailboxes: Arc<Mailboxes>, qos0: Arc<Qos0Router>) -> Self {
         Self { mailboxes, qos0 }
     }

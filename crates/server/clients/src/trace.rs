@@ -22,10 +22,12 @@ const WAITING: usize = 1024;
 /// Traces at once on one node: each formats the packets of its client.
 const MOST: usize = 16;
 
+/// One line of a trace.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TraceEvent {
     /// The time of the event, in milliseconds since 1970 by this node's clock.
     pub at: u64,
+    /// What has happened.
     pub text: String,
     /// Lines left out before this one.
     pub left_out: u64,
@@ -97,6 +99,7 @@ impl Traces {
 }
 
 impl Trace {
+    /// Waits for the next line.
     pub async fn next(&mut self) -> Option<TraceEvent> {
         self.lines.recv().await
     }

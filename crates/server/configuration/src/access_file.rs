@@ -69,6 +69,7 @@ pub struct AccessFile {
 }
 
 impl AccessFile {
+    /// Follows the ACL file at `path`.
     pub fn new(path: PathBuf, replica: Replica, text: Arc<ArcSwapOption<String>>) -> Self {
         Self { path, replica, text, seen: FileStamps::default(), done: None }
     }

@@ -22,6 +22,7 @@ use quartet_edge::tls;
 pub struct NodeConfig {
     /// At least one, unless the node is a witness.
     pub listeners: Vec<Listener>,
+    /// How clients prove who they are.
     pub authentication: authentication::Config,
     /// Whether ports may be open to other machines without protection.
     pub insecure: bool,
@@ -29,6 +30,7 @@ pub struct NodeConfig {
     pub server_reference: Option<String>,
     /// The address for peers and operators (gRPC).
     pub cluster: SocketAddr,
+    /// The HTTP port, if there is one.
     pub http: Option<HttpConfig>,
     /// How long a node that stops still serves clients, until balancers have noticed the stop.
     pub drain_wait: Duration,
@@ -38,6 +40,7 @@ pub struct NodeConfig {
     pub connection: Arc<quartet_connection::Config>,
     /// Limits of all client connections of this node together.
     pub limits: Limits,
+    /// The node's name.
     pub name: String,
     /// The interval of reports for `$SYS`; zero: none.
     pub system: Duration,
@@ -52,9 +55,11 @@ pub struct NodeConfig {
 /// The settings of the HTTP port.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HttpConfig {
+    /// The address to listen on.
     pub address: SocketAddr,
     /// A second address, for the node's own machine.
     pub on_loopback: Option<SocketAddr>,
+    /// The files for HTTPS.
     pub tls: Option<tls::Config>,
     /// `None`: there is no API.
     pub api: ApiConfig,

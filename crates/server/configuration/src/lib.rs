@@ -8,7 +8,7 @@
 //! descriptions (`reference.rs`). Rules about several sections are in `check.rs`. All faults are reported at once, one a line: where it was
 //! written, the key, what is wrong, what to write instead. The running node gets plain numbers (`for_node.rs`).
 //!
-//! A reload reads the file, the environment and the node's flags again (`operation/reload.rs`). One fault, and nothing changes: half a
+//! A reload reads the file, the environment and the node's flags again (`operators/reload.rs`). One fault, and nothing changes: half a
 //! configuration would be worse than the old one.
 
 pub(crate) mod access;

@@ -7,23 +7,31 @@ use super::reader::ConfigReader;
 /// Settings of the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
+    /// The least important lines that are written.
     pub level: Level,
+    /// How lines are written.
     pub format: Format,
 }
 
 /// The importance of a line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Level {
+    /// Only errors.
     Error,
+    /// Also warnings.
     Warn,
+    /// Also ordinary events.
     Info,
+    /// Also details for finding a fault.
     Debug,
+    /// Everything.
     Trace,
 }
 
 /// The form of a line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
+    /// Lines for people.
     Text,
     /// One JSON object a line.
     Json,

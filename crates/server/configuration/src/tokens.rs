@@ -36,20 +36,25 @@ pub struct Tokens {
 /// One line of the file.
 #[derive(Clone)]
 pub struct TokenLine {
+    /// Who uses the token.
     pub operator: Operator,
+    /// The secret.
     pub token: String,
 }
 
 /// The holder of a token, of the file or of the cluster.
 #[derive(Clone)]
 pub struct Operator {
+    /// The operator's name.
     pub name: String,
+    /// What the operator may do.
     pub role: TokenRole,
     /// See [`ApiToken::groups`](quartet_broker::ApiToken::groups).
     pub groups: Vec<Box<str>>,
 }
 
 impl Tokens {
+    /// Follows the file of tokens at `path`.
     pub fn new(path: PathBuf) -> Self {
         Self { path, last: Mutex::default() }
     }

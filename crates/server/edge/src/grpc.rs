@@ -121,6 +121,7 @@ impl GrpcPort {
 }
 
 impl GrpcServer {
+    /// Stops the server.
     pub async fn close(self) {
         let Self { close, mut task } = self;
         close.send(()).ok();

@@ -19,6 +19,7 @@ use quartet_metrics::ProtocolLabel;
 pub struct Listener {
     /// The address. An IPv6 address accepts no IPv4 connections; use a listener for each.
     pub address: SocketAddr,
+    /// Plain MQTT, or MQTT in WebSockets.
     pub protocol: Protocol,
     /// Whether anonymous clients are accepted.
     pub anonymous: bool,
@@ -72,6 +73,7 @@ impl Listener {
 
 /// A listener that accepts connections.
 pub struct OpenListener {
+    /// The listener's configuration.
     pub listener: Listener,
     /// The listener's TLS identity, which is reloaded when its files change.
     pub identity: Option<Arc<TlsIdentity>>,
@@ -86,6 +88,7 @@ pub struct ClientPeer {
     pub certificate: Option<Utf8String>,
 }
 
+/// What the clients of a listener speak.
 #[derive(Clone, Debug)]
 pub enum Protocol {
     /// MQTT over the plain stream.

@@ -25,8 +25,10 @@ pub use stream::{Stream, shut_and_read_out};
 pub use tls::{HandshakeError, TlsSocket};
 pub use websocket::WebSocket;
 
+/// The result of one read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReadOutcome {
+    /// No bytes have arrived.
     Nothing,
     /// The number of bytes read from the network; 0 if they were read earlier. The MQTT data in them, possibly none, is in the buffer.
     Bytes(usize),
@@ -39,6 +41,7 @@ pub trait Transport: Send {
     /// Waits until a read may succeed or report the close.
     fn readable(&self) -> impl Future<Output = ()> + Send;
 
+    /// Waits until a write may succeed.
     fn writable(&self) -> impl Future<Output = ()> + Send;
 
     /// Reads once, and appends at most `most` bytes of MQTT to `into`.

@@ -48,6 +48,7 @@ impl Piece {
     }
 }
 
+/// The result of writing the buffer to a socket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WriteOutcome {
     /// This many bytes were written, and the buffer is empty.
@@ -57,6 +58,7 @@ pub enum WriteOutcome {
 }
 
 impl WriteBuffer {
+    /// Adds bytes at the end.
     pub fn push(&mut self, bytes: Bytes) {
         if self.is_closed {
             return;
@@ -83,6 +85,7 @@ impl WriteBuffer {
         self.bytes >= BACKED_UP
     }
 
+    /// Drops all bytes.
     pub fn clear(&mut self) {
         self.pieces.clear();
         self.bytes = 0;
@@ -93,6 +96,7 @@ impl WriteBuffer {
         *self = Self { is_closed: true, ..Self::default() };
     }
 
+    /// Whether [`close`](Self::close) was called.
     pub fn is_closed(&self) -> bool {
         self.is_closed
     }

@@ -43,20 +43,28 @@ struct OfAnswer {
 pub enum DecidedBy {
     /// The listener: the client sent no credentials, or there is nothing to check them with.
     Nobody,
+    /// The client's certificate.
     Certificate,
     /// The users of the cluster.
     Users,
+    /// The password file.
     PasswordFile,
+    /// A JWT.
     Jwt,
+    /// The login service.
     Http,
+    /// A SCRAM exchange.
     Scram,
     /// No check knew the client.
     Unknown,
 }
 
+/// The result of a login.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Outcome {
+    /// The client may connect.
     Accepted,
+    /// The credentials are wrong.
     Refused,
     /// No check was possible: too many at once, or too many wrong credentials before.
     NotNow,
@@ -75,6 +83,7 @@ impl EncodeLabelValue for Outcome {
 }
 
 impl Outcome {
+    /// The outcome of a check's answer.
     pub fn of(answer: &Result<ClientIdentity, ReasonCode>) -> Self {
         match answer {
             Ok(_) => Self::Accepted,
@@ -82,6 +91,7 @@ impl Outcome {
         }
     }
 
+    /// The outcome of a refusal with this code.
     pub fn of_refusal(reason: ReasonCode) -> Self {
         use ReasonCode::{
             ConnectionRateExceeded, ImplementationSpecificError, ServerBusy, ServerUnavailable,
@@ -96,6 +106,7 @@ impl Outcome {
 }
 
 impl AuthenticationMetrics {
+    /// Counts a login.
     pub fn answered(&self, by: DecidedBy, outcome: Outcome) {
         self.answers.get_or_create(&OfAnswer { by, outcome }).inc();
     }

@@ -29,6 +29,7 @@ pub enum ClusterRefusal {
     Broken,
 }
 
+/// The counters of the port for peers and operators.
 #[derive(Debug, Default)]
 pub struct ClusterPortMetrics {
     /// Connections that are not authenticated yet.
@@ -48,6 +49,7 @@ impl EncodeLabelValue for ClusterRefusal {
 }
 
 impl ClusterPortMetrics {
+    /// Counts a refusal.
     pub fn refused(&self, why: ClusterRefusal) {
         self.refused.get_or_create(&OfRefused { reason: why }).inc();
     }

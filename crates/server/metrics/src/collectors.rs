@@ -28,6 +28,7 @@ struct Series<'a, T> {
 type Labels = [(&'static str, String); 1];
 
 impl CollectorReport {
+    /// Reads the numbers from the state.
     pub fn of(broker: &Broker) -> Self {
         let named = |kind| broker.receivers().collector_names(kind);
         Self {

@@ -10,6 +10,7 @@ use prometheus_client::registry::Registry;
 
 use super::label::{self, Always};
 
+/// The counters of listeners, TLS and PROXY headers.
 #[derive(Debug, Default)]
 pub struct EdgeMetrics {
     /// When certificates expire, in seconds since 1970.
@@ -45,6 +46,7 @@ struct OfHandshake {
     kind: TlsHandshakeKind,
 }
 
+/// How a TLS handshake succeeded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum TlsHandshakeKind {
     /// With a signature.
@@ -53,6 +55,7 @@ pub enum TlsHandshakeKind {
     Resumed,
 }
 
+/// Why a TLS handshake failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum TlsHandshakeFailure {
     /// The client has closed.
@@ -127,14 +130,17 @@ impl EdgeMetrics {
         self.certificates_refused.get_or_create(&OfSetting { setting: setting.to_owned() }).get()
     }
 
+    /// Counts a TLS handshake that succeeded.
     pub fn secured(&self, kind: TlsHandshakeKind) {
         self.handshakes.get_or_create(&OfHandshake { kind }).inc();
     }
 
+    /// Counts a TLS handshake that failed.
     pub fn handshake_failed(&self, reason: TlsHandshakeFailure) {
         self.handshakes_failed.get_or_create(&OfTlsHandshakeFailure { reason }).inc();
     }
 
+    /// Counts a refused PROXY header.
     pub fn proxy_refused(&self, reason: ProxyRefused) {
         self.proxies_refused.get_or_create(&OfProxyRefused { reason }).inc();
     }

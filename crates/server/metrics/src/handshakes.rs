@@ -39,6 +39,7 @@ impl HandshakeStep {
 pub struct HandshakeTimes([DurationHistogram; HandshakeStep::ALL.len()]);
 
 impl HandshakeTimes {
+    /// Notes how long a step took.
     pub fn add(&self, step: HandshakeStep, took: Duration) {
         for (times, (of, _)) in self.0.iter().zip(HandshakeStep::ALL) {
             if of == step {
@@ -47,6 +48,7 @@ impl HandshakeTimes {
         }
     }
 
+    /// How often a step was measured.
     pub fn count(&self, step: HandshakeStep) -> u64 {
         let of = self.0.iter().zip(HandshakeStep::ALL).find(|(_, (of, _))| *of == step);
         of.map_or(0, |(times, _)| times.read().counts.iter().sum())

@@ -53,7 +53,9 @@ pub struct Metrics {
     pub half_open: CountGauge,
     /// The anonymous memory of this process, and the mark above which no clients are accepted; in bytes.
     pub memory_used: CountGauge,
+    /// The memory mark in bytes.
     pub memory_mark: CountGauge,
+    /// Client sockets that were accepted.
     pub accepted: Counter,
     /// Failed accepts, for example without file descriptors.
     pub accept_failures: Counter,
@@ -65,7 +67,9 @@ pub struct Metrics {
     pub mailbox_overflows: Counter,
     /// Orphaned sessions that could not be disconnected at once.
     pub orphaned_sessions_dropped: Counter,
+    /// Bytes read from clients.
     pub bytes_read: Counter,
+    /// Bytes written to clients.
     pub bytes_written: Counter,
     /// Reads that waited for a permit of the proposal window.
     pub room_waits: Counter,
@@ -75,6 +79,7 @@ pub struct Metrics {
     limits_reached: Family<OfLimit, Counter>,
     /// Free disk space, and the reserve; 0 if the disk is not watched.
     pub disk_room: CountGauge,
+    /// The disk reserve in bytes.
     pub disk_reserve: CountGauge,
     /// Connections with a refused subscription under `$SYS`.
     pub system_denied: Counter,
@@ -103,7 +108,9 @@ struct OfAction {
 pub enum DeniedAction {
     /// To use a session of another user, or a will.
     Connect,
+    /// A message of the client.
     Publish,
+    /// A filter of a SUBSCRIBE.
     Subscribe,
     /// To receive a message: at QoS 0, or published under an earlier list.
     Receive,
@@ -119,6 +126,7 @@ struct OfProtocol {
     protocol: ProtocolLabel,
 }
 
+/// The protocol of a listener, as a label.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ProtocolLabel {
     /// MQTT over the plain stream.
@@ -164,6 +172,7 @@ enum EndReason {
     LoginNotChecked,
 }
 
+/// Why this node dropped a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum MessageDropped {
     /// QoS 0: the subscriber's mailbox was full.
@@ -182,6 +191,7 @@ pub enum MessageDropped {
     PropertiesTooLarge,
     /// With a character in its topic or a property for which many subscribers close their connection.
     DisallowedCharacter,
+    /// A recovery could not read the message.
     Damaged,
     /// Larger than the subscriber's maximum packet size.
     TooLargeForClient,
@@ -268,6 +278,7 @@ impl From<DisconnectReason> for EndReason {
 }
 
 impl Metrics {
+    /// Counts a new socket.
     pub fn opened(&self, protocol: ProtocolLabel) {
         self.accepted.inc();
         self.connections.get_or_create(&OfProtocol { protocol }).inc();
@@ -282,10 +293,12 @@ impl Metrics {
         }
     }
 
+    /// Counts that the limit with this name was reached.
     pub fn limit_reached(&self, limit: &'static str) {
         self.limits_reached.get_or_create(&OfLimit { limit }).inc();
     }
 
+    /// Counts a dropped message.
     pub fn dropped(&self, reason: MessageDropped) {
         if reason == MessageDropped::PropertiesTooLarge {
             self.limit_reached("maximum_properties_size");
@@ -293,12 +306,14 @@ impl Metrics {
         self.messages_dropped.get_or_create(&OfDrop { reason }).inc();
     }
 
+    /// Counts denials by the ACL.
     pub fn denied(&self, action: DeniedAction, count: u64) {
         if count > 0 {
             self.access_denied.get_or_create(&OfAction { action }).inc_by(count);
         }
     }
 
+    /// The number of open client connections.
     pub fn connections(&self) -> u64 {
         let of = |protocol| self.connections.get_or_create(&OfProtocol { protocol }).get();
         of(ProtocolLabel::Mqtt) + of(ProtocolLabel::WebSocket)

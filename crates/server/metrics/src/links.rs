@@ -15,11 +15,13 @@ use super::label::Always;
 
 /// What a node knows about a link.
 pub struct LinkReport {
+    /// The link in the replicated state.
     pub view: LinkView,
     /// The age of the oldest waiting message.
     pub oldest: Option<Duration>,
     /// Present if this node runs it.
     pub progress: Option<ProgressReport>,
+    /// What its target or source has lost.
     pub losses: Losses,
 }
 

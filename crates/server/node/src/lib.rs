@@ -6,6 +6,17 @@
 //!           server reference) ─► boot ended ─► gRPC closed
 //! ```
 //! Ports are bound first: a port that is in use is reported before the disk is touched. A node that stops stays a member of the cluster.
+//!
+//! Its parts are crates, and each uses only those below it:
+//!
+//! ```text
+//!   operators       admin service, HTTP, probes, reload, log lines, the console
+//!   clients         a task for each connection and each link, mailboxes, QoS 0
+//!   configuration   quartet.toml, the environment and flags, checked
+//!   authentication  finds out who a client is
+//!   edge            listeners, TLS, transports, limits, the cluster port
+//!   metrics         the counters of all of them
+//! ```
 
 mod shutdown;
 mod systemd;

@@ -22,6 +22,7 @@ use quartet_metrics::collectors::CollectorReport;
 pub struct Handle {
     /// The Raft member.
     pub replica: Replica,
+    /// The node's counters.
     pub metrics: Arc<Metrics>,
     /// The start of this process.
     pub started: Instant,
@@ -31,9 +32,13 @@ pub struct Handle {
     pub certificates: Arc<Certificates>,
     /// The phase of the process. A stop is requested here.
     pub life: Arc<Life>,
+    /// The links that run on this node.
     pub links: Arc<RunningLinks>,
+    /// How the backlog has grown.
     pub backlog: Arc<BacklogHistory>,
+    /// The recent rates of messages.
     pub rates: Arc<RateHistory>,
+    /// What is wrong on this node.
     pub alarms: Arc<Alarms>,
     /// No listener takes a client without a certificate.
     pub needs_certificates: bool,
@@ -43,7 +48,7 @@ pub struct Handle {
 
 impl Handle {
     /// All metrics of this node; see [`Metrics::text`].
-    pub(crate) fn metrics_text(&self, status: &Status) -> String {
+    pub fn metrics_text(&self, status: &Status) -> String {
         let (backlog, files) =
             (self.backlog.report(&self.replica, &status.members, RANKED), self.replica.backlog_files());
         self.metrics.text(

@@ -13,9 +13,13 @@ use quartet_metrics::{Metrics, process_memory};
 
 /// The sources of reports.
 pub struct SysReport {
+    /// This node's member of the cluster.
     pub replica: Replica,
+    /// The node's counters.
     pub metrics: std::sync::Arc<Metrics>,
+    /// The node's name.
     pub name: String,
+    /// When the process started.
     pub started: Instant,
 }
 

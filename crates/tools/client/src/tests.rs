@@ -61,7 +61,6 @@ async fn listen() -> (TcpListener, Options) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let options = Options {
         login: Login::default(),
-        grants: Default::default(),
         host: "127.0.0.1".to_owned(),
         port: listener.local_addr().expect("bound").port(),
         version: Version::V5,

@@ -5,7 +5,9 @@ use serde_json::Value;
 /// A value that a claim must have, or must list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RequiredClaim {
+    /// The claim's name. Dots select nested claims.
     pub name: String,
+    /// The value that it must equal or contain.
     pub value: String,
 }
 

@@ -38,6 +38,7 @@ const LONGEST_TOKEN: u64 = 64 << 10;
 /// Where the keys are.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
+    /// The address of the key set, or of an OpenID configuration.
     pub url: Url,
     /// The CA of the server's certificate; `None`: those of the machine.
     pub authority: Option<PathBuf>,

@@ -22,6 +22,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// A node that has given a link up lets others go first for this long: more than one runner tries, so that a third node gets its turn.
 const FAILED_FOR: Duration = Duration::from_secs(100);
 
+/// Starts and stops the links that this node should run.
 pub struct Supervisor {
     context: Arc<ClientContext>,
     running: Arc<RunningLinks>,
@@ -41,10 +42,12 @@ struct Supervised {
 }
 
 impl Supervisor {
+    /// A supervisor that has started no link yet.
     pub fn new(context: Arc<ClientContext>, running: Arc<RunningLinks>, config: &NodeConfig) -> Self {
         Self { context, running, silence: config.replica.timing.election_max, runtime: None }
     }
 
+    /// Follows the cluster's links until the future is dropped.
     pub fn run(self) -> futures::future::BoxFuture<'static, ()> {
         // The box makes this crate compile the links' tasks. The caller's crate is not optimised in the quick build.
         Box::pin(self.supervise())

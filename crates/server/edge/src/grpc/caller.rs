@@ -19,7 +19,9 @@ use crate::tls::holder::HolderNames;
 /// A connection to the cluster's port, in the extensions of each of its requests.
 #[derive(Clone, Debug)]
 pub struct Connection {
+    /// Who calls.
     pub caller: Caller,
+    /// The caller's network address.
     pub from: SocketAddr,
 }
 

@@ -39,6 +39,7 @@ pub enum ClientTls {
     Once(Arc<ClientConfig>),
 }
 
+/// Opens TLS connections to the cluster port of a node.
 #[derive(Clone)]
 pub struct Connector {
     shown: ClientTls,
@@ -150,6 +151,7 @@ pub struct TlsDial {
 }
 
 impl TlsDial {
+    /// Dials with this node's certificate.
     pub fn new(identity: Arc<TlsIdentity>) -> Self {
         Self { identity, log: Arc::default() }
     }

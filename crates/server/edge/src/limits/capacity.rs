@@ -22,8 +22,11 @@ pub struct Capacity {
 /// The parts of the capacity that the configuration sets.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct WrittenCapacity {
+    /// The most connections.
     pub connections: Option<u32>,
+    /// The most CONNECTs a second.
     pub connects_per_second: Option<u32>,
+    /// The most CONNECTs at once.
     pub connect_burst: Option<u32>,
 }
 

@@ -57,6 +57,7 @@ pub struct AddressSlot {
 }
 
 impl ConnectLimiter {
+    /// A limiter that has seen no CONNECT yet.
     pub fn new(limits: ConnectLimits, capacity: Capacity) -> Self {
         let rate = |(per_second, burst)| RateLimit::new(per_second, burst);
         Self {

@@ -14,6 +14,7 @@ pub const MOST: usize = 65_536;
 /// Pause between two searches for keys to forget: each search reads the whole table.
 const SWEEP: Duration = Duration::from_secs(1);
 
+/// A bounded table whose keys are hashes.
 #[derive(Debug)]
 pub struct KeyedTable<V> {
     hasher: RandomState,
@@ -35,6 +36,7 @@ impl<V> Default for KeyedTable<V> {
 }
 
 impl<V> KeyedTable<V> {
+    /// The hash under which a key is stored.
     pub fn key(&self, key: impl Hash) -> u64 {
         self.hasher.hash_one(key)
     }
@@ -46,6 +48,7 @@ impl<V> KeyedTable<V> {
 }
 
 impl<V> KeyedEntries<V> {
+    /// The value under this hash.
     pub fn get(&self, key: u64) -> Option<&V> {
         self.by_key.get(&key)
     }
@@ -70,6 +73,7 @@ impl<V> KeyedEntries<V> {
         Some(self.by_key.entry(key).or_insert(fresh))
     }
 
+    /// Removes the value under this hash.
     pub fn forget(&mut self, key: u64) {
         self.by_key.remove(&key);
     }

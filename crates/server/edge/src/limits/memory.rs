@@ -144,6 +144,7 @@ impl MemoryMark {
         Level::from_u8(self.level.load(Ordering::Relaxed))
     }
 
+    /// Whether memory is so short that new clients have to wait.
     pub fn refuses_connects(&self) -> bool {
         self.level() >= Level::RefusesConnects
     }

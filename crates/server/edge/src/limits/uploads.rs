@@ -32,6 +32,7 @@ const FAST: u64 = 64 << 10;
 /// Pause between two evictions.
 const EVERY: Duration = Duration::from_secs(1);
 
+/// The memory for large packets that are being read.
 #[derive(Debug)]
 pub struct Uploads {
     /// In units.

@@ -34,10 +34,13 @@ pub enum ProxyHeaderError {
     /// The socket closed or failed before the header was complete.
     #[error("{0}")]
     Socket(#[from] io::Error),
+    /// The first bytes are no header.
     #[error("no PROXY header; configure the balancer to send one")]
     Missing,
+    /// The header is longer than allowed.
     #[error("a PROXY header longer than {} bytes, or a line longer than {}", LARGEST, LONGEST_LINE)]
     TooLong,
+    /// The header cannot be parsed.
     #[error("a malformed PROXY header")]
     Malformed,
 }

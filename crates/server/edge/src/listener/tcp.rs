@@ -62,6 +62,7 @@ pub struct TcpAcceptor {
     socket: TcpListener,
     /// A handle to `socket` that bypasses the runtime, because the runtime may learn of new clients late.
     direct: std::net::TcpListener,
+    /// Each client that is accepted from now on has connected after this entry.
     pub backlog_empty_at: LogIndex,
     /// Clients accepted since the last yield.
     accepted: usize,
@@ -87,6 +88,7 @@ impl TcpAcceptor {
         keepalive::set(&self.socket, after);
     }
 
+    /// Waits for the next client.
     pub async fn accept(&mut self, replica: &Replica) -> io::Result<(TcpStream, SocketAddr)> {
         loop {
             if self.accepted >= TURN {

@@ -34,10 +34,12 @@ pub struct Renewal {
     pub setting: String,
     /// The old file in words, usually its validity.
     pub from: String,
+    /// The certificate that is in use now.
     pub to: String,
 }
 
 impl Certificates {
+    /// An empty set of certificates.
     pub fn new(metrics: Arc<Metrics>) -> Self {
         Self { all: Mutex::default(), ends: Mutex::default(), metrics }
     }

@@ -13,6 +13,7 @@ use x509_parser::parse_x509_certificate;
 /// The name of a certificate that identifies the client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClientNameKind {
+    /// The common name of the subject.
     Common,
     /// A host name among the subject alternative names.
     Dns,

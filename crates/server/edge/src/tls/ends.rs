@@ -15,6 +15,7 @@ pub const OPERATOR_FILE: &str = "admin.pem";
 pub struct CertificateEnd {
     /// The certificate's file.
     pub file: String,
+    /// When it begins and ends.
     pub validity: Validity,
     /// Handshakes of this node are about to fail.
     pub is_urgent: bool,

@@ -28,6 +28,7 @@ pub struct HandshakeClues<'a> {
 const CONNECT: u8 = 0x10;
 
 impl TlsIdentity {
+    /// Logs why a handshake failed, and what to do.
     pub fn log_refusal(&self, client: SocketAddr, error: &Error, clues: HandshakeClues<'_>) {
         let shown = clues.refused.and_then(|certificate| parse_x509_certificate(certificate).ok());
         let shown = shown.as_ref().map(|(_, certificate)| certificate);

@@ -32,6 +32,7 @@ impl SerialId {
         Self(std::array::from_fn(|place| hash.as_ref()[place]))
     }
 
+    /// `None` if the certificate cannot be parsed.
     pub fn of(certificate: &CertificateDer<'_>) -> Option<Self> {
         let (_, parsed) = X509Certificate::from_der(certificate).ok()?;
         Some(Self::new(parsed.issuer().as_raw(), parsed.raw_serial()))

@@ -12,7 +12,9 @@ use crate::tls::holder;
 pub struct CertificateWarning {
     /// The configuration key that it concerns.
     pub setting: String,
+    /// What is wrong.
     pub text: String,
+    /// What to do.
     pub remedy: String,
 }
 

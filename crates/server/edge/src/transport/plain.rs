@@ -16,6 +16,7 @@ pub struct Plain<S> {
 }
 
 impl<S> Plain<S> {
+    /// Carries MQTT over this stream.
     pub fn new(stream: S) -> Self {
         Self { stream }
     }

@@ -16,6 +16,7 @@ pub trait Stream: Send + Sync {
     /// Waits until a read may succeed.
     fn readable(&self) -> impl Future<Output = io::Result<()>> + Send;
 
+    /// Waits until a write may succeed.
     fn writable(&self) -> impl Future<Output = io::Result<()>> + Send;
 
     /// Reads, and appends at most `most` bytes to `into`.
