@@ -27,6 +27,7 @@
 //!   order in which one node reads two living clients is missed.
 
 mod act;
+mod applied;
 mod check;
 mod client;
 mod node;
@@ -40,15 +41,18 @@ pub use state::{Bounds, ModelState};
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use quartet_broker::Mutant;
 use stateright::{Model, Property};
 
+use crate::model::applied::Applier;
 use crate::planted_bug::PlantedBug;
 
 /// The model: its bounds, and perhaps a planted bug.
 #[derive(Debug)]
 pub struct HandshakeModel {
     pub(crate) bounds: Bounds,
-    pub(crate) planted: Option<quartet_broker::Mutant>,
+    pub(crate) planted: Option<Mutant>,
+    pub(crate) applier: Applier,
     /// Only violations that an application notices count.
     harms_only: bool,
     /// A violation was found. Later ones are ignored, so that the first and shortest is kept.
@@ -60,7 +64,8 @@ impl HandshakeModel {
     #[must_use]
     pub fn new(bounds: Bounds, planted: Option<PlantedBug>) -> Self {
         let planted = planted.and_then(PlantedBug::shipped);
-        Self { bounds, planted, harms_only: false, found: AtomicBool::new(false) }
+        let applier = Applier::new(planted.is_none_or(|planted| planted == Mutant::BootsReopened));
+        Self { bounds, planted, applier, harms_only: false, found: AtomicBool::new(false) }
     }
 
     /// Returns the model, with only the violations that an application notices.

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use quartet_broker::Mutant;
-use quartet_broker::invariants::{boots_and_cursors_never_go_back, check_all};
 use quartet_broker::{
-    Admission, Boot, CloseReason, ClusterCommand, CommandNumber, ConnectionCommand, Disconnect, Effect,
-    Effects, LogIndex, NodeDown, NodeUp, Origin, ServerPacket, Timestamp,
+    Boot, CloseReason, ClusterCommand, CommandNumber, ConnectionCommand, Disconnect, Effect, NodeDown,
+    NodeUp, Origin, ServerPacket,
 };
 use quartet_packet::QoS;
 
 use crate::model::HandshakeModel;
+use crate::model::applied::AppliedCommand;
 use crate::model::node::{ClientEnd, ConnectionStage, ModelConnection, ModelPacket, client};
 use crate::model::state::{EntryCommand, ModelEntry, ModelState, PUBLISHER, text};
 
@@ -268,8 +268,6 @@ impl ModelState {
 
     fn append_proposed(&mut self, at: usize, model: &HandshakeModel) -> Option<()> {
         let proposed = self.proposed.get(at)?.clone();
-        let mut after = (**self.tip()).clone();
-        after.begin_entry(LogIndex(after.index().0 + 1), Timestamp(0));
         let due = self.is_due(at);
         if let ConnectionCommand::Disconnect(Disconnect { connection, session_expiry: Some(_), .. }) =
             &*proposed.command
@@ -280,18 +278,13 @@ impl ModelState {
             self.overtaken |=
                 next != *connection && self.tip().inspect().owner_of(&text(PUBLISHER)) == Some(next);
         }
-        match after.admit(proposed.origin, CommandNumber(proposed.number)) {
-            Admission::Next => {}
-            Admission::Repeated | Admission::Gap | Admission::NotAlive => return None,
-        }
+        let (origin, number, command) = (proposed.origin, proposed.number, proposed.command);
+        let item = EntryCommand::Numbered { origin, number, command };
+        let applied = model.applier.apply(self.tip(), &item)?;
         if !due {
             self.left.repeats = self.left.repeats.checked_sub(1)?;
         }
-        let mut effects = Effects::all();
-        after.apply((*proposed.command).clone(), &mut effects);
-        after.end_entry(&mut effects);
-        let (origin, number, command) = (proposed.origin, proposed.number, proposed.command);
-        self.push(EntryCommand::Numbered { origin, number, command }, after, effects, model);
+        self.push(item, applied, model);
         Some(())
     }
 
@@ -302,57 +295,38 @@ impl ModelState {
             }
             _ => return None,
         };
-        let mut after = (**self.tip()).clone();
-        let before = after.highest_boot(node);
-        let mut effects = Effects::all();
-        after.begin_entry(LogIndex(after.index().0 + 1), Timestamp(0));
-        after.apply(command.clone(), &mut effects);
-        after.end_entry(&mut effects);
-        if after.highest_boot(node) == before && effects.is_empty() {
+        let (before, item) = (self.tip().highest_boot(node), EntryCommand::Plain(command.clone()));
+        let applied = model.applier.apply(self.tip(), &item)?;
+        if applied.after.highest_boot(node) == before && applied.effects.is_empty() {
             return None;
         }
         if matches!((&command, before), (ClusterCommand::NodeUp(up), Some((boot, _))) if up.origin.boot <= boot)
         {
             self.left.repeats = self.left.repeats.checked_sub(1)?;
         }
-        self.push(EntryCommand::Plain(command), after, effects, model);
+        self.push(item, applied, model);
         Some(())
     }
 
-    fn push(
-        &mut self,
-        item: EntryCommand,
-        after: quartet_broker::Broker,
-        effects: Effects,
-        model: &HandshakeModel,
-    ) {
-        for effect in &effects {
+    fn push(&mut self, item: EntryCommand, applied: AppliedCommand, model: &HandshakeModel) {
+        let AppliedCommand { after, effects, is_sound } = applied;
+        for effect in effects.iter() {
             if let Effect::Store { message, .. } = effect {
                 self.stored.extend(message.payload.first().copied());
             }
         }
-        if model.planted.is_none_or(|planted| planted == Mutant::BootsReopened) {
-            let kept =
-                boots_and_cursors_never_go_back::check(self.tip(), &after).and_then(|()| check_all(&after));
-            self.sound &= kept.is_ok();
-        }
-        self.entries.push(ModelEntry {
-            item,
-            after: Arc::new(after),
-            effects: effects.into_iter().collect(),
-        });
+        self.sound &= is_sound;
+        self.entries.push(ModelEntry { item, after, effects });
         if model.planted.is_none() {
             // Cursor and boots say that these can never change anything.
-            let mut tip = (**self.tip()).clone();
+            let tip = Arc::clone(self.tip());
             self.proposed.retain(|proposed| {
                 match tip.cursor(proposed.origin) {
                     // The NodeUp of its boot is still to come.
                     None => tip
                         .highest_boot(proposed.origin.node)
                         .is_none_or(|(boot, _)| boot < proposed.origin.boot),
-                    Some(_) => {
-                        tip.admit(proposed.origin, CommandNumber(proposed.number)) != Admission::Repeated
-                    }
+                    Some(cursor) => cursor.0 < proposed.number,
                 }
             });
         }

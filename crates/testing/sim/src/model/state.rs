@@ -4,14 +4,15 @@ use std::sync::Arc;
 
 use quartet_broker::Mutant;
 use quartet_broker::{
-    Acknowledge, Boot, Broker, ClusterCommand, CommandNumber, Connect, ConnectionCommand, ConnectionId,
-    Disconnect, Effect, Effects, FilterRequest, LogIndex, NodeId, NodeUp, Origin, Principal, QueueItem,
-    SessionSlot, Settings, Subscribe, Timestamp,
+    Acknowledge, Boot, ClusterCommand, CommandNumber, Connect, ConnectionCommand, ConnectionId, Disconnect,
+    Effect, Effects, FilterRequest, LogIndex, NodeId, NodeUp, Origin, Principal, QueueItem, SessionSlot,
+    Settings, Subscribe, Timestamp,
 };
 use quartet_packet::{PacketId, QoS, SubscriptionOptions, TopicFilter, Utf8String, Version};
 
 use crate::log::fresh_broker;
 use crate::model::HandshakeModel;
+use crate::model::applied::FixedBroker;
 use crate::model::client::{ModelPublisher, ModelSubscriber};
 use crate::model::node::{ConnectionStage, ModelConnection, ModelNode};
 
@@ -65,7 +66,7 @@ pub(crate) enum EntryCommand {
 #[derive(Clone, Debug)]
 pub(crate) struct ModelEntry {
     pub(crate) item: EntryCommand,
-    pub(crate) after: Arc<Broker>,
+    pub(crate) after: Arc<FixedBroker>,
     pub(crate) effects: Arc<[Effect]>,
 }
 
@@ -95,7 +96,7 @@ pub(crate) struct ProposedCommand {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ModelState {
     /// The state that every node has applied.
-    pub(crate) base: Arc<Broker>,
+    pub(crate) base: Arc<FixedBroker>,
     /// The entries after that.
     pub(crate) entries: Vec<ModelEntry>,
     pub(crate) nodes: [ModelNode; 2],
@@ -165,7 +166,7 @@ impl ModelState {
             ..ModelConnection::new(1, false, LogIndex(0))
         });
         Self {
-            base: Arc::new(base),
+            base: FixedBroker::new(base),
             entries: Vec::new(),
             nodes,
             proposed: Vec::new(),
@@ -188,12 +189,12 @@ impl ModelState {
     }
 
     /// The state after the last entry.
-    pub(crate) fn tip(&self) -> &Arc<Broker> {
+    pub(crate) fn tip(&self) -> &Arc<FixedBroker> {
         self.entries.last().map_or(&self.base, |entry| &entry.after)
     }
 
     /// The state that a node has applied.
-    pub(crate) fn broker_of(&self, node: usize) -> &Arc<Broker> {
+    pub(crate) fn broker_of(&self, node: usize) -> &Arc<FixedBroker> {
         match self.nodes[node].applied.checked_sub(1) {
             Some(last) => &self.entries[last].after,
             None => &self.base,
