@@ -1,6 +1,12 @@
-//! The options of openraft on which safety depends. The simulation compiles this file too.
+//! How openraft must be used to be safe: its options, and the steps around a snapshot. The simulation compiles this file too.
 
-use openraft::{Config, SnapshotPolicy};
+use std::io;
+
+use openraft::errors::RaftError;
+use openraft::raft::{AppendEntriesRequest, SnapshotResponse};
+use openraft::storage::{RaftLogStorage, RaftStateMachine};
+use openraft::type_config::alias::{LogIdOf, SmSnapshotOf, VoteOf};
+use openraft::{Config, Raft, RaftTypeConfig, SnapshotPolicy};
 
 /// The options for this longest election time-out, in milliseconds.
 pub(crate) fn raft_rules(election_timeout_max: u64) -> Config {
@@ -17,5 +23,45 @@ pub(crate) fn raft_rules(election_timeout_max: u64) -> Config {
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
         ..Config::default()
+    }
+}
+
+/// Installs a leader's snapshot. Until it is on disk, the log keeps the entries before the snapshot's last one.
+///
+/// If the log has another entry at the snapshot's last index, openraft 0.10.2 first deletes all entries that it does not know to be
+/// committed. Committed changes of membership can be among them. After a crash at that moment the node would go by an older membership,
+/// whose majority could elect a second leader.
+///
+/// So the node first handles an empty AppendEntries that follows the snapshot, which the leader could have sent as well. That deletes the
+/// conflicting entry and those behind it, and openraft finds no conflict any more.
+pub(crate) async fn install_snapshot<C: RaftTypeConfig, M: RaftStateMachine<C>>(
+    raft: &Raft<C, M>,
+    vote: VoteOf<C>,
+    snapshot: SmSnapshotOf<C, M>,
+) -> Result<SnapshotResponse<C>, RaftError<C>> {
+    let request = AppendEntriesRequest {
+        vote: vote.clone(),
+        prev_log_id: snapshot.meta.last_log_id.clone(),
+        entries: Vec::new(),
+        leader_commit: None,
+    };
+    // A conflict is the usual answer. An outdated vote is refused again below.
+    raft.append_entries(request).await?.ok();
+    Ok(raft.install_full_snapshot(vote, snapshot).await?)
+}
+
+/// Before Raft starts: purges a log that ends before the state, but in a later term.
+///
+/// A crash between a snapshot and its purge leaves a log that ends before the state. openraft 0.10.2 notices that by comparing terms
+/// first. So it would keep the uncommitted entries of a later term, and append the next entry behind a gap.
+pub(crate) async fn purge_overtaken_log<C: RaftTypeConfig>(
+    log: &mut impl RaftLogStorage<C>,
+    applied: Option<LogIdOf<C>>,
+) -> io::Result<()> {
+    match (log.get_log_state().await?.last_log_id, applied) {
+        (Some(last), Some(applied)) if last.index < applied.index && last > applied => {
+            log.purge(applied).await
+        }
+        _ => Ok(()),
     }
 }

@@ -30,6 +30,7 @@ use crate::peers::joined_appends::joined;
 use crate::peers::proto::peer_server::{Peer, PeerServer};
 use crate::peers::snapshot_sender::snapshot_part;
 use crate::peers::{proto, qos0, vitals, wire};
+use crate::raft_rules::install_snapshot;
 use crate::tick::tick;
 
 type Answers<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
@@ -252,7 +253,7 @@ impl Peer for PeerService {
             failed(error)
         })?;
         let snapshot = CheckpointData::Received(received);
-        let answer = formed.raft.install_full_snapshot(vote, Snapshot { meta, snapshot }).await;
+        let answer = install_snapshot(&formed.raft, vote, Snapshot { meta, snapshot }).await;
         let answer = answer.map_err(|fatal| Status::unavailable(fatal.to_string()))?;
         Ok(formed.peers.peer_check.answer(proto::SnapshotResponse { vote: wire::put_vote(&answer.vote) }))
     }

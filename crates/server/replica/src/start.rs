@@ -33,7 +33,7 @@ use crate::peers::qos0::receive::QoS0Receiver;
 use crate::proposing::gates::Gates;
 use crate::proposing::handle::MemberHandle;
 use crate::proposing::inlet::Inlet;
-use crate::raft_rules::raft_rules;
+use crate::raft_rules::{purge_overtaken_log, raft_rules};
 use crate::shutdown::Shutdown;
 use crate::sink::Sink;
 use crate::state::Applier;
@@ -142,7 +142,7 @@ pub(crate) async fn run(parts: Parts, sink: Arc<dyn Sink>, formation: Arc<Format
 /// Starts Raft and the loop on a formatted disk.
 async fn start(parts: Parts, sink: Arc<dyn Sink>, mut disk: Disk) -> Result<Arc<Formed>, Error> {
     let Reach { purged, last } = disk.check_reach().await?;
-    let Disk { identity, log, checkpoints, applier: mut loaded, diverged } = disk;
+    let Disk { identity, mut log, checkpoints, applier: mut loaded, diverged } = disk;
     let (node, log_at_start, checkpoints) =
         (NodeId(identity.node_id), last.unwrap_or(0), Arc::new(checkpoints));
     fenced::check(&log)?;
@@ -154,6 +154,8 @@ async fn start(parts: Parts, sink: Arc<dyn Sink>, mut disk: Disk) -> Result<Arc<
         let rebuilt = diverged.rebuild(&log, &peers, &checkpoints, node, purged.unwrap_or(0)).await?;
         loaded = rebuilt.with_rules_of(&loaded);
     }
+    let purging = purge_overtaken_log(&mut log, loaded.last_applied);
+    purging.await.map_err(|error| Error::Raft { why: error.to_string() })?;
 
     let Parts { config, counters, shutdown, view, applier, inlet, gates } = parts;
     let member = Member::new(member_config(&config, node, LogIndex(log_at_start)), boot, &loaded.broker);

@@ -14,6 +14,7 @@ use openraft::type_config::alias::VoteOf;
 use openraft::{AsyncRuntime, EmptyNode};
 use quartet_broker::NodeId;
 
+use crate::raft::rules::install_snapshot;
 use crate::raft::runtime::VirtualRuntime;
 use crate::raft::storage::{RaftSnapshot, Storage};
 use crate::raft::{Envelope, Raft, SimulatedTypes};
@@ -115,7 +116,7 @@ impl RaftNetworkV2<SimulatedTypes> for Caller {
         let request = (vote, checkpoint.meta, checkpoint.snapshot);
         Ok(self
             .call(request, |raft, (vote, meta, snapshot)| async move {
-                raft.install_full_snapshot(vote, RaftSnapshot { meta, snapshot }).await
+                install_snapshot(&raft, vote, RaftSnapshot { meta, snapshot }).await
             })
             .await?)
     }

@@ -16,6 +16,7 @@ use crate::planted_bug::StandInBug;
 use crate::proposing::AwaitedEntry;
 use crate::raft::calls::Caller;
 use crate::raft::disk::{LogRow, Position, ServerDisk, StateImage, StateRow};
+use crate::raft::rules::purge_overtaken_log;
 use crate::raft::runtime::Executor;
 use crate::raft::storage::{Machine, ServerNews, Storage};
 use crate::raft::{Envelope, Raft};
@@ -72,6 +73,11 @@ impl RaftServer {
     pub(crate) fn start(&mut self, config: &Arc<Config>, seed: u64) -> Result<(), Finding> {
         let boot = self.machine().disk.log.written().boot;
         self.machine().disk.log.write(LogRow::Boot(Boot(boot.0 + 1))).sync(usize::MAX);
+        let applied = self.machine().disk.state.synced().position.last_log_id;
+        let purged = purge_overtaken_log(&mut self.storage, applied).now_or_never();
+        purged
+            .and_then(Result::ok)
+            .ok_or_else(|| Finding::new(RUNS, "it cannot purge its log".to_owned()))?;
         let (mut executor, (done, started), own) = (Executor::new(seed), oneshot::channel(), &self.storage);
         let calls = Caller { from: self.id, to: self.id, own: own.clone() };
         executor.spawn(
@@ -84,7 +90,7 @@ impl RaftServer {
             .and_then(Result::ok)
             .ok_or_else(|| Finding::new(RUNS, "it hangs".to_owned()))?;
         self.process = Some((raft.map_err(|fatal| Finding::new(RUNS, fatal.to_string()))?, executor));
-        self.commit = own.lock().disk.state.synced().position.last_log_id.index().unwrap_or(0);
+        self.commit = applied.index().unwrap_or(0);
         Ok(())
     }
 
