@@ -18,6 +18,9 @@ const HARMS: [&str; 9] = [
 /// The property that the core counts no errors of its own.
 pub(crate) const ACCOUNTS: &str = "the core counts no errors of its own";
 
+/// The property that a panic breaks, also that of a debug assertion.
+pub(crate) const PANICS: &str = "nothing panics";
+
 /// A broken property.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
@@ -32,6 +35,12 @@ impl Finding {
     #[must_use]
     pub fn harms(&self) -> bool {
         HARMS.contains(&self.property)
+    }
+
+    /// Whether the run has panicked, so that no checker has found this.
+    #[must_use]
+    pub fn is_panic(&self) -> bool {
+        self.property == PANICS
     }
 
     /// This property is broken.

@@ -58,5 +58,12 @@ mod withdrawals;
 
 pub use finding::Finding;
 pub use planted_bug::{PlantedBug, StandInBug};
-pub use raft::RaftTally;
+pub use raft::{EntryId, LATER_TERM_ASSERTION, RaftTally, ScriptedFollower};
 pub use run::{DEFAULT_STEPS, RunOutcome, SimulationRun};
+
+/// Whether this crate has debug assertions. A test program cannot tell by itself: unoptimised, it always has them.
+pub const HAS_DEBUG_ASSERTIONS: bool = cfg!(debug_assertions);
+
+/// Here the calls of the allocator are optimised, and in the test program they would not be.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -182,6 +182,9 @@ fn run(first: u64, seeds: u64, steps: u64, planted: Option<PlantedBug>, trace: b
             println!("to repeat it: {}", run.replay());
             return ExitCode::FAILURE;
         }
+        if outcome.is_cut_short {
+            println!("seed {seed} has ended early, at openraft's wrong assertion");
+        }
         messages += outcome.messages;
         deliveries += outcome.deliveries;
         entries += outcome.entries;

@@ -11,6 +11,7 @@
 
 mod calls;
 mod disk;
+mod follower;
 mod journal;
 mod network;
 mod options;
@@ -36,6 +37,7 @@ use crate::planted_bug::StandInBug;
 use crate::seed::Random;
 use crate::snapshot::Snapshot;
 pub(crate) use disk::{Position, StateImage};
+pub use follower::{EntryId, ScriptedFollower};
 pub(crate) use network::Envelope;
 use network::RaftNetwork;
 pub(crate) use options::{RaftMove, RaftOptions};
@@ -53,6 +55,10 @@ openraft::declare_raft_types!(
         LeaderId = openraft::vote::leader_id_std::LeaderId<u64, u64>,
         AsyncRuntime = runtime::VirtualRuntime,
 );
+
+/// A wrong debug assertion of openraft 0.10.2. It takes a snapshot that reaches beyond the log to end in no earlier term than the log.
+/// But a leader may commit entries of an earlier term than a follower's uncommitted ones. openraft then does the right thing.
+pub const LATER_TERM_ASSERTION: &str = "assertion failed: Some(upto) > self.last()";
 
 type Raft = openraft::Raft<SimulatedTypes, Storage>;
 

@@ -6,9 +6,9 @@ use quartet_broker::EventCounters;
 
 use crate::checkers;
 use crate::cluster::Cluster;
-use crate::finding::Finding;
+use crate::finding::{Finding, PANICS};
 use crate::planted_bug::PlantedBug;
-use crate::raft::RaftTally;
+use crate::raft::{LATER_TERM_ASSERTION, RaftTally};
 
 /// The parameters of a run.
 #[derive(Clone, Copy, Debug)]
@@ -42,6 +42,8 @@ pub struct RunOutcome {
     pub raft: RaftTally,
     /// The first violation, if there is one.
     pub finding: Option<Finding>,
+    /// [`LATER_TERM_ASSERTION`] has ended the run early. That is no violation.
+    pub is_cut_short: bool,
     /// The options that the seed drew, as text.
     pub options: String,
     /// The lines of the trace, if they were kept.
@@ -76,9 +78,11 @@ impl SimulationRun {
             Err(panic) => {
                 let text = panic.downcast_ref::<String>().cloned();
                 let text = text.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned()));
-                Some(Finding::new("nothing panics", text.unwrap_or_default()))
+                Some(Finding::new(PANICS, text.unwrap_or_default()))
             }
         };
+        let is_cut_short =
+            finding.as_ref().is_some_and(|it| it.is_panic() && it.detail == LATER_TERM_ASSERTION);
         RunOutcome {
             trace_hash: cluster.trace.hash(),
             entries: cluster.entries().0,
@@ -87,7 +91,8 @@ impl SimulationRun {
             counters: cluster.log.tip().statistics().counters,
             boots: cluster.nodes.iter().map(|node| node.boot.0).sum(),
             raft: cluster.raft.as_ref().map(|raft| raft.tally).unwrap_or_default(),
-            finding,
+            finding: finding.filter(|_| !is_cut_short),
+            is_cut_short,
             options: format!("{:#?}", cluster.options),
             lines: cluster.trace.into_lines(),
         }
@@ -96,12 +101,14 @@ impl SimulationRun {
     /// The command that repeats this run with its trace.
     #[must_use]
     pub fn replay(self) -> String {
-        let features = if cfg!(feature = "mutants") { " --features mutants" } else { "" };
+        // The same build: a debug assertion fails only in one that has it.
+        let program = match (cfg!(feature = "mutants"), cfg!(debug_assertions)) {
+            (true, _) => "scripts/test-simulation.sh",
+            (false, true) => "cargo run --profile edit --bin quartet-sim",
+            (false, false) => "cargo run --bin quartet-sim",
+        };
         let planted = self.planted.map_or_else(String::new, |planted| format!(" --planted {planted}"));
-        format!(
-            "cargo run --release -p quartet-sim{features} -- run --seed {} --steps {}{planted} --trace",
-            self.seed, self.steps
-        )
+        format!("{program} -- run --seed {} --steps {}{planted} --trace", self.seed, self.steps)
     }
 }
 
@@ -134,6 +141,7 @@ impl RunOutcome {
             boots: 0,
             raft: RaftTally::default(),
             finding: Some(finding),
+            is_cut_short: false,
             options: String::new(),
             lines: Vec::new(),
         }

@@ -82,6 +82,11 @@ impl<I: Image> Journal<I> {
             true => random.below(self.pending.len() + 1),
         };
         self.sync(kept);
+        self.lose_unsynced()
+    }
+
+    /// Loses all rows that wait for a sync, and returns their number.
+    pub(super) fn lose_unsynced(&mut self) -> usize {
         self.written = self.synced.clone();
         self.pending.drain(..).count()
     }

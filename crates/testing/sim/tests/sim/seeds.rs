@@ -3,16 +3,27 @@
 //! `QUARTET_SIM_SEEDS` sets the number of seeds (default 300, in the long tests 100,000) and `QUARTET_SIM_FIRST` the first (default 1).
 //! A failure prints the seed and the command that repeats it with its trace.
 
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 
-use quartet_sim::{RaftTally, SimulationRun};
+use quartet_sim::{RaftTally, RunOutcome, SimulationRun};
 
 /// Default seeds: some seconds of processor time. `make test-all` asks for 10,000.
 const SEEDS: u64 = 300;
 
 /// Seeds in the long tests: about 20 minutes of processor time.
 const MANY_SEEDS: u64 = 100_000;
+
+/// The seeds whose faults are counted.
+const COUNTED: u64 = 400;
+
+/// Runs a seed. Three tests look at the first seeds, and share one run of each.
+fn outcome_of(seed: u64) -> RunOutcome {
+    static FIRST: [OnceLock<RunOutcome>; COUNTED as usize + 1] = [const { OnceLock::new() }; _];
+    let run = || SimulationRun::new(seed).run();
+    FIRST.get(seed as usize).map_or_else(run, |kept| kept.get_or_init(run).clone())
+}
 
 fn number(name: &str, default: u64) -> u64 {
     match std::env::var(name) {
@@ -28,16 +39,21 @@ fn nothing_is_found_in_many_seeds() {
     let last = first + number("QUARTET_SIM_SEEDS", seeds);
     let next = AtomicU64::new(first);
     let messages = AtomicU64::new(0);
+    let cut_short = AtomicU64::new(0);
     let work = || {
         loop {
             let seed = next.fetch_add(1, Ordering::Relaxed);
             if seed >= last {
                 return;
             }
-            let run = SimulationRun::new(seed);
-            let outcome = run.run();
+            let outcome = outcome_of(seed);
             if let Some(finding) = outcome.finding {
-                panic!("seed {seed}: {finding}\n{}\nto repeat it: {}", outcome.options, run.replay());
+                let replay = SimulationRun::new(seed).replay();
+                panic!("seed {seed}: {finding}\n{}\nto repeat it: {replay}", outcome.options);
+            }
+            if outcome.is_cut_short {
+                eprintln!("seed {seed} has ended early, at openraft's wrong assertion");
+                cut_short.fetch_add(1, Ordering::Relaxed);
             }
             messages.fetch_add(outcome.deliveries as u64, Ordering::Relaxed);
         }
@@ -50,6 +66,11 @@ fn nothing_is_found_in_many_seeds() {
     });
     // A simulation that delivers nothing would find nothing.
     assert!(messages.load(Ordering::Relaxed) > last - first);
+    // A run that ends early misses its last checks, so such runs must stay rare.
+    assert!(
+        cut_short.load(Ordering::Relaxed) <= (last - first).div_ceil(1000),
+        "{cut_short:?} runs have ended early"
+    );
 }
 
 #[test]
@@ -60,7 +81,7 @@ fn the_same_seed_gives_the_same_trace() {
         assert_eq!(once.trace_hash, again.trace_hash, "seed {seed}");
         assert!(!again.lines.is_empty());
     }
-    let hashes = [SimulationRun::new(1).run().trace_hash, SimulationRun::new(2).run().trace_hash];
+    let hashes = [outcome_of(1).trace_hash, outcome_of(2).trace_hash];
     assert_ne!(hashes[0], hashes[1]);
 }
 
@@ -70,8 +91,9 @@ fn every_fault_comes() {
     let (mut superseded, mut fenced, mut poisoned, mut overflowed, mut expired, mut ended, mut boots) =
         (0, 0, 0, 0, 0, 0, 0);
     let mut raft = RaftTally::default();
-    for seed in 1..=400 {
-        let outcome = SimulationRun::new(seed).run();
+    // Backwards, so that this test does not wait for each seed that another one is running.
+    for seed in (1..=COUNTED).rev() {
+        let outcome = outcome_of(seed);
         raft.add(&outcome.raft);
         superseded += outcome.counters.superseded;
         fenced += outcome.counters.fenced;

@@ -1,6 +1,4 @@
 //! Every planted bug is found within a number of seeds. `MODEL.md` says how many each took.
-//!
-//! Bugs in the product's code need the feature `mutants`: `cargo test -p quartet-sim --features mutants`.
 
 use quartet_sim::{PlantedBug, SimulationRun};
 
@@ -9,7 +7,7 @@ const SEEDS: u64 = 30_000;
 
 /// The seed in `MODEL.md`. It is tried first, which saves minutes until a change makes it draw another run.
 fn known_seed(planted: PlantedBug) -> Option<u64> {
-    let (_, row) = include_str!("../MODEL.md").split_once(&format!("| {planted} | "))?;
+    let (_, row) = include_str!("../../MODEL.md").split_once(&format!("| {planted} | "))?;
     row.split(' ').next()?.parse().ok()
 }
 
@@ -18,7 +16,9 @@ fn every_planted_bug_is_found() {
     let mut missed = Vec::new();
     for planted in PlantedBug::all() {
         let mut seeds = known_seed(planted).into_iter().chain(1..=SEEDS);
-        match seeds.find(|seed| SimulationRun::new(*seed).with_bug(planted).run().finding.is_some()) {
+        // A debug assertion that fails says nothing about the checkers.
+        let finding = |seed| SimulationRun::new(seed).with_bug(planted).run().finding;
+        match seeds.find(|seed| finding(*seed).is_some_and(|finding| !finding.is_panic())) {
             Some(seed) => eprintln!("{planted} was found by seed {seed}"),
             None => missed.push(planted),
         }
