@@ -15,6 +15,7 @@ mod packets;
 mod queues;
 mod stored;
 mod stored_since_0_4;
+mod tokens;
 mod traveller;
 mod users;
 

@@ -32,7 +32,6 @@ ask_for_present_features() {
 
 # The shared RocksDB may be the prebuilt one, which releases before 0.5.0 do not know.
 link_rocksdb_as_at_present() {
-  [ ! -f "$source/crates/raft-log/build.rs" ] || return 0
   cp "$clone/crates/server/raft-log/build.rs" "$source/crates/raft-log"
   sed -i "/^\[dependencies\]/a $(grep '^librocksdb-sys =' "$clone/Cargo.toml")" "$source/crates/raft-log/Cargo.toml"
 }
@@ -44,15 +43,21 @@ build() {
   source=$(mktemp -d)
   trap 'rm -rf "$source"' EXIT
   git -C "$clone" archive "$commit" | tar -xm -C "$source"
+  local unshared='quartet|openraft'
+  ! grep -qxF "$(grep '^openraft =' "$clone/Cargo.toml")" "$source/Cargo.toml" || unshared=quartet
   # Dependencies are shared only under the same profile.
   sed -i '/^\[profile\.\(dev\|test\)[].]/,/^$/d' "$source/Cargo.toml"
-  sed -n '/^\[profile\.dev[].]/,/^$/p' "$clone/Cargo.toml" | grep -vE '^(quartet|openraft)' >>"$source/Cargo.toml"
+  sed -n '/^\[profile\.dev[].]/,/^$/p' "$clone/Cargo.toml" | grep -vE "^($unshared)" >>"$source/Cargo.toml"
   # Its own crates are compiled for this test alone, so they are not optimised.
-  for manifest in "$source"/crates/*/Cargo.toml; do
+  for manifest in "$source"/crates/*/Cargo.toml "$source"/crates/*/*/Cargo.toml; do
+    [ -f "$manifest" ] || continue
     printf '%s = { incremental = false, codegen-units = 4 }\n' "$(sed -n '0,/^name = /s///p' "$manifest")"
   done >>"$source/Cargo.toml"
-  link_rocksdb_as_at_present
-  ask_for_present_features
+  # From 0.5.0 on, the crates are in groups, and a release has both of these itself.
+  if [ -d "$source/crates/raft-log" ]; then
+    link_rocksdb_as_at_present
+    ask_for_present_features
+  fi
   # In the clone, for its .cargo/config.toml. Not --locked, because of the new member: the versions stay as the lock file has them.
   (cd "$clone" && CARGO_BUILD_BUILD_DIR=${CARGO_BUILD_BUILD_DIR:-$(realpath -m "${CARGO_TARGET_DIR:-target}")} \
     cargo build --manifest-path "$source/Cargo.toml" --workspace --bin quartet --target-dir "$source/built" >&2)

@@ -7,7 +7,7 @@ mod guessing;
 mod kinds;
 mod neighbours;
 pub(crate) mod scram;
-mod tokens;
+pub(crate) mod tokens;
 mod transports;
 
 use std::net::SocketAddr;
@@ -27,7 +27,7 @@ const LIMIT: Duration = Duration::from_secs(240);
 const COMMAND: Duration = Duration::from_secs(60);
 
 /// The secret that tokens are signed with.
-const SECRET: &str = "a secret of this test, far longer than 32 bytes";
+pub(crate) const SECRET: &str = "a secret of this test, far longer than 32 bytes";
 
 /// A cluster, and the files that its clients are known by.
 struct Known {

@@ -13,7 +13,7 @@ pub(super) async fn token(seconds: i64) -> Result<String> {
     token_for(seconds, &["up/%u", "up/%u/#"], &["down/#"]).await
 }
 
-async fn token_for(seconds: i64, publish: &[&str], subscribe: &[&str]) -> Result<String> {
+pub(crate) async fn token_for(seconds: i64, publish: &[&str], subscribe: &[&str]) -> Result<String> {
     let claims = json!({
         "sub": "ann",
         "exp": i64::try_from(SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs())? + seconds,

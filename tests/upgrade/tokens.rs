@@ -1,0 +1,47 @@
+//! A client with a token connects while 0.5.0 still reads the log. Its grants reach the state after the upgrade, on the same connection.
+
+use anyhow::{Result, ensure};
+use quartet_tests::{Client, Cluster, ClusterOptions, Connect, LIMIT, Version, story};
+
+use super::{release, start, stop, upgrade};
+use crate::security::credentials::SECRET;
+use crate::security::credentials::tokens::token_for;
+
+#[test]
+fn a_narrower_token_from_before_the_upgrade_costs_its_group_nothing_after_it() -> Result<()> {
+    story(LIMIT, async {
+        let mut cluster = Cluster::prepare(&ClusterOptions::default())?;
+        let key = cluster.directory().join("key");
+        std::fs::write(&key, SECRET)?;
+        let jwt = format!(
+            "[authentication.jwt]\nkey = {key:?}\nalgorithms = [\"HS256\"]\npublish_claim = \"publish\"\nsubscribe_claim = \"subscribe\"\n"
+        );
+        for (node, binary) in [None, None, Some(release("0.5.0")?)].into_iter().enumerate() {
+            cluster.configure(node, &jwt)?;
+            start(&mut cluster, node, binary)?;
+        }
+        cluster.serves().await?;
+        let (address, share) = (cluster.address(0), [("$share/billing/orders/#", 1)]);
+        let connect = async |client_id: &str, topics: &str| {
+            let token = token_for(600, &["#"], &[topics]).await?;
+            Client::connect(address, &Connect::kept(Version::V5, client_id).with_login("any", token)).await
+        };
+        connect("old", "orders/#").await?.subscribe(1, &share).await?;
+        let mut old = connect("old", "other/#").await?;
+        let mut new = connect("new", "#").await?;
+        new.subscribe(1, &share).await?;
+        cluster.healthy().await?;
+
+        stop(&mut cluster, 2).await?;
+        start(&mut cluster, 2, None)?;
+        cluster.healthy().await?;
+        upgrade(&cluster).await?;
+        let mut shop = connect("shop", "none").await?;
+        for number in 1..=10 {
+            shop.publish("orders/1", number.to_string(), 1, number).await?;
+            let message = new.take().await?;
+            ensure!(message.payload == number.to_string().as_bytes(), "{message} in place of {number}");
+        }
+        old.ping().await
+    })
+}
