@@ -2,8 +2,8 @@
 # The compiler of `make test`. It leaves test programs unoptimised; the libraries and the program that they test stay as they are.
 # Cargo has one level for all targets of a crate, so plain `cargo test` optimises each crate again for its unit tests, for minutes.
 case " $* " in
-  # These tests compute in their own code, for longer than optimising it takes.
-  *" --crate-name against_naive "* | *" --crate-name reference "*) exec "$@" ;;
+  # These tests compute in their own code for longer than it takes to optimise it.
+  *" --crate-name acl "*) exec "$@" ;;
   *" --test "*) exec "$@" -C opt-level=0 ;;
   *) exec "$@" ;;
 esac

@@ -1,4 +1,4 @@
-//! The users, bans and tokens of a cluster, and the audit trail. The rules are in `crates/core/broker/tests/registry.rs`.
+//! The users, bans and tokens of a cluster, and the audit trail. The rules are in `crates/core/broker/tests/broker/registry.rs`.
 
 mod access;
 mod again;

@@ -5,7 +5,7 @@
 #![allow(clippy::unwrap_used, reason = "a test that panics has failed")]
 
 #[expect(dead_code, reason = "the other tests of the log use the rest")]
-#[path = "log/setup.rs"]
+#[path = "raft-log/setup.rs"]
 mod setup;
 
 use std::path::Path;

@@ -14,7 +14,7 @@
     reason = "a program for measuring"
 )]
 
-#[path = "../tests/harness/mod.rs"]
+#[path = "../tests/replica/harness.rs"]
 #[allow(dead_code, reason = "it uses a part of the harness")]
 mod harness;
 

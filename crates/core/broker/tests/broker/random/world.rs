@@ -1,0 +1,627 @@
+//! Two copies of the state, and everything that follows their effects.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use proptest::prelude::*;
+use quartet_acl::{Action, Subject};
+use quartet_broker::{
+    Ack, AckKind, Acknowledge, AdvanceTime, BacklogId, Boot, Broker, ChangeRegistry, Changes, ClusterCommand,
+    Command, Configure, Connect, ConnectionCommand, ConnectionId, Delivery, Disconnect, Effect, Effects,
+    EndSession, FilterRequest, LoadAccess, LogIndex, Message, MessageCopy, MessageHandle,
+    NEWEST_CLUSTER_VERSION, NodeCounts, NodeDown, NodeGauges, NodeId, NodeUp, Origin, Principal, Publish,
+    PublishSystem, PublishVerdict, Refill, RefillPart, RefillRequest, RemoveRetained, ReportDisk, ReportNode,
+    Routes, Rows, ServerPacket, SessionSlot, Settings, Subscribe, Timestamp, Unsubscribe, Upgrade,
+    VoteDigest, WhenQueueFull, Will, invariants,
+};
+use quartet_packet::{
+    PacketId, PublishProperties, QoS, ReasonCode, RetainHandling, SubscriptionOptions, Topic, TopicFilter,
+    Utf8String, Version,
+};
+
+use crate::random::registry::{USERS, login};
+use crate::random::steps::Step;
+
+type Outcome = Result<(), TestCaseError>;
+
+const TOPICS: [&str; 4] = ["a", "a/b", "b", "$a/b"];
+const FILTERS: [&str; 10] = [
+    "a",
+    "a/b",
+    "a/#",
+    "+/b",
+    "#",
+    "$share/g/a",
+    "$share/h/a",
+    "$share/g/#",
+    "$SYS/#",
+    "$share/g/$SYS/broker/uptime",
+];
+const CLIENTS: [&str; 4] = ["c1", "c2", "c3", "c4"];
+const LISTS: [&str; 5] = [
+    "",
+    "default allow\ndeny client c1 receive a/#\ndeny user other all #",
+    "allow everyone all #\nallow everyone receive $SYS/#\ndeny client c2 all b\ndeny group h receive a/#",
+    "allow everyone publish #\nallow group g receive #\nallow client c3 receive #\nallow client c4 receive a/#",
+    "default deny",
+];
+
+pub(crate) struct World {
+    one: Broker,
+    other: Broker,
+    index: u64,
+    time: u64,
+    serial: u64,
+    /// Every connection that got a CONNACK, and its slot.
+    known: Vec<(ConnectionId, SessionSlot)>,
+    /// Packets that each connection has not answered yet, in order.
+    unanswered: BTreeMap<ConnectionId, Vec<Ack>>,
+    closed: BTreeSet<ConnectionId>,
+    store: BTreeMap<MessageHandle, Topic>,
+    /// The items of all backlogs that there ever were, and all refills.
+    spilled: BTreeMap<(BacklogId, u64), Delivery>,
+    refills: Vec<Refill>,
+    /// Principal and client id of each connection.
+    clients: BTreeMap<ConnectionId, (&'static str, &'static str)>,
+    /// Wills, which are stored before they are published.
+    kept: BTreeSet<MessageHandle>,
+    routes: Routes,
+    /// The stored form of `one`, updated by its changes.
+    rows: Rows,
+    /// The checkpoint in progress, and the state at its beginning.
+    taking: Option<(Changes, Broker)>,
+}
+
+impl World {
+    pub(crate) fn new(work_per_entry: u32) -> Self {
+        let settings = Settings {
+            maximum_inflight: 3,
+            maximum_queued_messages: 5,
+            maximum_queued_bytes: 40,
+            queue_qos0_messages: false,
+            maximum_session_expiry: 4_000_000_000,
+            session_expiry_before_v5: 3_000_000_000,
+            maximum_sessions: 3,
+            maximum_user_sessions: 2,
+            maximum_user_connections: 1,
+            maximum_user_queued_messages: 7,
+            maximum_user_queued_bytes: 60,
+            maximum_subscriptions: 4,
+            maximum_subscription_bytes: 1_000,
+            maximum_shared_subscriptions: 2,
+            maximum_retained_messages: 3,
+            maximum_retained_bytes: 32,
+            maximum_user_retained_messages: 2,
+            maximum_user_retained_bytes: 24,
+            work_per_entry,
+            remembered_ends: 2,
+            return_shared_messages_after: 2,
+            queued_in_memory: work_per_entry * 4,
+            ..Settings::of_new_clusters()
+        };
+        let mut one = Broker::new(42, settings);
+        let newest = Upgrade { cluster_version: NEWEST_CLUSTER_VERSION };
+        one.apply(ClusterCommand::Upgrade(newest), &mut Effects::all());
+        let mut world = Self {
+            other: one.clone(),
+            routes: one.routes(),
+            one,
+            index: 0,
+            time: 1_000_000,
+            serial: 0,
+            known: Vec::new(),
+            unanswered: BTreeMap::new(),
+            closed: BTreeSet::new(),
+            store: BTreeMap::new(),
+            spilled: BTreeMap::new(),
+            refills: Vec::new(),
+            clients: BTreeMap::new(),
+            kept: BTreeSet::new(),
+            rows: Rows::default(),
+            taking: None,
+        };
+        for node in 1..4 {
+            let up = Step::NodeUp { node, boot: 1 };
+            world.entry(&[up]).expect("a new node");
+        }
+        world
+    }
+
+    /// Applies the steps as one entry to both copies, and checks everything.
+    pub(crate) fn entry(&mut self, steps: &[Step]) -> Outcome {
+        let before = self.one.clone();
+        self.index += 1;
+        for step in steps {
+            if let Step::Wait { milliseconds } = step {
+                self.time += milliseconds;
+            }
+        }
+        let (index, time) = (LogIndex(self.index), Timestamp(self.time));
+        self.one.begin_entry(index, time);
+        self.other.begin_entry(index, time);
+        for step in steps {
+            self.step(step)?;
+        }
+        let own = self.own();
+        let (mut effects, mut again) = (Effects::all(), Effects::of(own));
+        self.one.end_entry(&mut effects);
+        self.other.end_entry(&mut again);
+        agree(&effects, &again, own)?;
+        self.perform(&effects)?;
+        self.look(&before)
+    }
+
+    /// Waits until all left-over work is done and every session that can expire has expired.
+    pub(crate) fn drain(&mut self) -> Outcome {
+        for _ in 0..2 {
+            self.take_rows(usize::MAX)?;
+        }
+        self.time += 10_000;
+        for _ in 0..2_000 {
+            self.entry(&[Step::Wait { milliseconds: 0 }])?;
+            if !self.one.has_work() {
+                return Ok(());
+            }
+        }
+        prop_assert!(false, "left-over work never ends");
+        Ok(())
+    }
+
+    /// The boot for which the other copy collects effects.
+    fn own(&self) -> Option<Origin> {
+        let node = NodeId(2);
+        self.one.highest_boot(node).map(|(boot, _)| Origin { node, boot })
+    }
+
+    fn step(&mut self, step: &Step) -> Outcome {
+        if let Step::Thaw = step {
+            return self.thaw();
+        }
+        if let Step::Rows { most } = step {
+            return self.take_rows(*most);
+        }
+        if let Step::Poisoned { whose } = step {
+            let connection = self.whose(*whose).map(|(connection, _)| connection);
+            let own = self.own();
+            let (mut effects, mut again) = (Effects::all(), Effects::of(own));
+            self.one.poisoned(connection, &mut effects);
+            self.other.poisoned(connection, &mut again);
+            agree(&effects, &again, own)?;
+            return self.perform(&effects);
+        }
+        let Some(command) = self.command(step) else {
+            return Ok(());
+        };
+        let connects = matches!(command, Command::Connection(ConnectionCommand::Connect(_)));
+        let own = self.own();
+        let (mut effects, mut again) = (Effects::all(), Effects::of(own));
+        self.one.apply(command.clone(), &mut effects);
+        self.other.apply(command, &mut again);
+        agree(&effects, &again, own)?;
+        if let Step::RemoveRetained { topic, late } = step {
+            let topic = Topic::try_from(TOPICS[*topic]).expect("a topic");
+            prop_assert_eq!(self.one.retained(&topic).is_some(), *late, "{}", topic);
+        }
+        if connects {
+            self.kept.extend(effects.iter().filter_map(|effect| match effect {
+                Effect::Store { handle, .. } => Some(*handle),
+                _ => None,
+            }));
+        }
+        self.perform(&effects)
+    }
+
+    fn thaw(&mut self) -> Outcome {
+        let parts = self.other.freeze().parts();
+        let thawed = Broker::thaw(parts.clone()).expect("what was frozen");
+        prop_assert_eq!(&thawed, &self.other);
+        prop_assert_eq!(thawed.freeze().parts(), parts);
+        // States are frozen only between entries: within one, the loaded copy would have its full budget of spare work again. So the copy
+        // is used only where no work was done.
+        if self.one.has_work() {
+            return Ok(());
+        }
+        self.other = thawed;
+        self.other.begin_entry(LogIndex(self.index), Timestamp(self.time));
+        self.one.begin_entry(LogIndex(self.index), Timestamp(self.time));
+        Ok(())
+    }
+
+    fn take_rows(&mut self, most: usize) -> Outcome {
+        let (mut changes, expected) =
+            self.taking.take().unwrap_or_else(|| (self.one.begin_changes(), self.one.clone()));
+        let more = self.one.more_changes(most, &mut changes);
+        changes.apply_to(&mut self.rows);
+        if more {
+            self.taking = Some((changes, expected));
+            return Ok(());
+        }
+        let mut thawed = self.rows.thaw().expect("what was written");
+        prop_assert_eq!(&thawed, &expected);
+        // No outdated rows are left, and everything that was read counts as written.
+        let mut all = Rows::default();
+        expected.all_rows().apply_to(&mut all);
+        prop_assert_eq!(&self.rows, &all);
+        prop_assert_eq!(thawed.changed(), 0);
+        thawed.changes().apply_to(&mut all);
+        prop_assert_eq!(&self.rows, &all);
+        Ok(())
+    }
+
+    fn whose(&self, whose: usize) -> Option<(ConnectionId, SessionSlot)> {
+        let latest = self.known.len().saturating_sub(12);
+        let recent = &self.known[latest..];
+        (!recent.is_empty()).then(|| recent[whose % recent.len()])
+    }
+
+    fn command(&mut self, step: &Step) -> Option<Command> {
+        Some(match step {
+            Step::NodeUp { node, boot } => {
+                ClusterCommand::NodeUp(NodeUp { origin: origin(*node, *boot) }).into()
+            }
+            Step::NodeDown { node, boot } => {
+                ClusterCommand::NodeDown(NodeDown { origin: origin(*node, *boot) }).into()
+            }
+            Step::Connect { node, client, clean, expiry, receive_maximum, late, user, will } => {
+                let (boot, _) = self.one.highest_boot(NodeId(*node))?;
+                self.serial += 1;
+                let connection = ConnectionId { node: NodeId(*node), boot, serial: self.serial };
+                let user = USERS[*user];
+                self.clients.insert(connection, (user, CLIENTS[*client]));
+                ConnectionCommand::Connect(Connect {
+                    connection,
+                    read_at: LogIndex((self.index - 1).saturating_sub(*late)),
+                    client_id: text(CLIENTS[*client]),
+                    principal: Principal(text(user)),
+                    version: Version::V5,
+                    clean_start: *clean,
+                    session_expiry: *expiry,
+                    receive_maximum: *receive_maximum,
+                    will: will.map(|(topic, qos, delay_interval, expiry)| Will {
+                        message: message(topic, qos, false, expiry),
+                        delay_interval,
+                    }),
+                    address: None,
+                    maximum_packet_size: (*receive_maximum == 4).then_some(8),
+                    login: login(&self.one, user, *node),
+                    // Some connections have a token, which allows publishing everywhere and receiving little.
+                    grants: match receive_maximum {
+                        2 => quartet_acl::AccessList::granting(["#"], [TOPICS[0]]).expect("a list"),
+                        _ => Default::default(),
+                    },
+                })
+                .into()
+            }
+            Step::Disconnect { whose, expiry, will_due } => {
+                let (connection, session) = self.whose(*whose)?;
+                let (session_expiry, will_due) = (*expiry, *will_due);
+                ConnectionCommand::Disconnect(Disconnect {
+                    connection,
+                    session,
+                    session_expiry,
+                    will_due,
+                    reason: None,
+                    by_client: !will_due,
+                })
+                .into()
+            }
+            Step::Publish { whose, topic, qos, id, expiry, refuse, retain, empty } => {
+                let (connection, session) = self.whose(*whose)?;
+                ConnectionCommand::Publish(Publish {
+                    connection,
+                    session,
+                    packet_id: PacketId::new(*id).filter(|_| *qos > 0),
+                    message: Message {
+                        payload: Bytes::from_static(if *empty { b"" } else { b"payload" }),
+                        ..message(*topic, *qos, *retain, *expiry)
+                    },
+                    verdict: if *refuse {
+                        PublishVerdict::Refuse(ReasonCode::NotAuthorized)
+                    } else {
+                        PublishVerdict::Admit
+                    },
+                    dup: topic % 2 == 0,
+                })
+                .into()
+            }
+            Step::Answer { whose, most, refuse } => {
+                let (connection, session) = self.whose(*whose)?;
+                let unanswered = self.unanswered.get_mut(&connection)?;
+                let most = (*most).min(unanswered.len());
+                let mut acks: Vec<Ack> = unanswered.drain(..most).collect();
+                for ack in &mut acks {
+                    if *refuse && ack.kind != AckKind::PubComp {
+                        ack.reason = ReasonCode::PacketTooLarge;
+                        ack.kind = if most == 1 { ack.kind } else { AckKind::Discard };
+                    }
+                }
+                ConnectionCommand::Acknowledge(Acknowledge { connection, session, acks }).into()
+            }
+            Step::Acknowledge { whose, kind, id } => {
+                let (connection, session) = self.whose(*whose)?;
+                let kind = match kind {
+                    0 => AckKind::PubAck,
+                    1 => AckKind::PubRec,
+                    2 => AckKind::PubRel,
+                    3 => AckKind::PubComp,
+                    4 => AckKind::Discard,
+                    5 => AckKind::Withheld,
+                    _ => AckKind::Replayed,
+                };
+                ConnectionCommand::Acknowledge(Acknowledge {
+                    connection,
+                    session,
+                    acks: vec![ack(kind, PacketId::new(*id)?)],
+                })
+                .into()
+            }
+            Step::Subscribe { whose, filters, identifier } => {
+                let (connection, session) = self.whose(*whose)?;
+                let request = |(filter, qos, no_local, handling): &(usize, u8, bool, u8)| {
+                    let options = SubscriptionOptions {
+                        qos: QoS::from_u8(*qos).expect("0 to 2"),
+                        no_local: *no_local,
+                        retain_as_published: *qos == 1,
+                        retain_handling: RetainHandling::from_u8(*handling).expect("0 to 2"),
+                    };
+                    FilterRequest::Admit(TopicFilter::try_from(FILTERS[*filter]).expect("a filter"), options)
+                };
+                ConnectionCommand::Subscribe(Subscribe {
+                    connection,
+                    session,
+                    packet_id: PacketId::MIN,
+                    subscription_identifier: core::num::NonZeroU32::new(*identifier),
+                    filters: filters.iter().map(request).collect(),
+                })
+                .into()
+            }
+            Step::Unsubscribe { whose, filter } => {
+                let (connection, session) = self.whose(*whose)?;
+                let filters = vec![text(FILTERS[*filter])];
+                ConnectionCommand::Unsubscribe(Unsubscribe {
+                    connection,
+                    session,
+                    packet_id: PacketId::MIN,
+                    filters,
+                })
+                .into()
+            }
+            Step::Wait { .. } => ClusterCommand::AdvanceTime(AdvanceTime).into(),
+            Step::Refill { again: Some(again) } => {
+                ClusterCommand::Refill(self.refills.get(again % self.refills.len().max(1))?.clone()).into()
+            }
+            Step::Refill { again: None } => {
+                let part = |RefillRequest { queue, backlog, from, count }| {
+                    let items =
+                        (from..from + count).map(|place| self.spilled[&(backlog, place)].clone()).collect();
+                    RefillPart { queue, backlog, from, items }
+                };
+                let refill =
+                    Refill { parts: self.one.disk_reads().refill_requests(None).map(part).collect() };
+                self.refills.push(refill.clone());
+                ClusterCommand::Refill(refill).into()
+            }
+            Step::Configure { queue, inflight, queue_qos0, in_memory, budget } => {
+                ClusterCommand::Configure(Configure::new(
+                    Settings {
+                        queue_qos0_messages: *queue_qos0,
+                        maximum_queued_messages: *queue,
+                        maximum_inflight: *inflight,
+                        copy_for_each_identifier: inflight % 2 == 1,
+                        when_queue_full: WhenQueueFull::of_number(budget % 4)?,
+                        queued_in_memory: *in_memory,
+                        backlog_budget: *budget,
+                        maximum_queued_age: if in_memory % 4 == 0 { 1 } else { u32::MAX },
+                        ..self.one.settings().clone()
+                    },
+                    NEWEST_CLUSTER_VERSION,
+                ))
+                .into()
+            }
+            Step::Vote { node, back, digest } => ClusterCommand::VoteDigest(VoteDigest {
+                node: NodeId(*node),
+                index: LogIndex(self.index.saturating_sub(*back)),
+                digest: *digest,
+            })
+            .into(),
+            Step::Report { node, boot, since, number } => ClusterCommand::ReportNode(ReportNode {
+                origin: origin(*node, *boot),
+                since: Boot(*since),
+                number: *number,
+                name: text(["n1", "n2", "n3"][(*node as usize) % 3]),
+                version: text("1"),
+                counts: NodeCounts::from_values([number * 1000 / (since + 1); 11]),
+                gauges: NodeGauges { uptime: *number, clients: 1, heap: 2, heap_maximum: 3 },
+            })
+            .into(),
+            Step::Disk { node, boot, short } => {
+                ClusterCommand::ReportDisk(ReportDisk { origin: origin(*node, *boot), short: *short }).into()
+            }
+            Step::System { leader, term, interval } => ClusterCommand::PublishSystem(PublishSystem {
+                leader: NodeId(*leader),
+                term: *term,
+                interval: *interval,
+            })
+            .into(),
+            Step::Load { list, late } => ClusterCommand::LoadAccess(LoadAccess {
+                text: LISTS[*list].into(),
+                replaces: if *late { LogIndex(1) } else { self.one.access().loaded_at },
+                from_file: false,
+            })
+            .into(),
+            Step::EndSession { client, late } => {
+                let seen = self.one.inspect().last_connect(CLIENTS[*client])?;
+                let last_connect = LogIndex(seen.0 - u64::from(*late));
+                ClusterCommand::EndSession(EndSession { client_id: text(CLIENTS[*client]), last_connect })
+                    .into()
+            }
+            Step::RemoveRetained { topic, late } => {
+                let topic = Topic::try_from(TOPICS[*topic]).expect("a topic");
+                let number = self.one.retained(&topic)?.number.checked_sub(u64::from(*late))?;
+                ClusterCommand::RemoveRetained(RemoveRetained { messages: vec![(topic, number)] }).into()
+            }
+            Step::Registry { request, change } => ClusterCommand::ChangeRegistry(ChangeRegistry {
+                request: *request,
+                valid_until: Timestamp(self.time + 1_000),
+                asked_at: Timestamp(self.time),
+                deed: Some(Box::default()),
+                change: change.at(self.time),
+            })
+            .into(),
+            Step::Poisoned { .. } | Step::Thaw | Step::Rows { .. } => return None,
+        })
+    }
+
+    /// Performs the effects as a node would, and fails where that is not possible.
+    fn perform(&mut self, effects: &[Effect]) -> Outcome {
+        for effect in effects {
+            match effect {
+                Effect::Send { to, packet } => {
+                    prop_assert!(!self.closed.contains(to), "{:?} to the closed {:?}", packet, to);
+                    self.receive(*to, packet)?;
+                }
+                Effect::Close { connection, .. } => {
+                    self.closed.insert(*connection);
+                }
+                Effect::Store { handle, message } => {
+                    let twice = self.store.insert(*handle, message.topic.clone());
+                    prop_assert!(twice.is_none(), "{:?} stored twice", handle);
+                }
+                Effect::Release { handle } => {
+                    prop_assert!(self.store.remove(handle).is_some(), "{:?} released, not stored", handle);
+                }
+                Effect::Copy { from, to } => {
+                    let topic = self.store.get(from).cloned();
+                    prop_assert!(
+                        topic.is_some_and(|topic| self.store.insert(*to, topic).is_none()),
+                        "{:?}",
+                        effect
+                    );
+                }
+                Effect::Spill { backlog, place, delivery } => {
+                    prop_assert!(self.store.contains_key(&delivery.handle));
+                    prop_assert!(
+                        self.spilled.insert((*backlog, *place), delivery.clone()).is_none(),
+                        "{:?} again",
+                        effect
+                    );
+                }
+                Effect::Route(change) => self.routes.apply(change),
+                Effect::EndedByOperator { client_id, last_connect } => {
+                    let now = self.one.inspect().last_connect(client_id.as_str());
+                    prop_assert!(now.is_none_or(|now| now > *last_connect), "{:?} is still there", client_id);
+                }
+                Effect::Undelivered { count, .. } => prop_assert!(*count > 0),
+                Effect::BootEnded(origin) => {
+                    let ended = self.known.iter().map(|(connection, _)| *connection);
+                    self.closed.extend(ended.filter(|connection| connection.origin() == *origin));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn receive(&mut self, to: ConnectionId, packet: &ServerPacket) -> Outcome {
+        let unanswered = self.unanswered.entry(to).or_default();
+        match packet {
+            ServerPacket::ConnAck { session, .. } => self.known.push((to, *session)),
+            ServerPacket::Publish { handle, packet_id, qos, dup, .. } => {
+                let topic = self.store.get(handle);
+                prop_assert!(topic.is_some(), "{:?} is not in the store", handle);
+                let access = self.one.access();
+                if let (Some(topic), Some((user, client_id))) = (topic, self.clients.get(&to))
+                    && !dup
+                    && !access.needs_check(*handle)
+                {
+                    let subject =
+                        Subject::new(user, client_id).in_groups(self.one.registry().users().groups_of(user));
+                    let decision = access.list.decide(subject, Action::Receive, topic);
+                    prop_assert!(decision.allowed, "{} was sent to {}, which is denied it", topic, client_id);
+                }
+                match (qos, packet_id) {
+                    (QoS::AtMostOnce, None) => {}
+                    (QoS::AtLeastOnce, Some(id)) => unanswered.push(ack(AckKind::PubAck, *id)),
+                    (QoS::ExactlyOnce, Some(id)) => unanswered.push(ack(AckKind::PubRec, *id)),
+                    _ => prop_assert!(false, "{:?}", packet),
+                }
+            }
+            ServerPacket::PubRec(id, reason) if !reason.is_error() => {
+                unanswered.push(ack(AckKind::PubRel, *id))
+            }
+            ServerPacket::PubRel(id, _) => unanswered.push(ack(AckKind::PubComp, *id)),
+            ServerPacket::Replaying => unanswered.push(ack(AckKind::Replayed, PacketId::MIN)),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn look(&mut self, before: &Broker) -> Outcome {
+        prop_assert_eq!(&self.one, &self.other);
+        prop_assert_eq!(self.one.digest(), self.other.digest());
+        let fails = |violation: invariants::Violation| TestCaseError::fail(violation.to_string());
+        invariants::check_all(&self.one).map_err(fails)?;
+        invariants::publishing_order_is_kept::check(&self.one, &self.kept).map_err(fails)?;
+        invariants::boots_and_cursors_never_go_back::check(before, &self.one).map_err(fails)?;
+        let stored = self.store.keys().copied().filter(|handle| !handle.is_in_backlog());
+        prop_assert_eq!(Vec::from_iter(self.one.messages()), Vec::from_iter(stored), "stored messages");
+        let fresh = self.one.routes();
+        for topic in TOPICS {
+            let topic = Topic::try_from(topic).expect("a topic");
+            prop_assert_eq!(routed(&self.routes, &topic, &self.one), routed(&fresh, &topic, &self.one));
+            // The published copy learns of ended boots and sessions step by step.
+            if !self.one.has_work() {
+                let publisher = Some(SessionSlot(0));
+                let followed = self.routes.takes_log(&topic, publisher);
+                prop_assert_eq!(followed, fresh.takes_log(&topic, publisher), "{}", topic);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The receivers of a message whose boot is alive, since a published copy learns of an ended boot step by step.
+fn routed(routes: &Routes, topic: &Topic, broker: &Broker) -> Vec<(SessionSlot, MessageCopy, ConnectionId)> {
+    let mut found = Vec::new();
+    routes.route(topic, Some(SessionSlot(0)), |slot, merged, connection| {
+        if broker.highest_boot(connection.node) == Some((connection.boot, true)) {
+            found.push((slot, merged, connection));
+        }
+    });
+    found
+}
+
+/// Effects collected for one boot are all effects without those for other connections.
+fn agree(all: &[Effect], asked: &[Effect], own: Option<Origin>) -> Outcome {
+    let is_asked = |effect: &&Effect| match effect {
+        Effect::Send { to: connection, .. } | Effect::Close { connection, .. } => {
+            own == Some(connection.origin())
+        }
+        _ => true,
+    };
+    prop_assert!(all.iter().filter(is_asked).eq(asked), "{own:?} got {asked:?} of {all:?}");
+    Ok(())
+}
+
+fn message(topic: usize, qos: u8, retain: bool, message_expiry: Option<u32>) -> Message {
+    Message {
+        topic: Topic::try_from(TOPICS[topic]).expect("a topic"),
+        qos: QoS::from_u8(qos).expect("0 to 2"),
+        retain,
+        message_expiry,
+        properties: PublishProperties::default(),
+        payload: Bytes::from_static(b"payload"),
+        published_by: None,
+    }
+}
+
+fn ack(kind: AckKind, packet_id: PacketId) -> Ack {
+    Ack { kind, packet_id, reason: ReasonCode::Success }
+}
+
+fn origin(node: u64, boot: u64) -> Origin {
+    Origin { node: NodeId(node), boot: Boot(boot) }
+}
+
+fn text(text: &str) -> Utf8String {
+    Utf8String::try_from(text).expect("plain text")
+}

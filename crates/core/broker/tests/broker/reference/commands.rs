@@ -1,0 +1,189 @@
+//! The model's values as commands of the log.
+
+use std::net::IpAddr;
+
+use bytes::Bytes;
+use quartet_broker::*;
+use quartet_packet::{PacketId, QoS, ReasonCode, SubscriptionOptions, TopicFilter, Utf8String};
+
+use crate::reference::jobs::{ATTEMPTS, TIMEOUT};
+use crate::reference::model::{Answer, DEAD_LETTERS, LIFE, Note, Sent, Way};
+
+/// The length of a payload has the number of its message in the remainder by this.
+pub(crate) const NUMBERS: usize = 1024;
+pub(crate) const LARGE: usize = 300 * NUMBERS;
+static ZEROS: [u8; LARGE + NUMBERS] = [0; LARGE + NUMBERS];
+
+/// A subscription identifier is a place here, from 1.
+pub(crate) const WAYS: [Way; 9] = [
+    Way::Plain("a"),
+    Way::Plain("b"),
+    Way::Plain("dead"),
+    Way::Shared("a"),
+    Way::Shared("b"),
+    Way::Shared("dead"),
+    Way::Worker("a"),
+    Way::Worker("b"),
+    Way::Reader,
+];
+
+/// The secret of all users.
+pub(crate) const SECRET: SecretHash = SecretHash::Digest([0; 32]);
+
+/// A connection and its session.
+pub(crate) type Peer = (ConnectionId, SessionSlot);
+
+pub(crate) fn text(text: &str) -> Utf8String {
+    text.try_into().expect("a string")
+}
+
+pub(crate) fn filter(text: &str) -> TopicFilter {
+    text.try_into().expect("a filter")
+}
+
+/// The client id of a client, and the name of its user.
+pub(crate) fn name(client: usize) -> &'static str {
+    ["ann", "bob", "cy", "di", "$link/out"][client]
+}
+
+pub(crate) fn message(note: Note, prefix: &str) -> Message {
+    Message {
+        topic: format!("{prefix}{}", note.topic).as_str().try_into().expect("a topic"),
+        qos: QoS::from_u8(note.qos).expect("a QoS"),
+        retain: note.retain,
+        message_expiry: note.expires.then_some(LIFE as u32),
+        properties: Default::default(),
+        payload: Bytes::from_static(&ZEROS[..note.size]),
+        published_by: None,
+    }
+}
+
+pub(crate) fn publish((connection, session): Peer, note: Note, prefix: &str) -> Command {
+    ConnectionCommand::Publish(Publish {
+        connection,
+        session,
+        packet_id: PacketId::new(note.number as u16).filter(|_| note.qos > 0),
+        message: message(note, prefix),
+        verdict: PublishVerdict::Admit,
+        dup: false,
+    })
+    .into()
+}
+
+pub(crate) fn relay((connection, session): Peer, note: Note) -> Command {
+    let source = RelaySource::Offset(Partition { topic: text("records"), number: 0 }, note.number as u64);
+    ConnectionCommand::Relay(Relay {
+        connection,
+        session,
+        steps: vec![RelayStep { source, sink: RelaySink::Subscribers, messages: vec![message(note, "")] }],
+    })
+    .into()
+}
+
+pub(crate) fn login(client: usize) -> Login {
+    Login { address: Some(address(client)), secret: Some(SECRET.id()) }
+}
+
+pub(crate) fn request(requester: ConnectionId, note: Note, user: Option<usize>) -> Command {
+    let by = |user| {
+        PublishedBy { client_id: text(name(user)), user: text(name(user)), is_republished: false }.into()
+    };
+    ClusterCommand::PublishOnce(PublishOnce {
+        login: user.map(|user| login(user).into()),
+        requester,
+        key: PublishKey((note.number as u128).to_be_bytes()),
+        content: 0,
+        valid_until: Timestamp(u64::MAX),
+        message: Message { published_by: user.map(by), ..message(note, "") },
+    })
+    .into()
+}
+
+pub(crate) fn subscribe((connection, session): Peer, way: Way, qos: QoS) -> Command {
+    let text = match way {
+        Way::Plain(name) => format!("{name}/#"),
+        Way::Shared(name) => format!("$share/{name}/{name}/#"),
+        Way::Worker(name) => format!("$queue/{name}"),
+        Way::Reader => "$stream/s@earliest/#".to_owned(),
+    };
+    let subscription_identifier =
+        (1..).zip(WAYS).find(|(_, other)| *other == way).and_then(|(id, _)| std::num::NonZeroU32::new(id));
+    ConnectionCommand::Subscribe(Subscribe {
+        connection,
+        session,
+        packet_id: PacketId::MAX,
+        subscription_identifier,
+        filters: vec![FilterRequest::Admit(filter(&text), SubscriptionOptions::new(qos))],
+    })
+    .into()
+}
+
+/// A whole handshake at once: the simulation has the steps between.
+pub(crate) fn answer((connection, session): Peer, sent: Sent, answer: Answer) -> Command {
+    let first = if sent.qos == 1 { AckKind::PubAck } else { AckKind::PubRec };
+    let (kind, reason) = match answer {
+        Answer::Done => (first, ReasonCode::Success),
+        Answer::Refused => (first, ReasonCode::UnspecifiedError),
+        Answer::Withheld => (AckKind::Withheld, ReasonCode::NotAuthorized),
+        Answer::LeftOut => (AckKind::LeftOut, ReasonCode::NotAuthorized),
+    };
+    let packet_id = PacketId::new(sent.id).expect("not 0");
+    let mut acks = vec![Ack { kind, packet_id, reason }];
+    acks.extend((sent.qos == 2 && matches!(answer, Answer::Done | Answer::LeftOut)).then_some(Ack {
+        kind: AckKind::PubComp,
+        packet_id,
+        reason: ReasonCode::Success,
+    }));
+    ConnectionCommand::Acknowledge(Acknowledge { connection, session, acks }).into()
+}
+
+pub(crate) fn replayed((connection, session): Peer) -> Command {
+    let acks = vec![Ack { kind: AckKind::Replayed, packet_id: PacketId::MIN, reason: ReasonCode::Success }];
+    ConnectionCommand::Acknowledge(Acknowledge { connection, session, acks }).into()
+}
+
+pub(crate) fn queue(name: &str, window: usize) -> LinkChange {
+    LinkChange::Collect(CollectorRules::Queue(WorkRules {
+        filter: filter(&format!("{name}/#")),
+        key: if name == "a" { JobKey::Topic } else { JobKey::None },
+        window: window as u16,
+        one_in_doubt: true,
+        attempts: ATTEMPTS,
+        pause: 1,
+        timeout: TIMEOUT as u32,
+        dead_letters: DEAD_LETTERS.try_into().ok().filter(|_| name == "a"),
+    }))
+}
+
+pub(crate) fn address(client: usize) -> IpAddr {
+    [10, 0, 0, client as u8].into()
+}
+
+/// Each client is withdrawn in another way.
+pub(crate) fn withdraw(client: usize, is_withdrawn: bool) -> RegistryChange {
+    let target = match client {
+        0 => return put_user(client, is_withdrawn),
+        1 => BanTarget::User(name(client).into()),
+        2 => BanTarget::ClientId(name(client).into()),
+        _ => BanTarget::Address(Network::of(address(client), 32).expect("a network")),
+    };
+    match is_withdrawn {
+        true => RegistryChange::Ban(Box::new(Ban {
+            target,
+            reason: "".into(),
+            by: "".into(),
+            since: Timestamp(0),
+            until: None,
+        })),
+        false => RegistryChange::Unban(target),
+    }
+}
+
+pub(crate) fn put_user(client: usize, is_disabled: bool) -> RegistryChange {
+    RegistryChange::EditUsers(vec![UserEdit {
+        name: name(client).into(),
+        is_disabled: Some(is_disabled),
+        secret: Some(SecretEdit::Replace(SECRET)),
+        ..UserEdit::default()
+    }])
+}

@@ -1,0 +1,579 @@
+//! One random history: what clients and an operator do, told to the broker and to the model.
+
+use std::collections::VecDeque;
+
+use quartet_broker::*;
+use quartet_packet::{QoS, SubscriptionOptions, Version};
+
+use crate::reference::commands::{self, LARGE, Peer, WAYS, filter, name, text};
+use crate::reference::features::Feature;
+use crate::reference::model::{
+    Answer, CLIENTS, Finding, LIFE, Model, Note, Outcome, Owner, RETAINED, RUNNER, Sent, TOPICS, Way, require,
+};
+use crate::reference::subject::{SERIALS, Seen, Subject};
+
+const STEPS: usize = 200;
+
+pub(crate) struct History {
+    subject: Subject,
+    model: Model,
+    peers: [Peer; CLIENTS + 1],
+    origin: Origin,
+    /// The clients whose tokens deny them the jobs of one topic. Only their node knows that.
+    has_token: [bool; CLIENTS + 1],
+    /// The answers that nodes give in place of their clients.
+    withheld: VecDeque<(usize, Sent)>,
+    /// The connections that have written retained messages at QoS 0.
+    replaying: Vec<Peer>,
+    backup: Option<(Subject, Model, [Peer; CLIENTS + 1], NodeId)>,
+    random: u64,
+    notes: usize,
+    is_traced: bool,
+}
+
+impl History {
+    pub(crate) fn play(seed: u64, mutants: Mutants, is_traced: bool) -> Result<Model, Finding> {
+        let mut broker = Broker::new(seed, Settings::default());
+        broker.set_mutants(mutants);
+        let origin @ Origin { node, boot } = Origin { node: NodeId(1), boot: Boot(1) };
+        let (model, has_token, withheld, backup, notes) = Default::default();
+        let (subject, peers) =
+            (Subject::new(broker), [(ConnectionId { node, boot, serial: 0 }, SessionSlot(0)); CLIENTS + 1]);
+        let mut history = Self {
+            subject,
+            model,
+            peers,
+            origin,
+            has_token,
+            withheld,
+            backup,
+            replaying: Vec::new(),
+            random: seed,
+            notes,
+            is_traced,
+        };
+        history.set_up()?;
+        for _ in 0..STEPS {
+            history.step()?;
+            // A leader's reads take their time.
+            if history.below(4) > 0 {
+                history.settle()?;
+            }
+        }
+        history.heal()?;
+        Ok(history.model)
+    }
+
+    /// SplitMix64.
+    fn below(&mut self, end: usize) -> usize {
+        self.random = self.random.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mixed = [(30, 0xbf58_476d_1ce4_e5b9), (27, 0x94d0_49bb_1331_11eb), (31, 1)]
+            .into_iter()
+            .fold(self.random, |bits, (shift, factor)| (bits ^ bits >> shift).wrapping_mul(factor));
+        (mixed % end as u64) as usize
+    }
+
+    fn pick<T: Copy>(&mut self, all: &[T]) -> T {
+        all[self.below(all.len())]
+    }
+
+    fn set_up(&mut self) -> Outcome {
+        (self.model.now, self.model.budget, self.model.stream_maximum) =
+            (1, self.pick(&[8, 20, 40, 10_000]) * LARGE, self.pick(&[3, 10_000, 10_000]) * LARGE);
+        let settings = Settings {
+            queued_in_memory: self.pick(&[0, 16, 65_536]),
+            work_per_entry: self.pick(&[2, 256]),
+            backlog_disk_percent: 100,
+            when_link_queue_full: WhenLinkQueueFull::Keep,
+            maximum_user_retained_messages: RETAINED as u32,
+            copy_for_each_identifier: true,
+            when_publish_denied: WhenPublishDenied::Acknowledge,
+            ..Settings::default()
+        };
+        self.run(ClusterCommand::NodeUp(NodeUp { origin: self.origin }))?;
+        self.run(ClusterCommand::Upgrade(Upgrade { cluster_version: NEWEST_CLUSTER_VERSION }))?;
+        self.run(ClusterCommand::Configure(Configure::new(settings, NEWEST_CLUSTER_VERSION)))?;
+        self.run(ClusterCommand::RaiseBudget(RaiseBudget(BudgetBasis {
+            disk: self.model.budget as u64,
+            node: self.origin.node,
+        })))?;
+        (0..CLIENTS).try_for_each(|client| self.change_registry(commands::put_user(client, false)))?;
+        let stream = StreamRules {
+            filters: ["a/#", "b/1", "dead/#"].map(filter).into(),
+            keep: u32::MAX,
+            maximum: self.model.stream_maximum as u64,
+        };
+        self.change("s/stream", LinkChange::Collect(CollectorRules::Stream(stream)))?;
+        self.change(
+            "out",
+            LinkChange::Define {
+                definition: "{}".into(),
+                filters: vec![filter("b/#"), filter("dead/#")],
+                options: SubscriptionOptions::new(QoS::AtLeastOnce),
+            },
+        )?;
+        self.model.subscribe(RUNNER, Way::Plain("b"));
+        self.model.subscribe(RUNNER, Way::Plain("dead"));
+        self.add_queue("a")
+    }
+
+    fn step(&mut self) -> Outcome {
+        let client = self.below(CLIENTS + 1);
+        let is_client = client != RUNNER;
+        match self.below(100) {
+            0..=9 => {
+                let seconds = self.pick(&[1, 2, 3, 6]);
+                self.wait(seconds)
+            }
+            10..=13 => {
+                let note = self.note();
+                let user = Some(client).filter(|_| is_client && note.number.is_multiple_of(2));
+                self.ask(commands::request(self.connection(client), note, user), |history, is_accepted| {
+                    history.model.offer(note, user, Feature::Http, is_accepted)
+                })
+            }
+            14 => self.change_acl(1),
+            15 => self.change_acl(0),
+            16 if is_client && self.below(3) == 0 => self.replace_user(client),
+            16 if is_client => self.withdraw(client, !self.model.withdrawn.contains(&client)),
+            17 | 18 => self.limit(client),
+            19 => self.add_queue("b"),
+            20 => {
+                let disk = self.pick(&[0, 1 << 20]);
+                self.run(ClusterCommand::ReportRoom(ReportRoom {
+                    origin: self.origin,
+                    disk,
+                    short_of_memory: false,
+                    measured: None,
+                }))
+            }
+            21 => {
+                self.model.all_meet(Feature::Checkpoint);
+                self.subject.checkpoint()
+            }
+            22 => self.back_up_or_restore(),
+            23 => {
+                let action = self.pick(&[JobAction::Retry, JobAction::Purge]);
+                self.take_failed(action)
+            }
+            roll if !self.model.sessions[client].is_connected => {
+                if roll < 50 {
+                    self.connect(client)
+                } else {
+                    Ok(())
+                }
+            }
+            24..=28 => self.disconnect(client),
+            29..=40 if is_client => {
+                let way = self.pick(&WAYS);
+                self.subscribe(client, way)
+            }
+            41..=68 => self.publish(client),
+            _ => {
+                let answer = self.pick(&[Answer::Done, Answer::Done, Answer::Done, Answer::Refused]);
+                // A worker may skip the acknowledgement of a job.
+                let skipped = self.pick(&[0, 0, 0, 1, 2]);
+                self.model.sessions[client]
+                    .inbox
+                    .get(skipped)
+                    .copied()
+                    .map_or(Ok(()), |sent| self.answer(client, sent, answer))
+            }
+        }
+    }
+
+    /// All clients return and answer everything. Then no debt may be left.
+    fn heal(&mut self) -> Outcome {
+        self.change_acl(0)?;
+        for client in 0..CLIENTS {
+            self.withdraw(client, false)?;
+        }
+        for _ in 0..STEPS {
+            if self.model.unpaid().is_none() {
+                break;
+            }
+            for client in 0..=CLIENTS {
+                if !self.model.sessions[client].is_connected {
+                    self.connect_as(client, true, false, None)?;
+                }
+                self.has_token[client] = false;
+                while let Some(sent) = self.model.sessions[client].inbox.first().copied() {
+                    self.answer(client, sent, Answer::Done)?;
+                    self.settle()?;
+                }
+            }
+            for queue in ["a", "b"] {
+                self.subscribe(0, Way::Worker(queue))?;
+            }
+            self.take_failed(JobAction::Retry)?;
+            self.wait(2)?;
+            self.settle()?;
+        }
+        require(self.model.unpaid().is_none(), "an acknowledged message arrives", self.model.unpaid())?;
+        self.subject.checkpoint()
+    }
+
+    fn run(&mut self, command: impl Into<Command>) -> Outcome {
+        self.ask(command.into(), |_, _| Ok(()))
+    }
+
+    /// Applies a command. `judge` learns whether it was accepted, before the model sees what clients get.
+    fn ask(&mut self, command: Command, judge: impl FnOnce(&mut Self, bool) -> Outcome) -> Outcome {
+        if self.is_traced {
+            eprintln!("{}: {}", self.model.now, format!("{command:?}").replace("\\0", ""));
+        }
+        let all = self.subject.apply(command, self.model.now);
+        all.iter().filter(|_| self.is_traced).for_each(|(client, seen)| eprintln!("    {client} {seen:?}"));
+        if self.is_traced {
+            let ledger = self.subject.broker.ledger();
+            let owners =
+                Vec::from_iter(ledger.largest(usize::MAX).into_iter().map(|one| (one.owner, one.bytes)));
+            eprintln!("    {} of {} bytes are used: {owners:?}", ledger.usage().used, self.model.budget);
+        }
+        judge(self, all.iter().any(|(_, seen)| matches!(seen, Seen::Accepted(true))))?;
+        for (client, seen) in all {
+            match seen {
+                Seen::Accepted(_) => {}
+                Seen::Replaying => self.replaying.push(self.peers[client]),
+                Seen::Connected(slot) => self.peers[client].1 = slot,
+                Seen::Message(sent, is_withheld) => {
+                    self.model.receive(client, sent, is_withheld)?;
+                    self.withheld.extend(
+                        (is_withheld && sent.qos > 0
+                            || self.has_token[client] && sent.attempt > 0 && sent.topic == "a/2")
+                            .then_some((client, sent)),
+                    );
+                }
+                Seen::Missed(sent, next) => {
+                    require(
+                        next <= self.subject.positions().start,
+                        "a reader misses only what is deleted",
+                        next,
+                    )?;
+                    self.model.sessions[client].inbox.push(sent);
+                    self.model.missed(client, next)?;
+                }
+                Seen::Closed(reason) => {
+                    require(
+                        self.model.withdrawn.contains(&client) || self.model.is_stuck(client, &["a", "b"]),
+                        "a client is closed for a reason",
+                        reason,
+                    )?;
+                    self.withheld.retain(|(other, _)| *other != client);
+                    self.model.disconnect(client, true);
+                }
+            }
+        }
+        require(
+            self.subject.positions().end == self.model.last_position + 1,
+            "a stream has what is published, and nothing else",
+            self.subject.positions(),
+        )?;
+        self.model.stream_begins(self.subject.positions().start)?;
+        let Some((client, sent)) = self.withheld.pop_front() else {
+            return self.replaying.pop().map_or(Ok(()), |peer| self.run(commands::replayed(peer)));
+        };
+        self.answer(client, sent, if sent.qos == 2 && sent.dup { Answer::LeftOut } else { Answer::Withheld })
+    }
+
+    /// Does the duties of the leader until there are none.
+    fn settle(&mut self) -> Outcome {
+        while let Some(command) = self.subject.duty() {
+            let due = if let ClusterCommand::PublishDue(due) = &command {
+                due.messages.first().map(|(due, handle, _)| (*due, self.subject.number(*handle)))
+            } else {
+                None
+            };
+            self.ask(command.into(), |history, _| match due {
+                None => Ok(()),
+                Some((Due::Delayed, number)) => history.model.due(number),
+                Some((Due::DeadLetter { .. }, number)) => {
+                    let Self { subject, model, .. } = history;
+                    let is_kept = subject.kept().contains(&number);
+                    model.dead(number, is_kept, subject.number_at(model.last_position + 1) == Some(number))
+                }
+            })?;
+        }
+        self.model.no_job_waits()
+    }
+
+    fn note(&mut self) -> Note {
+        self.notes += 1;
+        // The content of a QoS 2 message is hashed, so those are small.
+        let (size, qos) = self.pick(&[(0, 1), (0, 2), (LARGE, 1)]);
+        Note {
+            number: self.notes,
+            topic: self.pick(&TOPICS[..4]),
+            size: size + self.notes,
+            qos,
+            retain: self.below(5) == 0,
+            expires: self.below(6) == 0,
+        }
+    }
+
+    fn connection(&self, client: usize) -> ConnectionId {
+        ConnectionId {
+            node: self.origin.node,
+            boot: self.origin.boot,
+            serial: self.subject.broker.index().0 * SERIALS + client as u64,
+        }
+    }
+
+    fn connect(&mut self, client: usize) -> Outcome {
+        if self.model.withdrawn.contains(&client) {
+            return Ok(());
+        }
+        if client == RUNNER {
+            return self.connect_as(client, true, false, None);
+        }
+        let will =
+            Some(self.note()).filter(|will| self.below(2) == 0 && self.model.allows(client, will.topic));
+        let (lasts, is_clean) = (self.below(4) > 0, self.below(8) == 0);
+        self.has_token[client] = self.below(5) == 0;
+        self.connect_as(client, lasts, is_clean, will)
+    }
+
+    fn connect_as(&mut self, client: usize, lasts: bool, clean_start: bool, will: Option<Note>) -> Outcome {
+        if clean_start {
+            self.model.end_session(client);
+        }
+        let (connection, read_at, window) =
+            (self.connection(client), self.subject.broker.index(), self.pick(&[1, 3, 20]));
+        self.model.sessions[client].is_old = client != RUNNER && self.below(4) == 0;
+        let session = &mut self.model.sessions[client];
+        (session.is_connected, session.lasts, session.will, session.window, self.peers[client].0) =
+            (true, lasts, will, usize::from(window), connection);
+        if client == RUNNER {
+            return self.run(ClusterCommand::TakeLink(TakeLink {
+                name: text("out"),
+                runner: connection,
+                read_at,
+                window,
+            }));
+        }
+        self.run(ConnectionCommand::Connect(Connect {
+            connection,
+            read_at,
+            client_id: text(name(client)),
+            principal: Principal(text(name(client))),
+            version: if self.model.sessions[client].is_old { Version::V3_1_1 } else { Version::V5 },
+            clean_start,
+            session_expiry: if lasts { u32::MAX } else { 0 },
+            receive_maximum: window,
+            will: will.map(|will| Will { message: commands::message(will, ""), delay_interval: 0 }),
+            address: None,
+            maximum_packet_size: None,
+            login: commands::login(client),
+            grants: Default::default(),
+        }))
+    }
+
+    fn disconnect(&mut self, client: usize) -> Outcome {
+        let ((connection, session), will_due) = (self.peers[client], self.below(4) > 0);
+        self.model.disconnect(client, will_due);
+        self.run(ConnectionCommand::Disconnect(Disconnect {
+            will_due,
+            ..Disconnect::lost(connection, session)
+        }))
+    }
+
+    fn subscribe(&mut self, client: usize, way: Way) -> Outcome {
+        let (qos, session) = (
+            self.pick(&[QoS::AtLeastOnce, QoS::AtLeastOnce, QoS::ExactlyOnce]),
+            &self.model.sessions[client],
+        );
+        if !session.is_connected || session.ways.contains(&way) {
+            return Ok(());
+        }
+        self.ask(commands::subscribe(self.peers[client], way, qos), |Self { model, .. }, is_granted| {
+            if is_granted {
+                model.subscribe(client, way);
+            }
+            require(is_granted == model.grants(client, way), "the ACL decides who subscribes", (client, way))
+        })
+    }
+
+    fn publish(&mut self, client: usize) -> Outcome {
+        let (note, peer) = (self.note(), self.peers[client]);
+        match self.below(4) {
+            _ if client == RUNNER => self.offer(commands::relay(peer, note), note, None, Feature::FromLink),
+            0 => self.offer(
+                commands::publish(peer, note, &format!("$delayed/{LIFE}/")),
+                note,
+                Some(client),
+                Feature::Delayed,
+            ),
+            1 if self.below(2) == 0 => self.publish_at_qos0(client, Note { qos: 0, ..note }),
+            _ => self.offer(commands::publish(peer, note, ""), note, Some(client), Feature::Publish),
+        }
+    }
+
+    /// A stream or a link wants each topic, so these messages take the log too.
+    fn publish_at_qos0(&mut self, client: usize, note: Note) -> Outcome {
+        self.model.publish_unasked(note, client, Feature::Qos0);
+        self.run(commands::publish(self.peers[client], note, ""))
+    }
+
+    fn offer(&mut self, command: Command, note: Note, user: Option<usize>, by: Feature) -> Outcome {
+        let mut is_refused = false;
+        self.ask(command, |history, is_accepted| {
+            is_refused = !is_accepted;
+            history.model.offer(note, user, by, is_accepted)
+        })?;
+        // MQTT 3.1.1 has no refusal. Such a client is kept waiting, and gives up.
+        let waits = |client: &usize| {
+            is_refused && self.model.sessions[*client].is_old && self.model.sessions[*client].is_connected
+        };
+        user.filter(waits).map_or(Ok(()), |client| self.disconnect(client))
+    }
+
+    fn answer(&mut self, client: usize, sent: Sent, answer: Answer) -> Outcome {
+        self.model.answer(client, sent, answer);
+        self.run(commands::answer(self.peers[client], sent, answer))
+    }
+
+    fn wait(&mut self, seconds: u64) -> Outcome {
+        self.model.wait(seconds);
+        self.run(ClusterCommand::AdvanceTime(AdvanceTime))
+    }
+
+    fn change(&mut self, link: &str, change: LinkChange) -> Outcome {
+        self.run(ClusterCommand::ChangeLink(ChangeLink {
+            name: text(link),
+            read_at: self.subject.broker.index(),
+            change,
+        }))
+    }
+
+    fn add_queue(&mut self, queue: &'static str) -> Outcome {
+        if self.model.queues.contains_key(queue) {
+            return Ok(());
+        }
+        let window = self.pick(&[1, 2, 5]);
+        self.model.add_queue(queue, window);
+        self.change(&CollectorKind::Queue.link(queue), commands::queue(queue, window))
+    }
+
+    fn take_failed(&mut self, action: JobAction) -> Outcome {
+        let kept = self.subject.kept();
+        require(kept == self.model.kept(), "an operator sees the jobs that have failed", kept)?;
+        for queue in ["a", "b"] {
+            let jobs = Vec::from_iter(self.subject.failed(queue).into_iter().filter(|_| self.below(3) > 0));
+            jobs.iter().for_each(|(_, job)| {
+                self.model.take_failed(self.subject.number(job.handle), action == JobAction::Retry)
+            });
+            self.change(
+                &CollectorKind::Queue.link(queue),
+                LinkChange::Jobs(1, JobChange::Failed(action, jobs)),
+            )?;
+        }
+        Ok(())
+    }
+
+    /// Denies each user so many topics.
+    fn change_acl(&mut self, topics: usize) -> Outcome {
+        self.model.all_meet(Feature::AclChange);
+        self.model.denied =
+            (0..CLIENTS * topics).map(|client| (client % CLIENTS, self.pick(&TOPICS))).collect();
+        self.model.follow_acl();
+        let rules = self
+            .model
+            .denied
+            .iter()
+            .map(|(client, topic)| format!("deny user {} all {topic}\n", name(*client)));
+        let text = String::from_iter(rules.chain(["allow everyone all #".to_owned()])).into();
+        self.run(ClusterCommand::LoadAccess(LoadAccess {
+            text,
+            replaces: self.subject.broker.access().loaded_at,
+            from_file: false,
+        }))
+    }
+
+    fn withdraw(&mut self, client: usize, is_withdrawn: bool) -> Outcome {
+        if is_withdrawn {
+            self.model.all_meet(Feature::Withdrawal);
+            self.model.withdrawn.insert(client);
+        } else {
+            self.model.withdrawn.remove(&client);
+        }
+        self.change_registry(commands::withdraw(client, is_withdrawn))?;
+        require(
+            !is_withdrawn || !self.model.sessions[client].is_connected,
+            "a withdrawn client is closed",
+            client,
+        )
+    }
+
+    /// A user is removed, and a new one gets its name.
+    fn replace_user(&mut self, client: usize) -> Outcome {
+        if self.model.withdrawn.contains(&client) {
+            return Ok(());
+        }
+        self.model.remove_user(client);
+        self.change_registry(RegistryChange::RemoveUser(name(client).into()))?;
+        self.model.withdrawn.remove(&client);
+        self.change_registry(commands::put_user(client, false))
+    }
+
+    fn change_registry(&mut self, change: RegistryChange) -> Outcome {
+        let request = self.subject.broker.index().0;
+        self.run(ClusterCommand::ChangeRegistry(ChangeRegistry {
+            request,
+            valid_until: Timestamp(u64::MAX),
+            asked_at: Timestamp(request * 1000),
+            deed: None,
+            change,
+        }))
+    }
+
+    fn limit(&mut self, client: usize) -> Outcome {
+        let (most, when_full) = (
+            self.pick(&[2, 4, 9]),
+            self.pick(&[WhenQueueFull::Keep, WhenQueueFull::Drop, WhenQueueFull::DropOldest]),
+        );
+        let (owner, holder) = match self.pick(&["a", "b", "", ""]) {
+            "" if client.is_multiple_of(2) => {
+                (Owner::Session(client), RuleHolder::Session(text(name(client))))
+            }
+            "" => {
+                self.model.limits.insert(Owner::Timers(client), (most, true));
+                (Owner::Session(client), RuleHolder::User(text(name(client))))
+            }
+            queue => (Owner::Queue(queue), RuleHolder::Session(text(&format!("$link/{queue}/queue")))),
+        };
+        self.model.limits.insert(owner, (most, when_full == WhenQueueFull::Keep));
+        let rule =
+            QueueRule { messages: Some(most as u64), when_full: Some(when_full), ..QueueRule::default() };
+        self.run(ClusterCommand::SetQueueRule(SetQueueRule {
+            holder,
+            rule,
+            read_at: self.subject.broker.index(),
+        }))
+    }
+
+    /// A restore takes the model back too: what came after the backup is not owed.
+    fn back_up_or_restore(&mut self) -> Outcome {
+        let Some((subject, model, peers, node)) = self.backup.take() else {
+            self.backup = Some((self.subject.clone(), self.model.clone(), self.peers, self.origin.node));
+            return Ok(());
+        };
+        let lost = std::mem::replace(&mut self.model, model);
+        self.subject = subject;
+        self.subject.broker.restore(Timestamp(self.model.now * 1000), [node]);
+        self.model.last_position = self.subject.positions().end - 1;
+        require(
+            self.model.last_position >= lost.last_position,
+            "no position is used twice",
+            lost.last_position,
+        )?;
+        self.model.all_meet(Feature::Restore);
+        let mut connected =
+            Vec::from_iter((0..=CLIENTS).filter(|client| self.model.sessions[*client].is_connected));
+        connected.sort_by_key(|client| peers[*client].0);
+        connected.into_iter().for_each(|client| self.model.disconnect(client, true));
+        self.origin.node.0 += 1;
+        self.run(ClusterCommand::NodeUp(NodeUp { origin: self.origin }))?;
+        self.change("out", LinkChange::Resume)?;
+        self.wait(lost.now - self.model.now)
+    }
+}

@@ -1,0 +1,478 @@
+//! The reference broker. It keeps a list of debts: each says that one receiver must, or may, get one message. Nobody may get any other.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::reference::features::{Feature, Met};
+use crate::reference::jobs::Job;
+
+pub(crate) type Finding = String;
+pub(crate) type Outcome = Result<(), Finding>;
+
+/// Each client has its own user. The runner of the link counts as one more client.
+pub(crate) const CLIENTS: usize = 4;
+pub(crate) const RUNNER: usize = CLIENTS;
+
+pub(crate) const TOPICS: [&str; 5] = ["a/1", "a/2", "b/1", "b/2", "dead/a"];
+pub(crate) const DEAD_LETTERS: &str = TOPICS[4];
+
+/// Seconds until a message expires, if it does.
+pub(crate) const LIFE: u64 = 12;
+
+/// Retained messages of one user.
+pub(crate) const RETAINED: usize = 2;
+
+/// A subscription. The text is the first level of its topics, and also the name of its group or queue.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Way {
+    Plain(&'static str),
+    Shared(&'static str),
+    Worker(&'static str),
+    Reader,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Owner {
+    Session(usize),
+    Group(&'static str),
+    Queue(&'static str),
+    Stream,
+    Timers(usize),
+}
+
+/// A message. A dead letter has the number of its job.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Note {
+    pub(crate) number: usize,
+    pub(crate) topic: &'static str,
+    pub(crate) size: usize,
+    pub(crate) qos: u8,
+    pub(crate) retain: bool,
+    pub(crate) expires: bool,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Debt {
+    pub(crate) owner: Owner,
+    pub(crate) note: Note,
+    /// How it leaves.
+    pub(crate) by: Feature,
+    /// Otherwise it may have been dropped.
+    pub(crate) must: bool,
+    /// When it expires; for a delayed message, when it is due.
+    pub(crate) until: u64,
+    pub(crate) position: u64,
+    /// The client that has it, its packet identifier, and its QoS.
+    pub(crate) holder: Option<(usize, u16, u8)>,
+    pub(crate) job: Job,
+}
+
+/// A PUBLISH for a client.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Sent {
+    pub(crate) id: u16,
+    pub(crate) qos: u8,
+    pub(crate) dup: bool,
+    pub(crate) retain: bool,
+    pub(crate) way: Way,
+    pub(crate) number: usize,
+    pub(crate) topic: &'static str,
+    pub(crate) position: u64,
+    pub(crate) attempt: u32,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Session {
+    pub(crate) is_connected: bool,
+    pub(crate) lasts: bool,
+    /// Its client speaks MQTT 3.1.1.
+    pub(crate) is_old: bool,
+    pub(crate) window: usize,
+    pub(crate) ways: BTreeSet<Way>,
+    pub(crate) will: Option<Note>,
+    /// What its connection has not answered, the oldest first.
+    pub(crate) inbox: Vec<Sent>,
+    /// As a reader: its first live position, and the last one that it got.
+    live_from: u64,
+    read: u64,
+}
+
+#[derive(Clone, Default)]
+pub(crate) struct Model {
+    pub(crate) now: u64,
+    pub(crate) sessions: [Session; CLIENTS + 1],
+    pub(crate) debts: Vec<Debt>,
+    /// The topics that each user may neither publish nor receive.
+    pub(crate) denied: BTreeSet<(usize, &'static str)>,
+    pub(crate) withdrawn: BTreeSet<usize>,
+    /// The delayed messages of users that were removed.
+    orphans: BTreeSet<usize>,
+    /// The work queues with their windows.
+    pub(crate) queues: BTreeMap<&'static str, usize>,
+    /// Most messages of an owner, and whether it keeps them.
+    pub(crate) limits: BTreeMap<Owner, (usize, bool)>,
+    pub(crate) budget: usize,
+    pub(crate) stream_maximum: usize,
+    pub(crate) last_position: u64,
+    retained: BTreeMap<&'static str, (Note, u64, Option<usize>)>,
+    pub(crate) met: BTreeMap<usize, Met>,
+}
+
+pub(crate) fn require(holds: bool, rule: &str, about: impl std::fmt::Debug) -> Outcome {
+    if holds { Ok(()) } else { Err(format!("{rule}: {about:?}")) }
+}
+
+impl Debt {
+    fn new(owner: Owner, note: Note, by: Feature, until: u64) -> Self {
+        Self { owner, note, by, must: true, until, position: 0, holder: None, job: Job::default() }
+    }
+}
+
+impl Model {
+    pub(crate) fn meet(&mut self, number: usize, feature: Feature) {
+        self.met.entry(number).or_default().add(feature);
+    }
+
+    /// Something happens while these messages wait.
+    pub(crate) fn all_meet(&mut self, feature: Feature) {
+        for debt in self.debts.iter().filter(|debt| debt.must) {
+            self.met.entry(debt.note.number).or_default().add(feature);
+        }
+    }
+
+    pub(crate) fn excuse(&mut self, which: impl Fn(&Debt) -> bool) {
+        self.debts.iter_mut().filter(|debt| which(debt)).for_each(|debt| debt.must = false);
+    }
+
+    pub(crate) fn allows(&self, client: usize, topic: &'static str) -> bool {
+        !self.denied.contains(&(client, topic))
+    }
+
+    /// Who takes messages in place of others needs all their topics.
+    pub(crate) fn grants(&self, client: usize, way: Way) -> bool {
+        match way {
+            Way::Plain(_) | Way::Reader => true,
+            Way::Worker(name) if !self.queues.contains_key(name) => false,
+            Way::Shared(name) | Way::Worker(name) => {
+                TOPICS.iter().all(|topic| !topic.starts_with(name) || self.allows(client, topic))
+            }
+        }
+    }
+
+    /// Retained messages and the past of a stream are judged when it is their turn.
+    pub(crate) fn follow_acl(&mut self) {
+        for (client, topic) in self.denied.clone() {
+            self.excuse(|debt| {
+                debt.owner == Owner::Session(client) && debt.note.topic == topic && debt.by != Feature::Live
+            });
+        }
+    }
+
+    pub(crate) fn subscribe(&mut self, client: usize, way: Way) {
+        let (owner, session) = (Owner::Session(client), &mut self.sessions[client]);
+        session.ways.insert(way);
+        if way == Way::Reader {
+            session.live_from = self.last_position + 1;
+            let past = self.debts.iter().filter(|debt| debt.owner == Owner::Stream);
+            self.debts.extend(Vec::from_iter(past.map(|debt| Debt {
+                owner,
+                must: debt.until > self.now,
+                ..debt.clone()
+            })));
+        }
+        let retained = self
+            .retained
+            .values()
+            .filter(|(note, ..)| matches!(way, Way::Plain(name) if note.topic.starts_with(name)));
+        self.debts
+            .extend(retained.map(|(note, until, _)| Debt::new(owner, *note, Feature::Retained, *until)));
+        self.follow_acl();
+    }
+
+    /// The debts that a message makes.
+    pub(crate) fn debts_for(&self, note: Note) -> Vec<Debt> {
+        let (name, until) = (
+            note.topic.split('/').next().unwrap_or_default(),
+            if note.expires { self.now + LIFE } else { u64::MAX },
+        );
+        let debt = |owner, by| Debt::new(owner, note, by, until);
+        // The stream has all topics but one.
+        let in_stream = |owner| {
+            (note.topic != "b/2")
+                .then(|| Debt { position: self.last_position + 1, ..debt(owner, Feature::Stream) })
+        };
+        // At QoS 0 a message waits only for links, streams and work queues.
+        let is_there = |client: usize| note.qos > 0 || client == RUNNER || self.sessions[client].is_connected;
+        let is_member = |client: usize| {
+            self.sessions[client].ways.contains(&Way::Shared(name))
+                && is_there(client)
+                && (note.qos > 0 || self.grants(client, Way::Shared(name)))
+        };
+        let mut debts = Vec::from_iter(in_stream(Owner::Stream));
+        for (client, session) in self.sessions.iter().enumerate() {
+            let (owner, must) = (Owner::Session(client), self.allows(client, note.topic));
+            debts.extend(
+                (must && is_there(client) && session.ways.contains(&Way::Plain(name)))
+                    .then(|| debt(owner, Feature::Live)),
+            );
+            debts.extend(
+                in_stream(owner)
+                    .filter(|_| session.ways.contains(&Way::Reader))
+                    .map(|debt| Debt { must, ..debt }),
+            );
+        }
+        if self.queues.contains_key(name) {
+            debts.push(debt(Owner::Queue(name), Feature::Job));
+        } else if (0..CLIENTS).any(is_member) {
+            debts.push(debt(Owner::Group(name), Feature::Shared));
+        }
+        debts
+    }
+
+    fn may_retain(&self, note: Note, user: Option<usize>) -> bool {
+        user.is_none()
+            || self
+                .retained
+                .values()
+                .filter(|(other, _, by)| *by == user && other.topic != note.topic)
+                .count()
+                < RETAINED
+    }
+
+    /// A publisher that can be refused has got this answer.
+    pub(crate) fn offer(
+        &mut self,
+        note: Note,
+        user: Option<usize>,
+        by: Feature,
+        is_accepted: bool,
+    ) -> Outcome {
+        if by == Feature::Http && user.is_some_and(|user| self.withdrawn.contains(&user)) {
+            return require(!is_accepted, "a withdrawn user is refused over HTTP", note);
+        }
+        let old = user.filter(|user| self.sessions[*user].is_old && by != Feature::Http);
+        if user.is_some_and(|user| !self.allows(user, note.topic)) {
+            return require(is_accepted == old.is_some(), "the ACL refuses, or drops before MQTT 5.0", note);
+        }
+        if old.is_none()
+            && (by == Feature::Publish || by == Feature::Http && user.is_some())
+            && note.retain
+            && !self.may_retain(note, user)
+        {
+            return require(!is_accepted, "the limit of retained messages refuses", note);
+        }
+        let timer = user
+            .filter(|_| by == Feature::Delayed)
+            .map(|user| Debt::new(Owner::Timers(user), note, by, self.now + LIFE));
+        let debts = timer.clone().map_or_else(|| self.debts_for(note), |timer| vec![timer]);
+        let (may_refuse, must_refuse) = (!self.press(&debts).is_empty(), self.must_refuse(&debts));
+        let may_refuse = may_refuse
+            || timer.is_some()
+                && (note.retain || self.debts_for(note).iter().any(|debt| self.may_be_full(debt.owner)));
+        require(is_accepted || may_refuse, "a publisher is refused only for a full receiver", note)?;
+        require(!is_accepted || !must_refuse, "a full owner that keeps refuses its publishers", note)?;
+        match timer {
+            _ if !is_accepted => {}
+            Some(timer) => self.debts.push(timer),
+            None => self.publish(note, user, by),
+        }
+        Ok(())
+    }
+
+    pub(crate) fn publish(&mut self, note: Note, user: Option<usize>, by: Feature) {
+        self.meet(note.number, by);
+        let old = user.filter(|user| self.sessions[*user].is_old);
+        old.into_iter().for_each(|_| self.meet(note.number, Feature::Mqtt311));
+        let debts = self.debts_for(note);
+        self.last_position += u64::from(debts.iter().any(|debt| debt.owner == Owner::Stream));
+        self.debts.extend(debts);
+        let full = self.press(&[]);
+        // Even a queue that keeps may drop what cannot be refused. Before MQTT 5.0 a publisher does not wait for its own queue.
+        let is_unasked = |owner| {
+            matches!(by, Feature::Will | Feature::Qos0)
+                || by == Feature::Publish && old.map(Owner::Session) == Some(owner)
+        };
+        self.excuse(|debt| debt.note == note && full.contains(&debt.owner) && is_unasked(debt.owner));
+        if note.retain && self.may_retain(note, user) {
+            self.excuse(|debt| debt.by == Feature::Retained && debt.note.topic == note.topic);
+            self.retained
+                .insert(note.topic, (note, if note.expires { self.now + LIFE } else { u64::MAX }, user));
+        }
+    }
+
+    /// Nobody is told when a will, a due message or one at QoS 0 is denied.
+    pub(crate) fn publish_unasked(&mut self, note: Note, user: usize, by: Feature) {
+        if self.allows(user, note.topic) && !self.withdrawn.contains(&user) {
+            self.publish(note, Some(user), by);
+        }
+    }
+
+    pub(crate) fn remove_user(&mut self, user: usize) {
+        self.all_meet(Feature::Withdrawal);
+        self.withdrawn.insert(user);
+        self.orphans.extend(
+            self.debts.iter().filter(|debt| debt.owner == Owner::Timers(user)).map(|debt| debt.note.number),
+        );
+    }
+
+    pub(crate) fn due(&mut self, number: usize) -> Outcome {
+        let at = self.debts.iter().position(|debt| {
+            debt.by == Feature::Delayed && debt.note.number == number && debt.until <= self.now
+        });
+        let Some(Debt { owner: Owner::Timers(user), note, .. }) = at.map(|at| self.debts.remove(at)) else {
+            return require(false, "a delayed message comes once, and not early", number);
+        };
+        if !self.orphans.contains(&number) {
+            self.publish_unasked(note, user, Feature::Delayed);
+        }
+        Ok(())
+    }
+
+    /// A client is sent a message, or its node withholds it.
+    pub(crate) fn receive(&mut self, client: usize, sent: Sent, is_withheld: bool) -> Outcome {
+        require(is_withheld != self.allows(client, sent.topic), "the ACL decides who receives", sent)?;
+        let (owner, by) = match sent.way {
+            Way::Plain(_) => {
+                (Owner::Session(client), if sent.retain { Feature::Retained } else { Feature::Live })
+            }
+            Way::Reader => (Owner::Session(client), Feature::Stream),
+            Way::Shared(name) if sent.attempt == 0 => (Owner::Group(name), Feature::Shared),
+            Way::Shared(name) | Way::Worker(name) => (Owner::Queue(name), Feature::Job),
+        };
+        let is_it = |debt: &Debt| {
+            debt.note.number == sent.number
+                && (debt.owner, debt.by, debt.note.topic, debt.position)
+                    == (owner, by, sent.topic, sent.position)
+        };
+        let Some(at) = self.debts.iter().position(is_it) else {
+            return require(false, "nobody gets a message that is not owed", sent);
+        };
+        let (debt, holder) = (&self.debts[at], Some((client, sent.id, sent.qos)));
+        require(
+            debt.holder == holder.filter(|_| sent.dup),
+            "a message is at one client at a time",
+            (sent, debt),
+        )?;
+        if !sent.dup {
+            require(debt.until > self.now, "no expired message is sent", debt)?;
+            require(self.grants(client, sent.way), "a member or a worker needs all topics", sent)?;
+            match by {
+                Feature::Job => self.hand_out(at, client, sent)?,
+                Feature::Stream => require(
+                    std::mem::replace(&mut self.sessions[client].read, sent.position) < sent.position,
+                    "positions ascend",
+                    sent,
+                )?,
+                Feature::Live => require(
+                    !self.debts[..at].iter().any(|other| {
+                        sent.qos > 0
+                            && other.must
+                            && other.holder.is_none()
+                            && (other.owner, other.by) == (owner, by)
+                    }),
+                    "messages keep their order",
+                    sent,
+                )?,
+                _ => {}
+            }
+        }
+        if sent.qos == 0 {
+            self.debts.remove(at);
+        } else {
+            self.debts[at].holder = holder;
+            self.sessions[client].inbox.push(sent);
+        }
+        if self.sessions[client].is_old {
+            self.meet(sent.number, Feature::Mqtt311);
+        }
+        self.meet(sent.number, if client == RUNNER { Feature::ToLink } else { by });
+        Ok(())
+    }
+
+    /// A client, or its node, ends the handshake of a message.
+    pub(crate) fn answer(&mut self, client: usize, sent: Sent, answer: Answer) {
+        self.restart_clocks(client, sent.id);
+        self.sessions[client].inbox.retain(|other| other.id != sent.id);
+        match self.debts.iter().position(|debt| debt.holder == Some((client, sent.id, sent.qos))) {
+            at if sent.attempt > 0 => self.answer_job(at, client, sent, answer),
+            Some(at) if answer == Answer::Withheld && self.debts[at].by == Feature::Shared => {
+                self.debts[at].holder = None
+            }
+            Some(at) => drop(self.debts.remove(at)),
+            None => {}
+        }
+    }
+
+    /// A reader is told that the positions before `next` are deleted.
+    pub(crate) fn missed(&mut self, client: usize, next: u64) -> Outcome {
+        self.excuse(|debt| {
+            debt.owner == Owner::Session(client) && debt.by == Feature::Stream && debt.position < next
+        });
+        self.stream_begins(next)
+    }
+
+    pub(crate) fn stream_begins(&mut self, first: u64) -> Outcome {
+        for gone in Vec::from_iter(
+            self.debts.extract_if(.., |debt| debt.owner == Owner::Stream && debt.position < first),
+        ) {
+            require(!gone.must, "a stream deletes only at its maximum, or as the largest owner", &gone)?;
+            // A reader that asks for the oldest message cannot miss what goes before its first one.
+            let sessions = self.sessions.clone();
+            self.excuse(|debt| debt.position == gone.position && matches!(debt.owner, Owner::Session(client) if gone.position < sessions[client].live_from));
+        }
+        Ok(())
+    }
+
+    pub(crate) fn disconnect(&mut self, client: usize, has_will: bool) {
+        self.lose_worker(client, 1);
+        let session = &mut self.sessions[client];
+        (session.is_connected, session.inbox) = (false, Vec::new());
+        let (will, lasts) = (session.will.take().filter(|_| has_will), session.lasts);
+        if !lasts {
+            session.ways.clear();
+        }
+        will.into_iter().for_each(|will| self.publish_unasked(will, client, Feature::Will));
+        if !lasts {
+            self.end_session(client);
+        }
+    }
+
+    pub(crate) fn end_session(&mut self, client: usize) {
+        self.lose_worker(client, 2);
+        self.sessions[client] = Session::default();
+        self.debts.retain_mut(|debt| match debt.owner {
+            // At QoS 2 no other member may get it.
+            Owner::Group(name) => {
+                !matches!(debt.holder.take_if(|holder| holder.0 == client), Some((.., 2)))
+                    && self.sessions.iter().any(|session| session.ways.contains(&Way::Shared(name)))
+            }
+            owner => owner != Owner::Session(client),
+        });
+    }
+
+    pub(crate) fn wait(&mut self, seconds: u64) {
+        self.now += seconds;
+        self.retained.retain(|_, (_, until, _)| *until > self.now);
+        for debt in self.debts.iter_mut().filter(|debt| debt.until <= self.now && debt.by != Feature::Delayed)
+        {
+            self.met.entry(debt.note.number).or_default().add(Feature::Expiry);
+            // The queue `a` owes a dead letter for it.
+            debt.must &= matches!(debt.owner, Owner::Queue("a") | Owner::Stream);
+        }
+        self.time_out();
+    }
+
+    pub(crate) fn unpaid(&self) -> Option<&Debt> {
+        self.debts.iter().find(|debt| debt.must && debt.owner != Owner::Stream)
+    }
+}
+
+/// How a handshake ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Answer {
+    Done,
+    Refused,
+    /// Its node did not send it.
+    Withheld,
+    /// The same at QoS 2, when an earlier connection may have got it.
+    LeftOut,
+}
