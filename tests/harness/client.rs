@@ -14,8 +14,17 @@ use crate::{AckKind, Connect, Packet, Publish, Version, decode, frame};
 /// How long any awaited packet may take: long enough for a failover on a loaded machine.
 pub const DEADLINE: Duration = Duration::from_secs(20);
 
-/// How long nothing must arrive for "silence"; a PINGREQ proves the rest.
+/// One short wait of a client that reads in a loop. It proves no absence: [`Client::silence`] does.
 pub const QUIET: Duration = Duration::from_millis(200);
+
+/// The packet identifier of [`Client::catch_up`]. No test has it in use.
+const BARRIER_ID: u16 = 0xfbad;
+
+/// The filter of [`Client::catch_up`]. No test subscribes to it.
+const BARRIER_FILTER: &str = "barrier/of/the/harness";
+
+/// The payload of the marker of [`Client::silence_beside_the_log`].
+const MARKER: &[u8] = b"the marker of the harness";
 
 /// Lines of a connection's transcript that are kept for the error message.
 const TRANSCRIPT: usize = 40;
@@ -454,21 +463,63 @@ impl Client {
         self.receive_where("PINGRESP", |packet| *packet == Packet::PingResp).await.map(drop)
     }
 
-    /// Nothing arrives for [`QUIET`], and the connection still answers a PINGREQ.
+    /// Reads all packets that are caused by what this connection has sent, or by anything that is in the log already. They
+    /// are kept, and [`next`](Self::next) returns them without waiting.
+    ///
+    /// PINGRESP would not show that, since a node answers PINGREQ without the log. UNSUBSCRIBE takes the log, and its answer
+    /// follows the packets of all earlier commands. Unlike a marker message, it needs no rights and no place in the window,
+    /// and no other client sees it.
+    ///
+    /// # Errors
+    ///
+    /// As [`receive_where`](Self::receive_where).
+    pub async fn catch_up(&mut self) -> Result<()> {
+        // An entry ends with left-over work, such as wills. Its packets follow the first answer, and precede the second.
+        for _ in 0..2 {
+            self.unsubscribe(BARRIER_ID, &[BARRIER_FILTER]).await?;
+        }
+        Ok(())
+    }
+
+    /// Proves that the log has nothing more for this connection, however slow the machine is, and that the connection
+    /// still answers a PINGREQ.
+    ///
+    /// What other clients have done counts once it is in the log, so wait for their acknowledgements first. For their
+    /// QoS 0 messages, use [`silence_beside_the_log`](Self::silence_beside_the_log).
     ///
     /// # Errors
     ///
     /// The packet that arrived.
     pub async fn silence(&mut self) -> Result<()> {
-        match self.next(QUIET).await? {
-            Event::Quiet => {}
-            other => return Err(self.fault(format!("expected silence, got {other:?}"))),
-        }
+        self.catch_up().await?;
         self.ping().await?;
         match self.set_aside.front() {
             None => Ok(()),
             Some(packet) => Err(self.fault(format!("expected silence, got {packet}"))),
         }
+    }
+
+    /// [`silence`](Self::silence), also for the QoS 0 messages of these publishers, which bypass the log. Each sends a marker
+    /// behind its messages on `topic`, to which this client must have subscribed, and only the markers may arrive.
+    ///
+    /// # Errors
+    ///
+    /// The packet that arrived, or a missing marker.
+    pub async fn silence_beside_the_log(
+        &mut self,
+        publishers: impl IntoIterator<Item = &mut Self>,
+        topic: &str,
+    ) -> Result<()> {
+        for publisher in publishers {
+            // The publisher's node must know where this client is connected.
+            publisher.catch_up().await?;
+            publisher.publish(topic, MARKER, 0, 0).await?;
+            match self.receive().await? {
+                Packet::Publish(publish) if publish.payload == MARKER => {}
+                other => return Err(self.fault(format!("expected only the marker, got {other}"))),
+            }
+        }
+        self.silence().await
     }
 
     /// Expects the broker to close this connection within `limit`; returns the reason code of its DISCONNECT, or of the

@@ -17,7 +17,8 @@
 //! them; [`Dev`] runs `quartet dev`. Everything started is ended by its pid when the value is dropped.
 //!
 //! Tests wait for conditions ([`until`], [`eventually`]) and never sleep for luck. A packet shows only that its own node
-//! has applied an entry: another node's metrics and log may be behind, and a log line may follow its packet.
+//! has applied an entry: another node's metrics and log may be behind, and a log line may follow its packet. Time proves
+//! no absence: a later marker does, or [`Client::silence`].
 
 mod authority;
 mod brokers;

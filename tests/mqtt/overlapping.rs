@@ -57,6 +57,8 @@ fn each_input_has_its_copy_on_every_way() -> Result<()> {
             meter.publish(&power, "0", 0, 0).await?;
             let once = [(vec![], 0), (vec![1], 0), (vec![2], 0), (vec![3], 0)];
             ensure!(copies(&mut flows, "0", 4).await? == once, "QoS 0 through node {node}");
+            meter.publish(&power, "marker", 0, 0).await?;
+            copies(&mut flows, "marker", 4).await?;
             meter.reset()?;
             let expected = [(vec![], 1), (vec![1], 1), (vec![2], 1), (vec![3], 0)];
             ensure!(copies(&mut flows, "will", 4).await? == expected, "a will through node {node}");
@@ -84,6 +86,6 @@ fn each_input_has_its_copy_on_every_way() -> Result<()> {
             let one = copies(&mut flows, "one", 1).await?;
             ensure!(one == [(vec![1, 2, 3], qos)], "{one:?} at QoS {qos}");
         }
-        flows.silence().await
+        flows.silence_beside_the_log([&mut meter], &power).await
     })
 }

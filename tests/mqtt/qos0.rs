@@ -107,7 +107,7 @@ fn qos_0_is_not_kept() -> Result<()> {
         if let Some(id) = publish.id {
             client.send(&frame::puback(id)).await?;
         }
-        client.silence().await
+        client.silence_beside_the_log([&mut publisher], &topic).await
     })
 }
 
@@ -163,7 +163,7 @@ fn queued_qos_0_reaches_returning_sessions() -> Result<()> {
         for (node, came) in came.iter().enumerate() {
             ensure!(came.iter().copied().eq(1..=AWAY + BACK), "from node {node}: {came:?}");
         }
-        client.silence().await
+        client.silence_beside_the_log(&mut publishers, &topic).await
     })
 }
 
@@ -333,7 +333,7 @@ fn a_message_through_the_log_does_not_overtake_a_direct_one() -> Result<()> {
                 );
             }
         }
-        subscriber.silence().await?;
+        subscriber.silence_beside_the_log([&mut publisher], "t").await?;
         ensure!(came.is_sorted(), "{came:?}");
         ensure!(came.len() as u64 > ROUNDS, "no direct message came: {came:?}");
         let dropped = u32::try_from(2 * ROUNDS - came.len() as u64)?;

@@ -387,8 +387,8 @@ fn what_a_member_refuses_is_discarded() -> Result<()> {
         let cluster = Cluster::shared().await?;
         let topic = unique("refused");
         let filter = format!("$share/g/{topic}");
-        let mut refusing =
-            Client::connect(cluster.address(0), &Connect::clean(Version::V5, unique("r"))).await?;
+        let connect = Connect::clean(Version::V5, unique("r"));
+        let mut refusing = Client::connect(cluster.address(0), &connect).await?;
         refusing.subscribe(1, &[(&filter, 2)]).await?;
         let mut publisher = Publisher::new(Connect::kept(Version::V5, unique("p")));
         publisher.join(cluster.address(1)).await?;
@@ -405,6 +405,8 @@ fn what_a_member_refuses_is_discarded() -> Result<()> {
         refusing.send(&frame::pubrel(id)).await?;
         ensure!(refusing.receive_ack(AckKind::PubComp, id).await? == 0x92, "an identifier is held");
         drop(refusing);
+        // A clean start shows that the session has ended.
+        Client::connect(cluster.address(0), &connect).await?;
         other.silence().await
     })
 }

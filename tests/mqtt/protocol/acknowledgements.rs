@@ -2,9 +2,10 @@
 //! twice at a time.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use quartet_tests::{AckKind, Connect, Event, Packet, QUIET, Version, frame, size, unique};
+use quartet_tests::{AckKind, Connect, Event, Packet, Version, frame, is_lost, size, unique};
 
 use crate::case::{Case, cases};
 use crate::stage::{Stage, Way};
@@ -31,9 +32,13 @@ async fn a_wrong_acknowledgement_has_no_effect(stage: Stage) -> Result<()> {
         let first = subscriber.receive_publish().await?;
         let id = first.id.context("no identifier")?;
         subscriber.send(&frame::packet(wrong, &id.to_be_bytes())).await?;
-        subscriber.send_regardless(&frame::pingreq()).await;
+        if let Err(error) = subscriber.catch_up().await
+            && !is_lost(&error)
+        {
+            return Err(error);
+        }
         let mut answered = false;
-        while let Event::Packet(packet) = subscriber.next(QUIET).await? {
+        while let Event::Packet(packet) = subscriber.next(Duration::ZERO).await? {
             answered |= matches!(packet, Packet::Ack { .. });
         }
         if answered && wrong == 0x50 {

@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use quartet_tests::{
-    AckKind, Client, Connect, DEADLINE, Event, Packet, Publish, Publisher, QUIET, Version, frame, size,
-    unique,
+    AckKind, Client, Connect, DEADLINE, Event, Packet, Publish, Publisher, Version, frame, size, unique,
 };
 
 use crate::case::{Case, cases};
@@ -87,8 +86,6 @@ async fn a_released_message_holds_its_place(stage: Stage) -> Result<()> {
         released.push(id);
     }
     publisher.publish(&topic, "3", 2, 3).await?;
-    // Its SUBACK follows everything that was sent before.
-    subscriber.subscribe(2, &[(&unique("beside"), 0)]).await?;
     subscriber.silence().await.context("a third message at Receive Maximum 2")?;
     subscriber.send(&frame::pubcomp(released[0])).await?;
     let third = subscriber.take().await?;
@@ -270,15 +267,20 @@ async fn a_slow_subscriber_delays_no_other_client(stage: Stage) -> Result<()> {
     publisher.join(stage.safe_address()).await?;
     // More than socket buffers hold.
     let payload = vec![b'x'; 20_000];
-    for _ in 0..count {
-        publisher.publish(&topic, &payload, 1).await?;
-        publisher.finish_down_to(WINDOW).await?;
-        quick.take().await?;
+    // A window at a time: one by one, a slow machine would reach the broker's limit for a client that does not read.
+    for _ in (0..count).step_by(WINDOW) {
+        for _ in 0..WINDOW {
+            publisher.publish(&topic, &payload, 1).await?;
+        }
+        publisher.finish_down_to(0).await?;
+        for _ in 0..WINDOW {
+            quick.take().await?;
+        }
     }
-    publisher.finish_down_to(0).await?;
     // It starts to read now; each identifier comes once.
+    slow.catch_up().await?;
     let mut identifiers = Vec::new();
-    while let Event::Packet(packet) = slow.next(5 * QUIET).await? {
+    while let Event::Packet(packet) = slow.next(Duration::ZERO).await? {
         if let Packet::Publish(publish) = packet {
             ensure!(!publish.dup, "sent again on a living connection: {publish}");
             identifiers.push(publish.id);

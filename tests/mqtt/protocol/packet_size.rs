@@ -62,7 +62,7 @@ async fn a_message_over_the_maximum_is_dropped(stage: Stage) -> Result<()> {
             ensure!(qos == 2 || size == usize::try_from(MAXIMUM)?, "{size} bytes where {MAXIMUM} were meant");
         }
     }
-    subscriber.silence().await
+    subscriber.silence_beside_the_log([&mut publisher], &topic).await
 }
 
 /// Queued and retained messages are measured when they are sent, because a session may be resumed with a smaller maximum `[MQTT-3.1.2-24]`
@@ -83,7 +83,7 @@ async fn queued_and_retained_messages_are_measured_too(stage: Stage) -> Result<(
     let retained = format!("{topic}/retained");
     let kept = payload(&retained, 0, MAXIMUM + 1);
     publisher.send(&frame::publish_with(Version::V5, &retained, kept, 0, None, false, true, &[])).await?;
-    publisher.ping().await?;
+    publisher.catch_up().await?;
     let connect = Connect { maximum_packet_size: Some(MAXIMUM), receive_maximum: Some(1), ..large };
     let mut subscriber = stage.connect(&connect).await?;
     ensure!(subscriber.session_present(), "the session is gone");
@@ -245,6 +245,9 @@ async fn the_servers_maximum_is_kept(stage: Stage) -> Result<()> {
     subscriber.subscribe(1, &[(&topic, 1)]).await?;
     let mut client = stage.connect(&stage.kept("client")).await?;
     stage.step([&mut subscriber, &mut client]).await?;
+    // All cases wait while the log carries such a packet. Several at once would outlast their deadlines on a slow machine.
+    static ONE_AT_A_TIME: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+    let _turn = ONE_AT_A_TIME.lock().await;
     let told = client.connack().and_then(|connack| connack.connack_number(0x27));
     ensure!(!stage.is_v5() || told == Some(OURS), "CONNACK tells {told:?}");
     let empty = frame::publish(stage.version(), &topic, "", 1, Some(1), false).len() + 3;

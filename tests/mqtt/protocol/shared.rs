@@ -36,16 +36,23 @@ async fn members(stage: &Stage, filter: &str, qos: u8, count: usize) -> Result<V
     Ok(members)
 }
 
-/// Receives messages until no more come, and counts them by payload.
+/// Receives messages until the log has no more for this client, and counts them by payload.
 async fn drain(client: &mut Client, came: &mut BTreeMap<String, usize>) -> Result<()> {
+    let mut has_caught_up = false;
     loop {
-        match client.next(std::time::Duration::from_millis(300)).await? {
+        match client.next(std::time::Duration::ZERO).await? {
             Event::Packet(Packet::Publish(publish)) => {
                 client.finish(&publish).await?;
+                // The acknowledgement may make room for more.
+                has_caught_up = false;
                 *came.entry(String::from_utf8_lossy(&publish.payload).into_owned()).or_default() += 1;
             }
             Event::Packet(_) => {}
-            Event::Quiet => return Ok(()),
+            Event::Quiet if has_caught_up => return Ok(()),
+            Event::Quiet => {
+                client.catch_up().await?;
+                has_caught_up = true;
+            }
             Event::Closed => return Err(client.fault("closed".to_owned())),
         }
     }

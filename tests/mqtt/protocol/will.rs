@@ -99,10 +99,13 @@ async fn a_takeover_publishes_it(stage: Stage) -> Result<()> {
     let connect = with_will(&stage, Will::new(&topic, "taken", 1));
     let _first = stage.connect(&connect).await?;
     stage.step([]).await?;
-    let mut second = stage.connect(&Connect { will: None, ..connect }).await?;
+    let without = Connect { will: None, ..connect };
+    let mut second = stage.connect(&without).await?;
     heard(&mut witness, "taken").await?;
     second.send(&frame::disconnect()).await?;
     second.closed().await?;
+    // The next CONNECT follows the end of that connection in the log.
+    stage.connect(&without).await?;
     witness.silence().await
 }
 

@@ -2,6 +2,7 @@
 //!
 //! `cargo test` runs these, so they need no root and no program but ours.
 
+mod absence;
 mod failover;
 mod fencing;
 mod matrix;

@@ -5,6 +5,7 @@
 //! and owed PUBRELs can all be told.
 
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use quartet_tests::{Client, Connect, Expected, History, Subscriber, unique};
@@ -166,7 +167,8 @@ impl SubscriberCell {
             // A PUBCOMP that dies with its connection only repeats a PUBREL: let this one be worked off first.
             self.subscriber.client()?.ping().await?;
             self.subscriber.join(other).await?;
-            while self.subscriber.read_within(quartet_tests::QUIET).await?.is_some() {
+            self.subscriber.client()?.catch_up().await?;
+            while self.subscriber.read_within(Duration::ZERO).await?.is_some() {
                 if !self.subscriber.publishes().is_empty() {
                     return Err(self.subscriber.client()?.fault("a finished message came again".to_owned()));
                 }
