@@ -8,19 +8,19 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result};
 
-use crate::Cluster;
+use crate::{Cluster, ClusterOptions};
 
 /// One or more addresses of one broker.
 #[derive(Clone, Debug)]
 pub enum Brokers {
-    /// A cluster of ours, shared with other tests of this process.
+    /// A cluster of ours.
     Ours(Arc<Cluster>),
     /// Another broker.
     Theirs(Vec<SocketAddr>),
 }
 
 impl Brokers {
-    /// The brokers of the environment, otherwise the shared cluster.
+    /// The brokers of the environment, otherwise a new cluster.
     ///
     /// # Errors
     ///
@@ -31,7 +31,7 @@ impl Brokers {
                 let addresses: Result<Vec<SocketAddr>, _> = list.split(',').map(str::parse).collect();
                 Ok(Self::Theirs(addresses.with_context(|| format!("in QUARTET_TEST_BROKERS=`{list}`"))?))
             }
-            Err(_) => Ok(Self::Ours(Cluster::shared().await?)),
+            Err(_) => Ok(Self::Ours(Arc::new(Cluster::start_with(ClusterOptions::patient()).await?))),
         }
     }
 

@@ -44,6 +44,14 @@ impl Default for ClusterOptions {
     }
 }
 
+impl ClusterOptions {
+    /// For tests in which no node stays away. By default a node closes its clients after five seconds without a leader,
+    /// and a busy disk can stall all nodes for that long.
+    pub fn patient() -> Self {
+        Self { toml: "no_leader_after = \"30s\"\nnode_down_after = \"60s\"".to_owned(), ..Self::default() }
+    }
+}
+
 /// One node in `quartet cluster status --json`.
 #[derive(Clone, Debug)]
 pub struct NodeStatus {

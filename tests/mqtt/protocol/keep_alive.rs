@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use quartet_tests::{Client, Connect, Event, Packet, Will, frame, unique};
+use quartet_tests::{AckKind, Client, Connect, DEADLINE, Event, Packet, Will, frame, unique};
 use tokio::time::{Instant, sleep};
 
 use crate::case::{Case, cases};
@@ -77,8 +77,23 @@ async fn a_client_that_sends_packets_stays_connected(stage: Stage) -> Result<()>
         // Much less than the Keep Alive, so that a slow machine does not look like a silent client.
         sleep(Duration::from_millis(1500)).await;
     }
-    client.publish(&topic, "still here", 1, 1).await?;
-    ensure!(client.receive_publish().await?.payload == b"still here", "its session is gone");
+    client.send(&frame::publish(stage.version(), &topic, "still here", 1, Some(1), false)).await?;
+    let since = Instant::now();
+    let (mut is_acknowledged, mut has_come) = (false, false);
+    while !(is_acknowledged && has_come) {
+        ensure!(since.elapsed() < DEADLINE, "no PUBACK, or its session is gone");
+        match client.next(Duration::from_secs(1)).await? {
+            Event::Packet(Packet::Publish(publish)) if publish.payload == b"still here" => has_come = true,
+            Event::Packet(Packet::Ack { kind: AckKind::PubAck, id: 1, code: ..0x80, .. }) => {
+                is_acknowledged = true
+            }
+            // A slow log can take longer than the Keep Alive.
+            Event::Quiet => {
+                client.send(&frame::publish(stage.version(), "talks", "x", 0, None, false)).await?
+            }
+            other => return Err(client.fault(format!("{other:?} in place of its own message"))),
+        }
+    }
     Ok(())
 }
 

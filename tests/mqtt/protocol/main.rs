@@ -65,10 +65,11 @@ use std::sync::Arc;
 use anyhow::{Context as _, Result};
 use case::Case;
 use libtest_mimic::{Arguments, Failed, Trial};
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use stage::Theatre;
 
 /// Cases that run at once. Mostly they wait, and one kill serves all that are moved at that time.
-const AT_ONCE: usize = 16;
+const AT_ONCE: usize = 64;
 
 /// All sections of the tests.
 const SECTIONS: &[(&str, &[Case])] = &[
@@ -109,6 +110,9 @@ const SECTIONS: &[(&str, &[Case])] = &[
 fn main() -> Result<ExitCode> {
     let mut arguments = Arguments::from_args();
     arguments.test_threads.get_or_insert(AT_ONCE);
+    // Some cases open hundreds of connections, and the usual limit is 1,024 files.
+    let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE)?;
+    setrlimit(Resource::RLIMIT_NOFILE, hard, hard).context("raising the limit of open files")?;
     let theatre = Arc::new(Theatre::open()?);
     let conclusion = libtest_mimic::run(&arguments, trials(&theatre));
     let theatre = Arc::into_inner(theatre).context("a case is still running")?;

@@ -18,7 +18,8 @@ pub(crate) const CASES: &[Case] = cases![
 /// `[MQTT-4.3.3-2]`.
 async fn each_qos_has_its_answer(stage: Stage) -> Result<()> {
     let version = stage.version();
-    let (heard, unheard) = (unique("heard"), unique("unheard"));
+    // Other cases subscribe to `#`, which matches no topic that begins with `$`.
+    let (heard, unheard) = (unique("heard"), unique(if stage.is_ours() { "$unheard" } else { "unheard" }));
     let mut subscriber = stage.connect_safely(&stage.kept("subscriber")).await?;
     subscriber.subscribe(1, &[(&heard, 2)]).await?;
     let mut publisher = stage.connect(&stage.kept("publisher")).await?;

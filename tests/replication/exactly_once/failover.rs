@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use quartet_tests::{
     Client, Cluster, ClusterOptions, Connect, Event, Expected, History, LIMIT, Load, LoadReport, Publisher,
-    Reader, SOON, Subscriber, Version, frame, numbered, story, tell, unique,
+    Reader, SOON, Subscriber, Version, frame, numbered, size, story, tell, unique,
 };
 
 use tokio::time::{Instant, sleep};
@@ -53,10 +53,16 @@ impl Traffic {
     }
 
     /// A cluster whose queues hold everything that a fast machine publishes while `away` is absent: the limit has tests
-    /// of its own.
+    /// of its own. Its disks are slow, so that the windows are full at each kill without tens of thousands of messages.
     async fn cluster() -> Result<Cluster> {
         let toml = "[settings]\nmaximum_queued_messages = 10000000\nmaximum_queued_bytes = \"4 GiB\"\n";
-        Cluster::start_with(ClusterOptions { toml: toml.to_owned(), ..ClusterOptions::default() }).await
+        let environment = vec![("QUARTET_TEST_SYNC_DELAY".to_owned(), size(20, 0).to_string())];
+        Cluster::start_with(ClusterOptions {
+            toml: toml.to_owned(),
+            environment,
+            ..ClusterOptions::default()
+        })
+        .await
     }
 
     /// Waits until every publisher has this many more acknowledgements.
