@@ -16,6 +16,17 @@ step() {
   ((code == 0)) || { echo "FAILED: $name"; failures "$steps/${name// /-}.log"; } >>"$steps/failed"
 }
 
+# A step that runs beside others. It prints one line at its end, and its whole output if it has failed.
+quiet_step() {
+  local began=$SECONDS log=$steps/${1// /-}.log
+  if "${@:2}" >"$log" 2>&1; then
+    printf '%5d s  ok  %s\n' $((SECONDS - began)) "$1"
+  else
+    printf '\n== FAILED: %s\n%s\n\n' "$1" "$(<"$log")"
+    printf 'FAILED: %s\n%s\n' "$1" "$(failures "$log")" >>"$steps/failed"
+  fi
+}
+
 plain() { sed 's/\x1b[[(][0-9;]*[mB]//g' "$@"; }
 
 # The lines of a step's output that name what has failed. A CI service may show only the end of a run.

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # `make test`: the tests of `cargo test`, with their sum. It needs no root, and nothing that the build does not need.
+# Cargo runs one test program at a time, and many of them mostly wait. Here each starts as soon as it is compiled.
 #
 #   --no-run   only compiles them
 set -euo pipefail
@@ -16,30 +17,51 @@ esac
 not_run "lints; 10,000 seeds, the model check and the planted bugs; the tests of each feature on a cluster;"
 not_run "client libraries, browsers, databases, the guides and the upgrade. \`make test-all\` runs all of these."
 
-# The tests with real nodes mostly wait, so the other test programs compile beside them. A later step reports what does not compile.
-compile_the_others() {
-  # Cargo holds the lock of its build directory until the first test runs.
-  until grep -qs '^running' "$steps/tests-with-nodes.log"; do sleep 1; done
-  exec nice -n 19 cargo test --locked --tests --no-run >/dev/null 2>&1
+# So many programs run at once, each with so many tests. Some of them wait, so that is more than the cores of a small machine.
+at_once=$(($(nproc) > 4 ? $(nproc) : 4))
+export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$at_once}
+
+# Prints cargo's line of JSON for each file, as soon as that is compiled. Unlike a plain `cargo test`, this leaves out the examples.
+# The lints check them.
+compile() {
+  local build=(cargo test --locked --no-run --message-format json-render-diagnostics)
+  # The tests with nodes take longest, so they come first. With `--bins` the other core has work meanwhile.
+  "${build[@]}" --test protocol --test exactly_once --bins && "${build[@]}" --tests
 }
 
-# Cargo has no flag that leaves a test program out, so this names all others.
-test_the_others() {
-  local names flags
-  names=$(cargo test --locked --tests --no-run --quiet --message-format json |
-    sed -nE 's/.*"kind":\["test"\][^}]*"name":"([^"]+)".*/--test=\1/p' | grep -vxF "${with_nodes[@]/#/-e}") || return
-  mapfile -t flags <<<"$names"
-  cargo test --locked --lib --bins "${flags[@]}" --no-fail-fast -- --quiet
+# Turns those lines into the name, the package's directory and the file of each test program, once.
+programs() {
+  local line name seen=
+  local target='"manifest_path":"([^"]+)/Cargo.toml","target":\{"kind":\["([a-z]+)"[^}]*"name":"([^"]+)"'
+  local program='"profile":\{[^}]*"test":true\}.*"executable":"([^"]+)"'
+  while read -r line; do
+    [[ $line =~ $target.*$program && $seen != *"<${BASH_REMATCH[4]}>"* ]] || continue
+    seen+="<${BASH_REMATCH[4]}>"
+    name=${BASH_REMATCH[3]}
+    [[ ${BASH_REMATCH[2]} == test ]] || name="unit tests of ${BASH_REMATCH[2]} $name"
+    printf '%s\0' "$name" "${BASH_REMATCH[1]}" "${BASH_REMATCH[4]}"
+  done
+  [[ -n $seen ]] || { echo "error: cargo has named no test program" >&2; return 1; }
 }
 
-with_nodes=(--test=exactly_once --test=protocol)
-required_step "the test programs with nodes" cargo test --locked "${with_nodes[@]}" --no-run
-compile_the_others &
-# Ctrl-C does not reach a job in the background.
-trap 'jobs -rp | xargs -r kill' EXIT
-step "tests with nodes" cargo test --locked "${with_nodes[@]}" --no-fail-fast -- --quiet
-# Unlike a plain `cargo test`, this does not compile the examples. The lints check them.
-required_step "the other test programs" cargo test --locked --tests --no-run
-step "other tests" test_the_others
-step "examples in the documentation" cargo test --locked --doc --no-fail-fast --quiet
+# run_program DIRECTORY FILE, with the directory and the variables that cargo gives a test.
+run_program() (
+  cd "$1" && CARGO_MANIFEST_DIR=$1 CARGO_BIN_EXE_quartet=${2%/deps/*}/quartet "$2" --quiet || { echo "error: $2 ended with $?"; exit 1; }
+)
+
+# Only the compiler's failure shows here: each program reports its own.
+compile_and_run() {
+  # Jobs of xargs get Ctrl-C, and background jobs of this shell would not.
+  # shellcheck disable=SC2016 # The inner shell expands the arguments.
+  compile 2> >(grep --line-buffered -v '^ *Executable ' >&2) | programs |
+    xargs -0 -r -n 3 -P "$at_once" bash -o pipefail -c 'quiet_step "$1" run_program "$2" "$3" >&3' -
+}
+
+export steps
+export -f run_program quiet_step failures plain
+# Cargo may report a test program before the program that it runs is complete.
+required_step "the program" cargo build --locked --bin quartet
+# The output of the test programs bypasses this step's log, so that their counts are summed once.
+step "all test programs" compile_and_run 3>&1
+quiet_step "examples in the documentation" cargo test --locked --doc --no-fail-fast --quiet
 report
