@@ -9,7 +9,7 @@ selection=("${crates[@]/#/--package=quartet-}" --package=quartet --package=quart
 for crate in "${crates[@]}"; do
   for test in crates/*/"$crate"/tests/*.rs crates/*/"$crate"/tests/*/main.rs; do
     name=$(basename "${test%/main.rs}" .rs)
-    [[ ! -f $test || $crate == sim && $name != seeds ]] || selection+=("--test=$name")
+    [[ ! -f $test || $crate == sim && $name != @(seeds|sim) ]] || selection+=("--test=$name")
   done
 done
 exec cargo test --locked --profile edit "${selection[@]}" -- --quiet

@@ -8,8 +8,8 @@ use quartet_tests::Version;
 
 use crate::stage::Stage;
 
-/// The function of a case, run on its own stage.
-pub(crate) type Play = fn(Stage) -> Pin<Box<dyn Future<Output = Result<()>> + Send>>;
+/// The function of a case, run on its own stage. It stays on one thread, which saves the compiler hundreds of proofs of `Send`.
+pub(crate) type Play = fn(Stage) -> Pin<Box<dyn Future<Output = Result<()>>>>;
 
 /// A test case for one behaviour.
 #[derive(Clone, Copy)]
