@@ -26,7 +26,9 @@ export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$at_once}
 compile() {
   local build=(cargo test --locked --no-run --message-format json-render-diagnostics)
   # The tests with nodes take longest, so they come first. With `--bins` the other core has work meanwhile.
-  "${build[@]}" --test protocol --test exactly_once --bins && "${build[@]}" --tests
+  "${build[@]}" --test protocol --test exactly_once --bins && "${build[@]}" --tests || return
+  # Beside the last test programs.
+  quiet_step "examples in the documentation" cargo test --locked --doc --no-fail-fast --quiet >&3
 }
 
 # Turns those lines into the name, the package's directory and the file of each test program, once.
@@ -46,7 +48,8 @@ programs() {
 
 # run_program DIRECTORY FILE, with the directory and the variables that cargo gives a test.
 run_program() (
-  cd "$1" && CARGO_MANIFEST_DIR=$1 CARGO_BIN_EXE_quartet=${2%/deps/*}/quartet "$2" --quiet || { echo "error: $2 ended with $?"; exit 1; }
+  cd "$1" || exit
+  CARGO_MANIFEST_DIR=$1 CARGO_BIN_EXE_quartet=${2%/deps/*}/quartet "$2" --quiet || { echo "error: $2 ended with $?"; exit 1; }
 )
 
 # Only the compiler's failure shows here: each program reports its own.
@@ -63,5 +66,4 @@ export -f run_program quiet_step failures plain
 required_step "the program" cargo build --locked --bin quartet
 # The output of the test programs bypasses this step's log, so that their counts are summed once.
 step "all test programs" compile_and_run 3>&1
-quiet_step "examples in the documentation" cargo test --locked --doc --no-fail-fast --quiet
 report
