@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use quartet_tests::{
     Client, Cluster, ClusterOptions, Connect, Event, Expected, History, LIMIT, Load, LoadReport, Publisher,
-    Reader, SOON, Subscriber, Version, frame, numbered, size, story, tell, unique,
+    Reader, SOON, Subscriber, Version, frame, numbered, story, tell, unique,
 };
 
 use tokio::time::{Instant, sleep};
@@ -53,22 +53,17 @@ impl Traffic {
     }
 
     /// A cluster whose queues hold everything that a fast machine publishes while `away` is absent: the limit has tests
-    /// of its own. Its disks are slow, so that the windows are full at each kill without tens of thousands of messages.
+    /// of its own.
     async fn cluster() -> Result<Cluster> {
         let toml = "[settings]\nmaximum_queued_messages = 10000000\nmaximum_queued_bytes = \"4 GiB\"\n";
-        let environment = vec![("QUARTET_TEST_SYNC_DELAY".to_owned(), size(20, 0).to_string())];
-        Cluster::start_with(ClusterOptions {
-            toml: toml.to_owned(),
-            environment,
-            ..ClusterOptions::default()
-        })
-        .await
+        Cluster::start_with(ClusterOptions { toml: toml.to_owned(), ..ClusterOptions::default() }).await
     }
 
     /// Waits until every publisher has this many more acknowledgements.
     async fn goes_on(&mut self, more: u64) -> Result<()> {
-        for (_, _, load) in &mut self.loads {
-            let count = load.count() + more;
+        // All counts are taken first: each publisher goes on while the test waits for another.
+        let counts: Vec<u64> = self.loads.iter().map(|(_, _, load)| load.count() + more).collect();
+        for ((_, _, load), count) in self.loads.iter_mut().zip(counts) {
             load.acknowledged(count).await?;
         }
         Ok(())
