@@ -25,7 +25,7 @@ use crate::{Batch, codec, max_open_files, open_past_torn_manifest};
 const WRITE_BUFFERS: i32 = 2;
 /// Old write-ahead log files that are overwritten. A sync of a file that does not grow needs no update of the file system's journal,
 /// which saves a third of its time. One file is enough, since each flush releases one. RocksDB's own crash test does not cover this
-/// option, but `tests/log/recycled.rs` does.
+/// option, but `tests/raft-log/recycled.rs` does.
 const RECYCLED_WALS: usize = 1;
 /// Memtable size for a database that is hardly written.
 const FEW_BYTES: usize = 1 << 20;

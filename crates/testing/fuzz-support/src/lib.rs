@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   fuzz/fuzz_targets/*.rs   libFuzzer chooses the bytes ───────────────┐
-//!   tests/replay.rs          earlier findings, seeds and random bytes ──┴─► judge(&[u8])
+//!   tests/fuzz-support       earlier findings, seeds and random bytes ──┴─► judge(&[u8])
 //! ```
 //! Both callers use one function, so the file that the fuzzer wrote is the regression test. It needs no fuzzer and no special compiler.
 //!
