@@ -7,9 +7,6 @@ crates=(packet acl broker codec connection replica-core sparkplug link fuzz-supp
 # The last two are named so that the dependencies have the features of the whole workspace.
 selection=("${crates[@]/#/--package=quartet-}" --package=quartet --package=quartet-tests --lib)
 for crate in "${crates[@]}"; do
-  for test in crates/*/"$crate"/tests/*.rs crates/*/"$crate"/tests/*/main.rs; do
-    name=$(basename "${test%/main.rs}" .rs)
-    [[ ! -f $test || $crate == sim && $name != @(seeds|sim) ]] || selection+=("--test=$name")
-  done
+  if compgen -G "crates/*/$crate/tests/$crate/main.rs" >/dev/null; then selection+=("--test=$crate"); fi
 done
 exec cargo test --locked --profile edit "${selection[@]}" -- --quiet
