@@ -1,7 +1,8 @@
 //! `quartet`: one program for the server, for a local cluster, and for the tools that inspect and change clusters.
 //!
 //! `commands` has a file for each command. Beside it is what several commands use: `dev` runs a local cluster behind a `balancer`,
-//! `certificate` makes and describes certificates. The server itself is the crate `quartet-node`.
+//! `certificate` makes and describes certificates, `system` has what differs between Linux and macOS.
+//! The server itself is the crate `quartet-node`.
 
 mod balancer;
 mod build_kind;
@@ -9,14 +10,11 @@ mod certificate;
 mod commands;
 mod dev;
 mod new_file;
-mod port_holder;
+mod system;
 mod test_aids;
 
 use std::io::{ErrorKind, Write};
 use std::process::ExitCode;
-
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
     let as_mosquitto = commands::dialect::run_as_mosquitto();

@@ -19,7 +19,7 @@ use clap::Args;
 use quartet_configuration::{Config, Overrides};
 
 use super::config_file;
-use crate::test_aids;
+use crate::{system, test_aids};
 use finding::{Finding, Severity};
 
 /// Check whether this machine is fit to run a node with this configuration
@@ -60,6 +60,8 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
         .or_else(config_file::of_local_cluster);
     let overrides = || Overrides::of_process(&arguments.set);
     let mut findings = vec![clock::check()];
+    findings
+        .extend(system::CAVEAT.map(|(found, remedy)| Finding::new("system", Severity::Poor, found, remedy)));
     let mut holders = ports::Holders::default();
     if let Some(config) = file.as_deref().and_then(|file| Config::examine(file, overrides()).0) {
         holders = ports::Holders::of(&config);

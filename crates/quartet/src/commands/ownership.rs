@@ -10,7 +10,9 @@ use std::path::{self, Path};
 use anyhow::{Context, anyhow};
 use nix::errno::Errno;
 use nix::fcntl::{AT_FDCWD, AtFlags};
-use nix::unistd::{AccessFlags, Gid, Uid, User, faccessat, initgroups, setgid, setgroups, setuid};
+use nix::unistd::{AccessFlags, Gid, Uid, User, faccessat, setgid, setuid};
+
+use crate::system;
 
 /// Refuses to run as root if the data directory belongs to another user. The error names the user to run as.
 pub(crate) fn check(data_dir: &Path) -> anyhow::Result<()> {
@@ -30,9 +32,15 @@ pub(super) fn become_owner(data_dir: &Path) -> anyhow::Result<bool> {
     let owner = Uid::from_raw(directory.uid());
     let change = || -> anyhow::Result<()> {
         match User::from_uid(owner)? {
-            Some(user) => initgroups(&CString::new(user.name)?, user.gid).and_then(|()| setgid(user.gid))?,
+            Some(user) => {
+                system::set_groups(Some((&CString::new(user.name)?, user.gid)))?;
+                setgid(user.gid)?;
+            }
             // As in a container.
-            None => setgroups(&[]).and_then(|()| setgid(Gid::from_raw(directory.gid())))?,
+            None => {
+                system::set_groups(None)?;
+                setgid(Gid::from_raw(directory.gid()))?;
+            }
         }
         Ok(setuid(owner)?)
     };

@@ -26,7 +26,8 @@ use tracing::{info, warn};
 use self::preparation::Preparation;
 use super::config_file::ConfigFile;
 use super::{import, ownership};
-use crate::{port_holder, test_aids};
+use crate::system::{self, port_holder};
+use crate::test_aids;
 
 /// Run one node
 ///
@@ -90,6 +91,9 @@ pub(crate) fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let set_level = logging::start(&config.log);
     if let Some(switches) = test_aids::switches() {
         warn!("{switches}; {}", test_aids::REMEDY);
+    }
+    if let Some((caveat, remedy)) = system::CAVEAT {
+        warn!("{caveat}; {remedy}");
     }
     let first_state = file.with_file_name(import::STATE);
     let reload = Arc::new(Reload::new(file, set, &config, set_level));

@@ -8,14 +8,13 @@
 
 use quartet_chaos::cluster::SiteLayout;
 
-use std::fs;
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::Path;
 
 use anyhow::bail;
 
-use crate::port_holder;
+use crate::system::{self, port_holder};
 
 /// Default number of nodes.
 const DEFAULT_NODES: u16 = 3;
@@ -126,8 +125,7 @@ impl ClusterPlan {
     /// The first port that the system uses for outgoing connections, if our ports reach that far. While a node is down, connections of its
     /// peers may take its port.
     pub(crate) fn overlaps_outgoing(self) -> Option<u16> {
-        let range = fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range").ok()?;
-        let first = range.split_whitespace().next()?.parse().ok()?;
+        let first = system::first_outgoing_port()?;
         (self.http(self.nodes).port() >= first).then_some(first)
     }
 

@@ -14,8 +14,9 @@ use std::time::{Duration, Instant};
 
 use serde::Serialize;
 
+use crate::Error;
 use crate::formatting::number;
-use crate::{Error, cpu};
+use crate::system::{self, Own};
 
 /// The bytes of an entry with a few small commands.
 const ENTRY: usize = 300;
@@ -44,7 +45,7 @@ pub(crate) fn measure(dir: &Path, rounds: u32) -> Result<Floor, Error> {
     let failed = |source| Error::Floor { dir: dir.to_owned(), source };
     let file = || written_file(dir, rounds).map_err(failed);
     let (own, followers) = (file()?, [file()?, file()?]);
-    let processor = || cpu::used(&[std::process::id()]).map(|used| used.seconds);
+    let processor = || system::own_seconds(Own::Process);
     let before = processor()?;
     let busy = lead(&own, followers, rounds).map_err(failed)?;
     let each = |seconds: f64| seconds * 1e6 / f64::from(rounds);

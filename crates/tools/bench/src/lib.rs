@@ -14,7 +14,6 @@
 
 mod clients;
 mod compare;
-mod cpu;
 mod error;
 mod fault;
 mod floor;
@@ -36,6 +35,7 @@ mod run;
 mod sequence;
 mod subscriber;
 mod suite;
+mod system;
 mod target;
 mod topology;
 
@@ -105,7 +105,7 @@ pub fn load(options: &Options) -> Result<Report, Error> {
     if let Some(problem) = options.problem() {
         return Err(Error::Usage(problem));
     }
-    cpu::used(&options.pids)?;
+    system::used(&options.pids)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.map_err(|source| Error::System { what: "a runtime", source })?.block_on(parts::run(&options))
 }

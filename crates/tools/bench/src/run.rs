@@ -16,7 +16,6 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::Error;
 use crate::clients::{self, PlannedClient};
-use crate::cpu::{self, ResourceUse};
 use crate::fault::ClientFault;
 use crate::frames::PublishTemplate;
 use crate::holder::Holder;
@@ -29,6 +28,7 @@ use crate::part::Start;
 use crate::publisher::Publisher;
 use crate::report::{Connections, Messages, Processor, Report};
 use crate::subscriber::{Deliveries, Subscriber};
+use crate::system::{self, Own, ResourceUse};
 use crate::target::Target;
 use crate::topology::Topology;
 
@@ -56,19 +56,23 @@ pub(crate) struct LoadRun {
 struct ResourceMeter {
     began: Instant,
     broker: ResourceUse,
-    load: ResourceUse,
+    load_seconds: f64,
 }
 
 impl ResourceMeter {
     fn start(options: &Options) -> Result<Self, Error> {
-        Ok(Self { broker: cpu::used(&options.pids)?, load: cpu::used_here()?, began: Instant::now() })
+        Ok(Self {
+            broker: system::used(&options.pids)?,
+            load_seconds: system::own_seconds(Own::Thread)?,
+            began: Instant::now(),
+        })
     }
 
     fn stop(self, options: &Options) -> Result<(Duration, Processor), Error> {
         let elapsed = self.began.elapsed();
-        let (broker, load) = (cpu::used(&options.pids)?, cpu::used_here()?);
+        let broker = system::used(&options.pids)?;
         let has_pids = !options.pids.is_empty();
-        let load = load.seconds - self.load.seconds;
+        let load = system::own_seconds(Own::Thread)? - self.load_seconds;
         Ok((
             elapsed,
             Processor {

@@ -72,6 +72,7 @@ async fn try_run(arguments: &Arguments, quartet: &QuartetBinary) -> Result<bool,
         }
         _ => arguments.nodes,
     };
+    crate::cluster::require_linux()?;
     let directory = directory(arguments, plan.seed)?;
     let said = format!("seed {}; {} nodes in {}", plan.seed, nodes, directory.display());
     progress.message(&said);

@@ -9,6 +9,7 @@ use quartet_configuration::Config;
 
 use super::finding::{Finding, Severity};
 use crate::commands::ownership;
+use crate::system;
 
 /// The measurement ends after this time …
 const MEASURED_FOR: Duration = Duration::from_secs(1);
@@ -29,9 +30,9 @@ const TOO_SLOW: Duration = Duration::from_millis(100);
 pub(super) fn room(config: &Config) -> Finding {
     let (what, directory) = ("disk, room", existing(&config.node.data_dir));
     let reserve = config.storage.disk_reserve.0;
-    match nix::sys::statvfs::statvfs(directory) {
-        Ok(disk) => judge_room(disk.blocks_available().saturating_mul(disk.fragment_size()), reserve),
-        Err(error) => unreadable(what, directory, &error.into()),
+    match system::free_bytes(directory) {
+        Ok(free) => judge_room(free, reserve),
+        Err(error) => unreadable(what, directory, &error),
     }
 }
 

@@ -10,7 +10,7 @@ use quartet_edge::listener::tcp;
 use quartet_operators::admin::address;
 
 use super::finding::{Finding, Severity};
-use crate::port_holder;
+use crate::system::port_holder;
 
 /// The processes that have the node's ports. They are looked up first, since only root sees those of all users.
 #[derive(Default)]

@@ -23,7 +23,7 @@ use super::readers;
 use crate::certificate::authority::{Authority, Holder};
 use crate::commands::backup;
 use crate::new_file::{self, PRIVATE};
-use crate::port_holder;
+use crate::system::port_holder;
 
 /// Most hashes that the report names as unusable.
 const MOST_USER_FAULTS: usize = 20;

@@ -11,6 +11,7 @@ use quartet_text_file as text_file;
 use quartet_units::words;
 
 use crate::commands::{calendar, ownership};
+use crate::system;
 
 pub(super) struct ThisMachine;
 
@@ -81,8 +82,7 @@ impl Machine for ThisMachine {
     }
 
     fn host_name(&self) -> String {
-        let name = fs::read_to_string("/proc/sys/kernel/hostname");
-        name.map_or_else(|_| "localhost".to_owned(), |name| name.trim().to_owned())
+        system::host_name().unwrap_or_else(|| "localhost".to_owned())
     }
 
     fn now(&self) -> u64 {

@@ -13,6 +13,7 @@ use quartet_configuration::Config;
 use quartet_replica::Error;
 
 use crate::commands::site::rejoin;
+use crate::system;
 
 /// Tells the new start what to do. A flag could be copied from `ps`, and the node would take over a second time.
 const VARIABLE: &str = "QUARTET_STARTED_ANEW";
@@ -52,10 +53,12 @@ impl Preparation {
 
     /// Returns only if that fails.
     pub(super) fn start_anew(self) -> anyhow::Error {
-        // An upgrade may have replaced the file of this program.
-        let program =
-            env::current_exe().ok().filter(|path| path.exists()).unwrap_or_else(|| "/proc/self/exe".into());
-        let error = Command::new(program).args(env::args_os().skip(1)).env(VARIABLE, self.value()).exec();
+        let error = match system::this_program() {
+            Ok(program) => {
+                Command::new(program).args(env::args_os().skip(1)).env(VARIABLE, self.value()).exec()
+            }
+            Err(error) => error,
+        };
         let command = match self {
             Self::RestoreImport => "backup restore",
             Self::TakeOver => "cluster recover",

@@ -23,7 +23,8 @@ use parking_lot::Mutex;
 
 use super::SiteLayout;
 use super::loop_disk::LoopDisk;
-use super::process::{Program, ServerProcess, bytes_below, memory, until_suspended};
+use super::process::{Program, ServerProcess, bytes_below};
+use super::system::{memory, path_of_process, until_suspended};
 use super::wires::{Processes, Wires};
 use crate::brokers::{Abilities, BrokerAction, Brokers};
 use crate::cluster::Ailment;
@@ -296,7 +297,7 @@ impl Brokers for LocalCluster {
         let data = self.root.join(format!("node-{}", node + 1)).join("data");
         // Only its process has a loop disk mounted.
         let data = match self.programs[node].disk {
-            Some(_) => format!("/proc/{}/root{}", pid?, data.display()).into(),
+            Some(_) => path_of_process(pid?, &data),
             None => data,
         };
         Some((pid.and_then(memory), bytes_below(&data)))

@@ -134,21 +134,6 @@ pub fn send_signal(pid: u32, signal: impl Into<Option<Signal>>) -> bool {
     i32::try_from(pid).is_ok_and(|pid| kill(Pid::from_raw(pid), signal).is_ok())
 }
 
-/// Waits until a SIGSTOP has taken effect, or the process is gone.
-pub(super) async fn until_suspended(pid: u32) {
-    let runs = |status: String| !status.contains("State:\tT") && !status.contains("State:\tZ");
-    while fs::read_to_string(format!("/proc/{pid}/status")).is_ok_and(runs) {
-        tokio::time::sleep(Duration::from_millis(1)).await;
-    }
-}
-
-/// Resident memory of a process in bytes.
-pub(super) fn memory(pid: u32) -> Option<u64> {
-    let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
-    line.split_whitespace().next()?.parse::<u64>().ok().map(|kilobytes| kilobytes * 1024)
-}
-
 /// Bytes of all files below a directory. Files that disappear while it counts are left out.
 pub(super) fn bytes_below(directory: &Path) -> u64 {
     let Ok(entries) = fs::read_dir(directory) else { return 0 };

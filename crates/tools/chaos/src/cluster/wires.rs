@@ -21,7 +21,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::owner;
+use super::system;
 
 /// Bytes read at once.
 const CHUNK: usize = 16 << 10;
@@ -189,8 +189,8 @@ impl WireProxy {
         };
         let processes = self.processes.borrow().clone();
         let find = move || {
-            let Some(inode) = owner::inode(peer, ours) else { return Source::Closed };
-            let owns = |pid: &Option<u32>| pid.is_some_and(|pid| owner::has_socket(pid, inode));
+            let Some(inode) = system::inode(peer, ours) else { return Source::Closed };
+            let owns = |pid: &Option<u32>| pid.is_some_and(|pid| system::has_socket(pid, inode));
             processes.iter().position(owns).map_or(Source::Other, Source::Node)
         };
         // Reading files would block the clients on this thread.

@@ -7,6 +7,8 @@
 //!   <temporary>/000012.blob ──► /proc/self/fd/9 ──► the file, even if it was deleted
 //!   <temporary>/000011.sst  ──► <database>/000011.sst, opened with the database
 //! ```
+//!
+//! Only Linux has `/proc`. Elsewhere no file is held, and a reader fails with RocksDB's error if the node deletes one that it needs.
 
 use std::fs::{self, File};
 use std::io;

@@ -1,15 +1,25 @@
-//! The process that listens on an address, as far as Linux tells.
+//! The process that listens on an address, as far as the system tells.
 //!
-//! `/proc/net/tcp` and `tcp6` name the inode of the socket, and `/proc/PID/fd` the process that has it open. The descriptors of other
-//! users' processes cannot be read.
+//! On Linux, `/proc/net/tcp` and `tcp6` name the inode of the socket, and `/proc/PID/fd` the process that has it open. The
+//! descriptors of other users' processes cannot be read. On macOS, only the user can ask, with `lsof`.
 
 use std::fs;
+use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr};
 
 use quartet_chaos::cluster::has_socket;
+use tokio::net::TcpSocket;
+
+use super::IS_LINUX;
 
 /// The process that is in the way of this address, as "by mosquitto (pid 812)", or what is known of it.
 pub(crate) fn describe(address: SocketAddr) -> String {
+    if !IS_LINUX {
+        return format!(
+            "by another process (`sudo lsof -nP -iTCP:{} -sTCP:LISTEN` names it)",
+            address.port()
+        );
+    }
     match listening_inode(address).and_then(process_with) {
         Some((pid, name)) => format!("by {name} (pid {pid})"),
         None => "by a process of another user (another broker, mosquitto perhaps?)".to_owned(),
@@ -18,7 +28,13 @@ pub(crate) fn describe(address: SocketAddr) -> String {
 
 /// Whether a process is in the way of this address.
 pub(crate) fn is_taken(address: SocketAddr) -> bool {
-    listening_inode(address).is_some()
+    if IS_LINUX { listening_inode(address).is_some() } else { cannot_be_bound(address) }
+}
+
+/// Binds without `SO_REUSEADDR`. With it, macOS lets one process have a port on `0.0.0.0` and another on `127.0.0.1`.
+fn cannot_be_bound(address: SocketAddr) -> bool {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() };
+    socket.and_then(|socket| socket.bind(address)).is_err_and(|error| error.kind() == ErrorKind::AddrInUse)
 }
 
 /// The inode of a listening socket that is in the way of this address.
@@ -93,6 +109,13 @@ mod tests {
             assert_eq!(collide(address(one), address(other)), expected, "{one} and {other}");
             assert_eq!(collide(address(other), address(one)), expected, "{other} and {one}");
         }
+    }
+
+    #[test]
+    fn a_taken_port_is_found_without_proc() {
+        let holder = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
+        assert!(cannot_be_bound(holder.local_addr().expect("bound")));
+        assert!(!cannot_be_bound(address("127.0.0.1:0")));
     }
 
     fn address(text: &str) -> SocketAddr {

@@ -1,4 +1,4 @@
-//! CPU time and memory of processes, from `/proc`.
+//! CPU time and memory of processes. Linux has them in `/proc`. On other systems a load can measure only its own time.
 
 use std::fs;
 
@@ -21,6 +21,9 @@ pub(crate) struct ResourceUse {
 
 /// The sum of these processes.
 pub(crate) fn used(pids: &[u32]) -> Result<ResourceUse, Error> {
+    if !cfg!(target_os = "linux") && !pids.is_empty() {
+        return Err(Error::Usage("--pid measures other processes only on Linux; leave it out".to_owned()));
+    }
     let mut sum = ResourceUse::default();
     for pid in pids {
         let one = used_by(&pid.to_string())?;
@@ -30,9 +33,34 @@ pub(crate) fn used(pids: &[u32]) -> Result<ResourceUse, Error> {
     Ok(sum)
 }
 
-/// The resource use of the calling thread.
-pub(crate) fn used_here() -> Result<ResourceUse, Error> {
-    used_by("thread-self")
+/// A part of this program.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Own {
+    Process,
+    /// The calling thread.
+    Thread,
+}
+
+/// The CPU time so far, user and system.
+#[cfg(target_os = "linux")]
+pub(crate) fn own_seconds(of: Own) -> Result<f64, Error> {
+    let used = match of {
+        Own::Process => used_by(&std::process::id().to_string()),
+        Own::Thread => used_by("thread-self"),
+    };
+    Ok(used?.seconds)
+}
+
+/// The CPU time so far, user and system.
+#[cfg(not(target_os = "linux"))]
+pub(crate) fn own_seconds(of: Own) -> Result<f64, Error> {
+    let clock = match of {
+        Own::Process => nix::time::ClockId::CLOCK_PROCESS_CPUTIME_ID,
+        Own::Thread => nix::time::ClockId::CLOCK_THREAD_CPUTIME_ID,
+    };
+    let time =
+        clock.now().map_err(|error| Error::System { what: "the processor time", source: error.into() })?;
+    Ok(std::time::Duration::from(time).as_secs_f64())
 }
 
 fn used_by(process: &str) -> Result<ResourceUse, Error> {
@@ -55,7 +83,8 @@ mod tests {
 
     #[test]
     fn this_process_is_measured_and_a_missing_one_is_an_error() {
-        assert!(used_here().expect("Linux").memory > PAGE);
+        assert!(used_by("thread-self").expect("Linux").memory > PAGE);
+        assert!(own_seconds(Own::Thread).is_ok() && own_seconds(Own::Process).is_ok());
         let error = used(&[u32::MAX]).expect_err("no such process").to_string();
         assert!(error.contains("process 4294967295"), "{error}");
     }

@@ -1,4 +1,4 @@
-//! Finds the process that a TCP connection of this machine belongs to; Linux only.
+//! Finds the socket of a TCP connection of this machine, and so the process that it belongs to.
 //!
 //! ```text
 //!   netlink, sock_diag   both addresses of a connection ─► its inode
@@ -8,7 +8,6 @@
 //! `/proc/net/tcp` has the inode too, but reading it walks the kernel's whole table of connections. That takes some 20 ms on a
 //! busy machine, and nodes that connect again and again would wait for their proxy.
 
-use std::fs;
 use std::net::SocketAddrV4;
 
 use nix::sys::socket::{AddressFamily, MsgFlags, SockFlag, SockProtocol, SockType, recv, send, socket};
@@ -25,7 +24,7 @@ const IPV4: u8 = 2;
 const TCP: u8 = 6;
 
 /// The inode of the socket at `local` that is connected to `remote`; none if that is closed.
-pub(super) fn inode(local: SocketAddrV4, remote: SocketAddrV4) -> Option<u64> {
+pub(crate) fn inode(local: SocketAddrV4, remote: SocketAddrV4) -> Option<u64> {
     let asked = socket(
         AddressFamily::Netlink,
         SockType::Datagram,
@@ -66,21 +65,12 @@ fn request(local: SocketAddrV4, remote: SocketAddrV4) -> Vec<u8> {
     request
 }
 
-/// Whether a process has a socket open.
-pub fn has_socket(pid: u32, inode: u64) -> bool {
-    let wanted = format!("socket:[{inode}]");
-    let Ok(open) = fs::read_dir(format!("/proc/{pid}/fd")) else { return false };
-    let is_wanted = |file: fs::DirEntry| {
-        fs::read_link(file.path()).is_ok_and(|target| target.as_os_str() == wanted.as_str())
-    };
-    open.flatten().any(is_wanted)
-}
-
 #[cfg(test)]
 mod tests {
     use std::net::{SocketAddr, TcpListener, TcpStream};
 
     use super::*;
+    use crate::cluster::has_socket;
 
     fn ipv4(address: std::io::Result<SocketAddr>) -> SocketAddrV4 {
         match address.expect("bound") {

@@ -1,0 +1,82 @@
+//! What differs between Linux and macOS.
+//!
+//! A branch is behind `#[cfg]` only if it does not compile on the other system. `scripts/check-mac.sh` compiles those for macOS.
+
+pub(crate) mod port_holder;
+
+use std::ffi::CStr;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::{env, fs, io};
+
+use nix::unistd::Gid;
+
+const IS_LINUX: bool = cfg!(target_os = "linux");
+
+/// Other systems keep their own allocator. `Cargo.toml` says why.
+#[cfg(target_os = "linux")]
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+/// Why no node should serve real clients on this system, and what to do. `None` on Linux.
+pub(crate) const CAVEAT: Option<(&str, &str)> = match IS_LINUX {
+    true => None,
+    false => Some((
+        "this system is for development only: a loss of power can lose acknowledged messages",
+        "run servers on Linux",
+    )),
+};
+
+/// The free space for this user in bytes.
+pub(crate) fn free_bytes(directory: &Path) -> io::Result<u64> {
+    let disk = nix::sys::statvfs::statvfs(directory)?;
+    let blocks = disk.blocks_available();
+    #[cfg(target_os = "macos")]
+    let blocks = u64::from(blocks);
+    Ok(blocks.saturating_mul(disk.fragment_size()))
+}
+
+/// Gives this process the supplementary groups of a user, or none.
+#[cfg(target_os = "linux")]
+pub(crate) fn set_groups(user: Option<(&CStr, Gid)>) -> anyhow::Result<()> {
+    match user {
+        Some((name, group)) => Ok(nix::unistd::initgroups(name, group)?),
+        None => Ok(nix::unistd::setgroups(&[])?),
+    }
+}
+
+/// Fails: with the groups of root, checks would pass that the user fails.
+#[cfg(not(target_os = "linux"))]
+pub(crate) fn set_groups(_user: Option<(&CStr, Gid)>) -> anyhow::Result<()> {
+    anyhow::bail!("Quartet can change its groups only on Linux")
+}
+
+/// The name of this machine.
+pub(crate) fn host_name() -> Option<String> {
+    kernel_setting("kernel/hostname", "kern.hostname")
+}
+
+/// The first port that the system uses for outgoing connections.
+pub(crate) fn first_outgoing_port() -> Option<u16> {
+    let range = kernel_setting("net/ipv4/ip_local_port_range", "net.inet.ip.portrange.first")?;
+    range.split_whitespace().next()?.parse().ok()
+}
+
+fn kernel_setting(on_linux: &str, on_macos: &str) -> Option<String> {
+    let text = if IS_LINUX {
+        fs::read_to_string(Path::new("/proc/sys").join(on_linux)).ok()?
+    } else {
+        let answer = Command::new("/usr/sbin/sysctl").args(["-n", on_macos]).output().ok()?;
+        String::from_utf8(answer.stdout).ok().filter(|_| answer.status.success())?
+    };
+    Some(text.trim().to_owned())
+}
+
+/// The file of this program. Linux still finds it after an upgrade has replaced it.
+pub(crate) fn this_program() -> io::Result<PathBuf> {
+    match env::current_exe() {
+        Ok(path) if path.exists() => Ok(path),
+        _ if IS_LINUX => Ok("/proc/self/exe".into()),
+        other => other,
+    }
+}
