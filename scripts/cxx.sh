@@ -13,6 +13,9 @@ list=rocksdb_lib_sources.txt
 # arm64.sh names the cross compiler.
 cxx=${QUARTET_CXX:-c++}
 
+# The rest needs bash 4, flock and GNU's tools. For macOS, RocksDB is compiled file by file, as its crate intends.
+[[ ${TARGET:-} != *-apple-* ]] || exec "$cxx" "$@"
+
 source=${!#}
 [[ $source == rocksdb/*.cc && -f $list ]] || exec "$cxx" "$@"
 

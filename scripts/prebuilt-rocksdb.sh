@@ -8,7 +8,7 @@
 set -euo pipefail
 scripts=${0%/*}
 
-version=${2:-$(sed -n '/^name = "librocksdb-sys"/{n;s/.*+\(.*\)"/\1/p}' "$scripts/../Cargo.lock")}
+version=${2:-$(sed -n '/^name = "librocksdb-sys"/{n;s/.*+\(.*\)"/\1/p;}' "$scripts/../Cargo.lock")}
 directory=${HOME:-/nonexistent}/.cache/quartet/prebuilt-rocksdb/$version
 for_linker=$directory/link/librocksdb-prebuilt.so
 
@@ -35,5 +35,5 @@ case ${1:-} in
     why=$(install 2>&1) ||
       printf 'quartet: no prebuilt RocksDB %s: %s\nquartet: the first build compiles RocksDB, which takes some minutes more.\n' "$version" "$why" >&2
     ;;
-  *) sed -n '2,7s/^# \?//p' "$0" >&2; exit 2 ;;
+  *) sed -n '2,7s/^# \{0,1\}//p' "$0" >&2; exit 2 ;;
 esac
