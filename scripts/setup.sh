@@ -9,7 +9,7 @@
 #   tests   also mosquitto's clients and broker, openssl, haproxy, nginx, Prometheus, iproute2, curl, Chromium, PostgreSQL, a JDK with
 #           Maven, Go, Paho for C and Erlang; and, once, into ~/.cache/quartet: the client libraries, Node-RED, Kafka, kubectl, helm
 #           and cargo-nextest.
-# Does nothing, and needs no rights, if everything is installed.
+# Does nothing, and needs no rights, if everything is installed. On other systems it installs no package, and names those that the build lacks.
 set -euo pipefail
 
 what=${1:-build}
@@ -20,7 +20,8 @@ command -v cargo >/dev/null || {
   echo "quartet: no Rust toolchain found: install Rust 1.95 or newer (rustup), then run this again" >&2
   exit 1
 }
-if command -v dpkg-query >/dev/null; then
+# Fedora, Arch and Homebrew offer dpkg too, but it knows none of their packages.
+if command -v dpkg-query >/dev/null && command -v apt-get >/dev/null; then
   need g++
   need libclang-dev
   need make
@@ -57,10 +58,8 @@ if command -v dpkg-query >/dev/null; then
     # Mnesia writes the backups of EMQX that the tests import.
     for package in erlang-base erlang-mnesia erlang-crypto; do need "$package"; done
   fi
-elif [ "$what" = build ]; then
-  command -v c++ >/dev/null || { echo "quartet: a C++ compiler and libclang are needed to build RocksDB" >&2; exit 1; }
-  pkg-config --exists openssl || [ -n "${OPENSSL_DIR:-}" ] || [ "${OPENSSL_NO_VENDOR:-}" = 0 ] ||
-    { echo "quartet: install pkg-config and OpenSSL's headers (often openssl-devel), or set OPENSSL_NO_VENDOR=0 to compile it" >&2; exit 1; }
+else
+  "$(dirname "$0")/missing-packages.sh"
 fi
 
 if [ ${#packages[@]} -gt 0 ]; then

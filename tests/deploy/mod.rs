@@ -14,6 +14,7 @@
 mod alerts;
 mod balancers;
 mod makefile;
+mod missing_packages;
 mod package;
 mod service;
 mod tools;
