@@ -6,10 +6,10 @@ pub(crate) mod port_holder;
 
 use std::ffi::CStr;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::{env, fs, io};
 
 use nix::unistd::Gid;
+use quartet_edge::system::sysctl;
 
 const IS_LINUX: bool = cfg!(target_os = "linux");
 
@@ -26,15 +26,6 @@ pub(crate) const CAVEAT: Option<(&str, &str)> = match IS_LINUX {
         "run servers on Linux",
     )),
 };
-
-/// The free space for this user in bytes.
-pub(crate) fn free_bytes(directory: &Path) -> io::Result<u64> {
-    let disk = nix::sys::statvfs::statvfs(directory)?;
-    let blocks = disk.blocks_available();
-    #[cfg(target_os = "macos")]
-    let blocks = u64::from(blocks);
-    Ok(blocks.saturating_mul(disk.fragment_size()))
-}
 
 /// Gives this process the supplementary groups of a user, or none.
 #[cfg(target_os = "linux")]
@@ -66,8 +57,7 @@ fn kernel_setting(on_linux: &str, on_macos: &str) -> Option<String> {
     let text = if IS_LINUX {
         fs::read_to_string(Path::new("/proc/sys").join(on_linux)).ok()?
     } else {
-        let answer = Command::new("/usr/sbin/sysctl").args(["-n", on_macos]).output().ok()?;
-        String::from_utf8(answer.stdout).ok().filter(|_| answer.status.success())?
+        sysctl(on_macos)?
     };
     Some(text.trim().to_owned())
 }

@@ -8,7 +8,7 @@
 pub mod grpc;
 pub mod limits;
 pub mod listener;
-mod system;
+pub mod system;
 pub mod tls;
 pub mod transport;
 pub mod write_buffer;

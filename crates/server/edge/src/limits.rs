@@ -4,7 +4,6 @@ mod budget_rise;
 pub mod capacity;
 mod check_interval;
 pub mod connects;
-mod control_group;
 pub mod disk;
 pub mod half_open;
 pub mod keyed_table;

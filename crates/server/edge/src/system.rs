@@ -1,16 +1,85 @@
-//! What differs between operating systems.
+//! What differs between Linux and macOS.
+//!
+//! A branch is behind `#[cfg]` only if it does not compile on the other system. `scripts/check-mac.sh` compiles those for macOS.
+
+mod control_group;
 
 use std::os::fd::AsFd;
+use std::path::Path;
+use std::process::Command;
+use std::sync::LazyLock;
+use std::{fs, io};
+
+use quartet_metrics::process_memory::kibibytes;
+
+const IS_LINUX: bool = cfg!(target_os = "linux");
+
+/// Whether accepted sockets get the options of TCP keepalive from their listener. macOS would probe the listener itself, and close it
+/// when nobody answers.
+pub(crate) const INHERITS_KEEPALIVE: bool = IS_LINUX;
+
+/// `OPEN_MAX` of macOS: a limit of open files that it always grants.
+const OPEN_MAX: u64 = 10_240;
+
+/// The highest limit of open files that works under this hard limit. On macOS the hard limit is infinite, but the kernel has its own.
+pub(crate) fn highest_file_limit(hard: u64) -> u64 {
+    if IS_LINUX { hard } else { hard.min(sysctl_number("kern.maxfilesperproc").unwrap_or(OPEN_MAX)) }
+}
+
+/// The free space for this process in bytes.
+///
+/// # Errors
+/// The error of the system.
+pub fn free_bytes(directory: &Path) -> io::Result<u64> {
+    let disk = nix::sys::statvfs::statvfs(directory)?;
+    let blocks = disk.blocks_available();
+    #[cfg(target_os = "macos")]
+    let blocks = u64::from(blocks);
+    Ok(blocks.saturating_mul(disk.fragment_size()))
+}
+
+/// The anonymous memory of this process in bytes. Only Linux reports it.
+pub fn anonymous_memory() -> Option<u64> {
+    kibibytes(&fs::read_to_string("/proc/self/status").ok()?, "RssAnon:")
+}
+
+/// What this process may use: the memory of the machine, or of its control groups if that is less.
+pub(crate) fn allowed_memory() -> Option<u64> {
+    static OF_A_MAC: LazyLock<Option<u64>> = LazyLock::new(|| sysctl_number("hw.memsize"));
+    if !IS_LINUX {
+        return *OF_A_MAC;
+    }
+    let machine = fs::read_to_string("/proc/meminfo").ok().and_then(|text| kibibytes(&text, "MemTotal:"));
+    let group = control_group::memory_limit(|path| fs::read_to_string(path).ok());
+    [machine, group].into_iter().flatten().min()
+}
+
+/// A setting of the kernel of macOS. It starts a program, since the system call would need `unsafe` code.
+pub fn sysctl(name: &str) -> Option<String> {
+    let answer = Command::new("/usr/sbin/sysctl").args(["-n", name]).output().ok()?;
+    String::from_utf8(answer.stdout).ok().filter(|_| answer.status.success())
+}
+
+fn sysctl_number(name: &str) -> Option<u64> {
+    sysctl(name)?.trim().parse().ok()
+}
 
 /// A count that changes whenever the peer's TCP confirms bytes. `None` for other sockets.
 ///
 /// A write shows that much later: Linux calls a socket writable only when a third of its buffer is free, and that may be over 1 MiB.
+#[cfg(target_os = "linux")]
 pub(crate) fn delivered_bytes(socket: &impl AsFd) -> Option<u64> {
     use nix::{getsockopt_impl, libc, sockopt_impl};
 
     // The start of `struct tcp_info`, up to `tcpi_bytes_acked` (Linux 4.1). Its fields never move, and newer ones follow.
     sockopt_impl!(TcpInfo, GetOnly, libc::IPPROTO_TCP, libc::TCP_INFO, [u64; 16]);
     nix::sys::socket::getsockopt(socket, TcpInfo).ok().map(|[.., bytes_acked]| bytes_acked)
+}
+
+/// Unknown here. So only writes and a client's acknowledgements show its progress.
+#[cfg(not(target_os = "linux"))]
+pub(crate) fn delivered_bytes(_socket: &impl AsFd) -> Option<u64> {
+    None
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use std::ffi::OsStr;
 use std::io;
+#[cfg(target_os = "linux")]
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
@@ -27,7 +28,8 @@ pub(crate) fn notify(notification: Notification<'_>) {
 
 fn send(socket: &OsStr, notification: Notification<'_>) -> io::Result<()> {
     let address = match socket.as_bytes() {
-        // An abstract socket name, without a file.
+        // An abstract socket name, without a file. Only Linux has them.
+        #[cfg(target_os = "linux")]
         [b'@', name @ ..] => SocketAddr::from_abstract_name(name)?,
         _ => SocketAddr::from_pathname(socket)?,
     };

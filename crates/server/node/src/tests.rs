@@ -332,7 +332,7 @@ async fn half_open_sockets_make_room_for_clients() {
 async fn short_of_memory_a_node_takes_no_clients_then_drops_qos_0_and_never_qos_2() {
     /// Far more than the tests that run at the same time use.
     const STEP: u64 = 256 << 20;
-    let before = quartet_edge::limits::memory::used().expect("a Linux system");
+    let before = quartet_edge::system::anonymous_memory().expect("a Linux system");
     let node = Node::start(|config| config.limits.memory_mark = Some(before + STEP)).await;
     let (mut subscriber, _) = Client::connect(&node, "subscriber").await;
     subscriber.subscribe("t", QoS::ExactlyOnce).await;

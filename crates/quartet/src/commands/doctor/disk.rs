@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use quartet_configuration::Config;
+use quartet_edge::system;
 
 use super::finding::{Finding, Severity};
 use crate::commands::ownership;
-use crate::system;
 
 /// The measurement ends after this time …
 const MEASURED_FOR: Duration = Duration::from_secs(1);

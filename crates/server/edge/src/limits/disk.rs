@@ -142,8 +142,7 @@ impl DiskReserve {
         if let Some(file) = &self.instead {
             return std::fs::read_to_string(file).ok()?.trim().parse().ok();
         }
-        let system = nix::sys::statvfs::statvfs(&self.directory).ok()?;
-        Some(system.blocks_available().saturating_mul(system.fragment_size()))
+        crate::system::free_bytes(&self.directory).ok()
     }
 }
 

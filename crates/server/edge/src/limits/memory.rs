@@ -14,10 +14,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 
 use crate::limits::check_interval::CheckInterval;
-use crate::limits::control_group;
 use crate::limits::uploads::Uploads;
+use crate::system::{allowed_memory, anonymous_memory};
 use quartet_metrics::Metrics;
-use quartet_metrics::process_memory::kibibytes;
 
 /// A process with fewer bytes has little to return to the system.
 const SMALL: u64 = 16 << 20;
@@ -69,7 +68,7 @@ impl Level {
 
 /// The configured mark, or the default. Without a limit if the system reports no size.
 pub fn mark_or_usual(configured: Option<u64>) -> u64 {
-    configured.unwrap_or_else(|| allowed().map_or(u64::MAX, |allowed| allowed / 100 * USUAL_PERCENT))
+    configured.unwrap_or_else(|| allowed_memory().map_or(u64::MAX, |allowed| allowed / 100 * USUAL_PERCENT))
 }
 
 /// Compares the memory of the process with the mark.
@@ -102,14 +101,16 @@ impl MemoryMark {
     /// Measures until dropped.
     pub async fn watch(self: Arc<Self>) {
         let mut interval = CheckInterval::default();
-        // Without a measurement there is no mark.
-        while let Some(used) = used() {
+        while let Some(used) = anonymous_memory() {
             self.measured(used);
             if used > SMALL {
                 return_freed_memory();
             }
             interval.after(used).await;
         }
+        tracing::warn!(
+            "memory: this system does not report what the node uses, so limits.memory_mark refuses nothing"
+        );
     }
 
     fn measured(&self, used: u64) {
@@ -177,19 +178,6 @@ fn return_freed_memory() {
     drop(std::hint::black_box(Vec::<u8>::with_capacity(4 << 20)));
 }
 
-/// The anonymous memory of this process in bytes.
-pub fn used() -> Option<u64> {
-    kibibytes(&std::fs::read_to_string("/proc/self/status").ok()?, "RssAnon:")
-}
-
-/// What this process may use: the memory of the machine, or of its control groups if that is less.
-fn allowed() -> Option<u64> {
-    let machine =
-        std::fs::read_to_string("/proc/meminfo").ok().and_then(|text| kibibytes(&text, "MemTotal:"));
-    let group = control_group::memory_limit(|path| std::fs::read_to_string(path).ok());
-    [machine, group].into_iter().flatten().min()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -209,13 +197,13 @@ mod tests {
 
     #[test]
     fn this_process_is_measured() {
-        assert!(used().expect("a Linux system") > MIB / 4);
-        assert!(allowed().expect("a size") > 64 * MIB);
+        assert!(anonymous_memory().expect("a Linux system") > MIB / 4);
+        assert!(allowed_memory().expect("a size") > 64 * MIB);
     }
 
     #[test]
     fn without_a_mark_there_is_a_usual_one() {
         let mark = MemoryMark::new(None, Arc::default()).mark;
-        assert!(mark > 0 && mark < allowed().expect("a size"));
+        assert!(mark > 0 && mark < allowed_memory().expect("a size"));
     }
 }

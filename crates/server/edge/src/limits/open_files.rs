@@ -17,8 +17,9 @@ const OWN: u64 = 1024;
 /// Raises the soft limit to the hard one, and returns the limit in force. Without permission it stays as it was.
 pub fn raise_limit() -> u64 {
     let Ok((soft, hard)) = getrlimit(Resource::RLIMIT_NOFILE) else { return 0 };
-    match setrlimit(Resource::RLIMIT_NOFILE, hard, hard) {
-        Ok(()) => hard,
+    let highest = crate::system::highest_file_limit(hard);
+    match setrlimit(Resource::RLIMIT_NOFILE, highest, hard) {
+        Ok(()) => highest,
         Err(_) => soft,
     }
 }

@@ -2,28 +2,31 @@
 //!
 //! Clients of MQTT 3.1 and 3.1.1 with keep alive 0 may be silent for ever, as is a client whose cable was pulled. Only a live one answers
 //! probes. The option is set on the listening socket, and Linux copies it to accepted sockets without further calls.
+//! On macOS it is set on each accepted socket.
 
+use std::os::fd::AsFd;
 use std::time::Duration;
 
 use socket2::{SockRef, TcpKeepalive};
-use tokio::net::TcpListener;
 
 /// Pause between probes. Linux gives up after nine unanswered ones, so a dead client is closed within 90 seconds of the first.
 const INTERVAL: Duration = Duration::from_secs(10);
 
-/// Lets the system probe accepted sockets that are silent for `idle`; zero disables it.
-pub(super) fn set(listener: &TcpListener, idle: Duration) {
+/// Lets the system probe a socket, or those that it accepts, after a silence of `idle`; zero disables it.
+pub(super) fn set(socket: &impl AsFd, idle: Duration) {
     if idle.is_zero() {
         return;
     }
     let keepalive = TcpKeepalive::new().with_time(idle).with_interval(INTERVAL);
-    if let Err(error) = SockRef::from(listener).set_tcp_keepalive(&keepalive) {
+    if let Err(error) = SockRef::from(socket).set_tcp_keepalive(&keepalive) {
         tracing::warn!("tcp keepalive: {error}; dead clients without an MQTT keep alive are not detected");
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use tokio::net::TcpListener;
+
     use super::*;
 
     #[tokio::test]

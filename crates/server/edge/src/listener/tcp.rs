@@ -14,6 +14,7 @@ use socket2::{Domain, Socket, Type};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::keepalive;
+use crate::system;
 
 /// The size of the system's backlog. All clients of a cluster may connect at once after a failover. Linux limits this to
 /// `net.core.somaxconn`.
@@ -66,6 +67,8 @@ pub struct TcpAcceptor {
     pub backlog_empty_at: LogIndex,
     /// Clients accepted since the last yield.
     accepted: usize,
+    /// The keepalive for each accepted socket. Zero where they inherit it.
+    keepalive: Duration,
 }
 
 impl TcpAcceptor {
@@ -80,16 +83,25 @@ impl TcpAcceptor {
             direct,
             backlog_empty_at: LogIndex(0),
             accepted: 0,
+            keepalive: Duration::ZERO,
         })
     }
 
     /// Connections that are silent for this time are probed; zero: never.
-    pub fn set_keepalive(&self, after: Duration) {
-        keepalive::set(&self.socket, after);
+    pub fn set_keepalive(&mut self, after: Duration) {
+        if system::INHERITS_KEEPALIVE {
+            keepalive::set(&self.socket, after);
+        } else {
+            self.keepalive = after;
+        }
     }
 
     /// Waits for the next client.
     pub async fn accept(&mut self, replica: &Replica) -> io::Result<(TcpStream, SocketAddr)> {
+        self.next_client(replica).await.inspect(|(socket, _)| keepalive::set(socket, self.keepalive))
+    }
+
+    async fn next_client(&mut self, replica: &Replica) -> io::Result<(TcpStream, SocketAddr)> {
         loop {
             if self.accepted >= TURN {
                 self.accepted = 0;
