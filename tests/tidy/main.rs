@@ -500,6 +500,32 @@ fn every_test_file_is_listed() -> Result<()> {
     none(faults)
 }
 
+/// Each test program is compiled and linked by itself, and a file that is no module of one never runs.
+#[test]
+fn a_crate_has_one_integration_test_program() -> Result<()> {
+    /// `make test` leaves these out: they need other programs or rights.
+    const OF_TEST_ALL: [&str; 3] = ["disk_full", "judge", "emqx"];
+    let files = sources(".rs")?;
+    let text_of = |wanted: String| files.iter().find(|(path, _)| *path == wanted).map(|(_, text)| text);
+    let mut faults = Vec::new();
+    for (path, _) in files.iter().filter(|(path, _)| path.starts_with("crates/") && !path.contains("/src/")) {
+        let Some((package, rest)) = path.split_once("/tests/") else { continue };
+        let program = rest.split(['/', '.']).next().unwrap_or_default();
+        if !package.ends_with(&format!("/{program}")) && !OF_TEST_ALL.contains(&program) {
+            faults.push(format!("{path}: make it a module of the crate's one test program"));
+        }
+        let module = ["/mod.rs", ".rs"].iter().find_map(|ending| path.strip_suffix(ending));
+        let (parent, name) = module.and_then(|module| module.rsplit_once('/')).unwrap_or_default();
+        let mut lists =
+            ["/main.rs", "/mod.rs", ".rs"].iter().filter_map(|list| text_of(format!("{parent}{list}")));
+        let is_program = name == "main" || parent.ends_with("/tests");
+        if !is_program && !lists.any(|list| list.contains(&format!("mod {name};"))) {
+            faults.push(format!("{path} is no module of {parent}"));
+        }
+    }
+    none(faults)
+}
+
 /// A test program that `cargo test` leaves out would otherwise never run.
 #[test]
 fn make_test_all_runs_what_cargo_test_leaves_out() -> Result<()> {

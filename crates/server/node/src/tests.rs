@@ -276,31 +276,37 @@ async fn connections_are_bounded_and_the_next_waits() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_subscriber_that_does_not_read_loses_qos_0_and_then_its_socket() {
-    let node = Node::start(|config| config.limits.write_timeout = Duration::from_secs(3)).await;
-    let (mut slow, _) = Client::connect(&node, "slow").await;
-    slow.subscribe("t", QoS::AtMostOnce).await;
-    let (mut quick, _) = Client::connect(&node, "quick").await;
+/// Sends more QoS 0 than a mailbox and the system's buffers hold, to a client that does not read and to one that does.
+async fn flood_a_deaf_subscriber(node: &Node) -> Client {
+    let (mut deaf, _) = Client::connect(node, "deaf").await;
+    deaf.subscribe("t", QoS::AtMostOnce).await;
+    let (mut quick, _) = Client::connect(node, "quick").await;
     quick.subscribe("t", QoS::AtMostOnce).await;
-    let (mut publisher, _) = Client::connect(&node, "publisher").await;
+    let (mut publisher, _) = Client::connect(node, "publisher").await;
     let payload = Bytes::from(vec![7; 64 << 10]);
-    let mut slow_ended = false;
-    for round in 0..2000 {
+    for _ in 0..800 {
         publisher.send(&[publish("t", QoS::AtMostOnce, 0, payload.clone())]).await;
         assert!(matches!(quick.receive().await, Some(Packet::Publish(_))), "others go on");
-        // More than the mailbox and the system's buffers hold. Until then nothing may take time: the time-out runs already.
-        if round > 800 {
-            slow_ended = counted(&node, "quartet_connections_ended_total{reason=\"slow_peer\"}") == 1;
-            if slow_ended {
-                break;
-            }
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
     }
-    assert!(slow_ended, "a client that takes nothing is closed");
+    assert_eq!(counted(node, "quartet_mailbox_overflows_total"), 0);
+    deaf
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_subscriber_that_does_not_read_loses_qos_0() {
+    let node = Node::start(|config| config.limits.write_timeout = Duration::from_secs(3600)).await;
+    let deaf = flood_a_deaf_subscriber(&node).await;
     assert!(counted(&node, "quartet_messages_dropped_total{reason=\"mailbox_full\"}") > 0);
-    assert_eq!(counted(&node, "quartet_mailbox_overflows_total"), 0);
+    drop(deaf);
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_subscriber_that_does_not_read_loses_its_socket() {
+    let node = Node::start(|config| config.limits.write_timeout = Duration::from_secs(3)).await;
+    let _deaf = flood_a_deaf_subscriber(&node).await;
+    let ended = "quartet_connections_ended_total{reason=\"slow_peer\"}";
+    until("a client that takes nothing is closed", || counted(&node, ended) == 1).await;
     node.stop().await;
 }
 

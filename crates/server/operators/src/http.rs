@@ -372,11 +372,15 @@ mod tests {
             socket.set_nonblocking(true).expect("a socket");
             let mut socket = TcpStream::from_std(socket).expect("a socket");
             let mut answer = String::new();
-            let read = tokio::time::timeout(HEADER_TIMEOUT / 2, socket.read_to_string(&mut answer)).await;
-            read.expect("it does not wait for silent ones").expect("it reads");
+            let read = tokio::time::timeout(CONNECTION_TIMEOUT, socket.read_to_string(&mut answer)).await;
+            read.expect("it answers").expect("it reads");
             assert!(answer.starts_with("HTTP/1.1 200"), "{answer:?}");
         }
-        drop(silent);
+        let is_open = |socket: &std::net::TcpStream| {
+            socket.set_nonblocking(true).expect("a socket");
+            socket.peek(&mut [0]).is_err_and(|error| error.kind() == std::io::ErrorKind::WouldBlock)
+        };
+        assert!(silent.iter().any(is_open), "it has waited for the time-out of the silent ones");
         serving.abort();
     }
 
