@@ -20,7 +20,7 @@ endif
 
 TARGETS := help run build-quick build build-pgo release setup setup-tests quick core lint fix \
   test test-all test-long test-kubernetes test-install test-arm64 \
-  bench bench-backlog bench-users bench-fleet bench-memory bench-streams bench-links bench-bystander chaos-table screenshots clean
+  bench bench-backlog bench-users bench-fleet bench-memory bench-streams bench-links bench-bystander bench-bounds chaos-table screenshots clean
 .PHONY: $(TARGETS)
 .DEFAULT_GOAL := help
 
@@ -146,6 +146,9 @@ bench-streams: $(MEASURED) ## Streams, work queues and delayed messages (docs/me
 
 bench-bystander: $(MEASURED) ## How long a client waits beside heavy ones, and on a sick node (docs/measurements.md)
 	@benches/bystander.py $(QUARTET) $(ARGS)
+
+bench-bounds: setup-tests $(MEASURED) ## Rates and times under attack, load and faults, each beside its bound (docs/bench.md)
+	@QUARTET_BIN=$(abspath $(QUARTET)) benches/bounds.sh $(ARGS)
 
 bench-links: setup-tests $(MEASURED) ## Links to PostgreSQL, Kafka and a second cluster (docs/measurements.md)
 	@benches/links.py $(QUARTET) $(ARGS)

@@ -43,6 +43,7 @@ mod publisher;
 mod quartet;
 mod read;
 mod said;
+pub mod speed;
 mod story;
 mod subscriber;
 mod traffic;

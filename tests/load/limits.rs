@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use quartet_tests::{
-    AckKind, Client, Cluster, ClusterOptions, Connect, Event, HealthyPair, Packet, Version, decode,
+    AckKind, Client, Cluster, ClusterOptions, Connect, DEADLINE, Event, HealthyPair, Packet, Version, decode,
     eventually, frame, http, quartet, story, unique,
 };
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -20,6 +20,9 @@ use tokio::time::{Instant, timeout};
 use crate::security::credentials::scram;
 
 const LIMIT: Duration = Duration::from_secs(300);
+
+/// The pair stays far below `publishes_per_second`, so only that limit's own row moves its metric.
+const PACE: Duration = Duration::from_millis(50);
 
 const QUOTA_EXCEEDED: u8 = 0x97;
 
@@ -91,7 +94,7 @@ fn each_limit_holds_at_its_edge() -> Result<()> {
         let (_keys, users) = scram::users(&USERS).await?;
         let options = ClusterOptions { toml: format!("{SMALL}{users}"), ..ClusterOptions::default() };
         let cluster = Cluster::start_with(options).await?;
-        let pair = HealthyPair::start(cluster.address(0), cluster.address(1)).await?;
+        let pair = HealthyPair::start_paced(cluster.address(0), cluster.address(1), PACE).await?;
         for (limit, of, edge) in TABLE {
             let before = reached(&cluster, limit, *of).await?;
             edge(&cluster).await.with_context(|| format!("the limit {limit}"))?;
@@ -219,7 +222,12 @@ async fn connack(cluster: &Cluster, connect: &Connect) -> Result<(Client, u8)> {
 async fn connect_rate(cluster: &Cluster) -> Result<()> {
     let connect = Connect::clean(Version::V5, unique("often"));
     let began = Instant::now();
-    for turn in 1..=15 {
+    let counted = || reached(cluster, "connects_per_second", Of::Node);
+    let (before, mut turn) = (counted().await?, 0);
+    // On a slow machine the first connects earn further ones.
+    while turn < 15 || counted().await? == before {
+        turn += 1;
+        ensure!(turn < 100, "no limit");
         let (mut client, code) = connack(cluster, &connect).await?;
         ensure!(code == 0, "connect {turn} was refused with 0x{code:02x}");
         client.send_regardless(&frame::disconnect()).await;
@@ -235,20 +243,29 @@ async fn takeovers(cluster: &Cluster) -> Result<()> {
     let connect = Connect::clean(Version::V5, unique("twins"));
     let (mut holder, code) = connack(cluster, &connect).await?;
     ensure!(code == 0);
-    let mut turns = 0;
-    loop {
+    let counted = || reached(cluster, "takeovers_per_second", Of::Node);
+    for turns in 0..12 {
+        let before = counted().await?;
         let mut newcomer = Client::open(cluster.address(0), connect.version, &connect.client_id).await?;
         newcomer.send(&connect.bytes()).await?;
-        match newcomer.next(Duration::from_millis(300)).await? {
-            Event::Packet(Packet::ConnAck { code: 0, .. }) => holder = newcomer,
-            Event::Quiet => break,
-            other => bail!("in place of CONNACK: {other:?}"),
+        let mut answer = newcomer.next(Duration::from_millis(300)).await?;
+        if answer == Event::Quiet {
+            // The metric tells a wait from a slow machine. There the wait may also end before the ping, and the next turn decides.
+            if counted().await? > before {
+                ensure!(turns >= 3, "only {turns} turns");
+                if holder.ping().await.is_ok() {
+                    return Ok(());
+                }
+            }
+            answer = newcomer.next(DEADLINE).await?;
         }
-        turns += 1;
-        ensure!(turns < 12, "no limit");
+        ensure!(
+            matches!(answer, Event::Packet(Packet::ConnAck { code: 0, .. })),
+            "in place of CONNACK: {answer:?}"
+        );
+        holder = newcomer;
     }
-    ensure!(turns >= 3, "only {turns} turns");
-    holder.ping().await
+    bail!("no limit: the present client never kept its session")
 }
 
 /// Connects from an address of its own, and returns the code.

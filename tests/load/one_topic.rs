@@ -2,14 +2,16 @@
 //! thousands of packets. No log entry may hold so many of them that nodes stop while they apply it, or need unbounded
 //! memory.
 
+use std::time::Duration;
+
 use anyhow::{Result, ensure};
-use quartet_tests::{Cluster, LIMIT, quartet, resident, story, tell};
+use quartet_tests::{Cluster, LIMIT, quartet, resident, speed, story, tell};
 
 /// Each client is a connection of the three nodes and of the load.
 const SUBSCRIBERS: &str = "2000";
 
 /// The aim is some tens of milliseconds; hundreds of these messages in one entry take seconds.
-const LONGEST_STEP: f64 = 1.0;
+const LONGEST_STEP: Duration = Duration::from_secs(1);
 
 /// Memory of a node in bytes: connections and their queues.
 const MOST_MEMORY: u64 = 1 << 30;
@@ -31,14 +33,12 @@ fn hundreds_of_messages_to_thousands_of_subscribers_are_applied_in_short_steps()
         for node in 0..cluster.size() {
             let longest = cluster.metric(node, "quartet_raft_apply_longest_seconds").await?;
             let memory = resident(cluster.pid(node)?)?;
-            tell(format!("{}: longest step {longest} s, {} MiB", Cluster::name(node), memory >> 20));
-            ensure!(longest < LONGEST_STEP, "one entry took {longest} s");
+            tell(format!("{}: {} MiB", Cluster::name(node), memory >> 20));
+            let what = format!("one topic: the longest entry that {} applies", Cluster::name(node));
+            speed::below(&what, Duration::from_secs_f64(longest), LONGEST_STEP)?;
             ensure!(memory < MOST_MEMORY, "{} MiB", memory >> 20);
         }
-        ensure!(
-            cluster.metric(0, "quartet_raft_term").await? == term,
-            "heartbeats stood still: another term"
-        );
-        Ok(())
+        let elections = cluster.metric(0, "quartet_raft_term").await? - term;
+        speed::none("one topic: elections because heartbeats stood still", elections)
     })
 }

@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 use futures::future::try_join_all;
 use quartet_tests::{
     BOTH, Brokers, Client, Cluster, Connect, Expected, History, LIMIT, Load, Publisher, Reader, Subscriber,
-    Version, Will, frame, size, story, tell, unique,
+    Version, Will, frame, size, speed, story, tell, unique,
 };
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -214,7 +214,8 @@ fn a_thousand_at_once_hold_up_nobody() -> Result<()> {
         let reader = Connect::kept(Version::V5, unique("reader"));
         let reader = Reader::start(vec![cluster.address(other)], reader, &pair, 2).await?;
         let publisher = Publisher::new(Connect::kept(Version::V5, unique("publisher")));
-        let mut load = Load::start(vec![cluster.address(leader)], publisher, &pair, 2, 10);
+        let pace = speed::load(Duration::from_millis(20), Duration::ZERO);
+        let mut load = Load::paced(vec![cluster.address(leader)], publisher, (&pair, 2), 10, pace);
         load.acknowledged(100).await?;
         cluster.kill(killed)?;
         let dead = Instant::now();
@@ -245,11 +246,11 @@ fn a_thousand_at_once_hold_up_nobody() -> Result<()> {
             report.sent, report.longest_gap
         ));
         ensure!(report.reconnects == 0, "the pair lost its connection");
-        ensure!(
-            report.longest_gap < Duration::from_secs(2),
-            "the pair was held up for {:?}",
-            report.longest_gap
-        );
+        speed::below(
+            "many wills at once: the longest gap of a pair",
+            report.longest_gap,
+            Duration::from_secs(2),
+        )?;
         Ok(())
     })
 }

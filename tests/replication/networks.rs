@@ -12,14 +12,15 @@ use anyhow::{Context, Result, ensure};
 use quartet_chaos::Brokers;
 use quartet_chaos::cluster::{LocalCluster, WireState};
 use quartet_tests::{
-    Connect, LIMIT, Publisher, Traffic, Version, eventually, quartet, quartet_binary, story, tell, unique,
+    Connect, LIMIT, Publisher, SOON, Traffic, Version, eventually, quartet, quartet_binary, speed, story,
+    tell, unique,
 };
 use serde_json::Value;
 use tempfile::TempDir;
 
 use tokio::time::Instant;
 
-/// The longest time that a majority may need to elect a leader.
+/// The longest time that a majority should need to elect a leader.
 const ELECTED: Duration = Duration::from_secs(15);
 
 /// Messages that are together much larger than HTTP/2's default window.
@@ -56,7 +57,8 @@ impl Linked {
 
     /// The leader on which these nodes agree.
     async fn leader(&self, among: &[usize]) -> Result<usize> {
-        eventually("a leader among them", ELECTED, || async {
+        let begun = Instant::now();
+        let leader = eventually("a leader among them", SOON, || async {
             let mut agreed = None;
             for node in among {
                 let Ok(status) = self.status(*node).await else { return Ok(None) };
@@ -70,7 +72,13 @@ impl Linked {
             }
             Ok(agreed)
         })
-        .await
+        .await?;
+        speed::below(
+            &format!("networks: {} nodes agree on a leader", among.len()),
+            begun.elapsed(),
+            ELECTED,
+        )?;
+        Ok(leader)
     }
 
     /// With windows that are too small, each megabyte would need a round trip, to the leader and back.
@@ -83,13 +91,8 @@ impl Linked {
             publisher.publish(&unique("large"), vec![0; length], 1).await?;
         }
         publisher.finish_down_to(0).await?;
-        let trips = begun.elapsed().as_secs_f64() / round_trip.as_secs_f64();
-        tell(format!(
-            "    {count} MB acknowledged after {trips:.1} round trips of {} ms",
-            round_trip.as_millis()
-        ));
-        ensure!(begun.elapsed() < round_trip * 6 + Duration::from_millis(1200), "{trips:.1} round trips");
-        Ok(())
+        let what = format!("round trips of {round_trip:?}: {count} MB are acknowledged");
+        speed::below(&what, begun.elapsed(), round_trip * 6 + Duration::from_millis(1200))
     }
 
     async fn traffic(&self, among: &[usize], publishers: usize, window: usize) -> Result<Traffic> {
@@ -146,19 +149,15 @@ fn nodes_50_and_150_ms_apart_serve() -> Result<()> {
         for round_trip in [50, 150].map(Duration::from_millis) {
             links.set(|_, _| WireState::Slow(round_trip / 2));
             linked.takes_large_messages(round_trip).await?;
-            let mut traffic = linked.traffic(&[0, 1, 2], 12, 100).await?;
+            let mut traffic = linked.traffic(&[0, 1, 2], speed::load(3, 12), 100).await?;
             traffic.goes_on(200).await?;
             let (term, before, begun) = (linked.term(0).await?, traffic.acknowledged(), Instant::now());
             tokio::time::sleep(MEASURED).await;
             let rate = (traffic.acknowledged() - before) as f64 / begun.elapsed().as_secs_f64();
-            tell(format!(
-                "    {} ms of round trip: {rate:.0} messages a second at QoS 2",
-                round_trip.as_millis()
-            ));
             ensure!(linked.term(0).await? == term, "an election without a cause");
-            // 1,200 messages are in flight, and each waits for two commits of a little more than a round trip; a loaded
-            // machine does less.
-            ensure!(rate > 60.0 / round_trip.as_secs_f64(), "only {rate:.0} messages a second");
+            // The full load has 1,200 messages in flight, and each waits for two commits of a little more than a round trip.
+            let what = format!("round trips of {round_trip:?}: messages a second at QoS 2");
+            speed::at_least(&what, rate, 60.0 / round_trip.as_secs_f64())?;
             let leader = linked.leader(&[0, 1, 2]).await?;
             linked.local.kill(leader).await?;
             traffic.goes_on(100).await?;

@@ -7,11 +7,14 @@ use anyhow::{Result, ensure};
 use nix::sys::signal::Signal;
 use quartet_tests::{
     Client, Cluster, ClusterOptions, Connect, DEADLINE, Event, Expected, History, LIMIT, Load, Packet,
-    Publisher, Reader, SOON, Version, frame, http, numbered, quartet, story, tell, unique, until,
+    Publisher, Reader, SOON, Version, frame, http, numbered, quartet, speed, story, tell, unique, until,
 };
 use tokio::time::Instant;
 
 const SERVER_SHUTTING_DOWN: u8 = 0x8b;
+
+/// The longest that a publisher should wait for an acknowledgement while a node stops.
+const LONGEST_GAP: Duration = Duration::from_secs(10);
 
 #[test]
 fn a_node_that_is_told_to_stop_says_goodbye_and_hands_over() -> Result<()> {
@@ -55,12 +58,7 @@ fn a_node_that_is_told_to_stop_says_goodbye_and_hands_over() -> Result<()> {
         let count = load.count() + 100;
         load.acknowledged(count).await?;
         let report = load.stop().await?;
-        tell(format!("    longest gap in acknowledgements elsewhere {:.2?}", report.longest_gap));
-        ensure!(
-            report.longest_gap < Duration::from_secs(10),
-            "acknowledgements stopped for {:?}",
-            report.longest_gap
-        );
+        speed::below("the leader stops: the longest gap on another node", report.longest_gap, LONGEST_GAP)?;
         ensure!(report.reconnects == 0, "a connection to a living node was lost");
         let mut new = Client::connect(cluster.address(next), &kept).await?;
         ensure!(new.session_present(), "the session was not kept");
@@ -173,8 +171,7 @@ fn a_drain_loses_nothing_under_load() -> Result<()> {
             "    drained under load in {took:.2?}, 5 s of it the wait for balancers: {} messages, longest gap {:.2?}",
             report.sent, report.longest_gap
         ));
-        ensure!(report.longest_gap < Duration::from_secs(10), "nothing moved for {:?}", report.longest_gap);
-        Ok(())
+        speed::below("a drain under load: the longest gap", report.longest_gap, LONGEST_GAP)
     })
 }
 

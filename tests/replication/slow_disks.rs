@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use quartet_tests::{
-    Cluster, ClusterOptions, Connect, LIMIT, Publisher, Traffic, Version, size, story, tell, unique,
+    Cluster, ClusterOptions, Connect, LIMIT, Publisher, Traffic, Version, size, speed, story, tell, unique,
 };
 use tokio::time::Instant;
 
@@ -42,7 +42,7 @@ fn disks_that_are_slow_to_sync_serve() -> Result<()> {
         let judged = traffic.end(cluster.address(0)).await?;
         for report in &judged.reports {
             ensure!(report.reconnects == 0, "{report:?}");
-            ensure!(report.longest_gap < LONGEST, "{report:?}");
+            speed::below("slow disks: the longest gap of a publisher", report.longest_gap, LONGEST)?;
         }
         Ok(())
     })

@@ -1,6 +1,6 @@
 //! Clients that mean harm, one kind after another and then all at once, against three nodes with the limits that they have by
-//! default; beside them healthy QoS 2 pairs. Held to: the pairs keep most of their rate ([`least_share`]), lose
-//! nothing and keep their connections; no node's memory comes above its mark, and none panics.
+//! default; beside them healthy QoS 2 pairs. Held to: the pairs are served during each attack, lose nothing and keep their
+//! connections; no node's memory comes above its mark, and none panics. `make bench-bounds` judges their rate ([`LEAST_PERCENT`]).
 //!
 //! ```text
 //!   half-open      sockets that never send a CONNECT                 connect_timeout, maximum_half_open
@@ -12,8 +12,7 @@
 //!   passwords      guesses at users that there are and are not        waits that grow, few hashes at once
 //! ```
 //!
-//! Some seconds usually, ten minutes with `QUARTET_LONG=1`; `QUARTET_ATTACK_SECONDS` is the time of one kind. Prints a table and
-//! a verdict.
+//! Some seconds usually, ten minutes with `QUARTET_LONG=1`; `QUARTET_ATTACK_SECONDS` is the time of one kind. Prints a table.
 
 mod garbage;
 mod half_open;
@@ -31,7 +30,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use quartet_tests::{
-    Client, Cluster, ClusterOptions, Connect, HealthyPair, Version, resident, size, story, tell, unique,
+    Client, Cluster, ClusterOptions, Connect, HealthyPair, SOON, Version, resident, size, speed, story, tell,
+    unique,
 };
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -46,12 +46,14 @@ const TOML: &str = "[limits]\nmemory_mark = \"768 MiB\"\nwrite_timeout = \"5s\"\
 /// A message of each pair so often: far slower than a node can, so that a pair falls behind only if it has to wait.
 const EVERY: Duration = Duration::from_millis(100);
 
-/// The share of their rate that the pairs must keep beside this many kinds of attack. All kinds at once leave two cores no idle
-/// time, so that the share depends on the machine. The short run, which has the quick build, then asks only for half.
-fn least_share(kinds: usize) -> f64 {
-    let percent = if kinds > 1 { size(50, 80) } else { 80 };
-    percent as f64 / 100.0
-}
+/// The share of their rate that the pairs should keep beside any attack.
+const LEAST_PERCENT: f64 = 80.0;
+
+/// An attack goes on until each pair has got this many messages through, however slow the machine is.
+const SERVED: u64 = 5;
+
+/// The shortest time of all attacks at once: they need it to fill the limits.
+const TOGETHER: Duration = Duration::from_secs(3);
 
 /// Attackers of one kind at once.
 const ATTACKERS: usize = 4;
@@ -76,7 +78,7 @@ const ATTACKS: [(&str, Attack); 7] = [
 fn healthy_clients_keep_their_rate() -> Result<()> {
     let seconds = match std::env::var("QUARTET_ATTACK_SECONDS") {
         Ok(text) => text.parse().context("QUARTET_ATTACK_SECONDS is no number")?,
-        Err(_) => size(3, 67),
+        Err(_) => speed::load(1, size(3, 67)),
     };
     let time = Duration::from_secs(seconds);
     story(time * 11 + Duration::from_secs(240), async {
@@ -98,11 +100,15 @@ fn healthy_clients_keep_their_rate() -> Result<()> {
         let all = ATTACKS.iter().map(|(name, attack)| (*name, vec![*attack]));
         let together = ("all at once", ATTACKS.map(|(_, attack)| attack).to_vec());
         for (name, attacks) in all.chain([together]) {
+            let time = if attacks.len() > 1 { time.max(TOGETHER) } else { time };
             let seen = phase(&cluster, &pairs, &attacks, time).await?;
             tell(row(name, &seen, before.rate));
-            if seen.rate < before.rate * least_share(attacks.len()) {
-                verdict
-                    .push(format!("{name}: the pairs' rate fell to {:.1} of {:.1}", seen.rate, before.rate));
+            let what = format!("attack, {name}: % of their rate that healthy clients keep");
+            speed::at_least(&what, 100.0 * seen.rate / before.rate, LEAST_PERCENT)?;
+            if !seen.served {
+                // Stopping the pairs says why.
+                verdict.push(format!("{name}: a pair was not served"));
+                break;
             }
             if seen.memory > MARK {
                 verdict.push(format!("{name}: a node took {} MiB", seen.memory >> 20));
@@ -116,7 +122,7 @@ fn healthy_clients_keep_their_rate() -> Result<()> {
             ensure!(!cluster.log(node)?.contains("panicked"), "{} has panicked", Cluster::name(node));
         }
         ensure!(verdict.is_empty(), "harmed: {}", verdict.join("; "));
-        tell(format!("held: {messages} messages of healthy clients, none lost, none twice, none late"));
+        tell(format!("held: {messages} messages of healthy clients, none lost, none twice"));
         Ok(())
     })
 }
@@ -128,10 +134,12 @@ struct Seen {
     rate: f64,
     /// Of the node that took most.
     memory: u64,
+    /// Each pair got [`SERVED`] messages through.
+    served: bool,
 }
 
 fn row(name: &str, seen: &Seen, before: f64) -> String {
-    let Seen { tries, rate, memory } = seen;
+    let Seen { tries, rate, memory, .. } = seen;
     let part = 100.0 * rate / before;
     format!("{name:<14} {tries:>10} {rate:>6.1}/s {part:>8.0} % {:>6} MiB", memory >> 20)
 }
@@ -148,7 +156,9 @@ async fn phase(cluster: &Cluster, pairs: &[HealthyPair], attacks: &[Attack], tim
     let count = || pairs.iter().map(HealthyPair::messages).sum::<u64>();
     let (began, first) = (Instant::now(), count());
     let mut memory = 0;
-    while began.elapsed() < time {
+    let goals: Vec<u64> = pairs.iter().map(|pair| pair.messages() + SERVED).collect();
+    let are_served = || pairs.iter().zip(&goals).all(|(pair, goal)| pair.messages() >= *goal);
+    while began.elapsed() < time || !are_served() && began.elapsed() < time + SOON {
         sleep(Duration::from_millis(250)).await;
         for node in 0..cluster.size() {
             memory = memory.max(resident(cluster.pid(node)?)?);
@@ -159,8 +169,9 @@ async fn phase(cluster: &Cluster, pairs: &[HealthyPair], attacks: &[Attack], tim
     }
     #[expect(clippy::cast_precision_loss, reason = "a few thousand")]
     let rate = (count() - first) as f64 / began.elapsed().as_secs_f64();
+    let served = are_served();
     attackers.shutdown().await;
-    Ok(Seen { tries: tries.load(Ordering::Relaxed), rate, memory })
+    Ok(Seen { tries: tries.load(Ordering::Relaxed), rate, memory, served })
 }
 
 /// A client of its own; where other attackers have taken all sessions, as soon as there is room.

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use quartet_tests::{Connect, Version, story, unique};
+use quartet_tests::{Connect, Version, speed, story, unique};
 use tokio::time::Instant;
 
 use crate::security::credentials::{Known, LIMIT, answer, passwd};
@@ -14,28 +14,30 @@ use crate::security::credentials::{Known, LIMIT, answer, passwd};
 /// clients that are right. Those come in all the same, and soon.
 #[test]
 fn devices_with_an_old_password_keep_nobody_out() -> Result<()> {
-    const DEVICES: usize = 200;
-    const GOOD: usize = 40;
-    /// "A few seconds" on a machine that runs other tests beside this one.
+    // A test needs more devices of one user than the 50 failures after which that user's clients wait.
+    let (devices, good) = speed::load((120_u32, 10), (200, 40));
+    /// "A few seconds" on a small machine.
     const SOON: Duration = Duration::from_secs(15);
+    /// A client that is refused for so long is kept out, also on a busy machine.
+    const NEVER: Duration = Duration::from_secs(180);
     story(LIMIT, async {
         let mut known = Known::start(1).await?;
         let (address, passwords) = (known.cluster.address(0), known.passwords());
-        let users: String = (0..GOOD).map(|user| format!("good-{user}:right\n")).collect();
+        let users: String = (0..good).map(|user| format!("good-{user}:right\n")).collect();
         let hashing = Instant::now();
         passwd(&[&passwords, std::path::Path::new("--batch")], &users).await?;
         // Each client's first try costs one hash, so a slow machine gets the time for two hashes for each client.
-        let soon = SOON.max(hashing.elapsed() * u32::try_from(2 * (DEVICES + GOOD) / GOOD)?);
+        let soon = SOON.max(hashing.elapsed() * (2 * (devices + good) / good));
         known.cluster.node(0).signal(nix::sys::signal::Signal::SIGHUP)?;
         quartet_tests::eventually("the users are known", LIMIT, || async {
-            let last = format!("good-{}", GOOD - 1);
+            let last = format!("good-{}", good - 1);
             let login = Connect::clean(Version::V5, unique("c")).with_login(&last, "right");
             Ok((answer(address, &login).await? == 0).then_some(()))
         })
         .await?;
 
         let over = Arc::new(AtomicBool::new(false));
-        let devices: Vec<_> = (0..DEVICES)
+        let devices: Vec<_> = (0..devices)
             .map(|device| {
                 let over = Arc::clone(&over);
                 tokio::spawn(async move {
@@ -54,7 +56,7 @@ fn devices_with_an_old_password_keep_nobody_out() -> Result<()> {
             .collect();
         // They are all at it.
         let begun = Instant::now();
-        let good: Vec<_> = (0..GOOD)
+        let good: Vec<_> = (0..good)
             .map(|user| {
                 tokio::spawn(async move {
                     // "ann" is new on this node too, under an id of her own.
@@ -64,17 +66,21 @@ fn devices_with_an_old_password_keep_nobody_out() -> Result<()> {
                         (format!("good-{user}"), "right")
                     };
                     let connect = Connect::clean(Version::V5, unique("good")).with_login(&user, password);
+                    let mut refused = Duration::ZERO;
                     while !matches!(answer(address, &connect).await, Ok(0)) {
-                        ensure!(begun.elapsed() < soon, "{user} is kept out for {soon:?}");
+                        refused = begun.elapsed();
+                        ensure!(refused < NEVER, "{user} is kept out for {refused:?}");
                         tokio::time::sleep(Duration::from_millis(200)).await;
                     }
-                    anyhow::Ok(())
+                    anyhow::Ok(refused)
                 })
             })
             .collect();
+        let mut longest = Duration::ZERO;
         for client in good {
-            client.await??;
+            longest = longest.max(client.await??);
         }
+        speed::below("old passwords: the last refusal of a right one", longest, soon)?;
         over.store(true, Ordering::Relaxed);
         for device in devices {
             ensure!(device.await?? > 0, "a device did not try");
