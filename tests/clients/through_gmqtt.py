@@ -22,15 +22,18 @@ from gmqtt.mqtt.constants import MQTTv50, MQTTv311
 
 HOST, PORT, VERSION, COUNT, TOPIC, PUBLISHER, SUBSCRIBER = sys.argv[1:8]
 PORT, COUNT = int(PORT), int(COUNT)
-LIMIT = 75  # seconds for each wait
+LIMIT = 75  # seconds without progress
 BURST, PACE = 20, 0.02  # so many messages at once, and seconds between: handshakes are always open
 AHEAD = 200  # messages that have not arrived: gmqtt raises at the broker's receive maximum, and publishes on while it is away
 MOST = 40_000  # messages, should no connection ever be lost
 
 
 async def until(condition, what):
-    deadline = asyncio.get_running_loop().time() + LIMIT
+    """`what` tells the progress. While that changes, a slow machine gets more time."""
+    told = deadline = None
     while not condition():
+        if what() != told:
+            told, deadline = what(), asyncio.get_running_loop().time() + LIMIT
         if asyncio.get_running_loop().time() > deadline:
             sys.exit(f"waited in vain: {what()}")
         await asyncio.sleep(0.01)

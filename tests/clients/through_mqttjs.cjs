@@ -18,7 +18,7 @@ const mqtt = require('mqtt')
 
 const [host, port, version, countText, topic, publisherId, subscriberId] = process.argv.slice(2)
 const count = Number(countText)
-const LIMIT = 75000 // milliseconds for each wait
+const LIMIT = 75000 // milliseconds without progress
 const BURST = 20 // messages at once: handshakes are always open
 const PACE = 20 // milliseconds between bursts
 const MOST = 40000 // messages, should no connection ever be lost
@@ -49,9 +49,11 @@ function client (clientId) {
 
 const sleep = (time) => new Promise((resolve) => setTimeout(resolve, time))
 
+// `what` tells the progress. While that changes, a slow machine gets more time.
 async function until (condition, what) {
-  const deadline = Date.now() + LIMIT
+  let told, deadline
   while (!condition()) {
+    if (what() !== told) [told, deadline] = [what(), Date.now() + LIMIT]
     if (Date.now() > deadline) fail(`waited in vain: ${what()}`)
     await sleep(10)
   }

@@ -17,7 +17,7 @@ const mqtt = require('mqtt')
 
 const [host, port, , countText, topic, holderId, memberId] = process.argv.slice(2)
 const count = Number(countText)
-const LIMIT = 75000 // milliseconds for each wait
+const LIMIT = 75000 // milliseconds without progress
 const BURST = 20 // messages at once: handshakes are always open
 const PACE = 20 // milliseconds between bursts
 const MOST = 40000 // messages, should the connection never be lost
@@ -38,9 +38,11 @@ const kept = { clean: false, reconnectPeriod: 500, properties: { sessionExpiryIn
 const will = (payload) => ({ topic: `${topic}/will`, payload, qos: 2 })
 const sleep = (time) => new Promise((resolve) => setTimeout(resolve, time))
 
+// `what` tells the progress. While that changes, a slow machine gets more time.
 async function until (condition, what) {
-  const deadline = Date.now() + LIMIT
+  let told, deadline
   while (!condition()) {
+    if (what() !== told) [told, deadline] = [what(), Date.now() + LIMIT]
     if (Date.now() > deadline) fail(`waited in vain: ${what()}`)
     await sleep(10)
   }

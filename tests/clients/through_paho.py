@@ -98,8 +98,11 @@ def main():
     refused = [info.rc for _qos, info in sent if info.rc not in kept]
     if refused:
         sys.exit(f"publish failed: {refused}")
-    deadline = time.monotonic() + LIMIT
+    counted = deadline = None
     while not all(number - 1 in came[f"{topic}/{qos}"] for qos in (1, 2)):
+        # While messages come, a slow machine gets more time.
+        if (count := sum(len(came[f"{topic}/{qos}"]) for qos in (1, 2))) != counted:
+            counted, deadline = count, time.monotonic() + LIMIT
         if time.monotonic() > deadline:
             sys.exit(f"not all came of {number}: {[(key, len(value)) for key, value in came.items()]}")
         time.sleep(0.01)

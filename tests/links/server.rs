@@ -4,15 +4,19 @@ use std::fs::{self, File};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
+use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use quartet_tests::{SOON, eventually, keep_log_tail, package};
+use quartet_tests::{eventually, keep_log_tail, package};
 use tokio::net::TcpStream;
 
 use crate::links::faults::Target;
 use crate::links::stage::{PASSWORD, Stage};
+
+/// The longest start of a target. Kafka's computes for seconds in one thread, which gets little of a busy machine.
+const START: Duration = Duration::from_secs(240);
 
 pub(crate) struct Server {
     command: Command,
@@ -52,9 +56,11 @@ impl Server {
     }
 
     async fn listens(&self) -> Result<()> {
-        eventually("the target listens", SOON, || async { Ok(Some(TcpStream::connect(self.address).await?)) })
-            .await
-            .map(drop)
+        eventually("the target listens", START, || async {
+            Ok(Some(TcpStream::connect(self.address).await?))
+        })
+        .await
+        .map(drop)
     }
 
     /// Signals the process and its children. PostgreSQL's have process groups of their own.

@@ -50,12 +50,15 @@ async fn publish_retained(client: &mut Client, topic: &str, id: u16) -> Result<u
     client.receive_ack(AckKind::PubAck, id).await
 }
 
+/// The time between two messages of the healthy pair. At full speed it would take a core from other tests.
+const PACE: Duration = Duration::from_millis(50);
+
 #[test]
 fn floods_meet_their_limits() -> Result<()> {
     story(2 * LIMIT, async {
         let options = ClusterOptions { toml: SMALL.to_owned(), ..ClusterOptions::default() };
         let cluster = Cluster::start_with(options).await?;
-        let pair = HealthyPair::start(cluster.address(0), cluster.address(1)).await?;
+        let pair = HealthyPair::start_paced(cluster.address(0), cluster.address(1), PACE).await?;
         let before = resident(cluster.pid(0)?)?;
         let opened = cluster.descriptors(0)?;
 
@@ -397,7 +400,7 @@ fn silent_clients_are_closed() -> Result<()> {
         let toml = "[limits]\nwrite_timeout = \"3s\"\nconnect_timeout = \"5s\"\n".to_owned();
         let options = ClusterOptions { toml, ..ClusterOptions::default() };
         let cluster = Cluster::start_with(options).await?;
-        let pair = HealthyPair::start(cluster.address(0), cluster.address(1)).await?;
+        let pair = HealthyPair::start_paced(cluster.address(0), cluster.address(1), PACE).await?;
         let before = resident(cluster.pid(0)?)?;
 
         let topic = unique("unread");

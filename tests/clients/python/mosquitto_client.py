@@ -81,7 +81,9 @@ class Sub:
 
     async def payloads(self, count):
         """Waits for so many messages in all: their payloads."""
-        await until(lambda: len(self.messages) >= count, lambda: f"{count} messages come ({len(self.messages)} did)")
+        # Each message has the whole limit, so that the machine's speed does not count.
+        while (came := len(self.messages)) < count:
+            await until(lambda: len(self.messages) > came, lambda: f"{count} messages come ({came} did)")
         return [message["payload"] for message in self.messages]
 
     async def only(self, topic, *expected):

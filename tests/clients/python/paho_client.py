@@ -143,7 +143,9 @@ class Client:
 
     def take(self, count):
         """Waits for so many messages in all: all that came."""
-        self.wait(lambda: len(self.messages) >= count, f"{count} messages come ({len(self.messages)} did)")
+        # Each message has the whole limit, so that the machine's speed does not count.
+        while (came := len(self.messages)) < count:
+            self.wait(lambda: len(self.messages) > came, f"{count} messages come ({came} did)")
         return list(self.messages)
 
     def payloads(self, count):

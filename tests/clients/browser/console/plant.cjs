@@ -9,8 +9,8 @@ const { connect, eventually, file, port, quartet, start } = require("./stage.cjs
 const RULES = "default allow\ndeny client visitor-screen receive plant/+/recipe\n";
 const READING = '{"bar":182.5,"cycles":9007199254740993,"tool":{"id":"T-40","worn":false}}';
 
-/** Starts the clients. `load.stop` resolves with the number of messages that were published. */
-async function plant() {
+/** Starts the clients; two publish every `interval` milliseconds. `load.stop` resolves with the number of messages that were published. */
+async function plant(interval = 10) {
   fs.writeFileSync(file("rules"), RULES);
   await quartet("acl load rules");
   const subscriber = async (id, node, filter, options) => {
@@ -41,7 +41,7 @@ async function plant() {
 
   const publishers = [1, 7].map((press) => start(`pub -p ${port} -i gateway-${press} -q 2 -l -t plant/press-${press}/pressure`));
   let sent = 0;
-  const timer = setInterval(() => publishers.forEach(({ stdin }) => stdin.write(`{"number":${++sent}}\n`)), 10);
+  const timer = setInterval(() => publishers.forEach(({ stdin }) => stdin.write(`{"number":${++sent}}\n`)), interval);
   async function stop() {
     clearInterval(timer);
     publishers.forEach(({ stdin }) => stdin.end());

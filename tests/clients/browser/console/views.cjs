@@ -17,7 +17,8 @@ run({
       await tab.follow(view);
       await tab.sees(words);
     }
-    clients = await plant();
+    // The load lasts for the whole test. A faster one would take a core from the browser.
+    clients = await plant(100);
   },
 
   async "is it well?"() {
