@@ -9,6 +9,7 @@ import json
 import os
 import pathlib
 import shutil
+import signal
 import socket
 import subprocess
 import sys
@@ -103,11 +104,30 @@ class Story:
             eventually(f"quartet-{pod} says that all is well", 180, lambda: self.status(pod))
         run("kubectl", "rollout", "status", "statefulset/quartet", "--timeout=180s")
 
+    def leading(self):
+        """The status of the pod that leads."""
+        status = eventually("quartet-0 says that all is well", 180, lambda: self.status(0))
+        return next(node for node in status["nodes"] if node["role"] == "leader")
+
     def leader(self):
         """The machine of the pod that leads."""
-        leads = next(node["name"] for node in self.status(0)["nodes"] if node["role"] == "leader")
-        name = run("kubectl", "get", "pod", leads, "--output=jsonpath={.spec.nodeName}")
+        name = run("kubectl", "get", "pod", self.leading()["name"], "--output=jsonpath={.spec.nodeName}")
         return next(node for node in self.cluster.nodes.values() if node.name == name)
+
+    def leader_killed(self):
+        before = self.leading()
+        restarts = ["kubectl", "get", "pod", before["name"], "--output=jsonpath={.status.containerStatuses[0].restartCount}"]
+        restarted = int(run(*restarts))
+        pid = server_of(before["name"])
+        # A stopped leader commits nothing, so messages are in flight when it dies.
+        os.kill(pid, signal.SIGSTOP)
+        in_flight = eventually("messages are in flight", 60, self.traffic.in_flight)
+        os.kill(pid, signal.SIGKILL)
+        print(f"{before['name']} is killed with {in_flight} messages in flight", flush=True)
+        eventually(f"Kubernetes starts {before['name']} again", 180, lambda: int(run(*restarts)) > restarted)
+        self.ready()
+        if self.leading()["term"] <= before["term"]:
+            raise SystemExit(f"{before['name']} was killed as the leader, and there was no election")
 
     def without_power(self):
         node = self.leader()
@@ -126,6 +146,18 @@ class Story:
     def all_gone(self):
         run("kubectl", "delete", "pods", "--selector=app.kubernetes.io/name=quartet")
         self.ready()
+
+
+def server_of(pod):
+    """The process id of a pod's node. This /proc shows only the processes of the tests' own machines."""
+    for process in pathlib.Path("/proc").glob("[0-9]*"):
+        try:
+            words, variables = ((process / name).read_bytes().split(b"\0") for name in ("cmdline", "environ"))
+        except OSError:
+            continue                             # it has ended
+        if words[1:2] == [b"server"] and f"HOSTNAME={pod}".encode() in variables:
+            return int(process.name)
+    raise SystemExit(f"no process is `quartet server` in the pod {pod}")
 
 
 def last_words(directory):
@@ -204,6 +236,7 @@ def chart(story):
     guide.follow("Without cert-manager")
     guide.follow("With Helm")
     story.clients(story.home / "certs/authority.pem")
+    story.during("the leader is killed", story.leader_killed)
     story.step("service accounts, an ACL and the job for backups")
     guide.follow("Service accounts as clients")
     story.judged()

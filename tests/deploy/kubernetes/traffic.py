@@ -134,6 +134,9 @@ class Traffic:
                     raise SystemExit(f"{publisher.topic}: nothing passes for {SOON} s")
                 time.sleep(0.05)
 
+    def in_flight(self):
+        return sum(len(publisher.open) for publisher in self.publishers)
+
     def waited(self):
         return max([publisher.waited() for publisher in self.publishers])
 
