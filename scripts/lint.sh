@@ -11,7 +11,9 @@ twice=$(comm -23 <(features --edges no-dev) <(features))
   printf 'quartet: tests turn on further features of these, so they are compiled twice (see tests/Cargo.toml):\n%s\n' "$twice" >&2
   exit 1
 }
-cargo clippy --locked --all-features --all-targets -- -D warnings
+# This makes clippy of `cargo check`. With the same compiler and features, the three commands check each crate once.
+export RUSTC_WORKSPACE_WRAPPER=$PWD/scripts/rustc-for-lints.sh
+cargo check --locked --all-features --all-targets
 # `--all-targets` leaves out the test programs that `cargo test` leaves out.
-cargo clippy --locked --all-features --test '*' -- -D warnings
-RUSTDOCFLAGS="-D warnings" cargo doc --locked --no-deps --document-private-items
+cargo check --locked --all-features --test '*'
+RUSTDOCFLAGS="-D warnings" cargo doc --locked --all-features --no-deps --document-private-items
