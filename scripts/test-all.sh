@@ -2,7 +2,7 @@
 # `make test-all`: all that a change must pass beyond `make test`. It installs what it needs, as root or with sudo.
 #
 #   --kubernetes   also runs the tests on Kubernetes
-#   --ci           the same without the longest runs, so that a slow machine ends within 70 minutes; it names what it leaves out
+#   --ci           the same without the longest runs, and with the short tests on Kubernetes; it names what it leaves out
 set -euo pipefail
 cd "$(dirname "$0")/.."
 . scripts/steps.bash
@@ -50,18 +50,30 @@ on_kubernetes() {
   local code=0 parts=()
   if ! is_whole; then
     parts=(written chart)
-    not_run "the faults and the single node on Kubernetes: \`make test-kubernetes\` runs them"
+    not_run "the other faults and the single node on Kubernetes: \`make test-kubernetes\` runs them"
   fi
   tests/deploy/kubernetes/run.sh "${parts[@]}" || code=$?
   ((code == 3)) || return $code
   not_run "the tests on Kubernetes: they need root and namespaces"
 }
 
-# These depend on no clock, so they take the processor time that the tests with processes leave.
+# Runs a function whose steps depend on no clock. It takes the processor time that the tests with processes leave.
 compute() {
-  renice -n 19 -p $BASHPID >/dev/null
+  renice -n 10 -p $BASHPID >/dev/null
+  # One cargo compiles at a time, and nextest's must not wait for this one. The wait also ends if nextest fails before that.
+  until plain "$steps/tests-with-processes.log" 2>/dev/null | grep '^ *Starting ' >/dev/null || grep -q "tests with processes" "$steps/times"; do
+    kill -0 $$ || return
+    sleep 1
+  done
+  "$1"
+}
+
+lints() {
   step "lints and documents" scripts/lint.sh
   step "no node has planted bugs" no_node_has_planted_bugs
+}
+
+simulation() {
   if ! is_whole; then
     export QUARTET_SIM_SEEDS=1000
     not_run "9,000 of the 10,000 seeds: \`make test-all\` runs them"
@@ -74,18 +86,32 @@ compute() {
 trap wait EXIT
 # Installing often waits for the network, so it runs beside the compiler.
 step "set-up" scripts/setup.sh tests &
+set_up=$!
+required_step "the program" cargo build --locked --bin quartet
+if ! is_whole; then
+  wait $set_up
+  # These parts mostly wait, so they run beside the compiler.
+  step Kubernetes on_kubernetes &
+fi
 required_step "the test programs" cargo test --locked --no-run "${with_processes[@]}"
 step "the last release" tests/upgrade/setup.sh
 if is_whole; then step "the release before it" tests/upgrade/setup.sh 0.3.0; fi
-wait
+if is_whole; then wait $set_up; fi
 [[ ! -s $steps/failed ]] || report
 
 choose_tests
-compute >"$steps/background" &
-# Most of these tests wait most of the time, and each has a cluster of some 300 MB.
-step "tests with processes" scripts/nextest.sh run --locked --test-threads "${NEXTEST_TEST_THREADS:-$((2 * $(nproc)))}" \
+# The simulation compiles while the linters of scripts run, and runs while clippy does.
+compute simulation >"$steps/simulation" &
+compute lints >"$steps/lints" &
+# Most of these tests wait most of the time, and .config/nextest.toml weighs those that compute. Each has a cluster of some 300 MB, and
+# tests/harness/loopback.rs has ports for some 60 of them.
+threads=$(($(nproc) < 8 ? 4 * $(nproc) : 32))
+step "tests with processes" scripts/nextest.sh run --locked --test-threads "${NEXTEST_TEST_THREADS:-$threads}" \
   "${with_processes[@]}" --filterset "$runnable"
-if (($# > 0)); then step Kubernetes on_kubernetes; else not_run "the tests on Kubernetes: \`make test-kubernetes\` runs them"; fi
+case $mode in
+  --kubernetes) step Kubernetes on_kubernetes ;;
+  "") not_run "the tests on Kubernetes: \`make test-kubernetes\` runs them" ;;
+esac
 wait
-cat "$steps/background"
+cat "$steps"/{lints,simulation}
 report
