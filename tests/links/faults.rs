@@ -134,9 +134,24 @@ async fn suffer(
         load.acknowledged(load.count() + 10).await?;
         reports.push(load.stop().await?);
     }
+    works_off(stage, link).await?;
     let position = &stage.drained(link).await?["position"];
     tell(format!("    {link}: {position} messages, seed {seed}: {}", times.join(", ")));
     Ok((reports, bad))
+}
+
+/// Waits until nothing waits for the link. Each hundred messages have the time of one step, so the machine's speed does not count.
+async fn works_off(stage: &Stage, link: &str) -> Result<()> {
+    let mut goal = 0;
+    loop {
+        let is_further =
+            |link: &Value| link["waiting_messages"] == 0 || link["position"].as_u64() >= Some(goal);
+        let shown = stage.link_where(link, is_further).await?;
+        if shown["waiting_messages"] == 0 {
+            return Ok(());
+        }
+        goal = shown["position"].as_u64().context("the link has no position")? + 100;
+    }
 }
 
 /// Returns the report of the fault's own publisher, if it has one.

@@ -196,7 +196,9 @@ def main():
     # Its user may not read the states.
     meters[0].client.subscribe("states/#")
     reader = Device("reader", "office", filters=["states/#"], qos=1)
-    until("all retained messages have come", lambda: len(reader.got) >= RETAINED)
+    # Each message has the whole time of a wait, so that the machine's speed does not count.
+    while (came := len(reader.got)) < RETAINED:
+        until(f"more than {came} of {RETAINED} retained messages have come", lambda: len(reader.got) > came)
     found = {message.topic: (message.payload.decode(), message.qos) for message in reader.got}
     assert found == {f"states/{number % 100}/{number}": (f"state {number}", number % 2) for number in range(RETAINED)}
     assert len(meters[0].got) == QUEUED, "the access list is not in force"
