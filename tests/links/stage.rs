@@ -28,7 +28,8 @@ pub(crate) fn on_stage(test: impl AsyncFnOnce(Stage) -> Result<()>) -> Result<()
 
 /// The same with this configuration of the nodes.
 pub(crate) fn on_stage_with(toml: &str, test: impl AsyncFnOnce(Stage) -> Result<()>) -> Result<()> {
-    quartet_tests::story(Duration::from_secs(size(400, 2400)), async {
+    // The limit only ends a test that hangs. Kafka with all faults takes minutes on a busy machine.
+    quartet_tests::story(Duration::from_secs(size(800, 2400)), async {
         test(Stage::start(toml).await?).await
     })
 }
