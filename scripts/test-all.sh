@@ -13,7 +13,6 @@ export PYTHONDONTWRITEBYTECODE=1
 
 # The test programs that `cargo test` leaves out, by `test = false` or by a feature. tests/tidy/main.rs checks that none is missing here.
 with_processes=(--test cluster --test guides --test judge --test emqx --test disk_full)
-with_planted_bugs=(--test model --test planted_bugs --test repetitions --test fork --test reference)
 
 # A test fails on a machine that lacks what it needs. So such tests are left out here, and are reported as not run.
 runnable="all()"
@@ -74,12 +73,12 @@ lints() {
 }
 
 simulation() {
+  local flags=()
   if ! is_whole; then
-    export QUARTET_SIM_SEEDS=1000
+    flags=(--ci)
     not_run "9,000 of the 10,000 seeds: \`make test-all\` runs them"
   fi
-  [[ -n ${QUARTET_LONG:-} ]] || export QUARTET_SIM_SEEDS=${QUARTET_SIM_SEEDS:-10000}
-  step "the simulation" cargo test --locked --no-fail-fast --features quartet-sim/mutants --test seeds "${with_planted_bugs[@]}"
+  step "the simulation" scripts/test-simulation.sh "${flags[@]}"
 }
 
 # Also after a failure: an interrupted apt would need repair.
