@@ -19,7 +19,7 @@ unexport CXX
 endif
 
 TARGETS := help run build-quick build build-pgo release setup setup-tests quick core lint fix \
-  test test-all test-long test-kubernetes test-install test-arm64 \
+  test test-all test-long test-kubernetes test-install test-arm64 check-mac \
   bench bench-backlog bench-users bench-fleet bench-memory bench-streams bench-links bench-bystander bench-bounds chaos-table screenshots clean
 .PHONY: $(TARGETS)
 .DEFAULT_GOAL := help
@@ -54,7 +54,7 @@ build-quick: setup ## Make the quick build, target/debug/quartet
 build: ## Make the release build: fully optimised, with RocksDB and OpenSSL compiled in
 	@scripts/setup.sh build
 	OPENSSL_NO_VENDOR=0 $(CARGO) build --locked --release --bin quartet
-	@[ $(BUILT)/release/quartet -ef $(QUARTET) ] || install -D --compare $(BUILT)/release/quartet $(QUARTET)
+	@[ $(BUILT)/release/quartet -ef $(QUARTET) ] || { mkdir -p $(dir $(QUARTET)) && install -C $(BUILT)/release/quartet $(QUARTET); }
 	@echo "built $(QUARTET)"
 
 build-pgo: ## Make the profile-guided build: the release build, optimised again for a recorded load
@@ -113,6 +113,9 @@ test-install: release ## Install the release on bare systems, and time it (as ro
 
 test-arm64: build ## Chaos in a cluster of x86-64 and arm64 nodes, under qemu
 	@program=$$(scripts/arm64.sh build) && tests/deploy/arm64/run.sh $(QUARTET) "$$program" $(ARGS)
+
+check-mac: ## Check on Linux that the program compiles for macOS
+	@scripts/check-mac.sh
 
 lint: setup ## Format check, lints and documents, without running tests
 	@scripts/setup.sh lint

@@ -37,6 +37,7 @@ choose_tests() {
     "minutes, as in \`make test-all\`" is_whole
   needs "test(/^upgrade::(users::files_go_on|collectors::they_come_with)/) | test(calls::a_route_is_a_call_too)" \
     "a build of 0.3.0, as in \`make test-all\`" is_whole
+  needs "test(/^upgrade::faults_of_0_4::/)" "a build of 0.4.0, as in \`make test-all\`" is_whole
 }
 
 no_node_has_planted_bugs() {
@@ -94,7 +95,9 @@ if ! is_whole; then
 fi
 required_step "the test programs" cargo test --locked --no-run "${with_processes[@]}"
 step "the last release" tests/upgrade/setup.sh
-if is_whole; then step "the release before it" tests/upgrade/setup.sh 0.3.0; fi
+if is_whole; then
+  for version in 0.3.0 0.4.0; do step "release $version" tests/upgrade/setup.sh $version; done
+fi
 if is_whole; then wait $set_up; fi
 [[ ! -s $steps/failed ]] || report
 

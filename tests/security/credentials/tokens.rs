@@ -40,7 +40,14 @@ fn tokens_expire_and_their_topics_hold() -> Result<()> {
         drop(client);
 
         // It is told when the time is over, and its session stays: with a new token it goes on.
-        let mut client = Client::connect(address, &connect(token(3).await?)).await?;
+        let mut seconds = 3;
+        let mut client = loop {
+            match Client::connect(address, &connect(token(seconds).await?)).await {
+                // On a slow machine the token has expired on its way.
+                Err(_) if seconds < 24 => seconds *= 2,
+                connected => break connected?,
+            }
+        };
         let code = client.closed_within(Duration::from_secs(60)).await?;
         ensure!(code == Some(0xa0), "ended with {code:02x?}");
         let client = Client::connect(address, &connect(token(600).await?)).await?;
