@@ -1,7 +1,7 @@
 //! The mailboxes of all connections of this node, by the connection's serial.
 //!
 //! A CONNACK may come for a connection that is no longer known: it ended after a snapshot skipped its CONNECT. Its session must still be
-//! disconnected, and goes to [`orphaned`](Mailboxes::orphaned).
+//! disconnected, and goes to the receiver of [`OrphanedSession`]s.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};

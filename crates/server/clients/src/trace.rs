@@ -56,7 +56,7 @@ pub struct Trace {
 }
 
 impl Traces {
-    /// Begins to trace a client, connected or not; `None` if there are [`MOST`] traces.
+    /// Begins to trace a client, connected or not; `None` if there are `MOST` traces.
     pub fn begin(self: &Arc<Self>, client_id: String) -> Option<Trace> {
         let (sender, lines) = mpsc::channel(WAITING);
         let mut by_number = self.by_number.lock();

@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn delivered_bytes_are_those_that_the_peer_has_confirmed() -> std::io::Result<()> {
+    fn delivered_bytes_are_those_that_the_peer_has_confirmed() -> io::Result<()> {
         let listener = TcpListener::bind("127.0.0.1:0")?;
         let mut client = TcpStream::connect(listener.local_addr()?)?;
         let (mut server, _) = listener.accept()?;

@@ -47,7 +47,7 @@ impl ClientNameKind {
     /// Reads the name of this kind.
     ///
     /// # Errors
-    /// [`ClientNameError`].
+    /// `ClientNameError`.
     pub fn of(self, certificate: &CertificateDer<'_>) -> Result<Utf8String, ClientNameError> {
         let (_, certificate) = parse_x509_certificate(certificate).map_err(|_| ClientNameError::Malformed)?;
         if self == Self::Common {
