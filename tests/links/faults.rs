@@ -40,14 +40,13 @@ enum Fault {
 
 /// Starts a publisher below `topic`.
 pub(crate) fn load(addresses: Vec<SocketAddr>, topic: &str) -> Load {
+    paced(addresses, topic, Duration::ZERO)
+}
+
+fn paced(addresses: Vec<SocketAddr>, topic: &str, interval: Duration) -> Load {
     let name = unique("load");
-    Load::start(
-        addresses,
-        Publisher::new(Connect::kept(Version::V5, &name)),
-        &format!("{topic}/{name}"),
-        2,
-        4,
-    )
+    let publisher = Publisher::new(Connect::kept(Version::V5, &name));
+    Load::paced(addresses, publisher, (&format!("{topic}/{name}"), 2), 4, interval)
 }
 
 /// The same as [`endure`] beside a publisher below `plant/bad`, whose messages the link must set aside, each once.
@@ -117,7 +116,9 @@ async fn suffer(
     ];
     let mut faults = all.repeat(size(1, 6).try_into()?);
     faults.shuffle(&mut random);
-    let loads = [0, 1].map(|node| load(stage.cluster.addresses_from(node), "plant"));
+    // At full speed they would take the processor from a target that starts. The long tests have that too.
+    let interval = Duration::from_millis(size(30, 0));
+    let loads = [0, 1].map(|node| paced(stage.cluster.addresses_from(node), "plant", interval));
     let (mut times, mut reports) = (Vec::new(), Vec::new());
     for fault in faults {
         let (began, lasts) = (Instant::now(), Duration::from_millis(random.random_range(100..1000)));
