@@ -550,6 +550,17 @@ fn make_test_all_runs_what_cargo_test_leaves_out() -> Result<()> {
     )
 }
 
+/// No test runs the stage of the Dockerfile that compiles, so a missing script would show only to users.
+#[test]
+fn the_image_is_built_with_each_script_that_cargo_calls() -> Result<()> {
+    let config = fs::read_to_string(root().join(".cargo/config.toml"))?;
+    let copied = fs::read_to_string(root().join("deploy/docker/Dockerfile.dockerignore"))?;
+    let scripts: Vec<&str> = config.split('"').filter(|value| value.starts_with("scripts/")).collect();
+    ensure!(!scripts.is_empty(), "cargo's configuration names no script");
+    let missing = scripts.iter().filter(|script| !copied.lines().any(|line| line == format!("!{script}")));
+    none(missing.map(|script| format!("deploy/docker/Dockerfile.dockerignore leaves out {script}")).collect())
+}
+
 /// docs/commands.md is generated from the program, so it has every command.
 #[test]
 fn every_command_that_a_page_or_an_error_names_exists() -> Result<()> {
