@@ -89,6 +89,11 @@ mod tests {
         assert!(has_socket(std::process::id(), found));
         assert!(!has_socket(0, found));
         drop(stream);
-        assert_eq!(inode(here, there), None);
+        // A process that another test is starting has a copy of the socket until it runs its program.
+        let deadline = std::time::Instant::now() + std::time::Duration::from_secs(60);
+        while inode(here, there).is_some() {
+            assert!(std::time::Instant::now() < deadline, "a closed socket is still found");
+            std::thread::yield_now();
+        }
     }
 }
