@@ -325,9 +325,8 @@ impl Connection {
     }
 
     fn write_auth(&mut self, reason: ReasonCode, data: Option<Bytes>) -> Result<(), Error> {
-        self.backed_up.wrote_direct_answer();
         let authentication_method = self.exchange.as_ref().and_then(|exchange| exchange.method.clone());
-        self.write(&Packet::Auth(Auth {
+        self.write_direct_answer(&Packet::Auth(Auth {
             reason,
             authentication_method,
             authentication_data: data,

@@ -6,8 +6,8 @@
 
 use crate::{Connection, Reading};
 
-/// Most PINGRESP and AUTH packets that wait behind other output. A working client has one of each open at a time.
-const DIRECT_ANSWERS: u32 = 64;
+/// Most bytes of PINGRESP and AUTH packets that wait behind other output. A client that pings each second gets there after nine hours.
+const DIRECT_ANSWERS: usize = 64 << 10;
 
 /// Most acknowledgements beyond the packets that were written. Each may make the core send another message, which has to wait in memory.
 /// A client that reconnects may acknowledge what it got before, up to the usual window.
@@ -17,16 +17,18 @@ const EARLY_ACKNOWLEDGEMENTS: i64 = 1024;
 #[derive(Debug, Default)]
 pub(crate) struct BackedUp {
     is_backed_up: bool,
-    /// Answers that were written without the log since the output last had room.
-    direct_answers: u32,
+    /// Bytes of the answers that were written without the log since the output last had room.
+    direct_answers: usize,
     /// PUBLISH and PUBREL packets written, less the acknowledgements read.
     unacknowledged: i64,
     has_acknowledged: bool,
 }
 
 impl BackedUp {
-    pub(crate) fn wrote_direct_answer(&mut self) {
-        self.direct_answers = self.direct_answers.saturating_add(u32::from(self.is_backed_up));
+    pub(crate) fn wrote_direct_answer(&mut self, bytes: usize) {
+        if self.is_backed_up {
+            self.direct_answers = self.direct_answers.saturating_add(bytes);
+        }
     }
 
     /// A packet was written that the client has to acknowledge.

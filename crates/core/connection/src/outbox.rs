@@ -46,6 +46,11 @@ impl Outbox {
         Ok(())
     }
 
+    /// The number of collected bytes.
+    pub(crate) fn len(&self) -> usize {
+        self.bytes.len()
+    }
+
     /// Outputs the collected bytes.
     pub(crate) fn flush(&mut self, outputs: &mut Vec<Output>) {
         if !self.bytes.is_empty() {

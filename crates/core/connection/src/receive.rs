@@ -65,10 +65,7 @@ impl Connection {
             }
             Packet::Unsubscribe(unsubscribe) => self.unsubscribe(session, unsubscribe, outputs),
             // PINGRESP promises nothing, so it does not wait for the log [MQTT-3.12.4-1].
-            Packet::PingReq(_) => {
-                self.backed_up.wrote_direct_answer();
-                self.write(&Packet::PingResp(PingResp))
-            }
+            Packet::PingReq(_) => self.write_direct_answer(&Packet::PingResp(PingResp)),
             Packet::Disconnect(disconnect) => self.disconnect(&disconnect, outputs),
             Packet::Auth(auth) => self.auth(now, auth, outputs),
             // The decoder refuses what only servers send, and a second CONNECT.

@@ -246,6 +246,14 @@ impl Connection {
         }
     }
 
+    /// Encodes an answer that does not come through the log, so that no window bounds it.
+    pub(crate) fn write_direct_answer(&mut self, packet: &Packet) -> Result<(), Error> {
+        let before = self.outbox.len();
+        self.write(packet)?;
+        self.backed_up.wrote_direct_answer(self.outbox.len() - before);
+        Ok(())
+    }
+
     /// Encodes a packet that must be sent.
     pub(crate) fn write(&mut self, packet: &Packet) -> Result<(), Error> {
         let (version, limit) = (self.version(), self.maximum_packet_size());

@@ -39,11 +39,11 @@ fn acknowledgements_are_read_and_only_they_are_progress() {
 #[test]
 fn unsent_answers_to_pings_are_bounded() {
     let mut pair = backed_up(0);
-    (0..100).for_each(|_| pair.send(Packet::PingReq(PingReq)));
-    assert_eq!((pair.received.len(), pair.connection.reading()), (64, Reading::Paused));
+    (0..33_000).for_each(|_| pair.send(Packet::PingReq(PingReq)));
+    assert_eq!((pair.received.len(), pair.connection.reading()), (32_768, Reading::Paused));
     pair.connection.set_backed_up(false);
     pair.send(Packet::PingReq(PingReq));
-    assert_eq!(pair.received.len(), 101);
+    assert_eq!(pair.received.len(), 33_001);
 }
 
 #[test]
