@@ -6,7 +6,7 @@
 //!   broker and codecs. One seed decides everything: who publishes and subscribes,
 //!   when nodes crash, pause or fall behind, when connections are lost, and which proposals are lost, late, repeated or reordered. A
 //!   failure prints its seed.
-//! - [`model`] walks through all interleavings of a tiny cluster around the product's broker, within bounds.
+//! - `model` walks through all interleavings of a tiny cluster around the product's broker, within bounds. It needs the feature `mutants`.
 //!
 //! Both judge what clients saw, and both find each [`PlantedBug`] that they can plant. `MODEL.md` says how to run them, what they cover and
 //! what they do not.
@@ -23,17 +23,20 @@ mod client;
 mod cluster;
 mod collectors;
 mod connections;
+#[cfg(feature = "mutants")]
 mod direct;
 mod driving;
 mod entry;
 mod faults;
 mod finding;
+#[cfg(feature = "mutants")]
 pub mod fork;
 mod heal;
 mod history;
 mod link;
 mod log;
 mod members;
+#[cfg(feature = "mutants")]
 pub mod model;
 mod node;
 mod operator;
@@ -42,6 +45,7 @@ mod planted_bug;
 mod proposing;
 mod publisher;
 mod raft;
+#[cfg(feature = "mutants")]
 pub mod repetitions;
 mod returning;
 mod rights;
