@@ -4,6 +4,7 @@
 case " $* " in
   # These tests compute in their own code for longer than it takes to optimise it.
   *" --crate-name acl "*) exec "$@" ;;
-  *" --test "*) exec "$@" -C opt-level=0 ;;
+  # `make lint` has the warnings.
+  *" --test "*) exec "$@" -C opt-level=0 --cap-lints allow ;;
   *) exec "$@" ;;
 esac

@@ -26,9 +26,19 @@ export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$at_once}
 compile() {
   local build=(cargo test --locked --no-run --message-format json-render-diagnostics)
   # The tests with nodes take longest, so they come first. With `--bins` the other core has work meanwhile.
-  "${build[@]}" --test protocol --test exactly_once --bins && "${build[@]}" --tests || return
-  # Beside the last test programs.
-  quiet_step "examples in the documentation" cargo test --locked --doc --no-fail-fast --quiet >&3
+  "${build[@]}" --test protocol --test exactly_once --bins || return
+  # The other integration tests wait too, while the unit tests compile.
+  "${build[@]}" --test sim --test broker --test replica --test raft-log --test bench && "${build[@]}" --tests || return
+  # The last two packages are named so that the dependencies keep their features.
+  local packages
+  mapfile -t packages < <(crates_with_examples)
+  quiet_step "examples in the documentation" \
+    cargo test --locked --doc --no-fail-fast --quiet "${packages[@]/#/--package=quartet-}" --package=quartet --package=quartet-tests >&3
+}
+
+# Rustdoc takes a while for each crate, also for one without an example. An example is a fenced block that is not marked as text.
+crates_with_examples() {
+  grep -rE --include='*.rs' '^ *//[/!] ```' crates/*/*/src | awk -F/ 'NR % 2 && !/```text/ && !seen[$3]++ { print $3 }'
 }
 
 # Turns those lines into the name, the package's directory and the file of each test program, once.
