@@ -23,7 +23,7 @@ ifeq ($(shell uname -s),Linux)
 export MALLOC_CONF ?= thp:always,metadata_thp:always
 endif
 
-TARGETS := help run build-quick build build-pgo release setup setup-tests quick core lint fix \
+TARGETS := help run build-quick build build-pgo release setup setup-tests quick core lint proto fix \
   test test-all test-long test-kubernetes test-install test-arm64 check-mac \
   bench bench-backlog bench-users bench-fleet bench-memory bench-streams bench-links bench-bystander bench-bounds chaos-table screenshots clean
 .PHONY: $(TARGETS)
@@ -53,7 +53,9 @@ help: ## Show this list
 run: build-quick ## Start a local cluster of the quick build: three nodes, clients connect to port 1883
 	@$(QUICK) dev $(strip $(RUN_FLAGS)) $(ARGS)
 
-build-quick: setup ## Make the quick build, target/debug/quartet
+build-quick: ## Make the quick build, target/debug/quartet
+	@scripts/setup.sh build
+	@scripts/prebuilt-rocksdb.sh start
 	$(CARGO) build --locked --bin quartet
 
 build: ## Make the release build: fully optimised, with RocksDB and OpenSSL compiled in
@@ -125,6 +127,9 @@ check-mac: ## Check on Linux that the program compiles for macOS
 lint: setup ## Format check, lints and documents, without running tests
 	@scripts/setup.sh lint
 	@scripts/lint.sh
+
+proto: setup ## Generate proto/peer.rs from proto/peer.proto
+	QUARTET_BLESS=1 $(CARGO) check --locked --features quartet-replica/generate --lib
 
 fix: ## Format the code
 	$(CARGO) fmt --all

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs what building (`build`, `arm64`), linting (`lint`), measuring (`bench`) or testing (`tests`) Quartet needs on Debian or Ubuntu:
 #   build   g++ and libclang (RocksDB and its bindings), make and Perl (librdkafka and OpenSSL), and OpenSSL's headers with pkg-config.
-#           No protoc: the protos are compiled in pure Rust.
+#           No protoc: the generated code is in proto/.
 #   arm64   also the cross compiler for arm64, and qemu to run what it builds.
 #   pgo     also Python, for the load of the profile-guided build.
 #   lint    also shellcheck, Python with venv, and Node.js with npm.

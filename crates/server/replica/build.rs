@@ -1,14 +1,28 @@
-//! Compiles `proto/peer.proto` without `protoc`.
+//! With the feature `generate`, checks that `proto/peer.rs` is what `proto/peer.proto` compiles to. `make lint` does that.
+//!
+//! The generated code is in the repository, since its generator would lengthen each first build. `make proto` writes it anew.
 
-use std::error::Error;
-use std::io::Write;
-use std::path::Path;
+#[cfg(not(feature = "generate"))]
+fn main() {
+    println!("cargo::rerun-if-changed=build.rs");
+}
 
-fn main() -> Result<(), Box<dyn Error>> {
+#[cfg(feature = "generate")]
+fn main() -> Result<(), Box<dyn std::error::Error>> {
+    use std::path::Path;
+
     // Relative to the package, where cargo runs this program.
-    let include = Path::new("../../../proto");
-    writeln!(std::io::stdout(), "cargo:rerun-if-changed={}", include.join("peer.proto").display())?;
-    let descriptors = protox::compile(["peer.proto"], [include])?;
+    let directory = Path::new("../../../proto");
+    println!("cargo::rerun-if-changed={}", directory.display());
+    println!("cargo::rerun-if-env-changed=QUARTET_BLESS");
+    let descriptors = protox::compile(["peer.proto"], [directory])?;
     tonic_prost_build::configure().bytes(".").emit_rerun_if_changed(false).compile_fds(descriptors)?;
+    let generated = std::fs::read(Path::new(&std::env::var("OUT_DIR")?).join("quartet.peer.v1.rs"))?;
+    let stored = directory.join("peer.rs");
+    if std::env::var_os("QUARTET_BLESS").is_some() {
+        std::fs::write(stored, generated)?;
+    } else if std::fs::read(stored)? != generated {
+        println!("cargo::error=proto/peer.rs is not what proto/peer.proto compiles to: run `make proto`");
+    }
     Ok(())
 }

@@ -25,7 +25,7 @@ mod transfers;
 pub(crate) mod vitals;
 pub(crate) mod wire;
 
-/// Generated from `proto/peer.proto`.
+/// Generated from `proto/peer.proto` by `make proto`.
 pub(crate) mod proto {
     #![allow(
         clippy::all,
@@ -36,5 +36,5 @@ pub(crate) mod proto {
         unreachable_pub,
         reason = "generated code"
     )]
-    tonic::include_proto!("quartet.peer.v1");
+    include!("../../../../proto/peer.rs");
 }
