@@ -83,7 +83,7 @@ capabilities! {
     /// There are sites, fences and forks.
     5 Sites,
     /// `apply` knows what a connection's token allows, and a member of a shared subscription needs the right to the births behind its
-    /// Sparkplug certificates. Before, only the member's node judges both.
+    /// Sparkplug certificates. Before, only the member's node judges both, and a denied QoS 2 message that may have been sent is dropped.
     6 Grants,
 }
 

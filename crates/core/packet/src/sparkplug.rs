@@ -88,3 +88,51 @@ pub fn certificates_of(filter: &TopicFilter) -> Option<TopicFilter> {
     let is_sparkplug = pattern.starts_with(NAMESPACE) || pattern.starts_with(['+', '#']);
     TopicFilter::try_from(format!("{CERTIFICATES}{pattern}").as_str()).ok().filter(|_| is_sparkplug)
 }
+
+/// The births whose certificates match `filter`: one filter for edge nodes, and one for devices.
+pub fn births_behind(filter: &TopicFilter) -> impl Iterator<Item = TopicFilter> {
+    // A wildcard does not match a first level with `$`.
+    let rest = filter.pattern().strip_prefix("$sparkplug/");
+    let certificates = ["certificates/spBv1.0/+/NBIRTH/+", "certificates/spBv1.0/+/DBIRTH/+/+"];
+    certificates.into_iter().filter_map(move |certificates| {
+        let mut wanted = rest?.split('/').peekable();
+        let mut levels = Vec::new();
+        for level in certificates.split('/') {
+            levels.push(match wanted.next_if(|wanted| *wanted != "#") {
+                None => wanted.peek().map(|_| level)?,
+                Some("+") => level,
+                Some(name) => (level == "+" || level == name).then_some(name)?,
+            });
+        }
+        let has_no_more_levels = wanted.next().is_none_or(|last| last == "#");
+        TopicFilter::try_from(levels.get(1..)?.join("/").as_str()).ok().filter(|_| has_no_more_levels)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_filter_of_certificates_names_their_births() {
+        let all = ["spBv1.0/+/NBIRTH/+", "spBv1.0/+/DBIRTH/+/+"];
+        for (filter, expected) in [
+            ("$share/g/$sparkplug/#", &all[..]),
+            ("$sparkplug/+/+/#", &all),
+            (
+                "$sparkplug/certificates/spBv1.0/north/#",
+                &["spBv1.0/north/NBIRTH/+", "spBv1.0/north/DBIRTH/+/+"],
+            ),
+            ("$sparkplug/certificates/spBv1.0/+/+/edge", &["spBv1.0/+/NBIRTH/edge"]),
+            ("$sparkplug/certificates/+/+/NBIRTH/edge/#", &["spBv1.0/+/NBIRTH/edge"]),
+            ("$sparkplug/certificates/+/+/+/+/press", &["spBv1.0/+/DBIRTH/+/press"]),
+            ("$sparkplug/certificates/+", &[]),
+            ("$sparkplug/other/#", &[]),
+            ("#", &[]),
+        ] {
+            let filter = TopicFilter::try_from(filter).expect("a filter");
+            let found: Vec<_> = births_behind(&filter).collect();
+            assert_eq!(found.iter().map(TopicFilter::as_str).collect::<Vec<_>>(), expected, "{filter:?}");
+        }
+    }
+}

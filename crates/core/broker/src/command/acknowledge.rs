@@ -32,6 +32,7 @@ pub enum AckKind {
     Withheld,
     /// Takes the place of the last two, with the reasons of Discard, for a QoS 2 message that may have been sent before. The client may
     /// hold its identifier, and would drop the next message with it as a duplicate. So it acts as PUBREC, and PUBREL ends the handshake.
+    /// From cluster version 6 on, a denied message of a shared subscription goes back too: it had better arrive twice than never.
     LeftOut,
     /// The front end has written a batch at QoS 0 ([`ServerPacket::Replaying`]). The identifier has no meaning.
     Replayed,
@@ -70,20 +71,30 @@ impl Acknowledge {
             broker.receivers.collectors.queues().any(|(_, queue)| queue.has_jobs_at(self.session))
         });
         let (is_worker, earliest) = (worker.is_some(), worker.and_then(|session| self.earliest(session)));
+        let returns_denied = broker.cluster.has(Capability::Grants);
         let (messages, groups) = (&mut broker.store.messages, &mut broker.receivers.groups);
         let mut ends = MessageEnds::default();
         let freed = broker.receivers.sessions.change(self.session, |session| {
             let mut freed = false;
             for ack in &self.acks {
                 let counts = !session.outbound.has_job(ack.packet_id);
+                let returning = (returns_denied && ack.leaves_out_denied())
+                    .then(|| session.outbound.for_its_group(ack.packet_id))
+                    .flatten();
                 match ack.step(session, mutants, passes_on, now) {
                     Step::Answer(packet) => effects.push(send(to, packet)),
                     Step::Received(packet, handle) => {
                         // A link's window counts bytes too.
                         freed |= session.link.is_some();
                         effects.push(send(to, packet));
-                        messages.release(handle, effects);
-                        ends.count(counts.then_some(*ack));
+                        let waits_again = match returning {
+                            Some((group, delivery)) => groups.give_back(group, delivery, messages, effects),
+                            None => {
+                                messages.release(handle, effects);
+                                false
+                            }
+                        };
+                        ends.count((counts && !waits_again).then_some(*ack));
                     }
                     Step::Done(handle) => {
                         freed = true;
@@ -176,6 +187,10 @@ impl Ack {
             AckKind::PubAck | AckKind::PubRec => Some(Undelivered::Refused),
             AckKind::PubRel | AckKind::PubComp | AckKind::Replayed => None,
         }
+    }
+
+    fn leaves_out_denied(self) -> bool {
+        self.kind == AckKind::LeftOut && self.undelivered() == Some(Undelivered::ReceiverDenied)
     }
 
     fn step(self, session: &mut Session, mutants: Mutants, passes_on: bool, now: Timestamp) -> Step {

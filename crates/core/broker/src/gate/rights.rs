@@ -6,7 +6,7 @@
 use alloc::format;
 
 use quartet_acl::{AccessList, Action, Decision, Subject};
-use quartet_packet::{Topic, TopicFilter};
+use quartet_packet::{Topic, TopicFilter, sparkplug};
 
 use crate::{Capability, Delay, QUEUE_PREFIX, SHARED_STREAM_PREFIX, STREAM_PREFIX, Start, StreamRequest};
 
@@ -88,6 +88,13 @@ impl ClientRights<'_> {
     /// Whether the client may take the messages of a shared subscription.
     pub(crate) fn share(self, filter: &TopicFilter) -> Decision {
         self.list.decide_filter(self.subject, filter)
+    }
+
+    /// What denies the client a birth behind the Sparkplug certificates that a filter matches.
+    #[must_use]
+    pub fn denied_birth(self, certificates: &TopicFilter) -> Option<Decision> {
+        let mut decisions = sparkplug::births_behind(certificates).map(|births| self.receive_all(&births));
+        decisions.find(|decision| !decision.allowed)
     }
 
     /// Whether the client may be a worker. It takes jobs in place of others, so it needs all topics of the queue.

@@ -29,7 +29,6 @@ use quartet_acl::{AccessList, Subject, Substitution};
 use quartet_packet::{ReasonCode, Topic, TopicFilter, Utf8String};
 
 use crate::cluster::ClusterState;
-use crate::gate::certificate::birth_filters;
 use crate::routing::access_history::{AccessHistory, EarlierAccess};
 use crate::session::grants::Grants;
 use crate::stored::digest::{DigestHasher, DigestKind};
@@ -132,11 +131,13 @@ impl<'a> Rights<'a> {
 
     /// Whether a client may take messages of this shared subscription in place of its other consumers.
     pub(crate) fn shares(self, client: ClientIdentity<'a>, filter: &TopicFilter) -> bool {
-        // The gate out would withhold the certificate of a denied birth, and the group would choose the same member again.
-        let reads_births = |rights: ClientRights<'_>| {
-            !self.has_certificates || birth_filters(filter).all(|births| rights.receive_all(&births).allowed)
-        };
-        self.allow(client, |rights| rights.share(filter).allowed && reads_births(rights))
+        self.allow(client, |rights| rights.share(filter).allowed) && self.reads_births(client, filter)
+    }
+
+    /// Whether a member may read all births behind the certificates of its group. Else the gate out would withhold a certificate, and
+    /// the group would choose the same member again.
+    fn reads_births(self, client: ClientIdentity<'a>, filter: &TopicFilter) -> bool {
+        !self.has_certificates || self.allow(client, |rights| rights.denied_birth(filter).is_none())
     }
 
     /// Whether a client may take the jobs of a work queue. Before cluster version 5 it did not need all of its topics.
@@ -257,15 +258,17 @@ impl Broker {
             && self.acl.access.list.is_loaded()
     }
 
-    /// The reason code, if the ACL denies a session this filter.
+    /// The reason code, if the ACL denies a session this filter. Of its token, only the births behind certificates are left to judge.
     pub(crate) fn refuses_filter(&mut self, slot: SessionSlot, filter: &TopicFilter) -> Option<ReasonCode> {
-        let session = self
-            .receivers
-            .sessions
-            .get(slot)
-            .filter(|_| self.acl.access.list.is_loaded() && !self.filters_only())?;
+        let session = self.receivers.sessions.get(slot).filter(|_| !self.filters_only())?;
         let rights = self.acl.rights(&self.registry, &self.cluster);
+        if !rights.limits(session.client()) {
+            return None;
+        }
         let jobs = self.job_topics(filter);
+        if filter.is_shared() && jobs.is_none() && !rights.reads_births(session.client(), filter) {
+            return Some(ReasonCode::NotAuthorized);
+        }
         let (filter, jobs) = match &jobs {
             Some(jobs) if !self.cluster.has_fix_for(Mutant::WorkerRightsPartial) => (jobs, None),
             jobs => (filter, jobs.as_ref()),

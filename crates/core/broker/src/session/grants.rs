@@ -9,7 +9,7 @@ use quartet_acl::{AccessList, Subject};
 use quartet_packet::TopicFilter;
 
 use crate::session::Session;
-use crate::text_digest;
+use crate::{ClientRights, Inspector, NEWEST_CLUSTER_VERSION, text_digest};
 
 /// The grants of a session's owner.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,7 +31,17 @@ impl Session {
     pub(crate) fn shares_not_granted(&self) -> Box<[TopicFilter]> {
         let Some(grants) = &self.grants else { return Box::default() };
         let subject = Subject::new(self.principal.0.as_str(), self.client_id.as_str());
+        let rights = ClientRights { list: &grants.list, subject, cluster_version: NEWEST_CLUSTER_VERSION };
         let shares = self.filters.shared().map(|(filter, _)| filter);
-        shares.filter(|filter| !grants.list.decide_filter(subject, filter).allowed).cloned().collect()
+        shares.filter(|filter| !rights.share(filter).allowed).cloned().collect()
+    }
+}
+
+impl Inspector<'_> {
+    /// The topics that the token of a connected client allows, if it lists any.
+    #[must_use]
+    pub fn grants_of(self, client_id: &str) -> Option<AccessList> {
+        let slot = self.receivers.sessions.find(client_id.as_bytes())?;
+        Some(self.receivers.sessions.get(slot)?.grants.as_ref()?.list.clone())
     }
 }

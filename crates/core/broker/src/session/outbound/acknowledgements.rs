@@ -100,6 +100,13 @@ impl Outbound {
         })
     }
 
+    /// The group that a message in flight came from, and the message as it would wait there again.
+    pub(crate) fn for_its_group(&self, packet_id: PacketId) -> Option<(GroupId, Delivery)> {
+        let InflightMessage { from, step, .. } = self.sent.inflight.get(&packet_id)?;
+        let from = (*from)?;
+        Some((from.group, step.delivery()?.clone().for_group(from)))
+    }
+
     /// Gives up to `most` QoS 1 messages back to their groups, and returns their number. Those whose group has ended stay here for good.
     pub(crate) fn return_to_groups(&mut self, most: u32, groups: &mut Groups) -> u32 {
         let returnable = self.sent.inflight.iter().filter(|(_, message)| message.is_returnable());

@@ -394,7 +394,10 @@ impl Model {
         self.sessions[client].inbox.retain(|other| other.id != sent.id);
         match self.debts.iter().position(|debt| debt.holder == Some((client, sent.id, sent.qos))) {
             at if sent.attempt > 0 => self.answer_job(at, client, sent, answer),
-            Some(at) if answer == Answer::Withheld && self.debts[at].by == Feature::Shared => {
+            Some(at)
+                if matches!(answer, Answer::Withheld | Answer::LeftOut)
+                    && self.debts[at].by == Feature::Shared =>
+            {
                 self.debts[at].holder = None
             }
             Some(at) => drop(self.debts.remove(at)),
