@@ -34,7 +34,7 @@ use bytes::Bytes;
 use quartet_broker::{Connect, ConnectionCommand, LogIndex};
 use quartet_packet::{Auth, Packet, ReasonCode, UserProperties, Utf8String};
 
-use crate::grants::Grants;
+use crate::grants::CredentialLimits;
 use crate::phase::Phase;
 use crate::{ClientCredentials, ClientIdentity, Connection, DisconnectReason, Error, MonotonicTime, Output};
 
@@ -279,7 +279,7 @@ impl Connection {
                 connect.login.secret = identity.secret;
                 connect.grants = identity.grants.clone();
                 let will = connect.will.as_ref().map(|will| will.message.topic.clone());
-                self.grants = Grants::new(now, &identity);
+                self.grants = CredentialLimits::new(now, &identity);
                 let mut named = Ok(());
                 if let Some(client) = &mut self.client {
                     client.authenticated(identity.principal, data);

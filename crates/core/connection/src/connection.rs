@@ -17,7 +17,7 @@ use crate::authentication::AuthenticationExchange;
 use crate::backed_up::BackedUp;
 use crate::client::Client;
 use crate::deferred::DeferredMessages;
-use crate::grants::Grants;
+use crate::grants::CredentialLimits;
 use crate::in_flight::{self, InFlight};
 use crate::inbound_alias::InboundAliases;
 use crate::keep_alive::KeepAlive;
@@ -61,7 +61,7 @@ pub struct Connection {
     /// The authentication exchange, if CONNECT names a method or the client is being identified.
     pub(crate) exchange: Option<Box<AuthenticationExchange>>,
     /// The limits of the client's credentials; anonymous clients have none.
-    pub(crate) grants: Grants,
+    pub(crate) grants: CredentialLimits,
     /// How long a client whose CONNECT is proposed waits for a leader, once there is none.
     connack_deadline: Option<MonotonicTime>,
     /// The session expiry that the client's DISCONNECT set.
@@ -116,7 +116,7 @@ impl Connection {
             assigned_client_id,
             client: None,
             exchange: None,
-            grants: Grants::default(),
+            grants: CredentialLimits::default(),
             connack_deadline: None,
             new_expiry: None,
             keep_alive: KeepAlive::new(0, now),

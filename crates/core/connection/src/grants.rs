@@ -14,7 +14,7 @@ use crate::{ClientIdentity, Connection, MonotonicTime, Output};
 
 /// The limits of a client's credentials.
 #[derive(Debug, Default)]
-pub(crate) struct Grants {
+pub(crate) struct CredentialLimits {
     /// When the credentials expire.
     pub(crate) until: Option<MonotonicTime>,
     list: AccessList,
@@ -22,7 +22,7 @@ pub(crate) struct Grants {
     is_proposed: bool,
 }
 
-impl Grants {
+impl CredentialLimits {
     pub(crate) fn new(now: MonotonicTime, identity: &ClientIdentity) -> Self {
         let until = identity.lifetime.map(|lifetime| now.plus(lifetime));
         Self { until, list: identity.grants.clone(), is_proposed: false }
@@ -49,7 +49,7 @@ impl Connection {
         outputs: &mut Vec<Output>,
     ) {
         let has_changed = self.grants.list != identity.grants;
-        self.grants = Grants::new(now, identity);
+        self.grants = CredentialLimits::new(now, identity);
         if has_changed {
             self.propose_grants(outputs);
         }

@@ -139,6 +139,8 @@ struct Task {
     mailbox: Arc<Mailbox>,
     /// Taken from the mailbox and not processed yet.
     items: VecDeque<MailboxItem>,
+    /// Whether the connection's end is among `items`; `None` until they are searched for what is urgent.
+    items_have_end: Option<bool>,
     /// Messages of the first items that are being read from disk. The items wait for them.
     fetching: Option<Fetching>,
     /// The state of the client's authentication.
@@ -228,6 +230,7 @@ impl Task {
             connection,
             mailbox,
             items: VecDeque::new(),
+            items_have_end: None,
             fetching: None,
             authenticating: Authenticating::default(),
             checked_since: std::time::Instant::now(),

@@ -15,6 +15,7 @@ impl Task {
             // As in the mailbox, the ring begins at its first place again.
             self.items.clear();
             self.mailbox.take(&mut self.items);
+            self.items_have_end = None;
         }
         if self.items.is_empty() {
             return self.connection.set_caught_up();
@@ -40,10 +41,11 @@ impl Task {
     /// Handles what must not wait behind the packets of a slow client.
     pub(super) fn handle_urgent_items(&mut self) {
         let (mut routed, mut is_ending) = self.mailbox.take_urgent();
-        self.items.retain(|item| {
-            is_ending |= item.is_end();
-            routed += usize::from(item.is_routed());
-            !item.is_routed()
+        is_ending |= *self.items_have_end.get_or_insert_with(|| {
+            let taken = self.items.len();
+            self.items.retain(|item| !item.is_routed());
+            routed += taken - self.items.len();
+            self.items.iter().any(MailboxItem::is_end)
         });
         for _ in 0..routed {
             self.input(Input::Delivered { packet: ServerPacket::Routed, message: None });

@@ -102,8 +102,7 @@ impl Task {
         transport: &mut impl Transport,
     ) -> Option<BoxFuture<'static, ProposalPermit>> {
         for _ in 0..LOOKS {
-            let is_open = self.connection.reading() == Reading::Open && !self.uploading.waits();
-            if self.connection.disconnect_reason().is_some() || !is_open {
+            if self.connection.disconnect_reason().is_some() || !self.may_read() {
                 return None;
             }
             let permit = match self.permit() {
@@ -117,6 +116,10 @@ impl Task {
             }
         }
         None
+    }
+
+    fn may_read(&self) -> bool {
+        self.connection.reading() == Reading::Open && !self.uploading.waits()
     }
 
     /// Handles bytes that were read earlier.
@@ -231,7 +234,7 @@ impl Task {
 
     /// Whether the socket has no unread data. Reads what is there, if that is allowed now.
     pub(super) fn drain(&mut self, transport: &mut impl Transport) -> bool {
-        if self.uploading.waits() || self.connection.reading() != Reading::Open {
+        if !self.may_read() {
             return false;
         }
         match self.permit() {
