@@ -122,3 +122,17 @@ fn a_member_with_a_narrower_token_leaves_all_messages_to_the_others() -> Result<
         Ok(())
     })
 }
+
+#[test]
+fn why_names_the_token_that_denies_a_topic() -> Result<()> {
+    story(LIMIT, async {
+        let known = Known::start(1).await?;
+        limited(&known, 0, "old", &["orders/#"]).await?.subscribe(1, &[("orders/#", 1)]).await?;
+        let _old = limited(&known, 0, "old", &["orders/north"]).await?;
+        for (topic, answer) in [("orders/south", "denied"), ("orders/north", "allowed")] {
+            let said = known.cluster.run(0, &["why", "old", topic]).await?.stdout;
+            ensure!(said.contains(&format!("Receiving {topic:?} is {answer} by its token")), "{said}");
+        }
+        Ok(())
+    })
+}

@@ -53,6 +53,8 @@ pub struct RememberedEvent {
     pub at: Instant,
     /// How often it has happened.
     pub times: u64,
+    /// Whether the client had a token that lists topics.
+    pub had_grants: bool,
 }
 
 impl RememberedEvent {
@@ -64,7 +66,7 @@ impl RememberedEvent {
         at: Instant,
     ) -> Self {
         let cut = |text| shortened(text, LONGEST);
-        Self { happened, topic: topic.map(cut), user: cut(user), address, at, times: 1 }
+        Self { happened, topic: topic.map(cut), user: cut(user), address, at, times: 1, had_grants: false }
     }
 
     fn bytes(&self) -> usize {

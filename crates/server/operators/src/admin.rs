@@ -12,6 +12,7 @@ mod cluster;
 mod collectors;
 mod connections;
 mod dead_letters;
+mod decisions;
 mod delayed;
 mod grpc;
 mod jobs;

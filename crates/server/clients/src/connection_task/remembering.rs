@@ -80,6 +80,7 @@ impl Task {
         let Some(client_id) = self.connection.client_id() else { return };
         let user = self.rights.user().or(self.connection.user_name()).map_or("", |user| user.as_str());
         let event = RememberedEvent::new(happened, topic, user, self.peer.address, std::time::Instant::now());
-        self.context.client_events.lock().add(client_id.as_str(), RememberedEvent { times, ..event });
+        let event = RememberedEvent { times, had_grants: self.connection.grants().is_loaded(), ..event };
+        self.context.client_events.lock().add(client_id.as_str(), event);
     }
 }

@@ -65,7 +65,9 @@ fn of_error(error: Error) -> Option<&'static str> {
         Error::WillNotGranted => "let its credentials allow the topic of its will",
         Error::DollarTopic => "have it publish to another topic",
         Error::KeepAliveTimeout => "its network is gone, or it hangs",
-        Error::Refused(ReasonCode::NotAuthorized) => "allow the topic in the ACL",
+        Error::Refused(ReasonCode::NotAuthorized) => {
+            "allow the topic in the ACL, and in its token if that lists topics"
+        }
         Error::Internal => "report it, with the lines around this one",
         _ => return None,
     })

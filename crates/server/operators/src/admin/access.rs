@@ -2,20 +2,20 @@
 
 use std::collections::HashSet;
 
-use quartet_acl::{Problem, Subject};
+use quartet_acl::Problem;
 use quartet_admin::Perform;
 use quartet_admin::access::{
-    AccessChanges, AccessHistory, AccessList, Action, Decision, EarlierAccessList, EarlierText,
-    GetAccessList, GetEarlierAccessList, ListAccessHistory, LoadAccessList, NewAccessList, ReplaceAccessList,
-    TestAccess,
+    AccessChanges, AccessHistory, AccessList, Decision, EarlierAccessList, EarlierText, GetAccessList,
+    GetEarlierAccessList, ListAccessHistory, LoadAccessList, NewAccessList, ReplaceAccessList, TestAccess,
 };
-use quartet_broker::{AccessState, ClientRights, EarlierAccess, LogIndex, UserGroups};
+use quartet_broker::{AccessState, EarlierAccess, LogIndex, UserGroups};
 use quartet_replica::AccessLoad;
 use tonic::Status;
 
 use super::clock::rfc3339;
+use super::decisions;
 use super::scan::in_turn;
-use super::service::{Service, refused, topic_filter, topic_name};
+use super::service::{Service, refused};
 
 fn in_force(service: &Service) -> AccessState {
     service.replica().access().borrow().clone()
@@ -31,26 +31,7 @@ impl Perform<GetAccessList> for Service {
 
 impl Perform<TestAccess> for Service {
     async fn perform(&self, request: TestAccess) -> Result<Decision, Status> {
-        self.decide(&request)
-    }
-}
-
-impl Service {
-    /// What the list in force says.
-    pub(super) fn decide(&self, request: &TestAccess) -> Result<Decision, Status> {
-        let TestAccess { user, client_id, action, topic } = request;
-        let groups = self.replica().read(|broker| broker.registry().users().groups_of(user).to_vec());
-        let (list, subject) = (in_force(self).list, Subject::new(user, client_id).in_groups(&groups));
-        let rights = ClientRights { list: &list, subject, cluster_version: self.replica().cluster_version() };
-        let decision = match action {
-            Action::Publish => rights.publish(&topic_name(topic)?),
-            Action::Receive => rights.receive(&topic_name(topic)?),
-            Action::Subscribe => {
-                let filter = topic_filter(topic)?;
-                rights.subscribe(&filter, self.replica().read(|broker| broker.job_topics(&filter)).as_ref())
-            }
-        };
-        Ok(Decision { allowed: decision.allowed, reason: list.reason(decision) })
+        decisions::by_acl(self.replica(), &request)
     }
 }
 

@@ -1,14 +1,13 @@
 //! Lists sessions and subscriptions a page at a time, and finds and ends one session.
 
-use quartet_acl::{AccessList, Subject};
 use quartet_admin::Perform;
-use quartet_admin::access::Decision;
+use quartet_admin::access::{Action, Decision, TestAccess};
 use quartet_admin::sessions::{
     EndSession, Ended, FindSession, FoundSession, GetSession, ListClients, ListSessions, ListSubscriptions,
     Order, Session, SessionSummary, Sessions, SubscriptionOfClient, Subscriptions, page_size,
 };
 use quartet_broker::{
-    Broker, ClientRights, QueueName, Receiver, ReceiverKind, SessionOrder, SessionQuery, SessionSearch,
+    Broker, QueueName, Receiver, ReceiverKind, SessionOrder, SessionQuery, SessionSearch,
     SubscriptionSummary, Timestamp,
 };
 use quartet_packet::Topic;
@@ -16,10 +15,10 @@ use quartet_replica::MemberStatus;
 use quartet_replica::Replica;
 use tonic::Status;
 
-use super::scan;
 use super::service::{Service, refused, topic_name};
 use super::session::{kind, session, subscription, user};
 use super::status::node_name;
+use super::{decisions, scan};
 
 /// Longest text of a search, in bytes. Its cost is paid for every session.
 const MAXIMUM_SEARCH: usize = 256;
@@ -126,7 +125,7 @@ impl Perform<ListSubscriptions> for Service {
     async fn perform(&self, request: ListSubscriptions) -> Result<Subscriptions, Status> {
         let ListSubscriptions { topic, from, limit } = request;
         let topic = (!topic.is_empty()).then(|| topic_name(&topic)).transpose()?;
-        let (index, list) = self.replica().read(|broker| (broker.index(), broker.access().list.clone()));
+        let index = self.replica().read(|broker| broker.index());
         let asked = topic.clone();
         let look = move |broker: &Broker, from: &str, most| {
             broker.inspect().subscription_page(asked.as_ref(), from, most)
@@ -139,7 +138,7 @@ impl Perform<ListSubscriptions> for Service {
             kind: kind(one.kind),
             node: one.connection.map(|owner| node_name(&members, owner.node.0)),
             subscription: subscription(&one.filter, &one.subscription, one.group.as_ref()),
-            access: topic.as_ref().map(|topic| may_receive((&list, &replica), one, topic)),
+            access: topic.as_ref().and_then(|topic| may_receive(&replica, one, topic)),
         };
         // Finding the line of a rule takes long in a long list.
         let subscriptions = scan::in_turn(move || page.items.iter().map(of_client).collect()).await?;
@@ -147,19 +146,16 @@ impl Perform<ListSubscriptions> for Service {
     }
 }
 
-fn may_receive(
-    (list, replica): (&AccessList, &Replica),
-    one: &SubscriptionSummary,
-    topic: &Topic,
-) -> Decision {
+fn may_receive(replica: &Replica, one: &SubscriptionSummary, topic: &Topic) -> Option<Decision> {
     let Some(principal) = &one.principal else {
-        return Decision { allowed: true, reason: format!("since it is a {}", one.kind.name()) };
+        return Some(Decision { allowed: true, reason: format!("since it is a {}", one.kind.name()) });
     };
-    let groups = replica.read(|broker| broker.registry().users().groups_of(principal.0.as_str()).to_vec());
-    let subject = Subject::new(principal.0.as_str(), one.client_id.as_str()).in_groups(&groups);
-    let rights = ClientRights { list, subject, cluster_version: replica.cluster_version() };
+    let decide = |action, topic: &str| {
+        let (user, client_id) = (principal.0.as_str().to_owned(), one.client_id.as_str().to_owned());
+        decisions::by_acl_and_token(replica, &TestAccess { user, client_id, action, topic: topic.to_owned() })
+            .ok()
+    };
     // A member of a group needs the right to its whole filter.
-    let as_member = one.filter.is_shared().then(|| rights.subscribe(&one.filter, None));
-    let decision = as_member.filter(|decision| !decision.allowed).unwrap_or_else(|| rights.receive(topic));
-    Decision { allowed: decision.allowed, reason: list.reason(decision) }
+    let as_member = one.filter.is_shared().then(|| decide(Action::Subscribe, one.filter.as_str())).flatten();
+    as_member.filter(|decision| !decision.allowed).or_else(|| decide(Action::Receive, topic.as_str()))
 }

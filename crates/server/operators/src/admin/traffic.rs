@@ -29,9 +29,9 @@ impl Perform<ListTopics> for Service {
             for Branch { path, last, .. } in topics.branches.iter_mut().chain(&mut topics.busiest) {
                 let (user, topic) = (format!("console:{}", actor.who), path.clone());
                 let request = TestAccess { user, client_id: String::new(), action: Action::Receive, topic };
-                if let Some(last) =
-                    last.as_mut().filter(|_| !self.decide(&request).is_ok_and(|decision| decision.allowed))
-                {
+                if let Some(last) = last.as_mut().filter(|_| {
+                    !super::decisions::by_acl(self.replica(), &request).is_ok_and(|decision| decision.allowed)
+                }) {
                     last.text = None;
                 }
             }

@@ -17,10 +17,10 @@ use quartet_connection::{DisconnectReason, reason_name, why_filter_is_refused, w
 use quartet_packet::{ReasonCode, Topic, TopicFilter};
 use tonic::Status;
 
-use super::Service;
 use super::scan::in_turn;
 use super::service::topic_name;
 use super::status::milliseconds;
+use super::{Service, decisions};
 use quartet_clients::client_events::{Happened, RememberedEvent};
 use quartet_clients::disconnects::{RefusedRequest, with_advice};
 use sentences::ClientFacts;
@@ -98,7 +98,7 @@ impl Service {
         let nodes = self.ask_all(ClientEventsHere { client_id: client_id.clone(), filters }).await?;
         let decide = |user: &str, client_id: &str, action: Action, topic: &str| {
             let (user, client_id, topic) = (user.to_owned(), client_id.to_owned(), topic.to_owned());
-            self.decide(&TestAccess { user, client_id, action, topic }).ok()
+            decisions::by_acl_and_token(self.replica(), &TestAccess { user, client_id, action, topic }).ok()
         };
         let facts = ClientFacts {
             client_id: &client_id,
@@ -176,7 +176,7 @@ impl Perform<ClientEventsHere> for Service {
 }
 
 fn in_words((client_id, event): (String, RememberedEvent)) -> Option<ClientEvent> {
-    let RememberedEvent { happened, topic, user, address, at, times } = event;
+    let RememberedEvent { happened, topic, user, address, at, times, had_grants } = event;
     let code = |code: ReasonCode, text: Option<&str>| match text.filter(|_| code != ReasonCode::NotAuthorized)
     {
         Some(text) => format!("{text} ({:#04x})", code.value()),
@@ -210,6 +210,8 @@ fn in_words((client_id, event): (String, RememberedEvent)) -> Option<ClientEvent
                 | RefusedRequest::Message(ReasonCode::NotAuthorized)
         )
     );
+    // The token is gone with its connection, so nobody can ask it later.
+    let why = if is_denial && had_grants { format!("{why}, by its token or the ACL") } else { why };
     let (ago, address) = (milliseconds(at.elapsed()), address.ip().to_string());
     Some(ClientEvent {
         kind,

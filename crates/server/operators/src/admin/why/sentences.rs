@@ -332,7 +332,7 @@ impl ClientFacts<'_> {
         ))
     }
 
-    /// What the ACL says of the topic, or of the session's filters.
+    /// What the ACL and its token say of the topic, or of the session's filters.
     fn rules(&self) -> Vec<Finding> {
         let remembered = || self.own_events().next().map(|(_, event)| event.user.as_str());
         let Some(user) = self.session.map(SessionState::user).or_else(remembered) else { return Vec::new() };
