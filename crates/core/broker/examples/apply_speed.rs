@@ -171,7 +171,7 @@ impl Driver {
         let ack = |(connection, session): Client, kind, packet_id| {
             let reason = ReasonCode::Success;
             let acks = vec![Ack { kind, packet_id, reason }];
-            ConnectionCommand::Acknowledge(Acknowledge { connection, session, acks })
+            ConnectionCommand::Acknowledge(Acknowledge { connection, session, acks, reader_window: None })
         };
         let released = (1..=window).filter_map(PacketId::new);
         let released = released.map(|id| ack(publisher, AckKind::PubRel, id));

@@ -91,7 +91,12 @@ impl Core {
                 let kind = AckKind::Replayed;
                 let acks = vec![Ack { kind, packet_id: PacketId::MIN, reason: ReasonCode::Success }];
                 let (connection, session) = (CONNECTION, SESSION);
-                command = Some(ConnectionCommand::Acknowledge(Acknowledge { connection, session, acks }));
+                command = Some(ConnectionCommand::Acknowledge(Acknowledge {
+                    connection,
+                    session,
+                    acks,
+                    reader_window: None,
+                }));
             } else if !self.broker.has_work() {
                 break;
             }

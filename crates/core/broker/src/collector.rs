@@ -124,10 +124,13 @@ impl Collector {
     /// The collector's backlogs on disk, apart from the queue of its link.
     pub fn backlogs(&self) -> impl Iterator<Item = &Backlog> {
         let items = match self {
-            Self::Stream(stream) => Some(&stream.items),
-            Self::Queue(queue) => queue.failed.as_deref(),
+            Self::Stream(stream) => [Some(&stream.items), None],
+            Self::Queue(queue) => [queue.failed.as_deref(), queue.in_doubt.as_deref()],
         };
-        items.into_iter().chain(self.key_queues().filter_map(|key_queue| key_queue.backlog.as_deref()))
+        items
+            .into_iter()
+            .flatten()
+            .chain(self.key_queues().filter_map(|key_queue| key_queue.backlog.as_deref()))
     }
 
     /// The jobs that the collector has in memory.

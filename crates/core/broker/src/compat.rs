@@ -85,6 +85,8 @@ capabilities! {
     /// `apply` knows what a connection's token allows, and a member of a shared subscription needs the right to the births behind its
     /// Sparkplug certificates. Before, only the member's node judges both, and a denied QoS 2 message that may have been sent is dropped.
     6 Grants,
+    /// A handshake whose PUBREC came on an earlier connection is counted, takes no place in our windows, and leaves its job in doubt.
+    6 ResumedHandshakes,
 }
 
 impl Capability {

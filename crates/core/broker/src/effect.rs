@@ -115,6 +115,8 @@ pub enum ServerPacket {
         unreleased: Vec<PacketId>,
         /// How many PUBRELs follow at once, for messages that the client received on earlier connections.
         releases: u32,
+        /// Whether the connection has to say how many QoS 2 handshakes its client may have open.
+        follows_reader: bool,
     },
     /// A message. Bytes are in the store under `handle`.
     Publish {

@@ -124,7 +124,7 @@ pub use collector::work_queue::key_queue::{Handling, JobFailure, KeyQueue, OpenJ
 pub use collector::work_queue::operator::{JobAction, JobChange};
 pub use collector::work_queue::rules::{JobKey, WorkRules};
 pub use collector::work_queue::view::{JobView, Stall, WorkView};
-pub use collector::work_queue::{FailedJob, QUEUE_PREFIX, WorkProgress, WorkQueue};
+pub use collector::work_queue::{FailedJob, JobList, QUEUE_PREFIX, WorkProgress, WorkQueue};
 pub use collector::{Collector, CollectorKind, CollectorRules, MAXIMUM_COLLECTORS};
 pub use command::acknowledge::{Ack, AckKind, Acknowledge};
 pub use command::cluster::{
@@ -202,6 +202,7 @@ pub use session::link::{
 pub use session::link_notes::{ADDED_NOTE, DEFINED_NOTE, LinkNote, LinkNotes};
 pub use session::missed_births::MissedBirths;
 pub use session::outbound::freeing::UnfreedIds;
+pub use session::outbound::places::{Places, SMALLEST_READER_WINDOW};
 pub use session::queue::full::{FullQueue, QueueName};
 pub use session::queue::{Delivery, QueueItem};
 pub use session::replays::Replay;

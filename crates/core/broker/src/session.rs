@@ -80,6 +80,8 @@ pub(crate) struct Session {
     pub(crate) unpumped: bool,
     /// Messages that were not queued because of its limits.
     pub(crate) overflowed: u64,
+    /// QoS 2 handshakes that have ended on a later connection than their PUBREC came on.
+    pub(crate) resumed_handshakes: u32,
     /// Messages that the session will never get; most sessions have none.
     pub(crate) undelivered: Option<Box<UndeliveredCounts>>,
     /// The session's last connection takes no packet above this size in bytes.
@@ -128,6 +130,7 @@ impl Session {
             ending: false,
             unpumped: false,
             overflowed: 0,
+            resumed_handshakes: 0,
             undelivered: None,
             maximum_packet_size: None,
             login: Login::default(),
@@ -272,6 +275,8 @@ impl Session {
         let mixer = self.deferred.iter().fold(mixer, |mixer, first| mixer.word(first.get().into()));
         let mixer = self.login.mix(mix_counts(self.undelivered.as_deref(), mixer));
         let mixer = self.grants.iter().fold(mixer, |mixer, grants| mixer.word(grants.digest));
+        let mixer =
+            if self.resumed_handshakes > 0 { mixer.word(self.resumed_handshakes.into()) } else { mixer };
         match self.connection {
             Some(ConnectionId { node, boot, serial }) => {
                 mixer.word(1).word(node.0).word(boot.0).word(serial).finish()

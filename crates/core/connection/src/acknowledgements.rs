@@ -1,14 +1,16 @@
 //! Acknowledgements of the client on their way into the log. Those of one read become one command, because they are most of what a
 //! connection proposes.
 //!
-//! The order of acknowledgements and other commands is kept: [`flush`](Acknowledgements::flush) is called before anything else is proposed.
+//! The order of acknowledgements and other commands is kept: they are flushed before anything else is proposed.
 
 use alloc::vec::Vec;
+use core::num::NonZeroU16;
 
 use quartet_broker::{Ack, AckKind, Acknowledge, ConnectionCommand, ConnectionId, SessionSlot};
 use quartet_packet::{PacketId, ReasonCode};
 
-use crate::Output;
+use crate::phase::Phase;
+use crate::{Connection, MonotonicTime, Output, Reading};
 
 /// Most acknowledgements of one command: its encoding can count no more.
 const MAX_ACKS: usize = 65_535;
@@ -25,21 +27,44 @@ impl Acknowledgements {
         self.acks.push(Ack { kind, packet_id, reason });
     }
 
-    /// Proposes all collected acknowledgements, as one command if they fit.
-    pub(crate) fn flush(
+    /// Proposes all collected acknowledgements, as one command if they fit. A new `reader_window` holds from their first on.
+    fn flush(
         &mut self,
         connection: ConnectionId,
         session: SessionSlot,
+        mut reader_window: Option<NonZeroU16>,
         outputs: &mut Vec<Output>,
     ) {
-        while !self.acks.is_empty() {
+        while !self.acks.is_empty() || reader_window.is_some() {
             let rest = self.acks.split_off(self.acks.len().min(MAX_ACKS));
             let acks = core::mem::replace(&mut self.acks, rest);
             outputs.push(Output::Propose(ConnectionCommand::Acknowledge(Acknowledge {
                 connection,
                 session,
                 acks,
+                reader_window: reader_window.take(),
             })));
+        }
+    }
+}
+
+impl Connection {
+    pub(crate) fn flush_acknowledgements(&mut self, session: SessionSlot, outputs: &mut Vec<Output>) {
+        let reader_window = self.reader_window.as_mut().and_then(|window| window.take_change());
+        self.acknowledgements.flush(self.id, session, reader_window, outputs);
+    }
+
+    /// `drained` says that the socket has no unread bytes.
+    pub(crate) fn wake_reader_window(
+        &mut self,
+        now: MonotonicTime,
+        drained: bool,
+        outputs: &mut Vec<Output>,
+    ) {
+        let is_heard = drained && self.reading() == Reading::Open && !self.backed_up.is_backed_up();
+        if let (Phase::Connected { session }, Some(window)) = (&self.phase, &mut self.reader_window) {
+            window.wake(now, is_heard);
+            self.flush_acknowledgements(*session, outputs);
         }
     }
 }

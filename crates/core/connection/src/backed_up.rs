@@ -25,6 +25,10 @@ pub(crate) struct BackedUp {
 }
 
 impl BackedUp {
+    pub(crate) fn is_backed_up(&self) -> bool {
+        self.is_backed_up
+    }
+
     pub(crate) fn wrote_direct_answer(&mut self, bytes: usize) {
         if self.is_backed_up {
             self.direct_answers = self.direct_answers.saturating_add(bytes);

@@ -27,6 +27,7 @@ use crate::phase::Phase;
 use crate::presence::Presence;
 use crate::read_budget::{COMMAND_COST, READ_BUDGET, cost};
 use crate::read_pause::ReadPause;
+use crate::reader_window::ReaderWindow;
 use crate::traffic::ConnectionTraffic;
 use crate::{
     CONNECT_PATIENCE, Config, DisconnectReason, Error, Input, MonotonicTime, Output, Reading, StopReason,
@@ -71,6 +72,10 @@ pub struct Connection {
     /// Set by CONNACK, if the client allows topic aliases.
     pub(crate) outbound_aliases: Option<Box<OutboundAliases>>,
     pub(crate) in_flight: InFlight,
+    /// Whether the core waits to hear how many QoS 2 handshakes the client may have open.
+    pub(crate) follows_reader: bool,
+    /// Measures that, from the first QoS 2 message on.
+    pub(crate) reader_window: Option<Box<ReaderWindow>>,
     pub(crate) pause: ReadPause,
     pub(crate) backed_up: BackedUp,
     pub(crate) deferred: DeferredMessages,
@@ -123,6 +128,8 @@ impl Connection {
             inbound_aliases: InboundAliases::new(config.topic_alias_maximum),
             outbound_aliases: None,
             in_flight: InFlight::new(config.receive_maximum.get()),
+            follows_reader: false,
+            reader_window: None,
             pause: ReadPause::default(),
             backed_up: BackedUp::default(),
             deferred: DeferredMessages::default(),
@@ -181,7 +188,7 @@ impl Connection {
     /// Outputs what [`deliver`](Self::deliver) has collected.
     pub fn flush(&mut self, outputs: &mut Vec<Output>) {
         if let Phase::Connected { session } = self.phase {
-            self.acknowledgements.flush(self.id, session, outputs);
+            self.flush_acknowledgements(session, outputs);
         }
         self.outbox.flush(outputs);
         self.set_alarm(outputs);
@@ -395,8 +402,16 @@ impl Connection {
         match (&self.phase, packet) {
             (
                 Phase::AwaitConnAck,
-                ServerPacket::ConnAck { session, session_present, session_expiry, unreleased, releases },
+                ServerPacket::ConnAck {
+                    session,
+                    session_present,
+                    session_expiry,
+                    unreleased,
+                    releases,
+                    follows_reader,
+                },
             ) => {
+                self.follows_reader = follows_reader;
                 self.phase = Phase::Connected { session };
                 self.connack_deadline = None;
                 self.in_flight.resume(&unreleased, releases);
@@ -414,7 +429,7 @@ impl Connection {
             (Phase::Connected { .. }, packet) => {
                 self.deferred.follow(&packet, outputs);
                 let packet = self.hide_full_queue(now, packet);
-                self.send(packet, message.map(Cleared::into_message), outputs);
+                self.send(now, packet, message.map(Cleared::into_message), outputs);
             }
             // Late packets of a connection that has ended. An orphaned one may have missed its CONNACK.
             (Phase::Orphaned | Phase::Closed, _) => {}
@@ -440,6 +455,7 @@ impl Connection {
         self.may_hold_packets |= self.pause.goes_on(now);
         if self.is_connected() {
             self.deferred.wake(now, outputs);
+            self.wake_reader_window(now, drained, outputs);
         }
         if self.deadline().is_none_or(|deadline| now < deadline) {
             return;
@@ -517,7 +533,10 @@ impl Connection {
             Phase::Connected { .. } => {
                 let exchange = self.exchange.as_ref().and_then(|exchange| exchange.deadline());
                 let keep_alive = self.keep_alive.deadline();
-                let others = [self.grants.until, self.pause.until, self.deferred.due].into_iter().flatten();
+                let reader_window = self.reader_window.as_ref().and_then(|window| window.deadline());
+                let others = [self.grants.until, self.pause.until, self.deferred.due, reader_window]
+                    .into_iter()
+                    .flatten();
                 exchange.into_iter().chain(keep_alive).chain(others).min()
             }
             Phase::AwaitConnAck => self.connack_deadline,

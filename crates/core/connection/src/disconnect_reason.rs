@@ -147,7 +147,7 @@ impl Connection {
             }
             Phase::Connected { session } => {
                 // Acknowledgements that were read before the end come first.
-                self.acknowledgements.flush(self.id, session, outputs);
+                self.flush_acknowledgements(session, outputs);
                 if !disconnect_reason.is_known_to_the_state() {
                     let disconnect = if let DisconnectReason::Disconnected(reason) = disconnect_reason {
                         Some(reason)

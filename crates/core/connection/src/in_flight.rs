@@ -161,12 +161,14 @@ impl InFlight {
         self.command_answered(faults);
     }
 
-    /// PUBREL is delivered. It answers a PUBREC, except those that follow CONNACK.
-    pub(crate) fn released(&mut self, faults: &mut Faults) {
-        match self.resumed.checked_sub(1) {
-            Some(resumed) => self.resumed = resumed,
-            None => self.answered(faults),
+    /// PUBREL is delivered. It answers a PUBREC, except those that follow CONNACK. Returns whether it is one of those.
+    pub(crate) fn released(&mut self, faults: &mut Faults) -> bool {
+        let is_resumed = self.resumed > 0;
+        match is_resumed {
+            true => self.resumed -= 1,
+            false => self.answered(faults),
         }
+        is_resumed
     }
 
     /// The core owes one more answer.

@@ -51,6 +51,7 @@ mod presence;
 mod publish;
 mod read_budget;
 mod read_pause;
+mod reader_window;
 mod reading;
 mod reason_string;
 mod receive;

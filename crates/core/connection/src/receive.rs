@@ -11,7 +11,7 @@ use quartet_broker::{
     AckKind, ConnectionCommand, FilterRequest, SessionSlot, Subscribe, Unsubscribe, mutant,
 };
 use quartet_packet::{
-    self as packet, Disconnect, Packet, PingResp, PubRel, ReasonCode, SubscriptionOptions,
+    self as packet, Disconnect, Packet, PingResp, PubAck, PubComp, PubRel, ReasonCode, SubscriptionOptions,
     SubscriptionRequest, UserProperties,
 };
 
@@ -28,8 +28,18 @@ impl Connection {
         outputs: &mut Vec<Output>,
     ) {
         self.keep_alive.restart(now);
-        if matches!(packet, Packet::PubAck(_) | Packet::PubRec(_) | Packet::PubComp(_)) {
+        let answer = if let Packet::PubRec(ack) = &packet {
+            Some((ack.packet_id, ack.reason.is_error()))
+        } else if let Packet::PubAck(PubAck { packet_id, .. }) | Packet::PubComp(PubComp { packet_id, .. }) =
+            &packet
+        {
+            Some((*packet_id, true))
+        } else {
+            None
+        };
+        if let Some((packet_id, is_end)) = answer {
             self.backed_up.read_acknowledgement();
+            self.reader_window.iter_mut().for_each(|window| window.answered(now, packet_id, is_end));
         }
         let result = match packet {
             Packet::Publish(publish) => self.publish(session, publish, outputs),
@@ -191,7 +201,7 @@ impl Connection {
         command: ConnectionCommand,
         outputs: &mut Vec<Output>,
     ) {
-        self.acknowledgements.flush(self.id, session, outputs);
+        self.flush_acknowledgements(session, outputs);
         outputs.push(Output::Propose(command));
     }
 }

@@ -3,6 +3,7 @@
 //! The core has already committed everything that these packets promise. Here they get the format of the client's version, topic aliases
 //! and reason strings if the client accepts them, and are checked against its Maximum Packet Size.
 
+use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -15,13 +16,15 @@ use quartet_packet::{
 use crate::collectors::labelled;
 use crate::outbound_alias::TopicForm;
 use crate::phase::Phase;
+use crate::reader_window::ReaderWindow;
 use crate::reserved_topics::{is_event, is_system};
-use crate::{Connection, DisconnectReason, DropReason, Error, Output, reason_string};
+use crate::{Connection, DisconnectReason, DropReason, Error, MonotonicTime, Output, reason_string};
 
 impl Connection {
     /// Sends one packet of the core to a connected client.
     pub(crate) fn send(
         &mut self,
+        now: MonotonicTime,
         packet: ServerPacket,
         message: Option<Arc<Message>>,
         outputs: &mut Vec<Output>,
@@ -29,7 +32,7 @@ impl Connection {
         let result = match packet {
             // These are handled before. CONNACK comes once [MQTT-3.2.0-2].
             ServerPacket::ConnAck { .. } | ServerPacket::Deferred { .. } => Err(self.fault()),
-            ServerPacket::Publish { .. } => self.send_publish(&packet, message.as_deref(), outputs),
+            ServerPacket::Publish { .. } => self.send_publish(now, &packet, message.as_deref(), outputs),
             ServerPacket::PubAck(packet_id, reason) => {
                 self.in_flight.acknowledged(&mut self.faults);
                 let reason_string = self.reason_string(|| reason_string::of_publish(reason));
@@ -47,7 +50,10 @@ impl Connection {
                 self.check_sayable(reason).and_then(|()| self.write(&Packet::PubRec(pubrec)))
             }
             ServerPacket::PubRel(packet_id, reason) => {
-                self.in_flight.released(&mut self.faults);
+                let is_resumed = self.in_flight.released(&mut self.faults);
+                if !is_resumed && !reason.is_error() {
+                    self.reader_window(now).into_iter().for_each(|window| window.released(packet_id));
+                }
                 self.backed_up.wrote_request();
                 self.write(&Packet::PubRel(PubRel::with_reason(packet_id, reason)))
             }
@@ -100,8 +106,15 @@ impl Connection {
         if self.wants_problem_information() { text() } else { None }
     }
 
+    /// The measurements of the window that follows its reader, if it does.
+    fn reader_window(&mut self, now: MonotonicTime) -> Option<&mut ReaderWindow> {
+        self.follows_reader
+            .then(|| &mut **self.reader_window.get_or_insert_with(|| Box::new(ReaderWindow::new(now))))
+    }
+
     fn send_publish(
         &mut self,
+        now: MonotonicTime,
         packet: &ServerPacket,
         message: Option<&Message>,
         outputs: &mut Vec<Output>,
@@ -178,8 +191,12 @@ impl Connection {
                 aliases.defined(alias, topic);
             }
             self.traffic.sent_publish(message.payload.len());
-            if packet_id.is_some() {
+            if let Some(packet_id) = packet_id {
                 self.backed_up.wrote_request();
+                let is_qos2 = *qos == QoS::ExactlyOnce;
+                let window =
+                    if is_qos2 { self.reader_window(now) } else { self.reader_window.as_deref_mut() };
+                window.into_iter().for_each(|window| window.published(now, *packet_id, is_qos2));
             }
             let written = self.outbox.publish(&header, &message.payload, version, outputs);
             return written.map_err(|_| self.fault());

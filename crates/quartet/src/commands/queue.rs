@@ -176,6 +176,7 @@ fn details(queue: &WorkQueue) -> String {
         ("failed", words::count(queue.failed_attempts, "attempt")),
         ("dead", queue.dead.to_string()),
         ("kept", words::count(queue.kept, "failed job")),
+        ("in doubt", words::count(queue.in_doubt, "job")),
         ("dropped", format!("{} at a limit, {} expired", queue.dropped, queue.expired)),
         ("workers", queue.worker_count.to_string()),
     ]);

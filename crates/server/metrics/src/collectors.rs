@@ -66,6 +66,11 @@ impl CollectorReport {
         queues.gauge("open_jobs", "Jobs of a work queue that workers hold", |queue| queue.open);
         queues.gauge("oldest_seconds", "Age of a work queue's oldest job", |queue| age(queue.oldest));
         queues.gauge("failed_jobs", "Failed jobs that a work queue keeps", |queue| queue.kept);
+        queues.gauge(
+            "jobs_in_doubt",
+            "Jobs that count as done, though their worker may have forgotten them",
+            |queue| queue.in_doubt,
+        );
         queues.gauge("stalled_jobs", "Jobs of a work queue that make no progress", |queue| {
             match queue.stall {
                 Some(Stall::Job(_, count)) => count,

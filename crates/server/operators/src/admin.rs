@@ -37,7 +37,7 @@ mod traffic;
 pub mod user_fields;
 mod users;
 pub mod verified;
-mod why;
+pub(crate) mod why;
 mod work_queues;
 
 pub use backlog::shown as queue_rule;

@@ -1,6 +1,6 @@
 //! How jobs are named to operators, and why a work queue makes no progress, in words.
 
-use quartet_broker::{JobKey, JobView, Message, Stage, Stall, WorkView};
+use quartet_broker::{JobKey, JobList, JobView, Message, Stage, Stall, WorkView};
 use quartet_replica::Replica;
 
 use quartet_units::words;
@@ -13,8 +13,8 @@ const SHOWN_BYTES: usize = 256;
 pub(super) enum JobId {
     /// The first job of a line, by the number of its message.
     Current(u64),
-    /// A failed job, by its place among those.
-    Failed(u64),
+    /// A job that is failed or in doubt, by its place in that list.
+    Listed(JobList, u64),
 }
 
 impl JobId {
@@ -25,7 +25,8 @@ impl JobId {
     pub(super) fn parse(text: &str) -> Option<Self> {
         match text.split_once('-')? {
             ("job", number) => number.parse().ok().map(Self::Current),
-            ("failed", place) => place.parse().ok().map(Self::Failed),
+            ("failed", place) => Some(Self::Listed(JobList::Failed, place.parse().ok()?)),
+            ("doubt", place) => Some(Self::Listed(JobList::InDoubt, place.parse().ok()?)),
             _ => None,
         }
     }
@@ -35,7 +36,8 @@ impl std::fmt::Display for JobId {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Current(number) => write!(f, "job-{number}"),
-            Self::Failed(place) => write!(f, "failed-{place}"),
+            Self::Listed(JobList::Failed, place) => write!(f, "failed-{place}"),
+            Self::Listed(JobList::InDoubt, place) => write!(f, "doubt-{place}"),
         }
     }
 }
@@ -71,7 +73,14 @@ pub(super) fn in_words(replica: &Replica, name: &str, queue: &WorkView) -> Optio
     let (state, remedy) = match (job.stage, holder) {
         (Stage::Open(_), Some((worker, false))) => (
             format!("is held by the absent worker {worker:?}"),
-            format!("bring that worker back; quartet queue retry {name} {id} gives the job to another"),
+            format!(
+                "bring that worker back, or give the job to another with quartet queue retry {name} {id}; \
+                 a worker that has restarted may leave it in doubt"
+            ),
+        ),
+        (Stage::Open(open), Some((worker, true))) if open.is_resumed => (
+            format!("is held by the worker {worker:?}, which has reconnected and may have forgotten it"),
+            format!("quartet queue retry {name} {id} hands it out again; {purge}"),
         ),
         (Stage::Open(_), Some((worker, true))) => {
             (format!("is held by the worker {worker:?}"), "see the log of that worker".to_owned())

@@ -278,7 +278,13 @@ impl Node {
                 }
             }
             if !acks.is_empty() {
-                self.propose(ConnectionCommand::Acknowledge(Acknowledge { connection, session, acks })).await;
+                self.propose(ConnectionCommand::Acknowledge(Acknowledge {
+                    connection,
+                    session,
+                    acks,
+                    reader_window: None,
+                }))
+                .await;
             }
         }
         let read = self.replica.status().counters.messages_on_disk;

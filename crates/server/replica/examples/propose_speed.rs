@@ -192,7 +192,7 @@ impl Driver {
             }
             commands.extend(acks.into_iter().map(|(serial, acks)| {
                 let (connection, session) = (self.connection(serial), self.session(serial));
-                ConnectionCommand::Acknowledge(Acknowledge { connection, session, acks })
+                ConnectionCommand::Acknowledge(Acknowledge { connection, session, acks, reader_window: None })
             }));
             self.propose(&commands).await;
         }

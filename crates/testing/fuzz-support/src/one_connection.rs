@@ -154,6 +154,7 @@ impl JudgedConnection {
                         session_expiry,
                         unreleased,
                         releases,
+                        follows_reader: false,
                     },
                     None,
                 );
@@ -366,7 +367,14 @@ impl JudgedConnection {
             let (session_present, session_expiry, unreleased, releases) = (false, 0, Vec::new(), 0);
             let session = SESSION;
             self.deliver(
-                ServerPacket::ConnAck { session, session_present, session_expiry, unreleased, releases },
+                ServerPacket::ConnAck {
+                    session,
+                    session_present,
+                    session_expiry,
+                    unreleased,
+                    releases,
+                    follows_reader: false,
+                },
                 None,
             );
         }

@@ -77,5 +77,10 @@ pub(crate) fn publish((serial, session): Sender, packet_id: u16, qos: QoS, dup: 
 
 pub(crate) fn acknowledge((serial, session): Sender, kind: AckKind, packet_id: u16) -> ConnectionCommand {
     let acks = vec![Ack { kind, packet_id: identifier(packet_id), reason: ReasonCode::Success }];
-    ConnectionCommand::Acknowledge(Acknowledge { connection: connection(serial), session, acks })
+    ConnectionCommand::Acknowledge(Acknowledge {
+        connection: connection(serial),
+        session,
+        acks,
+        reader_window: None,
+    })
 }

@@ -232,6 +232,7 @@ impl NodeProcess {
             connection,
             session,
             acks,
+            reader_window: None,
         }));
         command.into_iter().chain(acknowledge).for_each(|command| self.propose(&command));
         None

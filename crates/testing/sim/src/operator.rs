@@ -54,7 +54,11 @@ impl Cluster {
     pub(crate) fn operator_takes_jobs(&mut self, action: JobAction) -> Result<(), Finding> {
         let node = &self.nodes[self.random.below(self.nodes.len())];
         let Some(process) = &node.process else { return Ok(()) };
-        let Some(request) = process.broker.inspect().failed_jobs("jobs", 0, 3) else { return Ok(()) };
+        let Some(request) =
+            process.broker.inspect().listed_jobs("jobs", quartet_broker::JobList::Failed, 0, 3)
+        else {
+            return Ok(());
+        };
         let source = &mut Source(&process.messages, &node.checkpoint);
         let lost = || Finding::new("a failed job is kept", format!("{request:?}"));
         let Ok(BacklogFind::Items(mut found)) = BacklogRead::Items(vec![request]).run(source) else {

@@ -134,6 +134,9 @@ settings! {
     /// Whether the cluster is Sparkplug Aware: it retains each NBIRTH and DBIRTH under `$sparkplug/certificates/`, and nobody else may
     /// publish under `$sparkplug/`.
     40 sparkplug_aware: bool = false, Flag, since 5;
+    /// Whether a connection gets only as many QoS 2 messages at once as it has just shown that it handles, and at least 20. A program that
+    /// restarts loses what its library held in memory. It holds for new connections. Clusters formed before 0.6.0 have `false`.
+    41 window_follows_reader: bool = false => true, Flag, since 6;
 }
 
 choice! {

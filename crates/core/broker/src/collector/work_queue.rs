@@ -12,6 +12,7 @@ pub(crate) mod answers;
 pub(crate) mod dispatch;
 mod expiry;
 mod failed;
+pub(crate) mod in_doubt;
 mod indexes;
 pub(crate) mod key_queue;
 pub(crate) mod operator;
@@ -62,6 +63,8 @@ pub struct WorkQueue {
     pub progress: WorkProgress,
     /// The jobs that have failed for good, and whose dead letter nobody took. It stays when it is empty, so no place is used twice.
     pub failed: Option<Box<Backlog>>,
+    /// The jobs that count as done, though their worker may have forgotten them (`in_doubt.rs`). It stays when it is empty too.
+    pub in_doubt: Option<Box<Backlog>>,
     /// The filters that the work queue had before, the oldest first. Workers with `$share` may still name them.
     pub former_filters: Vec<TopicFilter>,
     /// The attempts that have timed out and still take a place in the window of their worker, which bounds them. Each has its job, if that
@@ -69,6 +72,15 @@ pub struct WorkQueue {
     pub unanswered: BTreeMap<(SessionSlot, PacketId), Option<FailedJob>>,
     key_queues: BTreeMap<u64, KeyQueue>,
     indexes: Indexes,
+}
+
+/// A list of jobs that a work queue keeps on disk for operators.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum JobList {
+    /// [`WorkQueue::failed`].
+    Failed,
+    /// [`WorkQueue::in_doubt`].
+    InDoubt,
 }
 
 /// A job in [`WorkQueue::failed`].
@@ -115,6 +127,7 @@ impl WorkQueue {
             rules,
             progress,
             failed: None,
+            in_doubt: None,
             former_filters: Vec::new(),
             unanswered: BTreeMap::new(),
             key_queues: BTreeMap::new(),
@@ -160,6 +173,15 @@ impl WorkQueue {
         self.failed.as_ref().map_or(0, |failed| failed.end - 1)
     }
 
+    /// The jobs of one list.
+    #[must_use]
+    pub fn list(&self, list: JobList) -> Option<&Backlog> {
+        match list {
+            JobList::Failed => self.failed.as_deref(),
+            JobList::InDoubt => self.in_doubt.as_deref(),
+        }
+    }
+
     /// Whether another job can go into a key queue.
     fn has_room(&self) -> bool {
         self.indexes.in_memory.messages.max(length(self.key_queues.len())) < IN_MEMORY
@@ -185,7 +207,7 @@ impl WorkQueue {
     }
 
     pub(crate) fn has_jobs_at(&self, worker: SessionSlot) -> bool {
-        self.indexes.open_counts(worker) != [0, 0] || self.unanswered_at(worker, ALL_IDS).next().is_some()
+        self.open_at(worker, ALL_IDS).next().is_some() || self.unanswered_at(worker, ALL_IDS).next().is_some()
     }
 
     fn unanswered_at(
@@ -197,7 +219,8 @@ impl WorkQueue {
     }
 
     pub(crate) fn next_deadline(&self) -> Option<Timestamp> {
-        self.indexes.deadlines.first().map(|(at, _)| *at)
+        let in_doubt = self.in_doubt.as_deref().and_then(Backlog::expires_at);
+        self.indexes.deadlines.first().map(|(at, _)| *at).into_iter().chain(in_doubt).min()
     }
 
     /// The jobs at a worker, by their packet identifiers.
@@ -242,7 +265,8 @@ impl WorkQueue {
             .word(last_worker.into());
         let mixer =
             [served_at, last_request].into_iter().filter(|word| *word > 0).fold(mixer, DigestHasher::word);
-        let mixer = self.failed.iter().fold(mixer, |mixer, failed| mixer.word(failed.digest()));
+        let mixer =
+            self.failed.iter().chain(&self.in_doubt).fold(mixer, |mixer, kept| mixer.word(kept.digest()));
         let mixer = self.former_filters.iter().fold(mixer, |mixer, filter| mixer.bytes(filter.as_bytes()));
         let mixer = self.unanswered.iter().fold(mixer, |mixer, ((worker, id), job)| {
             mixer.word(worker.0.into()).word(id.get().into()).optional(job.map(|job| job.place))

@@ -1,6 +1,7 @@
 //! Acknowledgements. Those of one connection travel together as one command, since they are most of the log.
 
 use alloc::vec::Vec;
+use core::num::NonZeroU16;
 
 use quartet_packet::{PacketId, ReasonCode};
 
@@ -58,6 +59,8 @@ pub struct Acknowledge {
     pub session: SessionSlot,
     /// The acknowledgements.
     pub acks: Vec<Ack>,
+    /// The most open QoS 2 handshakes from now on, if the window follows its reader and has changed.
+    pub reader_window: Option<NonZeroU16>,
 }
 
 impl Acknowledge {
@@ -75,7 +78,7 @@ impl Acknowledge {
         let (messages, groups) = (&mut broker.store.messages, &mut broker.receivers.groups);
         let mut ends = MessageEnds::default();
         let freed = broker.receivers.sessions.change(self.session, |session| {
-            let mut freed = false;
+            let mut freed = self.reader_window.is_some_and(|most| session.outbound.follow_reader(most));
             for ack in &self.acks {
                 let counts = !session.outbound.has_job(ack.packet_id);
                 let returning = (returns_denied && ack.leaves_out_denied())
@@ -209,7 +212,11 @@ impl Ack {
             AckKind::PubAck | AckKind::PubRec if outbound.is_freeing(self.packet_id) => return Step::Nothing,
             AckKind::PubAck => outbound.puback(self.packet_id),
             AckKind::PubRec => outbound.pubrec(self.packet_id, self.reason),
-            AckKind::PubComp => outbound.pubcomp(self.packet_id),
+            AckKind::PubComp => {
+                let is_resumed = outbound.is_resumed(self.packet_id);
+                session.resumed_handshakes = session.resumed_handshakes.saturating_add(is_resumed.into());
+                outbound.pubcomp(self.packet_id)
+            }
             AckKind::LeftOut => outbound.pubrec(self.packet_id, ReasonCode::Success),
             AckKind::Discard if !passes_on || self.reason != ReasonCode::PacketTooLarge => {
                 outbound.discard(self.packet_id)

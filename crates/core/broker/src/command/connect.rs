@@ -14,6 +14,7 @@ use crate::inspect::events::{NODE_LOST, SessionEnd};
 use crate::routing::access::ClientIdentity;
 use crate::session::Session;
 use crate::session::grants::Grants;
+use crate::session::outbound::places::WindowTerms;
 use crate::session::users::{ANONYMOUS, user};
 use crate::stored::digest::length;
 use crate::{
@@ -241,7 +242,7 @@ impl Connect {
     fn attach(self, broker: &mut Broker, slot: SessionSlot, session_present: bool, effects: &mut Effects) {
         let connection = self.connection;
         let session_expiry = broker.cluster.settings.session_expiry(self.version, self.session_expiry);
-        let window = broker.cluster.settings.window(self.receive_maximum);
+        let terms = WindowTerms::new(&broker.cluster, self.receive_maximum);
         let (now, index, next_retained) =
             (broker.cluster.time, broker.cluster.index, broker.store.retained.next_number());
         let (seed, keeps_qos0) = (broker.cluster.seed, broker.cluster.settings.queue_qos0_messages);
@@ -288,10 +289,11 @@ impl Connect {
                 session_expiry,
                 unreleased,
                 releases,
+                follows_reader: terms.follows_reader,
             };
             effects.push(send(connection, packet));
             let mut nowhere = Effects::of(None);
-            session.outbound.resume(window, connection, now, if resends { effects } else { &mut nowhere });
+            session.outbound.resume(terms, connection, now, if resends { effects } else { &mut nowhere });
             for (filter, subscription) in session.filters.of_system().take(RESUMED_REPLAYS) {
                 if subscription.options.qos > QoS::AtMostOnce || keeps_qos0 {
                     session.outbound.replay(filter.clone(), next_retained);
@@ -300,6 +302,7 @@ impl Connect {
         });
         broker.system.clients_maximum =
             broker.system.clients_maximum.max(length(broker.receivers.sessions.indexes().attached()));
+        broker.work_queues().worker_resumed(slot);
         broker.pump(slot, effects);
         broker.session_event("connected", slot, effects, |json| {
             json.text("address", self.address.as_deref().map_or("", Utf8String::as_str));

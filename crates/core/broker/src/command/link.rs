@@ -9,6 +9,7 @@ use quartet_packet::{SubscriptionOptions, TopicFilter, Utf8String, Version};
 use crate::effect::send;
 use crate::inspect::events::SessionEnd;
 use crate::session::link::link_client_id;
+use crate::session::outbound::places::WindowTerms;
 use crate::session::{NEVER, Session};
 use crate::{
     ADDED_NOTE, Broker, Capability, CloseReason, CollectorRules, ConnectionId, DEFINED_NOTE, Effect, Effects,
@@ -302,9 +303,10 @@ impl TakeLink {
                 session_expiry: NEVER,
                 unreleased: session.inbound.iter().collect(),
                 releases: session.outbound.releases(),
+                follows_reader: false,
             };
             effects.push(send(connection, packet));
-            session.outbound.resume(window, connection, now, effects);
+            session.outbound.resume(WindowTerms::fixed(window), connection, now, effects);
         });
         broker.pump(slot, effects);
     }

@@ -131,7 +131,7 @@ impl Relay {
             }
         });
         effects.push(send(connection, ServerPacket::Relayed(answer)));
-        Acknowledge { connection, session: slot, acks }.apply(broker, effects);
+        Acknowledge { connection, session: slot, acks, reader_window: None }.apply(broker, effects);
         broker.pump(slot, effects);
     }
 }

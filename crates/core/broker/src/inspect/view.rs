@@ -32,6 +32,12 @@ pub struct SessionView {
     pub expires_at: Option<Timestamp>,
     /// Most unacknowledged messages towards the session's connection.
     pub window: u16,
+    /// Most open QoS 2 handshakes now, if the window follows its reader.
+    pub reader_window: Option<u16>,
+    /// QoS 2 handshakes that have ended on a later connection than their PUBREC came on.
+    pub resumed_handshakes: u32,
+    /// Whether resumed handshakes alone fill the window of its connection.
+    pub is_stuck: bool,
     /// QoS 2 identifiers of received messages that the client has not released.
     pub unreleased: Vec<PacketId>,
     /// Identifiers of sent messages in use, in the order of their first send.
@@ -74,6 +80,13 @@ pub struct GroupView {
 }
 
 impl<'a> Inspector<'a> {
+    /// The connected clients that get no message, since handshakes of earlier connections fill their windows.
+    pub fn stuck_clients(self) -> impl Iterator<Item = (&'a Utf8String, ConnectionId)> {
+        let stuck = self.receivers.sessions.indexes().stuck().iter();
+        let sessions = stuck.filter_map(move |slot| self.receivers.sessions.get(*slot));
+        sessions.filter_map(move |session| Some((&session.client_id, self.cluster.live(session)?)))
+    }
+
     /// The session of a client, unless it has ended or expired.
     #[must_use]
     pub fn session(self, client_id: &str) -> Option<SessionView> {
@@ -98,6 +111,9 @@ impl<'a> Inspector<'a> {
             session_expiry: session.session_expiry,
             expires_at: session.expires_at,
             window: outbound.window(),
+            reader_window: outbound.places.at_qos2.map(core::num::NonZeroU16::get),
+            resumed_handshakes: session.resumed_handshakes,
+            is_stuck: self.cluster.live(session).is_some() && outbound.is_stuck(),
             unreleased: session.inbound.iter().collect(),
             inflight,
             queued_messages: outbound.queue().len(),

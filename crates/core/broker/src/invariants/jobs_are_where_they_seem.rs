@@ -18,6 +18,7 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         let mut fresh =
             WorkQueue::restored(queue.name.clone(), queue.rules.clone(), queue.progress, key_queues);
         fresh.failed.clone_from(&queue.failed);
+        fresh.in_doubt.clone_from(&queue.in_doubt);
         fresh.unanswered.clone_from(&queue.unanswered);
         fresh.former_filters.clone_from(&queue.former_filters);
         require(fresh == *queue, INVARIANT.id, || format!("the indexes differ from the lines: {queue:?}"))?;

@@ -17,7 +17,7 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         let once =
             outbound.owed().is_empty() && outbound.queue().front().is_some_and(crate::QueueItem::is_qos0);
         let once = once && !outbound.replay_is_due();
-        let place = once || (unfinished < usize::from(outbound.window()) && !outbound.is_full_of_bytes());
+        let place = once || outbound.has_place();
         let is_refilled = outbound.queue().front().is_none()
             && broker.receivers.sessions.indexes().needing_refill().contains(&slot);
         let is_read = session.reading_to_refill().is_some_and(|(_, reading)| reading.ahead.is_empty());

@@ -48,11 +48,14 @@ pub struct InflightMessage {
     pub from: Option<GroupSource>,
     /// The answer that the message waits for.
     pub step: Inflight,
+    /// Whether the PUBREC came on an earlier connection. A program that has restarted since has forgotten the message.
+    pub is_resumed: bool,
 }
 
-/// Sums over the messages in flight that the client has not confirmed.
+/// Sums over the messages in flight.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct HeldMessages {
+    /// The messages that the client has not confirmed.
     pub(crate) messages: u64,
     pub(crate) bytes: u64,
     /// The number of messages that can go back to a group.
@@ -60,10 +63,15 @@ pub(crate) struct HeldMessages {
     /// Jobs of work queues. They are not among `messages`, since their queues account for them.
     pub(crate) jobs: u64,
     pub(crate) jobs_at_qos1: u64,
+    /// Handshakes that [are resumed](InflightMessage::is_resumed).
+    pub(crate) resumed: u64,
+    /// The other QoS 2 handshakes that this connection has seen.
+    pub(crate) at_qos2: u64,
 }
 
 impl HeldMessages {
-    pub(crate) const NONE: Self = Self { messages: 0, bytes: 0, returnable: 0, jobs: 0, jobs_at_qos1: 0 };
+    pub(crate) const NONE: Self =
+        Self { messages: 0, bytes: 0, returnable: 0, jobs: 0, jobs_at_qos1: 0, resumed: 0, at_qos2: 0 };
 
     pub(crate) fn add(&mut self, message: &InflightMessage) {
         self.messages += u64::from(message.step.delivery().is_some_and(|delivery| !delivery.is_job()));
@@ -71,6 +79,8 @@ impl HeldMessages {
         self.jobs_at_qos1 += u64::from(message.is_job_at_qos1());
         self.bytes += message.step.size();
         self.returnable += u64::from(message.is_returnable());
+        self.resumed += u64::from(message.is_resumed);
+        self.at_qos2 += u64::from(message.is_open_at_qos2());
     }
 
     pub(crate) fn remove(&mut self, message: &InflightMessage) {
@@ -79,6 +89,8 @@ impl HeldMessages {
         self.jobs_at_qos1 -= u64::from(message.is_job_at_qos1());
         self.bytes -= message.step.size();
         self.returnable -= u64::from(message.is_returnable());
+        self.resumed -= u64::from(message.is_resumed);
+        self.at_qos2 -= u64::from(message.is_open_at_qos2());
     }
 }
 
@@ -89,6 +101,10 @@ impl InflightMessage {
 
     pub(crate) fn is_job_at_qos1(&self) -> bool {
         matches!(&self.step, Inflight::AwaitingPubAck(delivery) if delivery.is_job())
+    }
+
+    fn is_open_at_qos2(&self) -> bool {
+        !self.owed && !self.is_resumed && !matches!(self.step, Inflight::AwaitingPubAck(_))
     }
 
     /// Whether the message is a QoS 1 message of a group.
@@ -107,6 +123,8 @@ impl InflightMessage {
             }
             None => mixer.optional(None),
         };
+        // Left out where it is false, so that older releases get the same digest.
+        let mixer = if self.is_resumed { mixer.flag(true) } else { mixer };
         match &self.step {
             Inflight::AwaitingPubAck(delivery) => delivery.mix(mixer.word(1)).finish(),
             Inflight::AwaitingPubRec(delivery) => delivery.mix(mixer.word(2)).finish(),

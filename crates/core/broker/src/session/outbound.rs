@@ -21,6 +21,8 @@
 //! once, which no window may delay ([MQTT-4.9.0-3]). If the new window is too small for all, the rest is *owed*: it follows as places
 //! become free, before any new message.
 //!
+//! `places.rs` says when the window has a free place.
+//!
 //! QoS 0 messages are queued only if the client is away, or behind others that were. They need no place in the window. At the front of the
 //! queue they are sent in batches (`qos0_batch.rs`) and removed.
 //!
@@ -31,11 +33,13 @@ mod acknowledgements;
 pub(crate) mod freeing;
 mod inherited;
 mod past;
+pub(crate) mod places;
 mod qos0_batch;
 mod replaying;
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
+use core::num::NonZeroU16;
 
 use quartet_packet::{PacketId, QoS, ReasonCode, TopicFilter};
 
@@ -49,9 +53,10 @@ use crate::session::pulls::{PullOutcome, Pulls};
 use crate::session::pump_context::{PumpContext, Subscriber};
 use crate::session::queue::{Delivery, ExpiryChange, Queue, QueueItem};
 use crate::session::replays::{Replay, Replays};
-use crate::stored::digest::{DigestHasher, DigestKind, length};
+use crate::stored::digest::{DigestHasher, DigestKind};
 use crate::{Backlog, ConnectionId, Effects, GroupSource, LinkDelivery, PagedMap, ServerPacket, Timestamp};
 pub(crate) use acknowledgements::{AckOutcome, Released};
+use places::{Places, WindowTerms};
 use qos0_batch::Qos0Batch;
 use replaying::ReplayPause;
 
@@ -60,6 +65,7 @@ use replaying::ReplayPause;
 pub(crate) struct Outbound {
     /// Most unacknowledged messages towards the current connection.
     window: u16,
+    pub(crate) places: Places,
     /// The identifier to try next.
     next_packet_id: PacketId,
     /// How many identifiers the client may hold from before a fork (`freeing.rs`).
@@ -102,6 +108,7 @@ impl Outbound {
     pub(crate) fn new(window: u16) -> Self {
         Self {
             window,
+            places: Places::default(),
             next_packet_id: PacketId::MIN,
             unfreed: 0,
             next_sequence: 0,
@@ -134,13 +141,6 @@ impl Outbound {
         self.queue.shrink();
         self.replays.shrink();
         self.sent.shrink();
-    }
-
-    /// How many of `count` new messages would have to wait.
-    pub(crate) fn would_wait(&self, count: u64) -> u64 {
-        // More may be in flight than the window allows, if it has become smaller.
-        let places = u64::from(self.window).saturating_sub(length(self.sent.inflight.len()));
-        if self.sends_at_once() { count.saturating_sub(places) } else { count }
     }
 
     /// Sends the message if there is a free place and nothing waits; otherwise queues it. QoS 0 messages are always queued here.
@@ -195,8 +195,13 @@ impl Outbound {
     }
 
     /// Sends unfinished messages again on a new connection, as far as its window allows. The previous one must be detached.
-    pub(crate) fn resume(&mut self, window: u16, to: ConnectionId, now: Timestamp, effects: &mut Effects) {
-        self.window = window;
+    pub(crate) fn resume(
+        &mut self,
+        terms: WindowTerms,
+        to: ConnectionId,
+        now: Timestamp,
+        effects: &mut Effects,
+    ) {
         let mut order: Vec<(u64, PacketId)> = Vec::with_capacity(self.sent.inflight.len());
         let mut released = 0_u64;
         for (packet_id, message) in self.sent.inflight.iter() {
@@ -204,8 +209,11 @@ impl Outbound {
             released += u64::from(message.step == Inflight::AwaitingPubComp);
         }
         order.sort_unstable();
+        (self.window, self.places) = (terms.window, Places::new(terms, released));
         // The window may be smaller than before. PUBRELs do not wait for it.
-        let mut places = u64::from(window).saturating_sub(released);
+        let mut places =
+            (u64::from(terms.window) + u64::from(self.places.for_resumed)).saturating_sub(released);
+        let mut at_qos2 = self.places.at_qos2.map_or(u16::MAX, NonZeroU16::get);
         for (_, packet_id) in order {
             let taken = self.take(packet_id);
             let Some(mut message) = self.faults.expect(taken, FaultKind::Identifier) else {
@@ -213,11 +221,13 @@ impl Outbound {
             };
             match &message.step {
                 Inflight::AwaitingPubComp => {
+                    message.is_resumed = terms.notes_resumed;
                     effects.push(send(to, ServerPacket::PubRel(packet_id, ReasonCode::Success)));
                 }
                 Inflight::AwaitingPubAck(delivery) | Inflight::AwaitingPubRec(delivery) => {
-                    if places > 0 {
+                    if places > 0 && at_qos2 > 0 {
                         places -= 1;
+                        at_qos2 -= u16::from(delivery.qos == QoS::ExactlyOnce);
                         effects.send(to, || self.publish(packet_id, message.sequence, delivery, true, now));
                     } else {
                         message.owed = true;
@@ -240,6 +250,7 @@ impl Outbound {
             self.put(packet_id, InflightMessage { owed: false, ..message });
         }
         self.replays.set_writing(false);
+        self.places = Places::default();
     }
 
     /// Adds a replay for a filter after the queued items, in place of its earlier one. It shows retained messages with numbers below
@@ -440,7 +451,7 @@ impl Outbound {
 
     fn seal(&self, inflight: u64, queue: u64, replays: u64) -> u64 {
         self.cursors
-            .mix(self.mix_unfreed(DigestHasher::new(DigestKind::Inflight)))
+            .mix(self.places.mix(self.mix_unfreed(DigestHasher::new(DigestKind::Inflight))))
             .word(u64::from(self.window))
             .word(u64::from(self.next_packet_id.get()))
             .word(self.next_sequence)
@@ -448,17 +459,6 @@ impl Outbound {
             .word(queue)
             .word(replays)
             .finish()
-    }
-
-    /// The number of messages in flight, if another one could be begun at once.
-    pub(crate) fn load(&self) -> Option<u64> {
-        self.sends_at_once().then(|| length(self.sent.inflight.len()))
-    }
-
-    /// Whether the window has a free place. Owed messages take none until they are sent again.
-    fn has_place(&self) -> bool {
-        let unfinished = self.sent.inflight.len() - self.sent.owed.len();
-        length(unfinished) < u64::from(self.window) && !self.is_full_of_bytes()
     }
 
     /// Whether a link's runner holds all the bytes that it may.
@@ -484,11 +484,6 @@ impl Outbound {
         if self.is_link { now } else { Timestamp(0) }
     }
 
-    /// Whether a new message would be sent at once, if a client is connected.
-    pub(crate) fn sends_at_once(&self) -> bool {
-        self.queue.is_empty() && self.replays.is_empty() && self.sent.owed.is_empty() && self.has_place()
-    }
-
     /// Sends a message for the first time: chooses an identifier, sends PUBLISH with DUP 0.
     pub(crate) fn begin(
         &mut self,
@@ -505,6 +500,7 @@ impl Outbound {
         let message = InflightMessage {
             sequence: self.next_sequence,
             owed: false,
+            is_resumed: false,
             from,
             step: match delivery.qos {
                 QoS::ExactlyOnce => Inflight::AwaitingPubRec(delivery),

@@ -244,6 +244,8 @@ impl BrokerBuilder {
             Replays::restored(part.replays, part.replay_writing),
             part.inflight,
         );
+        session.outbound.places = part.places;
+        session.resumed_handshakes = part.resumed_handshakes;
         session.outbound.cursors.0 = part.cursors.into();
         session.outbound.set_unfreed_ids(part.unfreed_ids);
         if let Some(link) = part.link {

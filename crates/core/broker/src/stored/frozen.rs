@@ -195,6 +195,8 @@ pub(crate) fn part(slot: SessionSlot, session: &Session) -> SessionPart {
         maximum_packet_size: session.maximum_packet_size,
         unreleased: session.inbound.messages().collect(),
         window: outbound.window(),
+        places: outbound.places,
+        resumed_handshakes: session.resumed_handshakes,
         next_packet_id: outbound.next_packet_id(),
         next_sequence: outbound.next_sequence(),
         inflight: inflight.map(|(id, message)| (*id, message.clone())).collect(),

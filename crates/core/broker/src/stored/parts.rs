@@ -160,6 +160,10 @@ pub struct SessionPart {
     pub unreleased: Vec<(PacketId, KnownMessage)>,
     /// Most unacknowledged messages towards the current or last connection.
     pub window: u16,
+    /// What changes the window of its connection.
+    pub places: crate::Places,
+    /// QoS 2 handshakes that have ended on a later connection than their PUBREC came on.
+    pub resumed_handshakes: u32,
     /// The packet identifier to try next.
     pub next_packet_id: PacketId,
     /// The number of first sends so far.

@@ -209,8 +209,10 @@ fn a_subscriber_that_is_owed_20_000_messages_drains_in_order() {
             break;
         }
         let (connection, session) = subscriber;
-        effects = cluster
-            .entry(Some(ConnectionCommand::Acknowledge(Acknowledge { connection, session, acks }).into()));
+        effects = cluster.entry(Some(
+            ConnectionCommand::Acknowledge(Acknowledge { connection, session, acks, reader_window: None })
+                .into(),
+        ));
     }
     assert_eq!(handles.len(), 20_000);
     assert!(handles.is_sorted());

@@ -23,6 +23,8 @@ const FAILED: u8 = 1;
 const CURRENT: u8 = 2;
 const PURGE_FAILED: u8 = 3;
 const PURGE_ALL: u8 = 4;
+const IN_DOUBT: u8 = 5;
+const PURGE_IN_DOUBT: u8 = 6;
 
 pub(super) fn put_history(out: &mut Writer<'_>, History { request, until, items }: &History) {
     let HistoryRequest { session, backlog, unread, since, last, filter, count } = request;
@@ -85,8 +87,8 @@ pub(super) fn cancel_delayed(reader: &mut Reader) -> Result<CancelDelayed, Malfo
 
 pub(super) fn put_job_change(out: &mut Writer<'_>, change: &JobChange) {
     match change {
-        JobChange::Failed(action, jobs) => {
-            out.u8(FAILED);
+        JobChange::Failed(action, jobs) | JobChange::InDoubt(action, jobs) => {
+            out.u8(if matches!(change, JobChange::Failed(..)) { FAILED } else { IN_DOUBT });
             out.bool(*action == JobAction::Purge);
             put_items(out, &Vec::from_iter(jobs.iter().map(|(_, job)| job.clone())));
             jobs.iter().for_each(|(place, _)| out.u64(*place));
@@ -98,6 +100,7 @@ pub(super) fn put_job_change(out: &mut Writer<'_>, change: &JobChange) {
             numbers.iter().for_each(|number| out.u64(*number));
         }
         JobChange::PurgeFailed => out.u8(PURGE_FAILED),
+        JobChange::PurgeInDoubt => out.u8(PURGE_IN_DOUBT),
         JobChange::PurgeAll => out.u8(PURGE_ALL),
     }
 }
@@ -105,13 +108,13 @@ pub(super) fn put_job_change(out: &mut Writer<'_>, change: &JobChange) {
 pub(super) fn job_change(reader: &mut Reader) -> Result<JobChange, Malformed> {
     let action = |is_purge| if is_purge { JobAction::Purge } else { JobAction::Retry };
     Ok(match reader.u8()? {
-        FAILED => JobChange::Failed(
-            action(reader.bool()?),
-            items(reader)?
-                .into_iter()
-                .map(|job| reader.u64().map(|place| (place, job)))
-                .collect::<Result<_, _>>()?,
-        ),
+        kind @ (FAILED | IN_DOUBT) => {
+            let action = action(reader.bool()?);
+            let jobs = items(reader)?.into_iter().map(|job| reader.u64().map(|place| (place, job)));
+            let jobs = jobs.collect::<Result<_, _>>()?;
+            if kind == FAILED { JobChange::Failed(action, jobs) } else { JobChange::InDoubt(action, jobs) }
+        }
+        PURGE_IN_DOUBT => JobChange::PurgeInDoubt,
         CURRENT => JobChange::Current(action(reader.bool()?), reader.list(1, Reader::u64)?),
         PURGE_FAILED => JobChange::PurgeFailed,
         PURGE_ALL => JobChange::PurgeAll,

@@ -6,7 +6,7 @@
 //!                an empty address and size 0 are none
 //!   Disconnect   serial slot flags(1: expiry follows, will due, by the client) [session-expiry] [reason]
 //!   Publish      serial slot packet-id(2; 0: none, QoS 0) verdict(1: 0 admit, else the refusal) message [DUP(1)]
-//!   Acknowledge  serial slot count run*
+//!   Acknowledge  serial slot count run* [reader-window]
 //!                run = head(1: kind 0-2, more than one 3, reason follows 4)  first packet-id(2)  [how many more]  [reason(1)]
 //!   Subscribe    serial slot packet-id(2) subscription-identifier (0: none)  count request*
 //!                request = options(1) filter, or 0xff reason(1)
@@ -16,7 +16,7 @@
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
-use core::num::NonZeroU32;
+use core::num::{NonZeroU16, NonZeroU32};
 
 use quartet_broker::{
     Ack, AckKind, Acknowledge, Connect, ConnectionId, Disconnect, FilterRequest, LogIndex, Login, Origin,
@@ -211,7 +211,7 @@ pub(super) fn publish(origin: Origin, reader: &mut Reader) -> Result<Publish, Ma
 }
 
 pub(super) fn put_acknowledge(out: &mut Writer<'_>, command: &Acknowledge) {
-    let Acknowledge { connection, session, acks } = command;
+    let Acknowledge { connection, session, acks, reader_window } = command;
     put_head(out, kind::ACKNOWLEDGE, *connection, *session);
     out.length(acks.len());
     let mut rest = acks.as_slice();
@@ -234,6 +234,7 @@ pub(super) fn put_acknowledge(out: &mut Writer<'_>, command: &Acknowledge) {
         }
         rest = &rest[1 + more..];
     }
+    reader_window.iter().for_each(|most| out.u16(most.get()));
 }
 
 /// How many acknowledgements of `rest` continue the run of `first`: same kind and reason, consecutive identifiers.
@@ -286,7 +287,8 @@ pub(super) fn acknowledge(origin: Origin, reader: &mut Reader) -> Result<Acknowl
             acks.push(Ack { kind, packet_id, reason });
         }
     }
-    Ok(Acknowledge { connection, session, acks })
+    let reader_window = reader.trailing(Reader::u16)?.and_then(NonZeroU16::new);
+    Ok(Acknowledge { connection, session, acks, reader_window })
 }
 
 fn ack_kind(kind: AckKind) -> u8 {

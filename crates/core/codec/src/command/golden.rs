@@ -162,7 +162,12 @@ fn acknowledge() {
     let ack = |kind, packet_id, reason| Ack { kind, packet_id: id(packet_id), reason };
     let many = (1..=1000).map(|packet_id| ack(AckKind::PubRec, packet_id, ReasonCode::Success)).collect();
     golden(
-        ConnectionCommand::Acknowledge(Acknowledge { connection: CONNECTION, session: SESSION, acks: many }),
+        ConnectionCommand::Acknowledge(Acknowledge {
+            connection: CONNECTION,
+            session: SESSION,
+            acks: many,
+            reader_window: None,
+        }),
         // A thousand acknowledgements in eleven bytes.
         b"\x04\xac\x02\x05\xe8\x07\x09\x00\x01\xe7\x07",
     );
@@ -176,7 +181,7 @@ fn acknowledge() {
         ack(AckKind::Withheld, 4, ReasonCode::Success),
     ];
     golden(
-        ConnectionCommand::Acknowledge(Acknowledge { connection: CONNECTION, session: SESSION, acks }),
+        ConnectionCommand::Acknowledge(Acknowledge { connection: CONNECTION, session: SESSION, acks, reader_window: None }),
         b"\x04\xac\x02\x05\x07\x00\x00\x07\x0a\xff\xff\x01\x13\x00\x02\x92\x04\x00\x03\x05\x00\x01\x06\x00\x04",
     );
 }

@@ -153,6 +153,7 @@ fn acknowledge() -> impl Strategy<Value = ConnectionCommand> {
             connection,
             session,
             acks: runs.into_iter().flatten().collect(),
+            reader_window: None,
         })
     })
 }

@@ -37,6 +37,8 @@ const WITHHELD: u8 = 5;
 
 /// In place of a stage: a [`Handling`] follows, and then the stage.
 const HANDLING: u8 = 6;
+/// An open job that [is resumed](OpenJob::is_resumed).
+const RESUMED: u8 = 7;
 
 /// The additions at the end of a queue's row. Each is left out while it is empty.
 const SERVED_AT: u8 = 1;
@@ -44,6 +46,7 @@ const FAILED_JOBS: u8 = 2;
 const LAST_REQUEST: u8 = 3;
 const FORMER_FILTER: u8 = 4;
 const UNANSWERED: u8 = 5;
+const IN_DOUBT: u8 = 6;
 
 const MESSAGE: u8 = 1;
 const MISSED: u8 = 2;
@@ -127,6 +130,10 @@ pub(super) fn put_collector(collector: &Collector, out: &mut BytesMut) {
                 out.u8(FAILED_JOBS);
                 put_backlog(out, failed);
             }
+            if let Some(in_doubt) = &queue.in_doubt {
+                out.u8(IN_DOUBT);
+                put_backlog(out, in_doubt);
+            }
             if last_request > 0 {
                 out.u8(LAST_REQUEST);
                 out.u64(last_request);
@@ -170,6 +177,7 @@ pub(super) fn collector(bytes: Bytes) -> Result<Collector, Malformed> {
             while let Some(number) = reader.trailing(Reader::u8)? {
                 match number {
                     FAILED_JOBS => queue.failed = Some(backlog(reader)?),
+                    IN_DOUBT => queue.in_doubt = Some(backlog(reader)?),
                     LAST_REQUEST => queue.progress.last_request = reader.u64()?,
                     FORMER_FILTER => queue.former_filters.push(filter(reader)?.detach()),
                     UNANSWERED => {
@@ -204,8 +212,8 @@ fn put_key_queue(
             out.u64(until.0);
         }
         Stage::Ready => out.u8(READY),
-        Stage::Open(OpenJob { worker, packet_id, qos, is_shared, deadline }) => {
-            out.u8(OPEN);
+        Stage::Open(OpenJob { worker, packet_id, qos, is_shared, deadline, is_resumed }) => {
+            out.u8(if is_resumed { RESUMED } else { OPEN });
             out.u32(worker.0);
             out.packet_id(packet_id);
             out.u8(qos.value());
@@ -235,7 +243,8 @@ fn key_queue(reader: &mut Reader) -> Result<(u64, KeyQueue), Malformed> {
     let stage = match stage {
         WITHHELD => Stage::Withheld(Timestamp(reader.u64()?)),
         READY => Stage::Ready,
-        OPEN => Stage::Open(OpenJob {
+        OPEN | RESUMED => Stage::Open(OpenJob {
+            is_resumed: stage == RESUMED,
             worker: SessionSlot(reader.u32()?),
             packet_id: reader.packet_id()?,
             qos: qos(reader)?,
@@ -423,6 +432,7 @@ mod tests {
             qos: QoS::ExactlyOnce,
             is_shared: true,
             deadline: Some(Timestamp(2)),
+            is_resumed: false,
         };
         let stages = [
             Stage::Ready,

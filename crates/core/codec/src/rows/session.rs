@@ -21,6 +21,7 @@ use crate::{Malformed, Reader, Writer};
 const AWAITING_PUBACK: u8 = 1;
 const AWAITING_PUBREC: u8 = 2;
 const AWAITING_PUBCOMP: u8 = 3;
+const RESUMED: u8 = 4;
 
 /// Set in the QoS of a delivery that ends with the time of a link.
 const LINK_TIME: u8 = 0x80;
@@ -61,6 +62,8 @@ pub(crate) fn put_session(session: &SessionPart, out: &mut BytesMut) {
         login: _,
         grants: _,
         deferred: _,
+        places: _,
+        resumed_handshakes: _,
         cursors: _,
         unfreed_ids: _,
         undelivered: _,
@@ -182,6 +185,8 @@ pub(crate) fn session(bytes: Bytes) -> Result<SessionPart, Malformed> {
         grants: Default::default(),
         backlog: None,
         deferred: None,
+        places: Default::default(),
+        resumed_handshakes: 0,
         cursors: Vec::new(),
         unfreed_ids: Default::default(),
     };
@@ -265,7 +270,7 @@ pub(crate) fn queued(bytes: Bytes) -> Result<QueueItem, Malformed> {
 }
 
 fn put_inflight(out: &mut Writer<'_>, packet_id: PacketId, message: &InflightMessage) {
-    let InflightMessage { sequence, owed, from, step } = message;
+    let InflightMessage { sequence, owed, from, step, is_resumed } = message;
     out.packet_id(packet_id);
     out.u64(*sequence);
     out.bool(*owed);
@@ -283,7 +288,7 @@ fn put_inflight(out: &mut Writer<'_>, packet_id: PacketId, message: &InflightMes
             out.u8(AWAITING_PUBREC);
             put_delivery(out, delivery);
         }
-        Inflight::AwaitingPubComp => out.u8(AWAITING_PUBCOMP),
+        Inflight::AwaitingPubComp => out.u8(if *is_resumed { RESUMED } else { AWAITING_PUBCOMP }),
     }
 }
 
@@ -294,13 +299,14 @@ fn inflight(reader: &mut Reader) -> Result<(PacketId, InflightMessage), Malforme
     let from = reader.option(|reader| {
         Ok(GroupSource { group: GroupId(reader.u64()?), qos: qos(reader)?, retain: reader.bool()? })
     })?;
-    let step = match reader.u8()? {
+    let number = reader.u8()?;
+    let step = match number {
         AWAITING_PUBACK => Inflight::AwaitingPubAck(delivery(reader)?),
         AWAITING_PUBREC => Inflight::AwaitingPubRec(delivery(reader)?),
-        AWAITING_PUBCOMP => Inflight::AwaitingPubComp,
+        AWAITING_PUBCOMP | RESUMED => Inflight::AwaitingPubComp,
         _ => return Err(reader.malformed("no such step of a message in flight")),
     };
-    Ok((packet_id, InflightMessage { sequence, owed, from, step }))
+    Ok((packet_id, InflightMessage { sequence, owed, from, step, is_resumed: number == RESUMED }))
 }
 
 fn put_will(out: &mut Writer<'_>, will: &SessionWill) {

@@ -3,11 +3,12 @@
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
-use core::num::NonZeroU64;
+use core::num::{NonZeroU16, NonZeroU64};
 
 use bytes::BytesMut;
 use quartet_broker::{
-    Deduplication, DeduplicationTimes, IdCount, KnownMessage, LinkMarks, Login, RecentIds, SessionPart,
+    Deduplication, DeduplicationTimes, IdCount, KnownMessage, LinkMarks, Login, Places, RecentIds,
+    SessionPart,
 };
 
 use super::backlog::{backlog, put_backlog};
@@ -33,6 +34,8 @@ const READINGS: u8 = 9;
 const CURSOR: u8 = 10;
 const UNFREED_IDS: u8 = 11;
 const GRANTS: u8 = 12;
+const PLACES: u8 = 13;
+const RESUMED_HANDSHAKES: u8 = 14;
 
 pub(super) fn put_additions(session: &SessionPart) -> BytesMut {
     let mut bytes = BytesMut::new();
@@ -88,6 +91,15 @@ pub(super) fn put_additions(session: &SessionPart) -> BytesMut {
         out.u8(GRANTS);
         put_grants(out, &session.grants);
     }
+    if session.places != Places::default() {
+        out.u8(PLACES);
+        out.u16(session.places.for_resumed);
+        out.u16(session.places.at_qos2.map_or(0, NonZeroU16::get));
+    }
+    if session.resumed_handshakes > 0 {
+        out.u8(RESUMED_HANDSHAKES);
+        out.u32(session.resumed_handshakes);
+    }
     bytes
 }
 
@@ -109,6 +121,11 @@ pub(super) fn additions(reader: &mut Reader, session: &mut SessionPart) -> Resul
             UNFREED_IDS => session.unfreed_ids = (reader.u16()?, reader.list(2, Reader::packet_id)?),
             LOGIN => session.login = login(reader)?,
             GRANTS => session.grants = grants(reader)?,
+            PLACES => {
+                session.places =
+                    Places { for_resumed: reader.u16()?, at_qos2: NonZeroU16::new(reader.u16()?) }
+            }
+            RESUMED_HANDSHAKES => session.resumed_handshakes = reader.u32()?,
             READINGS => {
                 for (_, replay) in &mut session.replays {
                     replay.reading = reader.option(reading)?;

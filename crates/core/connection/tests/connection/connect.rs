@@ -69,6 +69,7 @@ fn connack_announces_the_limits() {
         session_expiry: 200,
         unreleased: Vec::new(),
         releases: 0,
+        follows_reader: false,
     });
     let Some(Packet::ConnAck(connack)) = pair.received.last() else { panic!("{:?}", pair.received) };
     assert!(connack.session_present);

@@ -317,6 +317,7 @@ pub(crate) fn connack(session_expiry: u32) -> ServerPacket {
         session_expiry,
         unreleased: Vec::new(),
         releases: 0,
+        follows_reader: false,
     }
 }
 

@@ -319,6 +319,7 @@ fn resumed(held: u16) -> Pair {
         session_expiry: 300,
         unreleased: (1..=held).map(id).collect(),
         releases: 0,
+        follows_reader: false,
     });
     pair.forget();
     pair
@@ -500,6 +501,7 @@ fn pubrels_of_earlier_connections_are_no_answers() {
         session_expiry: 300,
         unreleased: Vec::new(),
         releases: 2000,
+        follows_reader: false,
     });
     // The most answers that may be owed at once.
     let most = Config::default().receive_maximum.get() + 1024;

@@ -21,6 +21,9 @@ pub(crate) struct List {
     /// Only the failed jobs
     #[arg(long)]
     failed: bool,
+    /// Only the jobs in doubt: done at QoS 2 by a worker that reconnected in their handshake, and lost if it had restarted
+    #[arg(long, conflicts_with = "failed")]
+    in_doubt: bool,
     /// Begin with this job
     #[arg(long, value_name = "ID")]
     from: Option<String>,
@@ -31,8 +34,8 @@ pub(crate) struct List {
 
 /// Retry jobs
 ///
-/// A failed job goes to the end of the queue. A job that waits for a retry, or one that a disconnected worker
-/// holds, is handed out at once. At QoS 2 the first worker may have done it already.
+/// A failed job, or one in doubt, goes to the end of the queue. A job that waits for a retry, or one that a disconnected
+/// worker holds, is handed out at once. At QoS 2 the first worker may have done it already.
 ///
 /// Examples:
 ///   quartet queue retry orders --failed
@@ -68,28 +71,36 @@ struct Chosen {
     /// All failed jobs
     #[arg(long, group = "which")]
     failed: bool,
+    /// All jobs in doubt
+    #[arg(long, group = "which")]
+    in_doubt: bool,
 }
 
 impl List {
     pub(super) async fn run(self) -> anyhow::Result<ExitCode> {
-        let Self { queue: Named { name, shown }, failed, from, limit } = self;
-        let request = ListJobs { name, failed, from: from.unwrap_or_default(), limit };
-        shown.print(&shown.target.newest().await?.ask(request).await?, |page| table(page, failed))
+        let Self { queue: Named { name, shown }, failed, in_doubt, from, limit } = self;
+        let none = match (failed, in_doubt) {
+            (true, _) => "no failed job is kept",
+            (_, true) => "no job is in doubt",
+            _ => "no job is being worked on, and no failed one is kept",
+        };
+        let request = ListJobs { name, failed, in_doubt, from: from.unwrap_or_default(), limit };
+        shown.print(&shown.target.newest().await?.ask(request).await?, |page| table(page, none))
     }
 }
 
 impl Retry {
     pub(super) async fn run(self) -> anyhow::Result<ExitCode> {
-        let Chosen { queue: Named { name, shown }, ids, failed } = self.chosen;
-        let request = RetryJobs { name, body: JobChoice { ids, failed, all: false } };
+        let Chosen { queue: Named { name, shown }, ids, failed, in_doubt } = self.chosen;
+        let request = RetryJobs { name, body: JobChoice { ids, failed, in_doubt, all: false } };
         shown.print(&shown.target.ask(request).await?, |changed| outcome("repeated", changed))
     }
 }
 
 impl Purge {
     pub(super) async fn run(self) -> anyhow::Result<ExitCode> {
-        let Self { chosen: Chosen { queue: Named { name, shown }, ids, failed }, all } = self;
-        let request = PurgeJobs { name, body: JobChoice { ids, failed, all } };
+        let Self { chosen: Chosen { queue: Named { name, shown }, ids, failed, in_doubt }, all } = self;
+        let request = PurgeJobs { name, body: JobChoice { ids, failed, in_doubt, all } };
         shown.print(&shown.target.ask(request).await?, |changed| outcome("deleted", changed))
     }
 }
@@ -99,14 +110,9 @@ fn outcome(verb: &str, ChangedJobs { jobs, left }: &ChangedJobs) -> String {
     format!("{verb} {}{rest}", words::count(*jobs, "job"))
 }
 
-fn table(page: &Jobs, only_failed: bool) -> String {
+fn table(page: &Jobs, none: &str) -> String {
     if page.jobs.is_empty() && page.next.is_none() {
-        return if only_failed {
-            "no failed job is kept"
-        } else {
-            "no job is being worked on, and no failed one is kept"
-        }
-        .to_owned();
+        return none.to_owned();
     }
     let mut table = Table::new(&[
         ("job", Align::Left),

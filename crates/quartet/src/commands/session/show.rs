@@ -172,6 +172,10 @@ pub(crate) fn text(session: &SessionState) -> Result<String, std::fmt::Error> {
     }
     subscriptions(&mut text, session)?;
     handshakes(&mut text, session)?;
+    if let ended @ 1.. = session.resumed_handshakes {
+        let ended = words::count(ended.into(), "QoS 2 handshake");
+        writeln!(text, "{ended} ended on a later connection; `quartet why` says what that means")?;
+    }
     Ok(text)
 }
 
@@ -281,6 +285,10 @@ mod tests {
                 delay_interval: 30,
                 due_in_milliseconds: None,
             }),
+            resumed_handshakes: 0,
+            open_resumed_handshakes: 0,
+            stuck: false,
+            qos2_window: None,
         }
     }
 

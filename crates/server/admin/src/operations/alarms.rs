@@ -63,6 +63,7 @@ pub enum AlarmKind {
     LinkLoss = 27,
     StandbyBehind = 28,
     SiteHasMajority = 29,
+    ClientStuck = 30,
 }
 
 /// The version in force of a file that decides who gets in. Nodes are compared by it
@@ -123,6 +124,7 @@ impl AlarmKind {
             Self::BacklogDamaged => "waiting messages are damaged",
             Self::PublishersSlowed => "publishers are slowed for lack of memory",
             Self::QueueStalled => "a work queue makes no progress",
+            Self::ClientStuck => "a client gets no messages",
             Self::JobsFailed => "jobs have failed",
             Self::CertificateEnds => "a certificate is about to expire",
             Self::AccessFileDiffers => "the ACL in force is not that of the file",

@@ -199,6 +199,23 @@ pub struct SessionState {
     #[prost(string, optional, tag = 13)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kind: Option<String>,
+    /// QoS 2 handshakes that the client has finished on a later connection than it received their message on. If its program had
+    /// restarted, these messages may be lost
+    #[prost(uint32, tag = 14)]
+    #[serde(default)]
+    pub resumed_handshakes: u32,
+    /// Such handshakes that are still open. They take no place in the broker's window
+    #[prost(uint32, tag = 15)]
+    #[serde(default)]
+    pub open_resumed_handshakes: u32,
+    /// Whether those fill the client's Receive Maximum, so that it gets no message at QoS 1 or 2
+    #[prost(bool, tag = 16)]
+    #[serde(default)]
+    pub stuck: bool,
+    /// Most open QoS 2 handshakes towards the client now; null unless its window follows it
+    #[prost(uint32, optional, tag = 17)]
+    #[serde(default)]
+    pub qos2_window: Option<u32>,
 }
 
 #[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]

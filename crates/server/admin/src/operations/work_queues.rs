@@ -63,6 +63,9 @@ pub struct WorkQueue {
     /// Failed jobs that the queue keeps, since nobody took their dead letters
     #[serde(default)]
     pub kept: u64,
+    /// Jobs at QoS 2 that count as done, though their worker has reconnected in their handshake and may have forgotten them. Listed for a day
+    #[serde(default)]
+    pub in_doubt: u64,
     /// Jobs that a limit has dropped
     pub dropped: u64,
     /// Jobs that expired before a worker did them
@@ -151,6 +154,9 @@ pub struct ListJobs {
     /// Only failed jobs
     #[serde(default)]
     pub failed: bool,
+    /// Only the jobs in doubt, which are not listed otherwise
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub in_doubt: bool,
     /// `next` of the page before
     #[serde(default)]
     pub from: String,
@@ -170,9 +176,9 @@ pub struct Jobs {
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(inline)]
 pub struct Job {
-    /// `job-N`, or `failed-N` once it is kept as failed
+    /// `job-N`; `failed-N` once it is kept as failed, and `doubt-N` once it is in doubt
     pub id: String,
-    /// ready, open, paused, denied (it waits for a worker that may get it), or failed
+    /// ready, open, paused, denied (it waits for a worker that may get it), failed, or in-doubt
     pub state: String,
     /// Why the job has failed: refused, timeout, not-sent, expired, or worker-lost. At QoS 2 a lost worker may have done it
     pub reason: Option<String>,
@@ -199,11 +205,14 @@ pub struct JobChoice {
     pub ids: Vec<String>,
     /// All failed jobs
     pub failed: bool,
+    /// All jobs in doubt
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub in_doubt: bool,
     /// Only to purge: all jobs but those at connected workers
     pub all: bool,
 }
 
-/// Repeat jobs. A failed one goes to the end of the queue. A paused one, or one at an absent worker, is handed out at once
+/// Repeat jobs. A failed one, or one in doubt, goes to the end of the queue. A paused one, or one at an absent worker, is handed out at once
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct RetryJobs {
     pub name: String,
@@ -221,6 +230,6 @@ pub struct PurgeJobs {
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ChangedJobs {
     pub jobs: u64,
-    /// Chosen failed jobs that this request did not get to
+    /// Chosen jobs that this request did not get to
     pub left: u64,
 }

@@ -3,11 +3,15 @@
 //! A subscriber's PUBACK or PUBCOMP has no answer. It only frees a place in the window of messages towards that client. While more than
 //! half of the window is free, no message waits for that place. The count is an estimate: an error costs milliseconds, never a message.
 
-use quartet_broker::{AckKind, ConnectionCommand, Label, ServerPacket};
+use quartet_broker::{AckKind, ConnectionCommand, Label, SMALLEST_READER_WINDOW, ServerPacket};
+use quartet_packet::QoS;
 
 #[derive(Debug, Default)]
 pub(super) struct SendWindow {
     size: usize,
+    /// The limit for QoS 2, if that follows the reader. It counts once the client has got such a message.
+    at_qos2: Option<usize>,
+    has_qos2: bool,
     /// Messages that the client has not finished.
     open: usize,
     /// Finished messages whose acknowledgements may still be on this node.
@@ -24,12 +28,16 @@ impl SendWindow {
     /// A packet of the replicated state has come for the client.
     pub(super) fn sent(&mut self, packet: &ServerPacket) {
         match packet {
-            ServerPacket::Publish { packet_id: Some(_), label, .. } => {
+            ServerPacket::Publish { packet_id: Some(_), label, qos, .. } => {
+                self.has_qos2 |= *qos == QoS::ExactlyOnce;
                 self.open += 1;
                 self.is_always_awaited |= matches!(label, Label::Attempt(_));
             }
             ServerPacket::FreeId(_) => self.is_always_awaited = true,
-            ServerPacket::ConnAck { releases, .. } => self.open = *releases as usize,
+            ServerPacket::ConnAck { releases, follows_reader, .. } => {
+                self.open = *releases as usize;
+                self.at_qos2 = follows_reader.then_some(SMALLEST_READER_WINDOW.get().into());
+            }
             _ => {}
         }
     }
@@ -47,10 +55,14 @@ impl SendWindow {
         let is_stray = finished > self.open;
         self.open = self.open.saturating_sub(finished);
         self.delayed += finished;
+        // The core has the earlier limit until this command is applied.
+        let size = self.at_qos2.filter(|_| self.has_qos2).map_or(self.size, |most| most.min(self.size));
+        self.at_qos2 = acknowledge.reader_window.map(|most| most.get().into()).or(self.at_qos2);
         let is_awaited = self.is_always_awaited
+            || acknowledge.acks.is_empty()
             || is_stray
             || finished < acknowledge.acks.len()
-            || self.open + self.delayed >= self.size / 2;
+            || self.open + self.delayed >= size / 2;
         if is_awaited {
             self.delayed = 0;
         }
@@ -70,14 +82,22 @@ mod tests {
             connection: ConnectionId { node: NodeId(1), boot: Boot(1), serial: 1 },
             session: SessionSlot(0),
             acks: vec![Ack { kind, packet_id: PacketId::MIN, reason: ReasonCode::Success }],
+            reader_window: None,
         })
     }
 
     #[test]
     fn only_final_acknowledgements_in_a_window_with_room_may_wait() {
         let is_awaited = |size, open, kind| {
-            SendWindow { is_always_awaited: Default::default(), size, open, delayed: 0 }
-                .is_awaited(&command(kind))
+            SendWindow {
+                at_qos2: None,
+                has_qos2: false,
+                is_always_awaited: Default::default(),
+                size,
+                open,
+                delayed: 0,
+            }
+            .is_awaited(&command(kind))
         };
         for kind in [AckKind::PubAck, AckKind::PubComp] {
             assert!(!is_awaited(20, 9, kind));

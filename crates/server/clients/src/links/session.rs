@@ -72,6 +72,7 @@ impl TakenLink {
             connection: self.connection.id,
             session: self.link.slot,
             acks,
+            reader_window: None,
         })
     }
 }

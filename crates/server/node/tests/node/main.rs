@@ -72,7 +72,7 @@ fn visit(connection: ConnectionId, session: SessionSlot, read_at: LogIndex) -> [
             verdict: PublishVerdict::Admit,
             dup: false,
         }),
-        ConnectionCommand::Acknowledge(Acknowledge { connection, session, acks }),
+        ConnectionCommand::Acknowledge(Acknowledge { connection, session, acks, reader_window: None }),
         ConnectionCommand::Disconnect(Disconnect::lost(connection, session)),
     ]
 }

@@ -1,14 +1,14 @@
 //! Lists, repeats and deletes the jobs of a work queue.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use quartet_admin::Perform;
 use quartet_admin::sessions::page_size;
-use quartet_admin::work_queues::{ChangedJobs, Job, JobChoice, Jobs, ListJobs, PurgeJobs, RetryJobs};
+use quartet_admin::work_queues::{ChangedJobs, Job, Jobs, ListJobs, PurgeJobs, RetryJobs};
 use quartet_broker::{
-    Broker, Capability, CollectorKind, Delivery, JobAction, JobChange, JobKey, JobView, LinkChange, LinkView,
-    LogIndex, Mark, Message, Stage, Timestamp, Undelivered, WorkQueue, link_client_id,
+    Broker, Capability, CollectorKind, Delivery, JobAction, JobChange, JobKey, JobList, JobView, LinkChange,
+    LinkView, LogIndex, Mark, Message, Stage, Timestamp, Undelivered, WorkQueue, link_client_id,
 };
 use tonic::Status;
 
@@ -21,7 +21,7 @@ use crate::stalls::{JobId, cut, key_of};
 /// Most ids in one request. Each may cost a read of the disk.
 const MAXIMUM_IDS: usize = 100;
 
-/// Most failed jobs in one log entry: about a millisecond of `apply`.
+/// Most listed jobs in one log entry: about a millisecond of `apply`.
 const IN_AN_ENTRY: usize = 2000;
 
 /// After this time a request answers with what it has.
@@ -31,30 +31,40 @@ const PATIENCE: Duration = Duration::from_secs(2);
 type Seen = (LogIndex, Option<LinkView>);
 
 impl Perform<ListJobs> for Service {
-    async fn perform(&self, ListJobs { name, failed, from, limit }: ListJobs) -> Result<Jobs, Status> {
+    async fn perform(
+        &self,
+        ListJobs { name, failed, in_doubt, from, limit }: ListJobs,
+    ) -> Result<Jobs, Status> {
         let (key, most) = (self.of_queue(&name, |queue| queue.rules.key)?, page_size(limit));
-        let from = match (from.as_str(), failed) {
-            ("", false) => JobId::Current(0),
-            ("", true) => JobId::Failed(0),
+        let from = match (from.as_str(), failed, in_doubt) {
+            (_, true, true) => {
+                return Err(Status::invalid_argument(
+                    "ask for failed jobs or for jobs in doubt, not for both",
+                ));
+            }
+            ("", false, false) => JobId::Current(0),
+            ("", true, _) => JobId::Listed(JobList::Failed, 0),
+            ("", _, true) => JobId::Listed(JobList::InDoubt, 0),
             _ => job_id(&from)?,
         };
-        let (current, place) = match from {
+        let (current, list, place) = match from {
             JobId::Current(first) => (
                 self.replica()
                     .read(|broker| broker.inspect().current_jobs(&name, |number| number >= first, most + 1)),
+                JobList::Failed,
                 0,
             ),
-            JobId::Failed(place) => (Vec::new(), place),
+            JobId::Listed(list, place) => (Vec::new(), list, place),
         };
-        let failed = self.read_failed(&name, place..u64::MAX, most + 1 - current.len()).await?;
-        let failed = failed.into_iter().filter_map(|(place, job)| {
-            let Mark::Failed(_, attempts, failure) = job.mark else { return None };
-            Some((
-                JobId::Failed(place),
-                JobView { job, stage: Stage::Dead(failure), attempts, holder: None, behind: 0 },
-            ))
+        let listed = self.read_listed(&name, list, place..u64::MAX, most + 1 - current.len()).await?;
+        let listed = listed.into_iter().map(move |(place, job)| {
+            let (stage, attempts) = match job.mark {
+                Mark::Failed(_, attempts, failure) => (Stage::Dead(failure), attempts),
+                _ => (Stage::Ready, 0),
+            };
+            (JobId::Listed(list, place), JobView { job, stage, attempts, holder: None, behind: 0 })
         });
-        let all = current.into_iter().map(|view| (JobId::of(&view), view)).chain(failed);
+        let all = current.into_iter().map(|view| (JobId::of(&view), view)).chain(listed);
         let replica = self.replica().clone();
         in_turn(move || {
             let (now, began, mut jobs) = (replica.read(Broker::time), Instant::now(), Vec::new());
@@ -75,25 +85,29 @@ impl Perform<ListJobs> for Service {
 
 impl Perform<RetryJobs> for Service {
     async fn perform(&self, RetryJobs { name, body }: RetryJobs) -> Result<ChangedJobs, Status> {
-        match body {
-            JobChoice { ids, failed: true, all: false } if ids.is_empty() => self.retry_failed(&name).await,
-            JobChoice { ids, failed: false, all: false } if !ids.is_empty() => {
-                self.change_named(&name, &ids, JobAction::Retry).await
+        match (body.ids.is_empty(), body.failed, body.in_doubt, body.all) {
+            (false, false, false, false) => self.change_named(&name, &body.ids, JobAction::Retry).await,
+            (true, true, false, false) => self.retry_list(&name, JobList::Failed).await,
+            (true, false, true, false) => self.retry_list(&name, JobList::InDoubt).await,
+            _ => {
+                Err(Status::invalid_argument("say which jobs to repeat: either ids, or failed, or in_doubt"))
             }
-            _ => Err(Status::invalid_argument("say which jobs to repeat: either ids, or failed")),
         }
     }
 }
 
 impl Perform<PurgeJobs> for Service {
     async fn perform(&self, PurgeJobs { name, body }: PurgeJobs) -> Result<ChangedJobs, Status> {
-        let change = match (body.ids.is_empty(), body.failed, body.all) {
-            (false, false, false) => return self.change_named(&name, &body.ids, JobAction::Purge).await,
-            (true, true, false) => JobChange::PurgeFailed,
-            (true, false, true) => JobChange::PurgeAll,
+        let change = match (body.ids.is_empty(), body.failed, body.in_doubt, body.all) {
+            (false, false, false, false) => {
+                return self.change_named(&name, &body.ids, JobAction::Purge).await;
+            }
+            (true, true, false, false) => JobChange::PurgeFailed,
+            (true, false, true, false) => return self.purge_in_doubt(&name).await,
+            (true, false, false, true) => JobChange::PurgeAll,
             _ => {
                 return Err(Status::invalid_argument(
-                    "say which jobs to delete: either ids, or failed, or all",
+                    "say which jobs to delete: either ids, or failed, or all, or in_doubt",
                 ));
             }
         };
@@ -130,18 +144,33 @@ impl Service {
         commit(self.replica(), &CollectorKind::Queue.link(name), (read_at, link.as_ref()), change).await
     }
 
-    /// Up to `most` failed jobs among these places.
-    async fn read_failed(
+    /// The end of a list, and the number of its jobs.
+    fn extent(&self, name: &str, list: JobList) -> Result<(u64, u64), Status> {
+        self.of_queue(name, |queue| queue.list(list).map_or((0, 0), |listed| (listed.end, listed.messages())))
+    }
+
+    /// A cluster that lists no job may be too old for the command.
+    async fn purge_in_doubt(&self, name: &str) -> Result<ChangedJobs, Status> {
+        let (seen, (_, jobs)) = (self.see(name)?, self.extent(name, JobList::InDoubt)?);
+        if jobs > 0 {
+            self.change_jobs(name, seen, JobChange::PurgeInDoubt).await?;
+        }
+        Ok(ChangedJobs { jobs, left: 0 })
+    }
+
+    /// Up to `most` jobs of a list among these places.
+    async fn read_listed(
         &self,
         name: &str,
+        list: JobList,
         mut places: std::ops::Range<u64>,
         most: usize,
     ) -> Result<Vec<(u64, Delivery)>, Status> {
         let mut jobs = Vec::new();
         while jobs.len() < most
-            && let Some(request) = self
-                .replica()
-                .read(|broker| broker.inspect().failed_jobs(name, places.start, (most - jobs.len()) as u64))
+            && let Some(request) = self.replica().read(|broker| {
+                broker.inspect().listed_jobs(name, list, places.start, (most - jobs.len()) as u64)
+            })
             && request.from < places.end
         {
             let items = self.replica().read_items(request).await.map_err(refused)?;
@@ -151,18 +180,17 @@ impl Service {
         Ok(jobs)
     }
 
-    /// Jobs that fail again meanwhile are not repeated a second time.
-    async fn retry_failed(&self, name: &str) -> Result<ChangedJobs, Status> {
-        let (end, all) = self
-            .of_queue(name, |queue| (queue.failed.as_ref().map_or(0, |failed| failed.end), queue.kept()))?;
+    /// Jobs that are listed again meanwhile are not repeated a second time.
+    async fn retry_list(&self, name: &str, list: JobList) -> Result<ChangedJobs, Status> {
+        let (end, all) = self.extent(name, list)?;
         let (began, mut jobs) = (Instant::now(), 0);
         while began.elapsed() < PATIENCE {
-            let (seen, next) = (self.see(name)?, self.read_failed(name, 0..end, IN_AN_ENTRY).await?);
+            let (seen, next) = (self.see(name)?, self.read_listed(name, list, 0..end, IN_AN_ENTRY).await?);
             if next.is_empty() {
                 return Ok(ChangedJobs { jobs, left: 0 });
             }
             jobs += next.len() as u64;
-            self.change_jobs(name, seen, JobChange::Failed(JobAction::Retry, next)).await?;
+            self.change_jobs(name, seen, change_of(list, JobAction::Retry, next)).await?;
         }
         Ok(ChangedJobs { jobs, left: all.saturating_sub(jobs) })
     }
@@ -180,7 +208,7 @@ impl Service {
             )));
         }
         let ids = ids.iter().map(|id| job_id(id)).collect::<Result<BTreeSet<_>, _>>()?;
-        let (seen, mut failed, mut numbers) = (self.see(name)?, Vec::new(), Vec::new());
+        let (mut seen, mut listed, mut numbers) = (self.see(name)?, BTreeMap::<_, Vec<_>>::new(), Vec::new());
         let current = self.replica().read(|broker| {
             broker.inspect().current_jobs(name, |number| ids.contains(&JobId::Current(number)), MAXIMUM_IDS)
         });
@@ -191,15 +219,17 @@ impl Service {
                 ))
             };
             match *id {
-                JobId::Failed(place) => failed.push(
-                    self.read_failed(name, place..place.saturating_add(1), 1)
+                JobId::Listed(list, place) => listed.entry(list).or_default().push(
+                    self.read_listed(name, list, place..place.saturating_add(1), 1)
                         .await?
                         .pop()
                         .ok_or_else(missing)?,
                 ),
                 JobId::Current(number) => {
                     match current.iter().find(|view| JobId::of(view) == *id).ok_or_else(missing)? {
-                        JobView { stage: Stage::Open(_), holder: Some((worker, true)), .. } => {
+                        JobView { stage: Stage::Open(open), holder: Some((worker, true)), .. }
+                            if !open.is_resumed =>
+                        {
                             return Err(refused(format!(
                                 "the connected worker {:?} has {id}, and nothing is changed; stop that worker first",
                                 cut(worker.as_str())
@@ -210,32 +240,37 @@ impl Service {
                 }
             }
         }
-        let places = Vec::from_iter(failed.iter().map(|(place, _)| *place));
-        if !failed.is_empty() {
-            self.change_jobs(name, seen, JobChange::Failed(action, failed)).await?;
+        for (list, jobs) in listed {
+            self.change_jobs(name, seen, change_of(list, action, jobs)).await?;
+            seen = self.see(name)?;
         }
         if !numbers.is_empty() {
-            self.change_jobs(name, self.see(name)?, JobChange::Current(action, numbers)).await?;
+            self.change_jobs(name, seen, JobChange::Current(action, numbers)).await?;
         }
         let left = self.of_queue(name, |queue| {
-            places
-                .iter()
-                .filter(|place| queue.failed.as_ref().is_some_and(|failed| failed.has(**place)))
-                .count()
+            let is_there = |id: &&JobId| matches!(**id, JobId::Listed(list, place) if queue.list(list).is_some_and(|listed| listed.has(place)));
+            ids.iter().filter(is_there).count()
         })?;
         if left > 0 {
             return Err(refused(format!(
-                "{left} of these jobs are unchanged, since the list of failed jobs has too many gaps; take the oldest ones first"
+                "{left} of these jobs are unchanged, since their list has too many gaps; take the oldest ones first"
             )));
         }
         Ok(ChangedJobs { jobs: ids.len() as u64, left: 0 })
     }
 }
 
+fn change_of(list: JobList, action: JobAction, jobs: Vec<(u64, Delivery)>) -> JobChange {
+    match list {
+        JobList::Failed => JobChange::Failed(action, jobs),
+        JobList::InDoubt => JobChange::InDoubt(action, jobs),
+    }
+}
+
 fn job_id(text: &str) -> Result<JobId, Status> {
     JobId::parse(text).ok_or_else(|| {
         Status::invalid_argument(format!(
-            "{:?} is no id of a job; write job-N or failed-N, as quartet queue jobs shows it",
+            "{:?} is no id of a job; write job-N, failed-N or doubt-N, as quartet queue jobs shows it",
             cut(text)
         ))
     })
@@ -243,6 +278,7 @@ fn job_id(text: &str) -> Result<JobId, Status> {
 
 fn shown((id, view): (JobId, &JobView), message: &Message, key: JobKey, now: Timestamp) -> Job {
     let (state, reason) = match view.stage {
+        _ if matches!(id, JobId::Listed(JobList::InDoubt, _)) => ("in-doubt", None),
         Stage::Ready => ("ready", None),
         Stage::Open(_) => ("open", None),
         Stage::Paused(_) => ("paused", None),

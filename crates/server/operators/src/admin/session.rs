@@ -66,6 +66,10 @@ pub fn session(
             limits: queue.map(|queue| backlog::limits(queue.limits)),
         },
         handshakes: inbound.chain(outbound).take(MAXIMUM_LISTED).collect(),
+        resumed_handshakes: view.resumed_handshakes,
+        open_resumed_handshakes: view.inflight.iter().map(|(_, message)| u32::from(message.is_resumed)).sum(),
+        stuck: view.is_stuck,
+        qos2_window: view.reader_window.map(|most| most.min(view.window).into()),
         handshakes_left_out: left_out(handshakes),
         subscriptions_left_out: left_out(view.subscriptions.len()),
         will: view.will.as_ref().map(|will| Will {
@@ -202,6 +206,7 @@ mod tests {
             connection: ALICE,
             session: SLOT,
             acks: vec![received],
+            reader_window: None,
         });
         let mut broker = Broker::new(9, Settings::default());
         broker.begin_entry(LogIndex(3), Timestamp(1000));

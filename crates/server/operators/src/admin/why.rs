@@ -1,5 +1,6 @@
 //! Explains one client: from the replicated state, and from what each node remembers of it.
 
+pub(crate) mod restarts;
 mod sentences;
 
 use std::cmp::Reverse;

@@ -183,6 +183,7 @@ fn shown(replica: &Replica, name: &str) -> Result<WorkQueue, Status> {
         failed_attempts: view.progress.failed,
         dead: view.dead,
         kept: view.kept,
+        in_doubt: view.in_doubt,
         dropped: view.dropped,
         expired: view.expired,
         worker_count: view.worker_count,

@@ -4,19 +4,25 @@ use quartet_admin::alarms::AlarmKind::{
     ClientsRefused, LinkStuck, LoginServerDown, LoginsBusy, MessagesDropped, MessagesRefused,
 };
 use quartet_admin::alarms::{Alarm, AlarmKind};
-use quartet_broker::{Broker, CollectorKind, Limit, MessageStream, Stall, Statistics, Undelivered};
+use quartet_broker::{
+    Broker, CollectorKind, ConnectionId, Limit, MessageStream, Stall, Statistics, Undelivered,
+};
 use quartet_replica::Replica;
 
 use super::recent::{Reading, STUCK_AFTER};
+use crate::admin::why::restarts::REMEDY_WHEN_STUCK;
 use crate::handle::Handle;
 use crate::stalls;
 use quartet_clients::kept_out::Obstacle;
 use quartet_metrics::links::LinkReport;
+use quartet_packet::Utf8String;
 
 /// A kind, a subject, what is counted, and the remedy.
 type Words = (AlarmKind, &'static str, &'static str, &'static str);
 
 const LONGEST_QUEUES: &str = "quartet backlog show has the longest queues, their limits and the budget";
+/// Most stuck clients that the status names. A whole fleet may have the same program.
+const NAMED_STUCK: usize = 5;
 const SETTINGS: &str = "quartet settings shows the limit and changes it";
 const CONFIGURATION: &str = "raise that limit, or add a node";
 
@@ -32,6 +38,7 @@ pub(super) fn of(handle: &Handle, node: &str) -> Vec<Reading> {
     readings.extend(of_node.map(|(words, total)| Reading::Count(alarm(words).on(node), total)));
     readings.extend(handle.links.reports(&handle.replica).iter().flat_map(|link| of_link(link, node)));
     readings.extend(handle.replica.read(streams_giving_way));
+    readings.extend(handle.replica.read(stuck_clients));
     readings
         .extend(queue_names(&handle.replica).iter().filter_map(|name| failed_jobs(&handle.replica, name)));
     readings
@@ -68,6 +75,21 @@ fn failed_jobs(replica: &Replica, name: &str) -> Option<Reading> {
         ),
         total,
     ))
+}
+
+/// The position is the connection, so a client that answers soon after it has connected raises no alarm.
+fn stuck_clients(broker: &Broker) -> Vec<Reading> {
+    let reading = |(client_id, connection): (&Utf8String, ConnectionId)| {
+        let client_id = stalls::cut(client_id.as_str());
+        let cause = format!(
+            "the client {client_id:?} gets no messages: it does not answer the PUBRELs of its earlier connections, and they fill its window"
+        );
+        Reading::Position(
+            Alarm::new(AlarmKind::ClientStuck, &client_id, cause, REMEDY_WHEN_STUCK),
+            connection.serial,
+        )
+    };
+    broker.inspect().stuck_clients().take(NAMED_STUCK).map(reading).collect()
 }
 
 fn streams_giving_way(broker: &Broker) -> Vec<Reading> {

@@ -361,8 +361,16 @@ impl Client {
             payloads.extend(publishes.into_iter().map(|(_, payload)| payload));
             if !acks.is_empty() {
                 let (connection, session) = (self.connection, self.session);
-                propose(node, ConnectionCommand::Acknowledge(Acknowledge { connection, session, acks }))
-                    .await;
+                propose(
+                    node,
+                    ConnectionCommand::Acknowledge(Acknowledge {
+                        connection,
+                        session,
+                        acks,
+                        reader_window: None,
+                    }),
+                )
+                .await;
             }
             (payloads.len() >= wanted).then(|| payloads.clone())
         })

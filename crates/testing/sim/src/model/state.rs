@@ -329,7 +329,7 @@ pub(crate) fn acknowledge(
     session: SessionSlot,
     acks: Vec<quartet_broker::Ack>,
 ) -> ConnectionCommand {
-    ConnectionCommand::Acknowledge(Acknowledge { connection, session, acks })
+    ConnectionCommand::Acknowledge(Acknowledge { connection, session, acks, reader_window: None })
 }
 
 pub(crate) fn text(text: &str) -> Utf8String {

@@ -57,6 +57,7 @@ impl WorkQueues<'_> {
             match (ack.kind, ack.undelivered()) {
                 (AckKind::LeftOut, _) => self.fail(name, JobFailure::NotSent, Retry::Never, effects),
                 _ if !is_over => {}
+                (AckKind::PubComp, None) if open.is_resumed => self.finish_in_doubt(name, effects),
                 (AckKind::PubAck | AckKind::PubComp, None) => self.finish_job(name, effects),
                 (AckKind::PubAck | AckKind::PubRec, Some(_)) => {
                     self.fail(
@@ -179,6 +180,7 @@ impl WorkQueues<'_> {
             }
         }
         self.end_late_attempts(worker, ALL_IDS, false, effects);
+        self.time_resumed_jobs(worker, false);
         if has_jobs && !mutant!(self.cluster.mutants, LostJobSentAgain) {
             let dropped =
                 self.receivers.sessions.change(worker, |session| session.outbound.drop_jobs_at_qos1());
@@ -188,7 +190,7 @@ impl WorkQueues<'_> {
     }
 
     /// The jobs of a worker with these identifiers, of all queues.
-    fn open_jobs(
+    pub(super) fn open_jobs(
         &self,
         worker: SessionSlot,
         ids: RangeInclusive<PacketId>,

@@ -125,8 +125,14 @@ impl WorkQueues<'_> {
             queue.progress.served_at = served_at;
             queue.change(key, |key_queue| {
                 key_queue.handling.since = key_queue.handling.since.or(since);
-                key_queue.stage =
-                    Stage::Open(OpenJob { worker: worker.slot, packet_id, qos, is_shared, deadline })
+                key_queue.stage = Stage::Open(OpenJob {
+                    worker: worker.slot,
+                    packet_id,
+                    qos,
+                    is_shared,
+                    deadline,
+                    is_resumed: false,
+                })
             });
         }
     }

@@ -68,7 +68,9 @@ impl WorkQueues<'_> {
             .key_queues()
             .flat_map(|(_, key_queue)| &key_queue.jobs)
             .for_each(|job| self.store.messages.release(job.handle, effects));
-        self.store.room.free(queue.on_disk());
+        self.store
+            .room
+            .free(queue.on_disk().plus(queue.in_doubt.as_deref().map(Backlog::size).unwrap_or_default()));
         self.queues().count_undelivered(
             QueueName::Session(slot),
             Undelivered::Removed,

@@ -17,7 +17,7 @@ pub(super) struct Indexes {
     /// By the workers that may not get the job, and then by its age.
     pub(super) withheld: BTreeSet<(Vec<ConnectionId>, MessageHandle, u64)>,
     pub(super) open: BTreeMap<(SessionSlot, PacketId), u64>,
-    /// The number of open jobs of each worker at each QoS.
+    /// The number of open jobs of each worker at each QoS, without the resumed ones.
     counts: BTreeMap<(SessionSlot, QoS), u64>,
     /// Attempts that have timed out.
     pub(super) late: BTreeMap<(SessionSlot, PacketId), u64>,
@@ -57,8 +57,9 @@ impl Indexes {
             Stage::Open(open) => {
                 set(&mut self.deadlines, open.deadline.map(|at| (at, key)), is_there);
                 map(&mut self.open, [(open.worker, open.packet_id)], value);
-                let count = self.counts.entry((open.worker, open.qos)).or_default();
-                *count = if is_there { *count + 1 } else { *count - 1 };
+                let (count, one) =
+                    (self.counts.entry((open.worker, open.qos)).or_default(), u64::from(!open.is_resumed));
+                *count = if is_there { *count + one } else { *count - one };
                 if *count == 0 {
                     self.counts.remove(&(open.worker, open.qos));
                 }

@@ -83,6 +83,8 @@ pub struct OpenJob {
     pub is_shared: bool,
     /// When the job counts as unanswered.
     pub deadline: Option<Timestamp>,
+    /// Whether its handshake [is resumed](crate::InflightMessage::is_resumed). It then takes no place in the queue's window.
+    pub is_resumed: bool,
 }
 
 /// Why an attempt has failed.
@@ -164,9 +166,10 @@ impl KeyQueue {
         let mixer = mixer.word(self.attempts.into()).optional(self.backlog.as_deref().map(Backlog::digest));
         let mixer = match self.stage {
             Stage::Ready => mixer.word(0),
-            Stage::Open(OpenJob { worker, packet_id, qos, is_shared, deadline }) => {
+            Stage::Open(OpenJob { worker, packet_id, qos, is_shared, deadline, is_resumed }) => {
                 let mixer =
                     mixer.word(1).word(worker.0.into()).word(packet_id.get().into()).word(qos.value().into());
+                let mixer = if is_resumed { mixer.flag(true) } else { mixer };
                 mixer.flag(is_shared).optional(deadline.map(|at| at.0))
             }
             Stage::Paused(until) => mixer.word(2).word(until.0),

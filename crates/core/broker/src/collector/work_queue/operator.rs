@@ -1,4 +1,4 @@
-//! An operator repeats or removes jobs. A job at a connected worker is never touched.
+//! An operator repeats or removes jobs. A job at a connected worker is not touched, unless that may have forgotten it.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -27,10 +27,14 @@ pub enum JobAction {
 pub enum JobChange {
     /// Failed jobs at their places, as the proposer has read them from disk.
     Failed(JobAction, Vec<(u64, Delivery)>),
+    /// Jobs in doubt, likewise.
+    InDoubt(JobAction, Vec<(u64, Delivery)>),
     /// The first jobs of key queues, by the numbers of their messages.
     Current(JobAction, Vec<u64>),
     /// Deletes all failed jobs.
     PurgeFailed,
+    /// Forgets all jobs in doubt.
+    PurgeInDoubt,
     /// Deletes all jobs, failed or not. What a queue has in memory bounds the work.
     PurgeAll,
 }
@@ -56,11 +60,19 @@ impl JobChange {
                         .count(),
                 )
             }
+            // These jobs are counted already.
+            Self::InDoubt(action, jobs) => {
+                return jobs
+                    .into_iter()
+                    .for_each(|(place, job)| work.change_in_doubt((slot, place), job, action, effects));
+            }
+            Self::PurgeInDoubt => return work.clear_in_doubt(slot),
             Self::PurgeFailed => purge_failed(work, slot),
             Self::PurgeAll => {
                 let keys = Vec::from_iter(queue.key_queues.keys().copied());
                 let in_key_queues: u64 =
                     keys.into_iter().map(|key| purge_key_queue(work, (slot, key), effects)).sum();
+                work.clear_in_doubt(slot);
                 in_key_queues + purge_new(work, slot, effects) + purge_failed(work, slot)
             }
         };
@@ -96,7 +108,10 @@ fn change_current(
     effects: &mut Effects,
 ) -> Option<Delivery> {
     if let Stage::Open(open) = work.change_key_queue(name, |key_queue| key_queue.stage)? {
-        work.receivers.sessions.get(open.worker).filter(|session| work.cluster.live(session).is_none())?;
+        work.receivers
+            .sessions
+            .get(open.worker)
+            .filter(|session| open.is_resumed || work.cluster.live(session).is_none())?;
         // If the worker returns, it gets PUBREL in place of the job, which frees the identifier on both sides.
         let outcome = work
             .receivers

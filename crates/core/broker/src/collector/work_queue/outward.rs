@@ -29,6 +29,7 @@ impl Broker {
         for (_, slot, steps) in &mut queues {
             self.work_queues().follow_job_deadlines(*slot, steps, effects);
             self.work_queues().expire_jobs(*slot, steps, effects);
+            self.work_queues().expire_in_doubt(*slot);
         }
         for (_, slot, mut steps) in queues {
             if let Some(stuck) = self.work_queues().dispatch(slot, &mut steps, effects) {

@@ -21,6 +21,7 @@ pub struct WorkRules {
     /// A worker with so many jobs gets no further one. Before 5.0 a client cannot say that itself.
     pub window: u16,
     /// Limits a worker without a persistent session to one QoS 2 job at a time. If it disconnects, the outcome of its open jobs is unknown.
+    /// It is set unless an operator has named a window.
     pub one_in_doubt: bool,
     /// After so many attempts a job is dead; `u32::MAX`: never.
     pub attempts: u32,

@@ -37,7 +37,9 @@ impl WorkQueues<'_> {
             Some((
                 slot,
                 jobs.find(|(_, open)| {
-                    open.qos == qos && session.outbound.sequence_of(open.packet_id) > Some(sequence)
+                    open.qos == qos
+                        && !open.is_resumed
+                        && session.outbound.sequence_of(open.packet_id) > Some(sequence)
                 })?
                 .0,
             ))
@@ -107,6 +109,9 @@ impl WorkQueues<'_> {
 
     /// The worker keeps such a job in its window, and may still acknowledge it.
     fn time_out(&mut self, name: KeyQueueName, open: OpenJob, effects: &mut Effects) {
+        if open.is_resumed {
+            return self.finish_in_doubt(name, effects);
+        }
         if self.cluster.has_fix_for(Mutant::LateAnswerIgnored)
             && let Some(queue) = self.receivers.collectors.queue_mut(name.0)
         {

@@ -7,12 +7,15 @@ use quartet_packet::{PacketId, TopicFilter, Utf8String};
 
 use crate::stored::digest::length;
 use crate::{
-    CollectorKind, Delivery, Inspector, KeyQueue, QueueName, RefillRequest, Stage, Timestamp, Undelivered,
-    WorkProgress, WorkQueue, WorkRules,
+    Backlog, CollectorKind, Delivery, Inspector, JobList, KeyQueue, QueueName, RefillRequest, Stage,
+    Timestamp, Undelivered, WorkProgress, WorkQueue, WorkRules,
 };
 
 /// Most workers that a view names.
 const NAMED: usize = 100;
+
+/// Seconds after which a resumed job stalls a queue that has no time-out.
+const FORGOTTEN: u32 = 300;
 
 /// A work queue with its link and its workers.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,6 +38,8 @@ pub struct WorkView {
     pub dead: u64,
     /// The number of failed jobs that the queue still keeps.
     pub kept: u64,
+    /// The number of jobs that are listed as in doubt.
+    pub in_doubt: u64,
     /// Jobs that the work queue's limits have dropped.
     pub dropped: u64,
     /// Jobs that expired before a worker did them.
@@ -107,6 +112,7 @@ impl Inspector<'_> {
                 .or((workers.is_empty() && self.is_overdue(queue, oldest)).then_some(Stall::NoWorker)),
             dead: undelivered.map_or(0, |counts| counts.of(Undelivered::DeadLetter)) + queue.ever_kept(),
             kept: queue.kept(),
+            in_doubt: queue.list(JobList::InDoubt).map_or(0, Backlog::messages),
             dropped: link.overflowed,
             expired: link.expired,
             worker_count: length(workers.len()),
@@ -126,8 +132,17 @@ impl Inspector<'_> {
                 Stage::Open(open) => {
                     let session = self.receivers.sessions.get(open.worker)?;
                     let sent = session.outbound.sequence_of(open.packet_id);
-                    if self.cluster.live(session).is_none() {
+                    // Without a time-out, nothing ends a job that its worker has forgotten.
+                    let is_forgotten = open.is_resumed
+                        && open.deadline.is_none()
+                        && key_queue
+                            .handling
+                            .since
+                            .is_none_or(|since| since.plus_seconds(FORGOTTEN) <= self.cluster.time);
+                    if self.cluster.live(session).is_none() || is_forgotten {
                         stalled.push(key_queue);
+                    } else if open.is_resumed {
+                        continue;
                     } else if firsts.get(&open.worker).is_none_or(|(first, _)| sent < *first) {
                         firsts.insert(open.worker, (sent, key_queue));
                     }
@@ -175,16 +190,16 @@ impl Inspector<'_> {
         numbered.into_iter().take(most).filter_map(|(_, key_queue)| self.job_view(key_queue)).collect()
     }
 
-    /// Where the next failed jobs are on disk: up to `most`, from a place on.
+    /// Where the next jobs of a list are on disk: up to `most`, from a place on.
     #[must_use]
-    pub fn failed_jobs(self, name: &str, from: u64, most: u64) -> Option<RefillRequest> {
+    pub fn listed_jobs(self, name: &str, list: JobList, from: u64, most: u64) -> Option<RefillRequest> {
         let slot = self.receivers.collector_slot(CollectorKind::Queue, name)?;
-        let failed = self.receivers.collectors.queue(slot)?.failed.as_ref()?;
-        let places = failed.runs().iter().map(|run| run.places()).find(|places| places.end > from)?;
+        let listed = self.receivers.collectors.queue(slot)?.list(list)?;
+        let places = listed.runs().iter().map(|run| run.places()).find(|places| places.end > from)?;
         let from = from.max(places.start);
         Some(RefillRequest {
             queue: QueueName::Session(slot),
-            backlog: failed.id,
+            backlog: listed.id,
             from,
             count: most.min(places.end - from),
         })

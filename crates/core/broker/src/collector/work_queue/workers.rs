@@ -64,10 +64,10 @@ impl WorkQueue {
                 && session.session_expiry == 0
                 && matches!(self.indexes.open_counts(worker.slot), [_, at_qos2] if at_qos2 > 0)
         };
-        session
-            .outbound
-            .load()
-            .filter(|load| *load < u64::from(self.rules.window) + worker.elsewhere && !has_its_one())
+        // A window that an operator has set takes the place of the one that follows the reader.
+        let load =
+            if self.rules.one_in_doubt { session.outbound.load() } else { session.outbound.load_for_job() };
+        load.filter(|load| *load < u64::from(self.rules.window) + worker.elsewhere && !has_its_one())
     }
 }
 
@@ -126,7 +126,7 @@ impl Receivers {
             timed_out_elsewhere: 0,
         };
         let here = queue.indexes.open_counts(slot).iter().sum();
-        if length(session.outbound.inflight().len()) > here {
+        if session.outbound.at_work() > here {
             let counts = self.collectors.queues().map(|(_, queue)| queue.indexes.open_counts(slot));
             let [at_qos1, at_qos2] =
                 counts.fold([0, 0], |sums, counts| [sums[0] + counts[0], sums[1] + counts[1]]);

@@ -62,6 +62,7 @@ impl Outbound {
                 }
                 message.from = None;
                 message.step = Inflight::AwaitingPubComp;
+                sent.held.add(message);
                 sent.digest ^= message.element(packet_id);
                 AckOutcome::Received(handle)
             }
@@ -76,6 +77,12 @@ impl Outbound {
             Some(Inflight::AwaitingPubAck(_) | Inflight::AwaitingPubRec(_)) => AckOutcome::WrongType,
             None => AckOutcome::Unknown,
         }
+    }
+
+    /// Whether the handshake with this identifier [is resumed](InflightMessage::is_resumed).
+    pub(crate) fn is_resumed(&self, packet_id: PacketId) -> bool {
+        self.sent.held.resumed > 0
+            && self.sent.inflight.get(&packet_id).is_some_and(|message| message.is_resumed)
     }
 
     /// Frees the identifier, whatever answer its message waits for.

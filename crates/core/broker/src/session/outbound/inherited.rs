@@ -13,7 +13,16 @@ impl Outbound {
 
     /// Continues a handshake, after those that it has.
     pub(crate) fn inherit(&mut self, packet_id: PacketId, step: Inflight) {
-        self.put(packet_id, InflightMessage { sequence: self.next_sequence, owed: false, from: None, step });
+        self.put(
+            packet_id,
+            InflightMessage {
+                sequence: self.next_sequence,
+                owed: false,
+                from: None,
+                step,
+                is_resumed: false,
+            },
+        );
         self.next_sequence += 1;
     }
 

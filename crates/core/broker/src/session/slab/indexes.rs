@@ -39,6 +39,7 @@ pub(super) struct Facets {
     unpumped: bool,
     needs_refill: bool,
     is_reading: bool,
+    is_stuck: bool,
     size_class: u32,
     will_due_at: Option<Timestamp>,
     consumer_away_since: Option<Timestamp>,
@@ -58,6 +59,7 @@ impl Facets {
             ending: session.ending,
             unpumped: session.unpumped,
             needs_refill: session.needs_refill(),
+            is_stuck: session.connection.is_some() && outbound.is_stuck(),
             is_reading: session.reading_to_refill().is_some(),
             size_class: if session.ending {
                 0
@@ -117,6 +119,7 @@ pub(crate) struct Indexes {
     unpumped: BTreeSet<SessionSlot>,
     needing_refill: BTreeSet<SessionSlot>,
     reading: BTreeSet<SessionSlot>,
+    stuck: BTreeSet<SessionSlot>,
     by_size: BTreeSet<(u32, SessionSlot)>,
     /// Sessions ordered by user, by whether they are connected, and by size.
     by_user_and_size: BTreeSet<(u64, bool, u32, SessionSlot)>,
@@ -185,6 +188,11 @@ impl Indexes {
     /// The sessions that need messages of a stream's past.
     pub(crate) fn reading(&self) -> &BTreeSet<SessionSlot> {
         &self.reading
+    }
+
+    /// The attached sessions whose windows are full of resumed handshakes.
+    pub(crate) fn stuck(&self) -> &BTreeSet<SessionSlot> {
+        &self.stuck
     }
 
     /// The sessions by the size class of their queues.
@@ -259,6 +267,7 @@ impl Indexes {
         consumer(&mut self.ending, slot, after.ending);
         consumer(&mut self.unpumped, slot, after.unpumped);
         consumer(&mut self.needing_refill, slot, after.needs_refill);
+        consumer(&mut self.stuck, slot, after.is_stuck);
         consumer(&mut self.reading, slot, after.is_reading);
         let sizes =
             [before, after].map(|facets| (facets.size_class > 0).then_some((facets.size_class, slot)));

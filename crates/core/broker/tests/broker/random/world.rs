@@ -335,7 +335,8 @@ impl World {
                         ack.kind = if most == 1 { ack.kind } else { AckKind::Discard };
                     }
                 }
-                ConnectionCommand::Acknowledge(Acknowledge { connection, session, acks }).into()
+                ConnectionCommand::Acknowledge(Acknowledge { connection, session, acks, reader_window: None })
+                    .into()
             }
             Step::Acknowledge { whose, kind, id } => {
                 let (connection, session) = self.whose(*whose)?;
@@ -352,6 +353,7 @@ impl World {
                     connection,
                     session,
                     acks: vec![ack(kind, PacketId::new(*id)?)],
+                    reader_window: None,
                 })
                 .into()
             }

@@ -134,12 +134,12 @@ pub(crate) fn answer((connection, session): Peer, sent: Sent, answer: Answer) ->
         packet_id,
         reason: ReasonCode::Success,
     }));
-    ConnectionCommand::Acknowledge(Acknowledge { connection, session, acks }).into()
+    ConnectionCommand::Acknowledge(Acknowledge { connection, session, acks, reader_window: None }).into()
 }
 
 pub(crate) fn replayed((connection, session): Peer) -> Command {
     let acks = vec![Ack { kind: AckKind::Replayed, packet_id: PacketId::MIN, reason: ReasonCode::Success }];
-    ConnectionCommand::Acknowledge(Acknowledge { connection, session, acks }).into()
+    ConnectionCommand::Acknowledge(Acknowledge { connection, session, acks, reader_window: None }).into()
 }
 
 pub(crate) fn queue(name: &str, window: usize) -> LinkChange {

@@ -168,7 +168,7 @@ impl Subject {
 
     /// The failed jobs of a queue.
     pub(crate) fn failed(&self, queue: &str) -> Vec<(u64, Delivery)> {
-        let next = |from| self.broker.inspect().failed_jobs(queue, from, u64::MAX);
+        let next = |from| self.broker.inspect().listed_jobs(queue, JobList::Failed, from, u64::MAX);
         std::iter::successors(next(0), |run| next(run.from + run.count))
             .flat_map(|run| self.read(run.backlog, run.from..run.from + run.count))
             .collect()

@@ -6,6 +6,7 @@ use quartet_admin::why::{ClientEvent, ClientEventKind, ClientEvents, Finding, Fi
 use quartet_broker::{QUEUE_PREFIX, SHARED_STREAM_PREFIX, STREAM_PREFIX, Undelivered};
 use quartet_packet::{Topic, TopicFilter, matches};
 
+use super::restarts;
 use FindingLevel::{Fine, Note, Problem};
 use quartet_units::words::{self, count};
 
@@ -57,6 +58,7 @@ impl ClientFacts<'_> {
         if let Some(session) = self.session {
             found.extend(self.subscriptions(session));
             found.extend(self.waiting(session));
+            found.extend(restarts::findings(session));
             found.extend(missed(session));
         }
         found.extend(self.dropped_for_slowness());

@@ -151,7 +151,12 @@ impl Living {
             reason: ReasonCode::Success,
         });
         let acks = acks.collect();
-        self.apply(ConnectionCommand::Acknowledge(Acknowledge { connection, session, acks }));
+        self.apply(ConnectionCommand::Acknowledge(Acknowledge {
+            connection,
+            session,
+            acks,
+            reader_window: None,
+        }));
     }
 
     fn checkpoint(&self, checkpoints: &Checkpoints) -> Meta {

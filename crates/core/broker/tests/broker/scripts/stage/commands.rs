@@ -233,7 +233,13 @@ impl Stage {
                 let ids = ids.iter().map(|id| packet_id(number(id)?));
                 let acks = ids.map(|id| id.map(|packet_id| Ack { kind, packet_id, reason }));
                 let acks = acks.collect::<Outcome<_>>()?;
-                Ok(ConnectionCommand::Acknowledge(Acknowledge { connection, session, acks }).into())
+                Ok(ConnectionCommand::Acknowledge(Acknowledge {
+                    connection,
+                    session,
+                    acks,
+                    reader_window: None,
+                })
+                .into())
             }
         }
     }

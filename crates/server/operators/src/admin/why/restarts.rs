@@ -1,0 +1,33 @@
+//! What QoS 2 handshakes that have crossed a reconnect mean for a client. The broker cannot see whether its program has restarted.
+
+use quartet_admin::sessions::SessionState;
+use quartet_admin::why::{Finding, FindingLevel};
+use quartet_units::words::count;
+
+/// What to do about a client that gets no message, since it does not answer the PUBRELs of earlier connections.
+pub(crate) const REMEDY_WHEN_STUCK: &str = "let its program answer each PUBREL, raise its Receive Maximum, or delete its session with quartet session delete";
+
+pub(super) fn findings(session: &SessionState) -> impl Iterator<Item = Finding> {
+    let (ended, open) = (session.resumed_handshakes.into(), session.open_resumed_handshakes.into());
+    let ended = (ended > 0).then(|| Finding {
+        level: FindingLevel::Note,
+        text: format!(
+            "It has finished {} on a later connection than it got the message on. That is normal after a lost connection. But if its \
+             program has restarted, these messages may be lost: paho and MQTT.js keep them only in memory until PUBREL. To lose none, \
+             read at QoS 1 with message ids (docs/restarts.md).",
+            count(ended, "QoS 2 handshake")
+        ),
+    });
+    let unanswered = format!("It has not answered {} of earlier connections", count(open, "PUBREL"));
+    let open = (open > 0 && session.connection.is_some()).then(|| match session.stuck {
+        true => Finding {
+            level: FindingLevel::Problem,
+            text: format!("{unanswered}. They fill its window, so it gets no message at QoS 1 or 2: {REMEDY_WHEN_STUCK}."),
+        },
+        false => Finding {
+            level: FindingLevel::Note,
+            text: format!("{unanswered}. If its program has restarted, it has forgotten these messages. Others are sent all the same."),
+        },
+    });
+    ended.into_iter().chain(open)
+}
