@@ -194,6 +194,7 @@ pub use routing::subscriptions::Subscription;
 pub use session::dead_letters::{DeadLetterPage, dead_letter_queue_name};
 pub use session::deduplication::id_count::{IdCount, RecentIds};
 pub use session::deduplication::{Deduplication, DeduplicationTimes, KnownMessage};
+pub use session::inbound::outcomes::Outcomes;
 pub use session::inflight::{Inflight, InflightMessage};
 pub use session::link::{
     LINK_WINDOW_BYTES, Link, LinkDelivery, LinkMarks, LinkView, MAXIMUM_LINKS, MAXIMUM_PARTITIONS, Partition,

@@ -137,6 +137,9 @@ settings! {
     /// Whether a connection gets only as many QoS 2 messages at once as it has just shown that it handles, and at least 20. A program that
     /// restarts loses what its library held in memory. It holds for new connections. Clusters formed before 0.6.0 have `false`.
     41 window_follows_reader: bool = false => true, Flag, since 6;
+    /// Whether an MQTT 5.0 publisher that repeats the PUBREL of an accepted message gets success. Otherwise it gets 0x92, as for a refused
+    /// message, and paho cannot tell the two apart. Clusters formed before 0.6.0 have `false`.
+    42 confirm_repeated_pubrel: bool = false => true, Flag, since 6;
 }
 
 choice! {

@@ -69,7 +69,11 @@ impl Acknowledge {
             return;
         }
         let (to, now) = (self.connection, broker.cluster.time);
-        let (mutants, passes_on) = (broker.cluster.mutants, broker.cluster.has(Capability::PassingOn));
+        let rules = Rules {
+            mutants: broker.cluster.mutants,
+            passes_on: broker.cluster.has(Capability::PassingOn),
+            confirms_repeated_pubrel: broker.cluster.settings.confirm_repeated_pubrel,
+        };
         let worker = broker.receivers.sessions.get(self.session).filter(|_| {
             broker.receivers.collectors.queues().any(|(_, queue)| queue.has_jobs_at(self.session))
         });
@@ -84,7 +88,7 @@ impl Acknowledge {
                 let returning = (returns_denied && ack.leaves_out_denied())
                     .then(|| session.outbound.for_its_group(ack.packet_id))
                     .flatten();
-                match ack.step(session, mutants, passes_on, now) {
+                match ack.step(session, rules, now) {
                     Step::Answer(packet) => effects.push(send(to, packet)),
                     Step::Received(packet, handle) => {
                         // A link's window counts bytes too.
@@ -166,6 +170,14 @@ impl MessageEnds {
     }
 }
 
+/// What the cluster says about acknowledgements.
+#[derive(Clone, Copy)]
+struct Rules {
+    mutants: Mutants,
+    passes_on: bool,
+    confirms_repeated_pubrel: bool,
+}
+
 /// An acknowledgement of the wrong type for its message.
 struct WrongType;
 
@@ -196,13 +208,20 @@ impl Ack {
         self.kind == AckKind::LeftOut && self.undelivered() == Some(Undelivered::ReceiverDenied)
     }
 
-    fn step(self, session: &mut Session, mutants: Mutants, passes_on: bool, now: Timestamp) -> Step {
+    fn step(self, session: &mut Session, rules: Rules, now: Timestamp) -> Step {
+        let Rules { mutants, passes_on, confirms_repeated_pubrel } = rules;
         let outbound = &mut session.outbound;
         let acked = match self.kind {
             AckKind::PubRel => {
                 let (connected, faults) = (session.last_connect, &mut outbound.faults);
                 let held = session.inbound.release(self.packet_id, connected, mutants, faults);
-                let reason = if held { ReasonCode::Success } else { ReasonCode::PacketIdentifierNotFound };
+                let confirms = confirms_repeated_pubrel && session.version.is_v5();
+                if held && confirms {
+                    session.inbound.outcomes.accept(self.packet_id);
+                }
+                let is_accepted = held || confirms && session.inbound.outcomes.is_accepted(self.packet_id);
+                let reason =
+                    if is_accepted { ReasonCode::Success } else { ReasonCode::PacketIdentifierNotFound };
                 return Step::Answer(ServerPacket::PubComp(self.packet_id, reason));
             }
             AckKind::PubComp if outbound.is_freeing(self.packet_id) => {

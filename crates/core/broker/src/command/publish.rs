@@ -96,7 +96,10 @@ impl Publish {
                 answer.hold(broker, self.session, memory);
                 return effects.push(send(to, answer.with(ReasonCode::Success)));
             }
-            Err(reason) => return effects.push(send(to, answer.with(reason))),
+            Err(reason) => {
+                answer.note_refusal(broker, self.session);
+                return effects.push(send(to, answer.with(reason)));
+            }
         };
         let reason = match (accepted.is_throttled, accepted.is_wanted()) {
             (true, _) => ReasonCode::QuotaExceeded,
@@ -271,6 +274,16 @@ impl Answer {
             (QoS::AtLeastOnce, Some(packet_id)) => ServerPacket::PubAck(packet_id, reason),
             (QoS::ExactlyOnce, Some(packet_id)) => ServerPacket::PubRec(packet_id, reason),
             (QoS::AtMostOnce, _) | (_, None) => ServerPacket::Routed,
+        }
+    }
+
+    fn note_refusal(&self, broker: &mut Broker, slot: SessionSlot) {
+        let is_v5 = broker.receivers.sessions.get(slot).is_some_and(|session| session.version.is_v5());
+        if let (QoS::ExactlyOnce, Some(packet_id)) = (self.qos, self.packet_id)
+            && is_v5
+            && broker.cluster.settings.confirm_repeated_pubrel
+        {
+            broker.receivers.sessions.change_inbound(slot, |inbound| inbound.outcomes.refuse(packet_id));
         }
     }
 

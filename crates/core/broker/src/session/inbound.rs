@@ -5,13 +5,14 @@
 //!   free ──────────────────────────────────► held ◄─┐
 //!    ▲                                        │  └──┘ one with other content: a new message
 //!    └──────── PUBREL: PUBCOMP success ───────┘
-//!    PUBREL while free: PUBCOMP 0x92, nothing else
+//!    PUBREL while free: only PUBCOMP; success if its last message was accepted (`outcomes.rs`), else 0x92
 //! ```
 //!
 //! An identifier becomes free at PUBREL, never by time: a client may reuse it at once, and its new message must not be dropped as a
 //! duplicate. `deduplication.rs` decides where identifier and content are those of an earlier message.
 
 mod compat;
+pub(crate) mod outcomes;
 
 use alloc::boxed::Box;
 use core::hash::Hasher as _;
@@ -25,7 +26,7 @@ use crate::faults::Faults;
 use crate::lazy_box::Empty;
 use crate::session::deduplication::{Deduplication, KnownMessage};
 use crate::stored::digest::{DigestHasher, DigestKind, length};
-use crate::{LogIndex, Message, Mutants, PagedMap, Receivers, SessionSlot, mutant};
+use crate::{LogIndex, Message, Mutants, Outcomes, PagedMap, Receivers, SessionSlot, mutant};
 
 /// The held identifiers: at most 65,535. The front end enforces our Receive Maximum.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -36,11 +37,18 @@ pub(crate) struct Inbound {
     repetitions: Option<Box<Repetitions>>,
     /// `None` before the first QoS 2 message, and for sessions that end with their connection.
     deduplication: Option<Box<Deduplication>>,
+    /// Empty unless the setting `confirm_repeated_pubrel` is on, and the client has MQTT 5.0.
+    pub(crate) outcomes: Outcomes,
 }
 
 impl Empty for Inbound {
-    const EMPTY: &'static Self =
-        &Self { unreleased: PagedMap::EMPTY, digest: 0, repetitions: None, deduplication: None };
+    const EMPTY: &'static Self = &Self {
+        unreleased: PagedMap::EMPTY,
+        digest: 0,
+        repetitions: None,
+        deduplication: None,
+        outcomes: Outcomes::NONE,
+    };
 }
 
 /// A QoS 2 PUBLISH, as far as it can be told from earlier ones.
@@ -197,6 +205,7 @@ impl Inbound {
     fn memory_digest(&self) -> u64 {
         self.repetitions().map_or(0, Repetitions::element)
             ^ self.deduplication().map_or(0, Deduplication::element)
+            ^ self.outcomes.element()
     }
 }
 

@@ -224,6 +224,7 @@ impl BrokerBuilder {
             session.inbound.hold(packet_id, message);
         }
         session.inbound.restore(part.repetitions, part.deduplication);
+        session.inbound.outcomes = part.outcomes;
         if let Some(will) = part.will {
             self.broker.store.messages.refer(will.message.handle, will.message.size, 1);
             session.will = Some(Box::new(will));

@@ -196,6 +196,7 @@ pub(crate) fn part(slot: SessionSlot, session: &Session) -> SessionPart {
         unreleased: session.inbound.messages().collect(),
         window: outbound.window(),
         places: outbound.places,
+        outcomes: session.inbound.outcomes.clone(),
         resumed_handshakes: session.resumed_handshakes,
         next_packet_id: outbound.next_packet_id(),
         next_sequence: outbound.next_sequence(),

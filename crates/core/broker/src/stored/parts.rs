@@ -164,6 +164,8 @@ pub struct SessionPart {
     pub places: crate::Places,
     /// QoS 2 handshakes that have ended on a later connection than their PUBREC came on.
     pub resumed_handshakes: u32,
+    /// Which of its client's QoS 2 messages were accepted.
+    pub outcomes: crate::Outcomes,
     /// The packet identifier to try next.
     pub next_packet_id: PacketId,
     /// The number of first sends so far.

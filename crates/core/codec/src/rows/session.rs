@@ -63,6 +63,7 @@ pub(crate) fn put_session(session: &SessionPart, out: &mut BytesMut) {
         grants: _,
         deferred: _,
         places: _,
+        outcomes: _,
         resumed_handshakes: _,
         cursors: _,
         unfreed_ids: _,
@@ -187,6 +188,7 @@ pub(crate) fn session(bytes: Bytes) -> Result<SessionPart, Malformed> {
         deferred: None,
         places: Default::default(),
         resumed_handshakes: 0,
+        outcomes: Default::default(),
         cursors: Vec::new(),
         unfreed_ids: Default::default(),
     };

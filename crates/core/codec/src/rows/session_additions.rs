@@ -7,7 +7,7 @@ use core::num::{NonZeroU16, NonZeroU64};
 
 use bytes::BytesMut;
 use quartet_broker::{
-    Deduplication, DeduplicationTimes, IdCount, KnownMessage, LinkMarks, Login, Places, RecentIds,
+    Deduplication, DeduplicationTimes, IdCount, KnownMessage, LinkMarks, Login, Outcomes, Places, RecentIds,
     SessionPart,
 };
 
@@ -36,6 +36,7 @@ const UNFREED_IDS: u8 = 11;
 const GRANTS: u8 = 12;
 const PLACES: u8 = 13;
 const RESUMED_HANDSHAKES: u8 = 14;
+const OUTCOMES: u8 = 15;
 
 pub(super) fn put_additions(session: &SessionPart) -> BytesMut {
     let mut bytes = BytesMut::new();
@@ -100,6 +101,10 @@ pub(super) fn put_additions(session: &SessionPart) -> BytesMut {
         out.u8(RESUMED_HANDSHAKES);
         out.u32(session.resumed_handshakes);
     }
+    if session.outcomes != Outcomes::default() {
+        out.u8(OUTCOMES);
+        put_outcomes(out, &session.outcomes);
+    }
     bytes
 }
 
@@ -126,6 +131,7 @@ pub(super) fn additions(reader: &mut Reader, session: &mut SessionPart) -> Resul
                     Places { for_resumed: reader.u16()?, at_qos2: NonZeroU16::new(reader.u16()?) }
             }
             RESUMED_HANDSHAKES => session.resumed_handshakes = reader.u32()?,
+            OUTCOMES => session.outcomes = outcomes(reader)?,
             READINGS => {
                 for (_, replay) in &mut session.replays {
                     replay.reading = reader.option(reading)?;
@@ -136,6 +142,24 @@ pub(super) fn additions(reader: &mut Reader, session: &mut SessionPart) -> Resul
         }
     }
     Ok(())
+}
+
+fn put_outcomes(out: &mut Writer<'_>, Outcomes { accepted, refused }: &Outcomes) {
+    out.option(*accepted, |out, (lowest, highest)| {
+        [lowest, highest].into_iter().for_each(|id| out.packet_id(id))
+    });
+    out.length(refused.len());
+    for (word, bits) in refused {
+        out.u16(*word);
+        out.u64(*bits);
+    }
+}
+
+fn outcomes(reader: &mut Reader) -> Result<Outcomes, Malformed> {
+    Ok(Outcomes {
+        accepted: reader.option(|reader| Ok((reader.packet_id()?, reader.packet_id()?)))?,
+        refused: reader.list(2, |reader| Ok((reader.u16()?, reader.u64()?)))?.into_iter().collect(),
+    })
 }
 
 fn put_marks(out: &mut Writer<'_>, LinkMarks { skipped, dead_letters, offsets }: &LinkMarks) {
