@@ -73,6 +73,7 @@ impl Driver {
                 properties: PublishProperties::default(),
                 payload: Bytes::from_static(&[7; 64]),
                 published_by: None,
+                id: None,
             },
         };
         let origin = driver.origin;

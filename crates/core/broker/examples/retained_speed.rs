@@ -58,6 +58,7 @@ impl Core {
                 properties: PublishProperties::default(),
                 payload: Bytes::from_static(b"21.5"),
                 published_by: None,
+                id: None,
             },
             verdict: PublishVerdict::Admit,
             dup: false,

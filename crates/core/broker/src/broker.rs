@@ -68,6 +68,7 @@ impl Broker {
                 index: LogIndex(0),
                 time: Timestamp(0),
                 calendar: Calendar::default(),
+                era: None,
                 proposal_cursors: ProposalCursors::default(),
                 ended_boots: BTreeMap::new(),
                 votes: Votes::default(),
@@ -504,7 +505,9 @@ impl Broker {
         // 0 while the policy is off, so that older releases get the same digest.
         digest ^= self.receivers.full_queues.digest()
             ^ self.store.room.digest()
-            ^ self.receivers.queue_rules.digest();
+            ^ self.receivers.queue_rules.digest()
+            ^ self.receivers.collectors.used_positions.digest()
+            ^ self.cluster.era.map_or(0, |era| era.0.get());
         for (index, node, vote) in self.cluster.votes.iter() {
             digest ^= DigestHasher::new(DigestKind::Vote).word(index.0).word(node.0).word(vote).finish();
         }
@@ -564,6 +567,7 @@ impl PartialEq for Broker {
             && self.store.publish_keys.iter().eq(other.store.publish_keys.iter())
             && self.registry == other.registry
             && self.receivers.collectors.iter().eq(other.receivers.collectors.iter())
+            && self.receivers.collectors.used_positions == other.receivers.collectors.used_positions
             && self.store.delayed.iter().eq(other.store.delayed.iter())
             && self.receivers.groups.next() == other.receivers.groups.next()
             && self.receivers.groups.iter().eq(other.receivers.groups.iter())

@@ -26,6 +26,8 @@ pub(crate) struct ClusterState {
     pub(crate) index: LogIndex,
     pub(crate) time: Timestamp,
     pub(crate) calendar: Calendar,
+    /// The first part of the ids of new messages.
+    pub(crate) era: Option<crate::Era>,
     pub(crate) proposal_cursors: ProposalCursors,
     /// Boots that have ended while sessions still name them as owner, and when they ended.
     pub(crate) ended_boots: BTreeMap<Origin, Timestamp>,

@@ -23,8 +23,8 @@ use quartet_packet::{QoS, RetainHandling, SubscriptionOptions, TopicFilter};
 use crate::backlog::summary::Amount;
 use crate::stored::digest::{DigestHasher, DigestKind};
 use crate::{
-    Backlog, BacklogId, Broker, Delivery, Effects, KeyQueue, Ledger, MessageStream, Mutant, ReceiverKind,
-    Receivers, SessionSlot, StreamRules, Timestamp, WorkQueue, WorkRules,
+    Backlog, BacklogId, Broker, Capability, Delivery, Effects, KeyQueue, Ledger, MessageStream, Mutant,
+    ReceiverKind, Receivers, SessionSlot, StreamRules, Timestamp, UsedPositions, WorkQueue, WorkRules,
 };
 
 /// Most streams and work queues together. Each entry looks at all of them.
@@ -69,6 +69,7 @@ pub enum CollectorKind {
 /// All collectors, by the session of their link. A checkpoint shares them, and writes each changed one whole.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Collectors {
+    pub(crate) used_positions: UsedPositions,
     by_slot: BTreeMap<SessionSlot, Arc<Collector>>,
     changed: BTreeSet<SessionSlot>,
 }
@@ -333,7 +334,13 @@ impl Broker {
             (_, rules) => {
                 let collector = match rules {
                     CollectorRules::Stream(rules) => {
-                        Collector::Stream(MessageStream::new(name, rules, self.store.room.name_backlog()))
+                        let first = self.receivers.collectors.used_positions.take(name);
+                        Collector::Stream(MessageStream::new(
+                            name,
+                            rules,
+                            self.store.room.name_backlog(),
+                            first,
+                        ))
                     }
                     CollectorRules::Queue(rules) => {
                         Collector::Queue(WorkQueue::restored(name.into(), rules, Default::default(), []))
@@ -353,7 +360,12 @@ impl Broker {
         let Some(collector) = self.receivers.collectors.by_slot.remove(&slot) else { return };
         self.receivers.collectors.changed.insert(slot);
         match &*collector {
-            Collector::Stream(stream) => self.store.room.free(stream.size()),
+            Collector::Stream(stream) => {
+                self.store.room.free(stream.size());
+                if self.cluster.has(Capability::LastingIds) {
+                    self.receivers.collectors.used_positions.keep(&stream.name, stream.items.end);
+                }
+            }
             Collector::Queue(queue) => {
                 self.work_queues().drop_jobs(slot, queue, effects);
                 if self.cluster.has_fix_for(Mutant::ShareBesideQueue) {

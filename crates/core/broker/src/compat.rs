@@ -87,6 +87,8 @@ capabilities! {
     6 Grants,
     /// A handshake whose PUBREC came on an earlier connection is counted, takes no place in our windows, and leaves its job in doubt.
     6 ResumedHandshakes,
+    /// Each stored message has an id, and a stream that is added again goes on behind its earlier positions.
+    6 LastingIds,
 }
 
 impl Capability {

@@ -116,7 +116,10 @@ impl Broker {
             key,
             by,
         });
-        effects.push(Effect::Store { handle, message });
+        effects.push(Effect::Store {
+            handle,
+            message: Message { id: self.cluster.message_id(handle), ..message },
+        });
         Ok(())
     }
 

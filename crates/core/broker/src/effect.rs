@@ -117,6 +117,8 @@ pub enum ServerPacket {
         releases: u32,
         /// Whether the connection has to say how many QoS 2 handshakes its client may have open.
         follows_reader: bool,
+        /// The present era, if messages have ids.
+        era: Option<crate::Era>,
     },
     /// A message. Bytes are in the store under `handle`.
     Publish {

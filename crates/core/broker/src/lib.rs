@@ -119,6 +119,7 @@ pub use collector::history::reading::{History, HistoryRequest, Past, Reading, is
 pub use collector::history::request::{SHARED_STREAM_PREFIX, STARTS, STREAM_PREFIX, Start, StreamRequest};
 pub use collector::history::signature::{SignatureFilter, TopicSignature};
 pub use collector::history::stream::{MessageStream, StreamRules};
+pub use collector::history::used_positions::UsedPositions;
 pub use collector::mark::{Label, Mark};
 pub use collector::work_queue::key_queue::{Handling, JobFailure, KeyQueue, OpenJob, Stage};
 pub use collector::work_queue::operator::{JobAction, JobChange};
@@ -163,6 +164,7 @@ pub use ledger::Ledger;
 pub use ledger::limits::LEFT_FOR_OTHERS;
 pub use ledger::listing::{Holding, Owner};
 pub use message::accounts::Accounts;
+pub use message::id::{Era, MESSAGE_ID, MessageId};
 pub use message::publish_keys::{PublishKey, UsedKey};
 pub use message::retained::RetainedMessage;
 pub use message::stored::StoredMessage;

@@ -5,6 +5,7 @@
 
 pub(crate) mod accounts;
 pub(crate) mod expiry;
+pub(crate) mod id;
 pub(crate) mod publish_keys;
 pub(crate) mod references;
 pub(crate) mod retained;
@@ -38,6 +39,8 @@ pub struct Message {
     pub payload: Bytes,
     /// Stored only if a link gets the message. No client sees it.
     pub published_by: Option<Arc<PublishedBy>>,
+    /// Given when the message is first stored, from cluster version 6 on.
+    pub id: Option<crate::MessageId>,
 }
 
 /// Who has published a message.
@@ -68,6 +71,7 @@ impl Message {
             properties,
             payload,
             published_by: None,
+            id: None,
         }
     }
 

@@ -2,18 +2,20 @@
 //!
 //! ```text
 //!   flags(1)   bits 0-1 QoS, bit 2 RETAIN, bit 3 expiry follows, bit 4 properties follow,
-//!              bit 5 the publisher follows, bit 6 it is republished
+//!              bit 5 the publisher follows, bit 6 it is republished, bit 7 the id follows
 //!   topic      length, bytes
 //!   [expiry]   seconds
 //!   [properties] length, bytes as in a packet
 //!   payload    length, bytes
 //!   [publisher] client id and user, each length and bytes
+//!   [id]       era(6) number
 //! ```
 
 use alloc::sync::Arc;
+use core::num::NonZeroU64;
 
 use bytes::{Bytes, BytesMut};
-use quartet_broker::{Message, PublishedBy};
+use quartet_broker::{Era, Message, MessageId, PublishedBy};
 use quartet_packet::{PublishProperties, QoS};
 
 use super::{Malformed, Reader, Writer};
@@ -23,6 +25,7 @@ const EXPIRY: u8 = 1 << 3;
 const PROPERTIES: u8 = 1 << 4;
 const PUBLISHER: u8 = 1 << 5;
 const REPUBLISHED: u8 = 1 << 6;
+const ID: u8 = 1 << 7;
 
 /// Appends a message to `out`.
 pub fn encode_message(message: &Message, out: &mut BytesMut) {
@@ -41,7 +44,7 @@ pub fn decode_message(bytes: Bytes) -> Result<Message, Malformed> {
 }
 
 pub(crate) fn put_message(out: &mut Writer<'_>, message: &Message) {
-    let Message { topic, qos, retain, message_expiry, properties, payload, published_by } = message;
+    let Message { topic, qos, retain, message_expiry, properties, payload, published_by, id } = message;
     let mut flags = qos.value();
     for (set, flag) in [
         (*retain, RETAIN),
@@ -49,6 +52,7 @@ pub(crate) fn put_message(out: &mut Writer<'_>, message: &Message) {
         (!properties.is_empty(), PROPERTIES),
         (published_by.is_some(), PUBLISHER),
         (published_by.as_ref().is_some_and(|by| by.is_republished), REPUBLISHED),
+        (id.is_some(), ID),
     ] {
         if set {
             flags |= flag;
@@ -67,12 +71,25 @@ pub(crate) fn put_message(out: &mut Writer<'_>, message: &Message) {
         out.bytes(by.client_id.as_bytes());
         out.bytes(by.user.as_bytes());
     }
+    if let Some(MessageId { era, number }) = id {
+        put_era(out, *era);
+        out.u64(*number);
+    }
+}
+
+pub(crate) fn put_era(out: &mut Writer<'_>, era: Era) {
+    out.raw(&era.0.get().to_le_bytes()[..Era::BYTES]);
+}
+
+pub(crate) fn era(reader: &mut Reader) -> Result<Era, Malformed> {
+    let number = reader.take(Era::BYTES)?.iter().rev().fold(0, |number, byte| number << 8 | u64::from(*byte));
+    NonZeroU64::new(number).map(Era).ok_or_else(|| reader.malformed("no era is 0"))
 }
 
 pub(crate) fn message(reader: &mut Reader) -> Result<Message, Malformed> {
     let flags = reader.u8()?;
     let of_publisher = if flags & PUBLISHER == 0 { 0 } else { PUBLISHER | REPUBLISHED };
-    if flags & !(3 | RETAIN | EXPIRY | PROPERTIES | of_publisher) != 0 {
+    if flags & !(3 | RETAIN | EXPIRY | PROPERTIES | ID | of_publisher) != 0 {
         return Err(reader.malformed("unknown message flags"));
     }
     let qos = QoS::from_u8(flags & 3).ok_or_else(|| reader.malformed("qos 3"))?;
@@ -92,5 +109,16 @@ pub(crate) fn message(reader: &mut Reader) -> Result<Message, Malformed> {
         let (client_id, user) = (reader.string()?, reader.string()?);
         Some(Arc::new(PublishedBy { client_id, user, is_republished: flags & REPUBLISHED != 0 }))
     };
-    Ok(Message { topic, qos, retain: flags & RETAIN != 0, message_expiry, properties, payload, published_by })
+    let id =
+        if flags & ID == 0 { None } else { Some(MessageId { era: era(reader)?, number: reader.u64()? }) };
+    Ok(Message {
+        id,
+        topic,
+        qos,
+        retain: flags & RETAIN != 0,
+        message_expiry,
+        properties,
+        payload,
+        published_by,
+    })
 }

@@ -305,6 +305,8 @@ fn put_header(header: &StateHeader, out: &mut BytesMut) {
         room,
         calendar,
         broadcasts,
+        era,
+        used_positions,
         digest,
     } = header;
     let out = &mut Writer::new(out);
@@ -371,7 +373,8 @@ fn put_header(header: &StateHeader, out: &mut BytesMut) {
         out.u64(counters.reached.of_budget());
         backlog::put_room(out, room, *cluster_version);
     }
-    if !calendar.0.is_empty() || !broadcasts.0.is_empty() {
+    let has_more = Capability::LastingIds.is_in(*cluster_version);
+    if !calendar.0.is_empty() || !broadcasts.0.is_empty() || has_more {
         out.length(calendar.0.len());
         calendar
             .0
@@ -379,8 +382,12 @@ fn put_header(header: &StateHeader, out: &mut BytesMut) {
             .flat_map(|(since, ahead)| [since.0, ahead.cast_unsigned()])
             .for_each(|number| out.u64(number));
     }
-    if !broadcasts.0.is_empty() {
+    if !broadcasts.0.is_empty() || has_more {
         backlog::put_broadcasts(out, broadcasts);
+    }
+    if has_more {
+        out.option(*era, crate::message::put_era);
+        collector::put_used_positions(out, used_positions);
     }
 }
 
@@ -418,6 +425,8 @@ fn header(bytes: Bytes) -> Result<StateHeader, Malformed> {
         room: Room::default(),
         calendar: Calendar::default(),
         broadcasts: Broadcasts::default(),
+        era: None,
+        used_positions: Default::default(),
         digest: reader.fixed_u64()?,
     };
     if numbered || !reader.is_empty() {
@@ -446,6 +455,10 @@ fn header(bytes: Bytes) -> Result<StateHeader, Malformed> {
         header.calendar.0 = reader.trailing(|reader| reader.list(2, correction))?.unwrap_or_default();
         header.broadcasts.0 =
             reader.trailing(|reader| reader.list(4, backlog::broadcast))?.unwrap_or_default();
+    }
+    if Capability::LastingIds.is_in(cluster_version) {
+        header.era = reader.option(crate::message::era)?;
+        header.used_positions = collector::used_positions(&mut reader)?;
     }
     reader.end()?;
     Ok(header)

@@ -1,9 +1,10 @@
 //! The client as its CONNECT describes it.
 
 use bytes::Bytes;
-use quartet_broker::Principal;
-use quartet_packet::{ConnAck, Connect, ReasonCode, Utf8String, Version};
+use quartet_broker::{Era, MESSAGE_ID, Principal};
+use quartet_packet::{ConnAck, Connect, ReasonCode, UserProperties, Utf8String, Version};
 
+use crate::labels::MessageIds;
 use crate::{Config, Connection, Error};
 
 /// The parts of CONNECT that the connection needs later.
@@ -38,6 +39,9 @@ pub(crate) struct Client {
     authentication_data: Option<Bytes>,
     /// Whether the client asks for Response Information [MQTT-3.1.2-28].
     response_information: bool,
+    asks_for_message_ids: bool,
+    /// Set by CONNACK if the client has asked for ids, and the cluster has them.
+    pub(crate) message_ids: Option<MessageIds>,
 }
 
 impl Client {
@@ -75,7 +79,17 @@ impl Client {
             principal: Principal(Utf8String::default()),
             authentication_data: None,
             response_information: connect.request_response_information,
+            asks_for_message_ids: connect
+                .user_properties
+                .iter()
+                .any(|(name, value)| name.as_str() == MESSAGE_ID && value.as_str() == "true"),
+            message_ids: None,
         }
+    }
+
+    /// Takes the era from CONNACK.
+    pub(crate) fn set_era(&mut self, era: Option<Era>) {
+        self.message_ids = era.filter(|_| self.asks_for_message_ids).map(MessageIds::new);
     }
 
     /// Stores the result of authentication.
@@ -112,8 +126,17 @@ impl Client {
             let text = config.response_information.as_ref();
             connack.response_information = text.and_then(|text| text.of(&self.client_id));
         }
+        if self.message_ids.is_some() {
+            connack.user_properties = yes(MESSAGE_ID);
+        }
         connack
     }
+}
+
+/// The one user property `name` = `true`.
+pub(crate) fn yes(name: &str) -> UserProperties {
+    let pair = Utf8String::try_from(name).ok().zip(Utf8String::try_from("true").ok());
+    UserProperties::new(pair).unwrap_or_default()
 }
 
 impl Connection {

@@ -1,12 +1,12 @@
-//! A connection's part in streams, work queues and delayed messages: the ways to ask for them, and what a message tells its receiver.
+//! A connection's part in streams, work queues and delayed messages: the ways to ask for them.
 
 use alloc::format;
-use alloc::string::{String, ToString};
+use alloc::string::String;
 
 use quartet_broker::{
-    Delay, Label, QUEUE_PREFIX, SHARED_STREAM_PREFIX, STREAM_PREFIX, Start, StreamRequest, Timestamp,
+    Delay, QUEUE_PREFIX, SHARED_STREAM_PREFIX, STREAM_PREFIX, Start, StreamRequest, Timestamp,
 };
-use quartet_packet::{PublishProperties, ReasonCode, Topic, TopicFilter, UserProperties, Utf8String};
+use quartet_packet::{ReasonCode, Topic, TopicFilter, UserProperties, Utf8String};
 
 use crate::Connection;
 
@@ -81,16 +81,4 @@ fn respelled(filter: &str) -> Option<String> {
 pub fn read_start(text: &str) -> Option<Start> {
     let time = || u64::try_from(text.parse::<jiff::Timestamp>().ok()?.as_millisecond()).ok();
     Start::parse(text).or_else(|| time().map(|time| Start::Time(Timestamp(time))))
-}
-
-/// The properties of a message with its label; `None` if it has none.
-pub(crate) fn labelled(properties: &PublishProperties, label: Label) -> Option<PublishProperties> {
-    Some(match label {
-        Label::None => return None,
-        Label::Position(position, time) => properties.with_user_properties(&[
-            ("stream-position", &position.to_string()),
-            ("ts", &time.0.saturating_mul(1000).to_string()),
-        ]),
-        Label::Attempt(attempt) => properties.with_user_properties(&[("attempt", &attempt.to_string())]),
-    })
 }

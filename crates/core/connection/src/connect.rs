@@ -122,6 +122,7 @@ pub(crate) fn will(will: &quartet_packet::Will) -> Will {
             properties: will.properties.clone(),
             payload: will.payload.clone(),
             published_by: None,
+            id: None,
         },
         delay_interval: will.delay_interval,
     }

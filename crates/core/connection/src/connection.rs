@@ -409,8 +409,10 @@ impl Connection {
                     unreleased,
                     releases,
                     follows_reader,
+                    era,
                 },
             ) => {
+                self.client.iter_mut().for_each(|client| client.set_era(era));
                 self.follows_reader = follows_reader;
                 self.phase = Phase::Connected { session };
                 self.connack_deadline = None;

@@ -42,6 +42,7 @@ mod in_flight;
 mod inbound_alias;
 mod input;
 mod keep_alive;
+mod labels;
 mod monotonic_time;
 mod outbound_alias;
 mod outbox;

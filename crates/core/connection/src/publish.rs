@@ -106,7 +106,16 @@ impl Connection {
         let objection = rules.into_iter().find_map(|(is_broken, objection)| is_broken.then_some(objection));
         let retain = retain && !is_bridge_state(&topic);
         Ok(Checked {
-            message: Message { topic, qos, retain, message_expiry, properties, payload, published_by: None },
+            message: Message {
+                topic,
+                qos,
+                retain,
+                message_expiry,
+                properties,
+                payload,
+                published_by: None,
+                id: None,
+            },
             objection,
             bad_character,
         })

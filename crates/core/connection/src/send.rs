@@ -13,7 +13,7 @@ use quartet_packet::{
     UnsubAck, UserProperties, Utf8String, Version,
 };
 
-use crate::collectors::labelled;
+use crate::labels::labelled;
 use crate::outbound_alias::TopicForm;
 use crate::phase::Phase;
 use crate::reader_window::ReaderWindow;
@@ -128,7 +128,7 @@ impl Connection {
                 message_expiry,
                 subscription_identifiers,
                 label,
-                ..
+                handle,
             },
             Some(message),
         ) = (packet, message)
@@ -159,7 +159,9 @@ impl Connection {
             self.leave_out(packet, DropReason::DisallowedCharacter, AckKind::Discard, outputs);
             return Ok(());
         }
-        let labelled = self.is_v5().then(|| labelled(&message.properties, *label)).flatten();
+        let ids = self.client.as_mut().and_then(|client| client.message_ids.as_mut());
+        let id = ids.map(|ids| ids.of(message, *handle, self.id));
+        let labelled = self.is_v5().then(|| labelled(&message.properties, *label, id)).flatten();
         let mut header = PublishHeader {
             dup: *dup,
             qos: *qos,

@@ -241,5 +241,6 @@ pub fn message_of<'a>(
         properties: PublishProperties::new(all.filter_map(property).collect::<Vec<_>>()).unwrap_or_default(),
         payload: Bytes::copy_from_slice(value),
         published_by: None,
+        id: None,
     }
 }

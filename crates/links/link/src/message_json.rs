@@ -108,6 +108,7 @@ impl MessageJson {
             properties: self.properties.into_properties()?,
             payload,
             published_by: None,
+            id: None,
         })
     }
 }

@@ -349,6 +349,7 @@ mod tests {
             properties: PublishProperties::default(),
             payload: vec![0; size].into(),
             published_by: None,
+            id: None,
         };
         let packet = ServerPacket::Publish {
             label: quartet_broker::Label::None,

@@ -206,6 +206,7 @@ impl Node {
                 properties: PublishProperties::default(),
                 payload: payload.into(),
                 published_by: None,
+                id: None,
             };
             let (packet_id, verdict) = (PacketId::MIN, PublishVerdict::Admit);
             self.propose(ConnectionCommand::Publish(Publish {

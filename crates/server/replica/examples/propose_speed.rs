@@ -78,6 +78,7 @@ impl Driver {
             properties: PublishProperties::default(),
             payload: self.payload.clone(),
             published_by: None,
+            id: None,
         };
         let (connection, session) = (self.connection(serial), self.session(serial));
         ConnectionCommand::Publish(Publish {

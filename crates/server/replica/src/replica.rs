@@ -147,6 +147,13 @@ impl Replica {
         self.parts.view.numbers.drops_denied_wills.load(Ordering::Relaxed)
     }
 
+    /// The present era of message ids. It does not wait for `apply`.
+    #[must_use]
+    pub fn era(&self) -> Option<quartet_broker::Era> {
+        std::num::NonZeroU64::new(self.parts.view.numbers.era.load(Ordering::Relaxed))
+            .map(quartet_broker::Era)
+    }
+
     /// Whether the cluster has links.
     #[must_use]
     pub fn has_links(&self) -> watch::Receiver<bool> {

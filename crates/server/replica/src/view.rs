@@ -49,6 +49,8 @@ pub(crate) struct StateNumbers {
     pub(crate) maximum_inflight: AtomicU16,
     pub(crate) drops_denied_wills: AtomicBool,
     pub(crate) events: AtomicBool,
+    /// 0 for none.
+    pub(crate) era: AtomicU64,
     pub(crate) is_short_of_disk: AtomicBool,
 }
 
@@ -93,6 +95,7 @@ impl View {
         numbers
             .drops_denied_wills
             .store(broker.settings().when_will_denied == WhenWillDenied::Drop, Ordering::Relaxed);
+        numbers.era.store(broker.era().map_or(0, |era| era.0.get()), Ordering::Relaxed);
         numbers.events.store(broker.settings().events, Ordering::Relaxed);
         numbers.is_short_of_disk.store(broker.is_short_of_disk(), Ordering::Relaxed);
         let has_links = broker.receivers().link_count() > 0;

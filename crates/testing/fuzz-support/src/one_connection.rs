@@ -155,6 +155,7 @@ impl JudgedConnection {
                         unreleased,
                         releases,
                         follows_reader: false,
+                        era: None,
                     },
                     None,
                 );
@@ -276,6 +277,7 @@ impl JudgedConnection {
             properties: PublishProperties::default(),
             payload: Bytes::from(vec![b'x'; usize::from(choices.word()) % 3000]),
             published_by: None,
+            id: None,
         };
         let packet = ServerPacket::Publish {
             label: quartet_broker::Label::None,
@@ -374,6 +376,7 @@ impl JudgedConnection {
                     unreleased,
                     releases,
                     follows_reader: false,
+                    era: None,
                 },
                 None,
             );

@@ -69,6 +69,7 @@ pub(crate) fn publish((serial, session): Sender, packet_id: u16, qos: QoS, dup: 
             properties: PublishProperties::default(),
             payload: bytes::Bytes::from_static(b"the same"),
             published_by: None,
+            id: None,
         },
         verdict: PublishVerdict::Admit,
         dup,

@@ -12,3 +12,4 @@ pub(crate) mod reading;
 pub(crate) mod request;
 pub(crate) mod signature;
 pub(crate) mod stream;
+pub(crate) mod used_positions;

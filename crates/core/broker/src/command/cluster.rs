@@ -128,6 +128,9 @@ impl Upgrade {
             broker.store.room.keep_basis();
         }
         broker.cluster.cluster_version = broker.cluster.cluster_version.max(self.cluster_version);
+        if broker.cluster.era.is_none() {
+            broker.cluster.begin_era(broker.cluster.time);
+        }
         broker.reread_access();
     }
 }

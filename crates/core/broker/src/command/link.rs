@@ -304,6 +304,7 @@ impl TakeLink {
                 unreleased: session.inbound.iter().collect(),
                 releases: session.outbound.releases(),
                 follows_reader: false,
+                era: None,
             };
             effects.push(send(connection, packet));
             session.outbound.resume(WindowTerms::fixed(window), connection, now, effects);

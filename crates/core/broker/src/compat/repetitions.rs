@@ -238,7 +238,8 @@ fn unheard(messages: &PagedMap<PacketId, RememberedMessage>) -> PagedMap<u64, Pa
 
 /// Hashes the content of a message. `seed` is the state's.
 pub(crate) fn content(seed: u64, message: &Message) -> Content {
-    let Message { topic, qos: _, retain, message_expiry, properties, payload, published_by: _ } = message;
+    let Message { topic, qos: _, retain, message_expiry, properties, payload, published_by: _, id: _ } =
+        message;
     let mut hasher = SipHasher13::new_with_keys(seed, u64::from(*retain));
     let expiry = message_expiry.map_or(u64::MAX, u64::from);
     hasher.write(&expiry.to_le_bytes());

@@ -368,7 +368,9 @@ impl Broker {
 
     /// Finds the receivers.
     #[inline(always)]
-    fn route(&self, publisher: Publisher, message: Message) -> FanOut {
+    fn route(&self, publisher: Publisher, mut message: Message) -> FanOut {
+        // Only a message that a link sets aside or retries stays the same one. All others that come from a stored one are new.
+        message.id = message.id.filter(|_| matches!(publisher, Publisher::Moved { .. }));
         match publisher {
             Publisher::Moved { to, time } => FanOut::for_link(self, message, to, time),
             Publisher::System => FanOut::of_system(self, message),

@@ -329,5 +329,6 @@ fn value(topic: Topic, payload: Bytes) -> Message {
         properties: PublishProperties::default(),
         payload,
         published_by: None,
+        id: None,
     }
 }

@@ -208,7 +208,11 @@ impl FanOut {
         let is_spread = self.is_spread(broker);
         let expires_at = self.message_expiry.map(|seconds| broker.cluster.time.plus_seconds(seconds));
         let (handle, unstored, is_new) = match self.bytes {
-            MessageBytes::Brought(message) => (broker.store.messages.next(), Some(message), true),
+            MessageBytes::Brought(mut message) => {
+                let handle = broker.store.messages.next();
+                message.id = message.id.or(broker.cluster.message_id(handle));
+                (handle, Some(message), true)
+            }
             MessageBytes::Stored(handle) => (handle, None, false),
         };
         if !self.matched.faults.is_empty() {

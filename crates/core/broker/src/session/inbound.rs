@@ -223,7 +223,8 @@ impl Receivers {
 /// Hashes all of a message that a client must not change when it sends it again. The remaining expiry may change, and a topic alias is
 /// resolved by now. `seed` is the state's, which clients do not know.
 pub(crate) fn content(seed: u64, message: &Message) -> NonZeroU64 {
-    let Message { topic, qos: _, retain, message_expiry: _, properties, payload, published_by: _ } = message;
+    let Message { topic, qos: _, retain, message_expiry: _, properties, payload, published_by: _, id: _ } =
+        message;
     let mut hasher = SipHasher13::new_with_keys(seed, u64::from(*retain));
     for part in [topic.as_bytes(), properties.as_bytes(), payload] {
         hasher.write(&length(part.len()).to_le_bytes());

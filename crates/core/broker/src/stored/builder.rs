@@ -51,6 +51,8 @@ impl BrokerBuilder {
         broker.cluster.index = header.index;
         broker.cluster.time = header.time;
         broker.cluster.calendar = header.calendar;
+        broker.cluster.era = header.era;
+        broker.receivers.collectors.used_positions = header.used_positions;
         broker.store.messages = Messages::new(header.next_message);
         broker.receivers.groups = Groups::new(header.next_group);
         broker.store.retained = RetainedMessages::with_next_number(header.next_retained);

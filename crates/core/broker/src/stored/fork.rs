@@ -17,6 +17,7 @@ impl Broker {
             return;
         }
         self.leave_gaps(now.0.saturating_sub(self.date().0).saturating_add(UNFENCED));
+        self.cluster.begin_era(now);
         let mutants = self.cluster.mutants;
         let clients = self.receivers.sessions.iter().filter(|(_, session)| !session.ending);
         for slot in Vec::from_iter(clients.map(|(slot, _)| slot)) {
@@ -36,6 +37,9 @@ impl Broker {
     /// Leaves out the positions that the old cluster can have used in so many milliseconds. A reader may have saved one of them, and
     /// would skip new messages up to it.
     pub(super) fn leave_gaps(&mut self, milliseconds: u64) {
+        if self.cluster.has(Capability::LastingIds) {
+            self.receivers.collectors.used_positions.leave_gap(milliseconds);
+        }
         let streams =
             self.receivers.collectors.streams().filter(|_| self.cluster.has_fix_for(Mutant::PositionsReused));
         for slot in Vec::from_iter(streams.map(|(slot, _)| slot)) {

@@ -90,6 +90,8 @@ impl Broker {
             room: self.store.room.clone(),
             calendar: self.cluster.calendar.clone(),
             broadcasts: self.receivers.broadcasts.clone(),
+            era: self.cluster.era,
+            used_positions: self.receivers.collectors.used_positions.clone(),
             digest: self.digest(),
         }
     }

@@ -111,6 +111,7 @@ impl ImportedState {
     ) -> (Broker, BTreeMap<MessageHandle, Message>) {
         let mut broker = Broker::new(seed, settings);
         broker.cluster.cluster_version = NEWEST_CLUSTER_VERSION;
+        broker.cluster.begin_era(broker.cluster.time);
         broker.begin_entry(LogIndex(1), now);
         for user in self.users {
             broker.registry.put(RegistryRow::User(Arc::new(user.applied_to(None, now).at(now))));

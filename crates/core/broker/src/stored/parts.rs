@@ -92,6 +92,10 @@ pub struct StateHeader {
     pub calendar: Calendar,
     /// What absent clients still have to get.
     pub broadcasts: Broadcasts,
+    /// The first part of the ids of new messages.
+    pub era: Option<crate::Era>,
+    /// The positions of removed streams.
+    pub used_positions: crate::UsedPositions,
     /// The digest of the whole state, including retained messages and sessions.
     pub digest: u64,
 }

@@ -24,6 +24,7 @@ impl Broker {
     /// Continues at the date `now`, or at the state's own date if that is later, and removes all of `nodes`.
     pub fn restore(&mut self, now: Timestamp, nodes: impl IntoIterator<Item = NodeId>) {
         self.leave_gaps(self.cluster.calendar.due_time(now).0.saturating_sub(self.cluster.time.0));
+        self.cluster.begin_era(now);
         self.extend_sessions(now);
         self.pause_links();
         nodes.into_iter().for_each(|node| self.remove_node(node, &mut Effects::all()));
@@ -102,6 +103,7 @@ mod tests {
             properties: PublishProperties::default(),
             payload: "x".into(),
             published_by: None,
+            id: None,
         };
         let connect = Connect {
             connection,

@@ -161,6 +161,7 @@ fn a_reused_slot_keeps_nothing_of_its_earlier_session() {
                 properties: PublishProperties::default(),
                 payload: Bytes::new(),
                 published_by: None,
+                id: None,
             };
             let (session, verdict) = (SessionSlot(1), PublishVerdict::Admit);
             next(

@@ -121,6 +121,7 @@ impl Cluster {
                     properties: PublishProperties::default(),
                     payload: Bytes::from(payload.to_string()),
                     published_by: None,
+                    id: None,
                 },
                 verdict: PublishVerdict::Admit,
                 dup: false,

@@ -138,6 +138,7 @@ fn message() -> Message {
         properties: PublishProperties::default(),
         payload: Bytes::new(),
         published_by: None,
+        id: None,
     }
 }
 

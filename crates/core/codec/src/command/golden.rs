@@ -89,6 +89,7 @@ fn connect() {
         properties: PublishProperties::default(),
         payload: Bytes::from_static(b"gone"),
         published_by: None,
+        id: None,
     };
     golden(
         ConnectionCommand::Connect(Connect { will: Some(Will { message, delay_interval: 130 }), ..connect }),
@@ -123,6 +124,7 @@ fn publish() {
         properties: PublishProperties::default(),
         payload: Bytes::from_static(b"hello"),
         published_by: None,
+        id: None,
     };
     let publish = Publish {
         connection: CONNECTION,
@@ -368,6 +370,7 @@ fn commands_of_links() {
         properties: Default::default(),
         payload: "hi".into(),
         published_by: None,
+        id: None,
     };
     let of_operator = PublishOnce {
         requester: runner,
@@ -536,6 +539,7 @@ fn relays() {
         published_by: Some(
             PublishedBy { client_id: text("c"), user: text("u"), is_republished: true }.into(),
         ),
+        id: None,
     };
     let step = |source, sink, messages| RelayStep { source, sink, messages };
     let steps = vec![

@@ -64,6 +64,7 @@ pub(crate) fn message() -> impl Strategy<Value = Message> {
             properties,
             payload: payload.into(),
             published_by: None,
+            id: None,
         })
 }
 

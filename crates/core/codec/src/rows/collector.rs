@@ -13,7 +13,7 @@ use bytes::{Bytes, BytesMut};
 use quartet_broker::{
     BacklogId, Boot, Collector, CollectorRules, ConnectionId, Cursor, DelayedBy, DelayedMessage, FailedJob,
     Handling, JobKey, KeyQueue, Loss, MessageStream, NodeId, OpenJob, Past, Reading, SessionSlot, Stage,
-    StreamRules, Timestamp, WorkProgress, WorkQueue, WorkRules,
+    StreamRules, Timestamp, UsedPositions, WorkProgress, WorkQueue, WorkRules,
 };
 use quartet_packet::PacketId;
 
@@ -193,6 +193,20 @@ pub(super) fn collector(bytes: Bytes) -> Result<Collector, Malformed> {
         }
     };
     reader.end().map(|()| collector)
+}
+
+pub(super) fn put_used_positions(out: &mut Writer<'_>, UsedPositions { by_name, of_others }: &UsedPositions) {
+    out.length(by_name.len());
+    by_name
+        .iter()
+        .flat_map(|(name, next)| [name, next])
+        .chain([of_others])
+        .for_each(|number| out.u64(*number));
+}
+
+pub(super) fn used_positions(reader: &mut Reader) -> Result<UsedPositions, Malformed> {
+    let by_name = reader.list(2, |reader| Ok((reader.u64()?, reader.u64()?)))?.into_iter().collect();
+    Ok(UsedPositions { by_name, of_others: reader.u64()? })
 }
 
 fn put_key_queue(

@@ -318,6 +318,7 @@ pub(crate) fn connack(session_expiry: u32) -> ServerPacket {
         unreleased: Vec::new(),
         releases: 0,
         follows_reader: false,
+        era: None,
     }
 }
 
@@ -360,6 +361,7 @@ pub(crate) fn message_to(to: &str, payload: Vec<u8>) -> Arc<Message> {
         properties: quartet_packet::PublishProperties::default(),
         payload: payload.into(),
         published_by: None,
+        id: None,
     })
 }
 

@@ -320,6 +320,7 @@ fn resumed(held: u16) -> Pair {
         unreleased: (1..=held).map(id).collect(),
         releases: 0,
         follows_reader: false,
+        era: None,
     });
     pair.forget();
     pair
@@ -502,6 +503,7 @@ fn pubrels_of_earlier_connections_are_no_answers() {
         unreleased: Vec::new(),
         releases: 2000,
         follows_reader: false,
+        era: None,
     });
     // The most answers that may be owed at once.
     let most = Config::default().receive_maximum.get() + 1024;

@@ -3,6 +3,8 @@
 
 use core::fmt;
 
+use alloc::vec::Vec;
+
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::{Gather, PropertyBlock, id, user};
@@ -65,6 +67,24 @@ impl PublishProperties {
             }
         }
         Self(bytes.freeze())
+    }
+
+    /// The value of the last user property with this name.
+    #[must_use]
+    pub fn last_user_property(&self, name: &str) -> Option<Utf8String> {
+        let values = self.iter().filter_map(|property| match property {
+            PublishProperty::UserProperty(other, value) if other.as_str() == name => Some(value),
+            _ => None,
+        });
+        values.last()
+    }
+
+    /// A copy without the user properties for whose names `is_left_out` is true. It sees the names in their order.
+    #[must_use]
+    pub fn without_user_properties(&self, mut is_left_out: impl FnMut(&str) -> bool) -> Self {
+        let kept = self.iter().filter(|property| !matches!(property, PublishProperty::UserProperty(name, _) if is_left_out(name.as_str())));
+        // A part of valid properties is valid.
+        Self::new(Vec::from_iter(kept)).unwrap_or_else(|_| self.clone())
     }
 
     /// Validates bytes of [`as_bytes`](Self::as_bytes).

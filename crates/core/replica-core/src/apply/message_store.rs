@@ -249,6 +249,7 @@ mod tests {
             properties: PublishProperties::default(),
             payload: Bytes::from_static(payload.as_bytes()),
             published_by: None,
+            id: None,
         }
     }
 

@@ -23,6 +23,8 @@ pub enum Field {
     Property(String),
     /// `position`.
     Position,
+    /// `message_id`.
+    MessageId,
     /// `time`.
     Time,
     /// `client`: the publisher's client id.
@@ -53,6 +55,7 @@ impl Field {
             ("topic", "") => Some(Self::Topic),
             ("payload", "") => Some(Self::Payload),
             ("position", "") => Some(Self::Position),
+            ("message_id", "") => Some(Self::MessageId),
             ("time", "") => Some(Self::Time),
             ("client", "") => Some(Self::Client),
             ("user", "") => Some(Self::User),
@@ -72,7 +75,7 @@ impl Field {
         field.ok_or_else(|| {
             format!(
                 "{text:?} is no field; there are topic, topic.N (from 1), payload, json.NAME, property.NAME, client, user, position, \
-                 time, and expressions of jq such as .a.b"
+                 message_id, time, and expressions of jq such as .a.b"
             )
         })
     }
@@ -102,6 +105,7 @@ impl Field {
                 _ => None,
             }),
             Self::Position => Some(record.position().to_string()),
+            Self::MessageId => message.id.map(|id| id.to_string()),
             Self::Time => Some(humantime::format_rfc3339_millis(part.time()).to_string()),
             Self::Metric(read) => part.metric().and_then(|(topic, metric)| read(topic, metric)),
             Self::Client => client(part).map(str::to_owned),

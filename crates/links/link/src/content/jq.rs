@@ -28,7 +28,7 @@ const LEFT_OUT: [&str; 7] = ["env", "halt", "halt_error", "debug", "debug_empty"
 
 type Variable = fn(&Part<'_>) -> Result<Val, String>;
 
-const VARIABLES: [(&str, Variable); 11] = [
+const VARIABLES: [(&str, Variable); 12] = [
     ("$topic", |part| Ok(text(part.record.message.topic.as_str()))),
     ("$levels", |part| Ok(part.record.message.topic.levels().map(text).collect())),
     ("$payload", |part| {
@@ -38,6 +38,7 @@ const VARIABLES: [(&str, Variable); 11] = [
     ("$properties", |part| Ok(properties(part))),
     ("$client", |part| Ok(super::field::client(part).map_or(Val::Null, text))),
     ("$user", |part| Ok(super::field::user(part).map_or(Val::Null, text))),
+    ("$message_id", |part| Ok(part.record.message.id.map_or(Val::Null, |id| text(&id.to_string())))),
     ("$position", |part| Ok(Val::Num(Num::from_integral(part.record.position())))),
     ("$time", |part| Ok(Val::Num(Num::from_integral(part.milliseconds())))),
     ("$qos", |part| Ok(usize::from(part.record.message.qos.value()).into())),

@@ -300,7 +300,8 @@ impl Bridge {
             }
         };
         self.unanswered += 1;
-        let message = Message { topic, qos, retain, message_expiry, properties, payload, published_by: None };
+        let message =
+            Message { topic, qos, retain, message_expiry, properties, payload, published_by: None, id: None };
         self.output.commands.push(BridgeCommand::Publish { packet_id, dup, message, verdict });
         Ok(())
     }

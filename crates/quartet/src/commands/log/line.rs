@@ -222,6 +222,7 @@ mod tests {
             properties: PublishProperties::default(),
             payload: Bytes::from_static(b"\x1bhello"),
             published_by: None,
+            id: None,
         };
         let (session, verdict) = (SessionSlot(0), PublishVerdict::Admit);
         let packet_id = PacketId::new(7);

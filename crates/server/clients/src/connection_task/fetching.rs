@@ -112,6 +112,7 @@ mod tests {
             properties: PublishProperties::default(),
             payload: Bytes::from_static(text.as_bytes()),
             published_by: None,
+            id: None,
         }))
     }
 

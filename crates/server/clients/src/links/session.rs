@@ -98,16 +98,18 @@ impl LinkSession for TakenLink {
             if self.connection.items.front().is_some_and(is_stored) {
                 self.read_stored().await?;
             }
+            let replica = self.context.replica.clone();
             let ready = std::iter::from_fn(|| self.connection.items.pop_front_if(|item| !is_stored(item)));
             let events = ready
                 .map(|item| match item {
                     // A message is gone only if a later runner has acknowledged it.
                     MailboxItem::Packet { packet: ServerPacket::Linked(delivery), message } => {
-                        Ok(SessionEvent::Record(Record {
-                            delivery,
-                            message: message.ok_or(LinkLost)?,
-                            birth: None,
-                        }))
+                        let mut message = message.ok_or(LinkLost)?;
+                        if let (None, Some(era)) = (message.id, replica.era()) {
+                            let id = message.id_at(delivery.handle, era);
+                            Arc::make_mut(&mut message).id = Some(id);
+                        }
+                        Ok(SessionEvent::Record(Record { delivery, message, birth: None }))
                     }
                     MailboxItem::Packet { packet, .. } => Ok(SessionEvent::Answer(packet)),
                     MailboxItem::Stored { .. } | MailboxItem::Close(_) | MailboxItem::Stop(_) => {

@@ -422,5 +422,6 @@ pub fn message(topic: &str, payload: impl Into<Bytes>) -> Message {
         properties: PublishProperties::default(),
         payload: payload.into(),
         published_by: None,
+        id: None,
     }
 }

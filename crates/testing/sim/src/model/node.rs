@@ -313,5 +313,6 @@ fn message_of(number: u8, bounds: &Bounds) -> Message {
         properties: PublishProperties::default(),
         payload: Bytes::from(vec![number]),
         published_by: None,
+        id: None,
     }
 }

@@ -44,6 +44,7 @@ pub(super) fn add(retained: &mut Retained, record: &Record, now: i64) -> Option<
             properties: properties(headers.get("properties").unwrap_or(&Term::Other))?,
             payload: payload.bytes().filter(|payload| !payload.is_empty())?.into(),
             published_by: None,
+            id: None,
         })
     };
     let found = if is_reserved(key.iter().copied()) {

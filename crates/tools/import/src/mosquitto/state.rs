@@ -320,6 +320,7 @@ fn message(stored: &StoredMessage, now: u64) -> Option<Message> {
         properties: properties(&stored.properties)?.0,
         payload: stored.payload.clone(),
         published_by: None,
+        id: None,
     })
 }
 

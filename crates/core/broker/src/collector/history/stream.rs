@@ -59,19 +59,25 @@ pub struct MessageStream {
     pub last_time: Timestamp,
     /// Messages that went before their time, because the budget was used up.
     pub given_way: u64,
-    /// The positions that restores have left out, ascending: one range for each restore.
+    /// The positions that it has left out, ascending: those of a removed stream of its name, and one range for each restore.
     pub gaps: Vec<Range<u64>>,
 }
 
+/// The first position that a stream cannot reach from `start` in so many milliseconds.
+pub(super) fn behind_gap(start: u64, milliseconds: u64) -> u64 {
+    milliseconds.saturating_mul(FASTEST).saturating_add(start + SHORTEST_GAP).min(LAST_GAP_END).max(start)
+}
+
 impl MessageStream {
-    pub(crate) fn new(name: &str, rules: StreamRules, id: BacklogId) -> Self {
+    /// A stream whose first message gets the position `first`.
+    pub(crate) fn new(name: &str, rules: StreamRules, id: BacklogId, first: u64) -> Self {
         Self {
             name: name.into(),
             rules,
-            items: Backlog::new(id, 1),
+            items: Backlog::new(id, first),
             last_time: Timestamp(0),
             given_way: 0,
-            gaps: Vec::new(),
+            gaps: Vec::from_iter((first > 1).then_some(1..first)),
         }
     }
 
@@ -94,11 +100,7 @@ impl MessageStream {
     /// Leaves out all positions that the cluster of a backup can have used in so many milliseconds after it.
     pub(crate) fn leave_gap(&mut self, milliseconds: u64) {
         let start = self.items.end;
-        self.items.end = milliseconds
-            .saturating_mul(FASTEST)
-            .saturating_add(start + SHORTEST_GAP)
-            .min(LAST_GAP_END)
-            .max(start);
+        self.items.end = behind_gap(start, milliseconds);
         self.gaps.push(start..self.items.end);
     }
 

@@ -9,8 +9,8 @@ use quartet_packet::{PublishProperties, PublishProperty, QoS, Utf8String};
 use super::{KeyQueueName, worker_filter};
 use crate::gate::inbound::{Content, Publisher};
 use crate::{
-    Broker, CloseReason, Delivery, Effects, JobFailure, KeyQueue, Mark, Message, MessageHandle, Mutant,
-    QueueName, Stage, Subscription, Undelivered, WorkQueue,
+    Broker, CloseReason, Delivery, Effects, JobFailure, KeyQueue, Mark, Message, MessageHandle, MessageId,
+    Mutant, QueueName, Stage, Subscription, Undelivered, WorkQueue,
 };
 
 /// Jobs that are moved for one unit of an entry's work. Each costs about as much as a PUBLISH, of which an entry has thousands.
@@ -70,8 +70,9 @@ impl Broker {
         else {
             return;
         };
+        let id = self.cluster.era.map(|era| message.id_at(handle, era));
         let (letter, mark) = (
-            dead_letter(queue, message, failure, key_queue.attempts),
+            dead_letter(queue, (message, id), failure, key_queue.attempts),
             Mark::Failed(key, key_queue.attempts, failure),
         );
         let late = key_queue.handling.late.clone();
@@ -136,7 +137,12 @@ impl Broker {
 }
 
 /// The job on the topic of dead letters, with its story in user properties.
-fn dead_letter(queue: &WorkQueue, job: Message, failure: JobFailure, attempts: u32) -> Option<Message> {
+fn dead_letter(
+    queue: &WorkQueue,
+    (job, id): (Message, Option<MessageId>),
+    failure: JobFailure,
+    attempts: u32,
+) -> Option<Message> {
     let (topic, attempts) = (queue.rules.dead_letters.clone()?, attempts.to_string());
     let story = [
         ("dead-queue", &*queue.name),
@@ -144,14 +150,16 @@ fn dead_letter(queue: &WorkQueue, job: Message, failure: JobFailure, attempts: u
         ("dead-reason", failure.name()),
         ("dead-attempts", &attempts),
     ];
-    let story = story.map(|(name, value)| {
-        Some(PublishProperty::UserProperty(
-            Utf8String::try_from(name).ok()?,
-            Utf8String::try_from(value).ok()?,
-        ))
-    });
+    let id = id.map(|id| id.to_string());
+    let story =
+        story.into_iter().chain(id.as_deref().map(|id| ("dead-message-id", id))).map(|(name, value)| {
+            Some(PublishProperty::UserProperty(
+                Utf8String::try_from(name).ok()?,
+                Utf8String::try_from(value).ok()?,
+            ))
+        });
     // A job with all the properties that a packet may have keeps its own.
-    let properties = PublishProperties::new(job.properties.iter().chain(story.into_iter().flatten()))
+    let properties = PublishProperties::new(job.properties.iter().chain(story.flatten()))
         .unwrap_or_else(|_| job.properties.clone());
     Some(Message { topic, qos: QoS::ExactlyOnce, retain: false, message_expiry: None, properties, ..job })
 }

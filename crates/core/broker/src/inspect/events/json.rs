@@ -48,6 +48,7 @@ impl JsonObject {
             properties: PublishProperties::default(),
             payload: self.finish().into(),
             published_by: None,
+            id: None,
         })
     }
 

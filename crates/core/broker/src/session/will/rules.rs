@@ -27,6 +27,7 @@ impl Broker {
         let handle = self.store.messages.name();
         let stored = StoredMessage::new(handle, &message);
         self.store.messages.refer(handle, stored.size, 1);
+        message.id = self.cluster.message_id(handle);
         effects.push(Effect::Store { handle, message });
         self.receivers.sessions.change(slot, |session| {
             session.will = Some(Box::new(SessionWill { message: stored, delay_interval, due_at: None }));

@@ -613,6 +613,7 @@ fn message(topic: usize, qos: u8, retain: bool, message_expiry: Option<u32>) -> 
         properties: PublishProperties::default(),
         payload: Bytes::from_static(b"payload"),
         published_by: None,
+        id: None,
     }
 }
 

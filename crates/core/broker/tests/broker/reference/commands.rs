@@ -55,6 +55,7 @@ pub(crate) fn message(note: Note, prefix: &str) -> Message {
         properties: Default::default(),
         payload: Bytes::from_static(&ZEROS[..note.size]),
         published_by: None,
+        id: None,
     }
 }
 

@@ -59,6 +59,7 @@ impl BacklogSource for Stream {
             properties,
             payload,
             published_by,
+            id: None,
         })))
     }
 }

@@ -126,6 +126,7 @@ impl Living {
             properties: PublishProperties::default(),
             payload: Bytes::from(vec![packet_id as u8; 1000]),
             published_by: None,
+            id: None,
         };
         let (connection, session) = self.sessions[0];
         let packet_id = PacketId::new(packet_id).unwrap();

@@ -383,6 +383,7 @@ fn message(line: &Line) -> Outcome<Message> {
         properties: PublishProperties::default(),
         payload: line.words.get(3).cloned().map(Bytes::from).unwrap_or_default(),
         published_by: None,
+        id: None,
     })
 }
 
@@ -475,6 +476,7 @@ fn will(line: &Line) -> Outcome<Option<Will>> {
             properties: PublishProperties::default(),
             payload: Bytes::copy_from_slice(line.text("will_text").unwrap_or("gone").as_bytes()),
             published_by: None,
+            id: None,
         },
         delay_interval: small(line.option("delay")?.unwrap_or(0))?,
     }))

@@ -1,0 +1,81 @@
+//! [`MessageId`]: the name of a message for its receivers, by which a program that has restarted knows what it has done already.
+//!
+//! A handle cannot be that name. A message gets another one when it moves to disk, and handles repeat after a restore.
+
+use core::fmt;
+use core::num::NonZeroU64;
+
+use crate::cluster::ClusterState;
+use crate::stored::digest::{DigestHasher, DigestKind};
+use crate::{Broker, Capability, Message, MessageHandle, Timestamp};
+
+/// The user property by which a client asks for ids, and that carries them.
+pub const MESSAGE_ID: &str = "message-id";
+
+/// One history of one cluster. A restore, a recovery and a promotion each begin a new one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Era(pub NonZeroU64);
+
+/// It never names two messages.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct MessageId {
+    /// The era in which the message was published.
+    pub era: Era,
+    /// The number of its first handle.
+    pub number: u64,
+}
+
+impl Era {
+    /// The bytes of an era that count. Each stored message has them, and two eras of one consumer are equal once in 2^48.
+    pub const BYTES: usize = 6;
+}
+
+impl fmt::Display for Era {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:012x}", self.0)
+    }
+}
+
+impl fmt::Display for MessageId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}-{}", self.era, self.number)
+    }
+}
+
+impl Message {
+    /// The id of the message under this handle. One that was stored before cluster version 6 has none of its own. It gets one that is unique
+    /// too, but that changes with its handle and with the era.
+    #[must_use]
+    pub fn id_at(&self, handle: MessageHandle, era: Era) -> MessageId {
+        self.id.unwrap_or(MessageId { era, number: handle.number() })
+    }
+}
+
+impl ClusterState {
+    /// The id of a message that is first stored under this handle.
+    pub(crate) fn message_id(&self, handle: MessageHandle) -> Option<MessageId> {
+        self.era.map(|era| MessageId { era, number: handle.number() })
+    }
+
+    /// `now` tells two restores of one backup apart.
+    pub(crate) fn begin_era(&mut self, now: Timestamp) {
+        if self.has(Capability::LastingIds) {
+            let earlier = self.era.map(|era| era.0.get());
+            let hash = DigestHasher::new(DigestKind::Header)
+                .word(self.seed)
+                .optional(earlier)
+                .word(self.index.0)
+                .word(now.0);
+            self.era =
+                Some(Era(NonZeroU64::new(hash.finish() >> (64 - 8 * Era::BYTES)).unwrap_or(NonZeroU64::MIN)));
+        }
+    }
+}
+
+impl Broker {
+    /// The present era; `None` before cluster version 6.
+    #[must_use]
+    pub fn era(&self) -> Option<Era> {
+        self.cluster.era
+    }
+}
