@@ -161,6 +161,7 @@ impl Driver {
                 message: message.clone(),
                 verdict: PublishVerdict::Admit,
                 dup: false,
+                key: None,
             })
         });
         let mut count = self.entry(publishes, true);

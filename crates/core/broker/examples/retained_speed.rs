@@ -62,6 +62,7 @@ impl Core {
             },
             verdict: PublishVerdict::Admit,
             dup: false,
+            key: None,
         })));
     }
 

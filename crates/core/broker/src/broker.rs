@@ -545,6 +545,7 @@ impl Broker {
             replays: totals.replays,
             messages: length(self.store.messages.len()),
             remembered_ends: length(self.receivers.ends.len()),
+            keys: self.key_use(),
             counters: self.counts.counters,
         }
     }
@@ -564,7 +565,8 @@ impl PartialEq for Broker {
             && self.store.room == other.store.room
             && self.receivers.queue_rules == other.receivers.queue_rules
             && self.receivers.notes.all() == other.receivers.notes.all()
-            && self.store.publish_keys.iter().eq(other.store.publish_keys.iter())
+            && self.store.publish_keys.all() == other.store.publish_keys.all()
+            && self.store.publish_keys.counts == other.store.publish_keys.counts
             && self.registry == other.registry
             && self.receivers.collectors.iter().eq(other.receivers.collectors.iter())
             && self.receivers.collectors.used_positions == other.receivers.collectors.used_positions

@@ -4,6 +4,7 @@
 //! is in force, because all nodes must apply an entry in the same way. Code that only older cluster versions run is in modules named
 //! `compat`.
 
+pub(crate) mod earlier_keys;
 pub(crate) mod repetitions;
 
 use crate::Mutant;
@@ -89,6 +90,8 @@ capabilities! {
     6 ResumedHandshakes,
     /// Each stored message has an id, and a stream that is added again goes on behind its earlier positions.
     6 LastingIds,
+    /// MQTT and HTTP share one table of idempotency keys. Before, only HTTP has keys, by the rules of `compat/earlier_keys.rs`.
+    6 KeyTable,
 }
 
 impl Capability {

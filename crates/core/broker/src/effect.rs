@@ -166,6 +166,8 @@ pub enum ServerPacket {
         /// Whether the message met the full queue itself. Otherwise it is behind one that did.
         is_first: bool,
     },
+    /// No packet. Explains the PUBACK or PUBREC that follows it.
+    KeyNote(crate::KeyRefusal),
     /// No packet. A message for the runner of a link.
     Linked(LinkDelivery),
     /// No packet. The answer to a [`PublishOnce`](crate::PublishOnce).

@@ -38,7 +38,7 @@ impl Broker {
         self.queues().expire_queued(&mut budget, effects);
         self.queues().shorten_streams(&mut budget);
         self.dispatch_jobs(effects);
-        self.store.publish_keys.expire(self.cluster.time, &mut budget);
+        self.expire_keys(&mut budget);
         while budget > 0 && self.receivers.ends.forget_beyond(self.cluster.settings.remembered_ends) {
             budget -= 1;
         }

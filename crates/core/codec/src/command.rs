@@ -9,7 +9,7 @@
 //!        22 ReportNode   23 PublishSystem   24 LoadAccess   25 ReportDisk
 //!        26 EndSession   27 RemoveRetained   28 ChangeLink   29 TakeLink   30 PublishOnce   31 ReportRefusal   32 Configure
 //!        33 Refill   34 ReportRoom   35 SetQueueRule   36 ChangeRegistry   37 History   38 PublishDue   39 CancelDelayed
-//!        40 RaiseBudget  41 SetDate
+//!        40 RaiseBudget  41 SetDate   42 PublishOnce behind the scope of its key
 //!            of the cluster
 //! ```
 //!
@@ -80,12 +80,16 @@ mod kind {
     pub(super) const CANCEL_DELAYED: u8 = 39;
     pub(super) const RAISE_BUDGET: u8 = 40;
     pub(super) const SET_DATE: u8 = 41;
+    pub(super) const PUBLISH_IN_SCOPE: u8 = 42;
 }
 
 /// Whether an encoded command is a PUBLISH or a relay, the only kinds that may reach thousands of clients.
 #[must_use]
 pub fn is_publish(command: &[u8]) -> bool {
-    matches!(command.first(), Some(&(kind::PUBLISH | kind::RELAY | kind::PUBLISH_ONCE)))
+    matches!(
+        command.first(),
+        Some(&(kind::PUBLISH | kind::RELAY | kind::PUBLISH_ONCE | kind::PUBLISH_IN_SCOPE))
+    )
 }
 
 /// The session of an encoded PUBLISH or acknowledgement, without decoding the rest.

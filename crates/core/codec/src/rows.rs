@@ -12,7 +12,7 @@
 //!   33 slot(4) place(8)          an item of its queue
 //!   48 client-id                 the index of the last CONNECT of a client whose session has ended
 //!   64 topic                     a retained message without its payload
-//!   80 key(16)                   an idempotency key: content(8) time
+//!   80 key(16)                   an idempotency key: content(8) time [user [holder]]
 //!   81 … 87                      users, bans, tokens and the audit trail: see `rows/registry.rs`
 //!   88 slot(4)                   a stream or a work queue
 //!   89 number(8)                 a delayed message without its payload
@@ -45,8 +45,8 @@ use alloc::vec::Vec;
 use bytes::{Bytes, BytesMut};
 use quartet_broker::{
     Accounts, Boot, Broadcasts, Calendar, Capability, CommandNumber, CommandStream, EventCounters, GroupId,
-    LimitCounts, LogIndex, MessageHandle, NewerCounters, NodeId, Origin, PublishKey, RetainedPart, Room, Row,
-    RowKey, SessionSlot, StateHeader, Timestamp, UsedKey,
+    KeyCounts, LimitCounts, LogIndex, MessageHandle, NewerCounters, NodeId, Origin, PublishKey, RetainedPart,
+    Room, Row, RowKey, SessionSlot, StateHeader, Timestamp, UsedKey,
 };
 use quartet_packet::{Topic, Utf8String};
 
@@ -192,7 +192,10 @@ pub fn put_row(row: &Row, out: &mut BytesMut) {
             let out = &mut Writer::new(out);
             out.raw(&used.content.to_be_bytes());
             out.u64(used.at.0);
-            used.user.iter().for_each(|user| out.u64(user.get()));
+            if used.user.is_some() || used.holder.is_some() {
+                out.u64(used.user.map_or(0, core::num::NonZeroU64::get));
+            }
+            used.holder.iter().for_each(|holder| out.u64(holder.get()));
         }
     }
 }
@@ -267,6 +270,7 @@ pub fn decode_row(key: &[u8], value: Bytes) -> Result<Row, Malformed> {
                 content: reader.fixed_u64()?,
                 at: Timestamp(reader.u64()?),
                 user: reader.trailing(Reader::u64)?.and_then(core::num::NonZeroU64::new),
+                holder: reader.trailing(Reader::u64)?.and_then(core::num::NonZeroU64::new),
             };
             reader.end()?;
             Row::UsedKey(PublishKey(rest.try_into().map_err(|_| malformed("it has the wrong length"))?), used)
@@ -307,6 +311,7 @@ fn put_header(header: &StateHeader, out: &mut BytesMut) {
         broadcasts,
         era,
         used_positions,
+        key_counts,
         digest,
     } = header;
     let out = &mut Writer::new(out);
@@ -388,6 +393,9 @@ fn put_header(header: &StateHeader, out: &mut BytesMut) {
     if has_more {
         out.option(*era, crate::message::put_era);
         collector::put_used_positions(out, used_positions);
+        [key_counts.repeated, key_counts.conflicts, key_counts.refused]
+            .into_iter()
+            .for_each(|count| out.u64(count));
     }
 }
 
@@ -426,6 +434,7 @@ fn header(bytes: Bytes) -> Result<StateHeader, Malformed> {
         calendar: Calendar::default(),
         broadcasts: Broadcasts::default(),
         era: None,
+        key_counts: KeyCounts::default(),
         used_positions: Default::default(),
         digest: reader.fixed_u64()?,
     };
@@ -459,6 +468,8 @@ fn header(bytes: Bytes) -> Result<StateHeader, Malformed> {
     if Capability::LastingIds.is_in(cluster_version) {
         header.era = reader.option(crate::message::era)?;
         header.used_positions = collector::used_positions(&mut reader)?;
+        header.key_counts =
+            KeyCounts { repeated: reader.u64()?, conflicts: reader.u64()?, refused: reader.u64()? };
     }
     reader.end()?;
     Ok(header)

@@ -1,7 +1,7 @@
 //! The client as its CONNECT describes it.
 
 use bytes::Bytes;
-use quartet_broker::{Era, MESSAGE_ID, Principal};
+use quartet_broker::{Era, IDEMPOTENCY_KEY, MESSAGE_ID, Principal};
 use quartet_packet::{ConnAck, Connect, ReasonCode, UserProperties, Utf8String, Version};
 
 use crate::labels::MessageIds;
@@ -40,6 +40,8 @@ pub(crate) struct Client {
     /// Whether the client asks for Response Information [MQTT-3.1.2-28].
     response_information: bool,
     asks_for_message_ids: bool,
+    /// Whether CONNACK should say that the cluster has idempotency keys.
+    asks_for_keys: bool,
     /// Set by CONNACK if the client has asked for ids, and the cluster has them.
     pub(crate) message_ids: Option<MessageIds>,
 }
@@ -48,6 +50,12 @@ impl Client {
     /// Also called for a client that is refused, because its CONNACK depends on these values.
     pub(crate) fn new(config: &Config, connect: &Connect, assigned: &Utf8String) -> Self {
         let is_v5 = connect.version.is_v5();
+        let asks = |wanted: &str| {
+            connect
+                .user_properties
+                .iter()
+                .any(|(name, value)| name.as_str() == wanted && value.as_str() == "true")
+        };
         let given = connect.keep_alive;
         let maximum = config.maximum_keep_alive;
         let server_keep_alive = is_v5 && maximum != 0 && (given == 0 || given > maximum);
@@ -79,10 +87,8 @@ impl Client {
             principal: Principal(Utf8String::default()),
             authentication_data: None,
             response_information: connect.request_response_information,
-            asks_for_message_ids: connect
-                .user_properties
-                .iter()
-                .any(|(name, value)| name.as_str() == MESSAGE_ID && value.as_str() == "true"),
+            asks_for_message_ids: asks(MESSAGE_ID),
+            asks_for_keys: asks(IDEMPOTENCY_KEY),
             message_ids: None,
         }
     }
@@ -112,7 +118,13 @@ impl Client {
     }
 
     /// The CONNACK of an accepted client, without its authentication method.
-    pub(crate) fn connack(&self, config: &Config, session_present: bool, session_expiry: u32) -> ConnAck {
+    pub(crate) fn connack(
+        &self,
+        config: &Config,
+        session_present: bool,
+        session_expiry: u32,
+        uses_keys: bool,
+    ) -> ConnAck {
         let mut connack = ConnAck::new(ReasonCode::Success);
         connack.session_present = session_present;
         connack.session_expiry = (session_expiry != self.session_expiry).then_some(session_expiry);
@@ -126,17 +138,20 @@ impl Client {
             let text = config.response_information.as_ref();
             connack.response_information = text.and_then(|text| text.of(&self.client_id));
         }
-        if self.message_ids.is_some() {
-            connack.user_properties = yes(MESSAGE_ID);
-        }
+        let granted =
+            [(MESSAGE_ID, self.message_ids.is_some()), (IDEMPOTENCY_KEY, self.asks_for_keys && uses_keys)];
+        connack.user_properties =
+            yes(granted.into_iter().filter(|(_, is_granted)| *is_granted).map(|(name, _)| name));
         connack
     }
 }
 
-/// The one user property `name` = `true`.
-pub(crate) fn yes(name: &str) -> UserProperties {
-    let pair = Utf8String::try_from(name).ok().zip(Utf8String::try_from("true").ok());
-    UserProperties::new(pair).unwrap_or_default()
+/// User properties with these names, each `true`.
+pub(crate) fn yes<'a>(names: impl IntoIterator<Item = &'a str>) -> UserProperties {
+    let pairs = names
+        .into_iter()
+        .filter_map(|name| Utf8String::try_from(name).ok().zip(Utf8String::try_from("true").ok()));
+    UserProperties::new(pairs).unwrap_or_default()
 }
 
 impl Connection {

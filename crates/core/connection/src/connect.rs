@@ -99,7 +99,7 @@ impl Connection {
             OutboundAliases::new(client.topic_alias_maximum, self.config.outbound_alias_maximum);
         let limit = usize::try_from(self.config.maximum_packet_size).unwrap_or(usize::MAX);
         self.decoder.set_maximum_packet_size(limit);
-        let mut connack = client.connack(&self.config, session_present, session_expiry);
+        let mut connack = client.connack(&self.config, session_present, session_expiry, self.uses_keys);
         connack.authentication_method =
             self.exchange.as_ref().and_then(|exchange| exchange.method().cloned());
         if let Err(error) = self.write(&Packet::ConnAck(connack.into())) {

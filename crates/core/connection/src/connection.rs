@@ -91,6 +91,10 @@ pub struct Connection {
     pub(crate) collects: bool,
     /// See [`set_replicates_grants`](Self::set_replicates_grants).
     pub(crate) replicates_grants: bool,
+    /// See [`set_uses_keys`](Self::set_uses_keys).
+    pub(crate) uses_keys: bool,
+    /// Explains the next PUBACK or PUBREC.
+    pub(crate) key_note: Option<quartet_broker::KeyRefusal>,
     /// Whether the caller's buffer may hold complete packets.
     pub(crate) may_hold_packets: bool,
     /// Bytes left in the caller's buffer by the last call; all others are new.
@@ -141,6 +145,8 @@ impl Connection {
             system_denied: false,
             collects: true,
             replicates_grants: true,
+            uses_keys: false,
+            key_note: None,
             may_hold_packets: false,
             left_in_buffer: 0,
             alarm: None,
@@ -300,7 +306,15 @@ impl Connection {
     pub fn through_log(&mut self, session: SessionSlot, message: Message) -> ConnectionCommand {
         self.in_flight.publish_qos0();
         let (connection, packet_id, verdict) = (self.id, None, PublishVerdict::Admit);
-        ConnectionCommand::Publish(Publish { connection, session, packet_id, message, verdict, dup: false })
+        ConnectionCommand::Publish(Publish {
+            connection,
+            session,
+            packet_id,
+            message,
+            verdict,
+            dup: false,
+            key: None,
+        })
     }
 
     /// Most packets that the core can owe one connection, without the PUBLISH packets of its window: acknowledgements, the QoS 0 messages
@@ -309,7 +323,12 @@ impl Connection {
     pub fn maximum_answers(config: &Config) -> usize {
         let answers = in_flight::answers_owed(config.receive_maximum.get());
         let turn = READ_BUDGET / COMMAND_COST + 1;
-        usize::try_from(answers).unwrap_or(usize::MAX).saturating_add(turn).saturating_add(3)
+        // An answer may have a note about its key.
+        usize::try_from(answers)
+            .unwrap_or(usize::MAX)
+            .saturating_mul(2)
+            .saturating_add(turn)
+            .saturating_add(3)
     }
 
     /// New bytes show that the client is alive, however long its packet takes.

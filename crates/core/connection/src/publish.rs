@@ -6,11 +6,14 @@
 //! ```
 //! If a client cannot be told of an objection, and would take silence for success, its connection is closed.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 use quartet_broker::{ConnectionCommand, Message, Publish, PublishVerdict, SessionSlot, mutant};
-use quartet_packet::{self as packet, PacketId, PubRec, PublishProperties, QoS, ReasonCode, Topic};
+use quartet_packet::{
+    self as packet, PacketId, PubRec, PublishProperties, QoS, ReasonCode, Topic, Utf8String,
+};
 
 use crate::reserved_topics::{is_bridge_state, is_reserved};
 use crate::{Connection, DropReason, Error, Output};
@@ -55,6 +58,7 @@ impl Objection {
 /// A message after the checks.
 struct Checked {
     message: Message,
+    key: Option<Box<Utf8String>>,
     objection: Option<Objection>,
     /// Set if the message has a character that would make other clients close their connection.
     bad_character: Option<Error>,
@@ -82,11 +86,12 @@ impl Connection {
         let is_badly_formed = self.config.payload_format_check && !publish.payload_format_valid();
         let packet::Publish { topic, topic_alias, qos, retain, message_expiry, properties, payload, .. } =
             publish;
-        let topic = match topic_alias {
+        let mut topic = match topic_alias {
             Some(alias) => self.inbound_aliases.resolve(topic, alias)?,
             // The decoder refuses a PUBLISH with neither a topic nor an alias.
             None => topic.ok_or_else(|| self.fault())?,
         };
+        let key = self.take_key(&mut topic, &properties);
         let most = usize::try_from(self.config.maximum_properties_size).unwrap_or(usize::MAX);
         let is_large = properties.as_bytes().len() > most;
         if is_large {
@@ -96,7 +101,7 @@ impl Connection {
         let delayed = self.delayed_topic(&topic);
         let real = delayed.as_ref().unwrap_or(&topic);
         let rules = [
-            (is_reserved(real), Objection::ReservedTopic),
+            (is_reserved(real) || key.is_err(), Objection::ReservedTopic),
             (matches!(bad_character, Some(Error::TopicCharacter(_))), Objection::TopicCharacter),
             (bad_character.is_some(), Objection::PropertyCharacter),
             (is_badly_formed, Objection::PayloadFormat),
@@ -116,16 +121,18 @@ impl Connection {
                 published_by: None,
                 id: None,
             },
+            key: key.ok().flatten(),
             objection,
             bad_character,
         })
     }
 
-    /// Handles a QoS 0 PUBLISH, which has no acknowledgement that could carry a reason code.
+    /// Handles a QoS 0 PUBLISH, which has no acknowledgement that could carry a reason code. Its key does not count: the message may
+    /// be lost, and must not keep its repetition out.
     fn publish_at_most_once(
         &mut self,
         session: SessionSlot,
-        Checked { mut message, objection, bad_character }: Checked,
+        Checked { mut message, objection, bad_character, key: _ }: Checked,
         dup: bool,
         outputs: &mut Vec<Output>,
     ) -> Result<(), Error> {
@@ -140,7 +147,8 @@ impl Connection {
         // A retained or delayed message changes the state. One behind an unanswered command would overtake it on the direct way.
         if message.retain || self.delayed_topic(&message.topic).is_some() || self.in_flight.follows_qos0() {
             self.in_flight.publish_qos0();
-            let publish = Publish { connection: self.id, session, packet_id: None, message, verdict, dup };
+            let publish =
+                Publish { connection: self.id, session, packet_id: None, message, verdict, dup, key: None };
             self.propose(session, ConnectionCommand::Publish(publish), outputs);
         } else {
             detach(&mut message);
@@ -152,7 +160,7 @@ impl Connection {
     fn begin_handshake(
         &mut self,
         session: SessionSlot,
-        Checked { mut message, objection, bad_character }: Checked,
+        Checked { mut message, objection, bad_character, key }: Checked,
         (packet_id, dup): (PacketId, bool),
         outputs: &mut Vec<Output>,
     ) -> Result<(), Error> {
@@ -179,7 +187,7 @@ impl Connection {
         let by_disk = self.refuse_while_disk_is_short(&mut message, is_open);
         let verdict = objection.map_or(by_disk, |objection| PublishVerdict::Refuse(objection.code()));
         let publish =
-            Publish { connection: self.id, session, packet_id: Some(packet_id), message, verdict, dup };
+            Publish { connection: self.id, session, packet_id: Some(packet_id), message, verdict, dup, key };
         self.propose(session, ConnectionCommand::Publish(publish), outputs);
         Ok(())
     }

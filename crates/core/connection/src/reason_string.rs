@@ -13,7 +13,7 @@ const OF_PUBLISH: [(ReasonCode, &str); 5] = [
     (
         ReasonCode::TopicNameInvalid,
         "clients may not publish to topics that the broker reserves, such as $SYS, or that have control \
-         characters or non-characters; a delayed message goes to $delayed/SECONDS/TOPIC",
+         characters or non-characters; a delayed message goes to $delayed/SECONDS/TOPIC, one with a key to $once/KEY/TOPIC",
     ),
     (
         ReasonCode::ImplementationSpecificError,
@@ -29,6 +29,11 @@ const OF_PUBLISH: [(ReasonCode, &str); 5] = [
     ),
     (ReasonCode::NotAuthorized, "not authorized to publish to this topic"),
 ];
+
+pub(crate) const OTHER_PAYLOAD: &str =
+    "this idempotency key was used for another payload on this topic; that message stands";
+pub(crate) const NO_ROOM_FOR_KEY: &str =
+    "the room for idempotency keys is full; send the message again later, with the same key";
 
 /// Texts for SUBACK and UNSUBACK.
 const OF_FILTER: [(ReasonCode, &str); 4] = [

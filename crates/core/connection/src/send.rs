@@ -35,8 +35,9 @@ impl Connection {
             ServerPacket::Publish { .. } => self.send_publish(now, &packet, message.as_deref(), outputs),
             ServerPacket::PubAck(packet_id, reason) => {
                 self.in_flight.acknowledged(&mut self.faults);
-                let reason_string = self.reason_string(|| reason_string::of_publish(reason));
-                let puback = PubAck { reason_string, ..PubAck::with_reason(packet_id, reason) };
+                let (reason_string, user_properties) = self.explain_answer(reason);
+                let puback =
+                    PubAck { reason_string, user_properties, ..PubAck::with_reason(packet_id, reason) };
                 self.check_sayable(reason).and_then(|()| self.write(&Packet::PubAck(puback)))
             }
             ServerPacket::PubRec(packet_id, _) if mutant!(self.config.mutants, PubRecBeforeCommit) => {
@@ -45,8 +46,9 @@ impl Connection {
             }
             ServerPacket::PubRec(packet_id, reason) => {
                 self.in_flight.received(packet_id, reason.is_error(), &mut self.faults);
-                let reason_string = self.reason_string(|| reason_string::of_publish(reason));
-                let pubrec = PubRec { reason_string, ..PubRec::with_reason(packet_id, reason) };
+                let (reason_string, user_properties) = self.explain_answer(reason);
+                let pubrec =
+                    PubRec { reason_string, user_properties, ..PubRec::with_reason(packet_id, reason) };
                 self.check_sayable(reason).and_then(|()| self.write(&Packet::PubRec(pubrec)))
             }
             ServerPacket::PubRel(packet_id, reason) => {
@@ -78,6 +80,10 @@ impl Connection {
                 let reason_string = self.reason_string(|| reason_string::of_filters(&reasons));
                 let user_properties = UserProperties::default();
                 self.write(&Packet::UnsubAck(UnsubAck { packet_id, reasons, reason_string, user_properties }))
+            }
+            ServerPacket::KeyNote(note) => {
+                self.key_note = Some(note);
+                Ok(())
             }
             ServerPacket::Routed => {
                 self.in_flight.routed(&mut self.faults);

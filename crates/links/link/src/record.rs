@@ -25,6 +25,8 @@ pub struct Record {
     pub message: Arc<Message>,
     /// In a link that decodes Sparkplug: the birth that was in force at this message, or why none is known.
     pub birth: Option<Result<Arc<Birth>, &'static str>>,
+    /// Whether this cluster has judged the message's idempotency key.
+    pub is_key_judged: bool,
 }
 
 impl Record {
@@ -36,6 +38,7 @@ impl Record {
             delivery: LinkDelivery { handle, packet_id, position, time, dup: false, message_expiry },
             message: message.into(),
             birth: None,
+            is_key_judged: false,
         }
     }
 

@@ -163,6 +163,14 @@ fn state(registry: &mut Registry, status: &Status) {
     one("shared_bytes", "Bytes waiting in shared subscriptions", state.group_bytes);
     one("inflight_messages", "Messages in flight to clients", state.inflight);
     one("unreleased_identifiers", "QoS 2 identifiers that clients have not released", state.unreleased);
+    one("idempotency_keys", "Idempotency keys that are remembered", state.keys.keys);
+    one("idempotency_key_bytes", "Memory that idempotency keys take on each node", state.keys.bytes);
+    one("idempotency_key_room_bytes", "Memory that idempotency keys may take on each node", state.keys.room);
+    one(
+        "idempotency_key_lifetime_seconds",
+        "How long the idempotency keys of the busiest client last",
+        state.keys.lifetime.into(),
+    );
     one("wills", "Wills kept for clients", state.wills);
     one("access_list", "Whether there is an ACL", u64::from(status.access_rules.is_some()));
     one("retained_messages", "Retained messages", state.retained_messages);
@@ -208,6 +216,21 @@ fn state(registry: &mut Registry, status: &Status) {
         "publishes_denied",
         "Denied messages of MQTT 3.1 and 3.1.1 clients that were acknowledged and dropped",
         counted.newer.publishes_denied,
+    );
+    one(
+        "idempotency_key_repeats",
+        "Messages acknowledged and not published, since their idempotency key was used",
+        state.keys.counts.repeated,
+    );
+    one(
+        "idempotency_key_conflicts",
+        "Messages whose idempotency key was used for other content",
+        state.keys.counts.conflicts,
+    );
+    one(
+        "idempotency_key_refusals",
+        "Times that a new idempotency key found no room",
+        state.keys.counts.refused,
     );
     one("retained_refused", "Messages with RETAIN not kept because of the limits", counted.retained_refused);
     one("retained_expired", "Retained messages removed at their expiry", counted.retained_expired);

@@ -216,6 +216,7 @@ impl Node {
                 message,
                 verdict,
                 dup: false,
+                key: None,
             }))
             .await;
         }

@@ -88,6 +88,7 @@ impl Driver {
             message,
             verdict: PublishVerdict::Admit,
             dup: false,
+            key: None,
         })
     }
 
@@ -182,6 +183,7 @@ impl Driver {
                     | ServerPacket::PubAck(..)
                     | ServerPacket::SubAck(..)
                     | ServerPacket::UnsubAck(..)
+                    | ServerPacket::KeyNote(_)
                     | ServerPacket::Routed
                     | ServerPacket::FreeId(_)
                     | ServerPacket::Replaying

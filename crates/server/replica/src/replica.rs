@@ -154,6 +154,12 @@ impl Replica {
             .map(quartet_broker::Era)
     }
 
+    /// Whether MQTT clients have idempotency keys. It does not wait for `apply`.
+    #[must_use]
+    pub fn uses_keys(&self) -> bool {
+        self.parts.view.numbers.uses_keys.load(Ordering::Relaxed)
+    }
+
     /// Whether the cluster has links.
     #[must_use]
     pub fn has_links(&self) -> watch::Receiver<bool> {

@@ -49,6 +49,7 @@ pub(crate) struct StateNumbers {
     pub(crate) maximum_inflight: AtomicU16,
     pub(crate) drops_denied_wills: AtomicBool,
     pub(crate) events: AtomicBool,
+    pub(crate) uses_keys: AtomicBool,
     /// 0 for none.
     pub(crate) era: AtomicU64,
     pub(crate) is_short_of_disk: AtomicBool,
@@ -96,6 +97,8 @@ impl View {
             .drops_denied_wills
             .store(broker.settings().when_will_denied == WhenWillDenied::Drop, Ordering::Relaxed);
         numbers.era.store(broker.era().map_or(0, |era| era.0.get()), Ordering::Relaxed);
+        let has_keys = quartet_broker::Capability::KeyTable.is_in(broker.cluster_version());
+        numbers.uses_keys.store(has_keys && broker.settings().idempotency_keys, Ordering::Relaxed);
         numbers.events.store(broker.settings().events, Ordering::Relaxed);
         numbers.is_short_of_disk.store(broker.is_short_of_disk(), Ordering::Relaxed);
         let has_links = broker.receivers().link_count() > 0;

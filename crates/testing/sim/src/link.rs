@@ -135,7 +135,12 @@ impl NodeProcess {
         };
         match input {
             Input::Delivered { packet: ServerPacket::Linked(delivery), message: Some(message) } => {
-                runner.inbox.push(Record { delivery, message: message.into_message(), birth: None });
+                runner.inbox.push(Record {
+                    delivery,
+                    message: message.into_message(),
+                    birth: None,
+                    is_key_judged: false,
+                });
             }
             // It dies between the log's commit and the database's, which chance would seldom hit.
             Input::Delivered { packet: ServerPacket::Relayed(_), .. } if to.is_multiple_of(3) => {

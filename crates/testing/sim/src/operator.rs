@@ -31,7 +31,13 @@ impl Cluster {
         let command = match &node.process {
             Some(process) if self.random.chance(70) => {
                 let (origin, measured) = (process.origin(), Some(node.checkpoint.measure()?));
-                ClusterCommand::ReportRoom(ReportRoom { origin, disk: 0, short_of_memory: false, measured })
+                ClusterCommand::ReportRoom(ReportRoom {
+                    origin,
+                    disk: 0,
+                    short_of_memory: false,
+                    measured,
+                    memory: 0,
+                })
             }
             _ => {
                 let holder = RuleHolder::Session(client_id(self.random.below(self.clients.len())));

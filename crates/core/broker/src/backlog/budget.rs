@@ -27,6 +27,8 @@ pub struct NodeRoom {
     pub disk: u64,
     /// Whether the node is far above its memory mark.
     pub short_of_memory: bool,
+    /// That mark in bytes; 0 if the node has none, and before cluster version 6.
+    pub memory: u64,
 }
 
 /// The part of the state that the budget follows from.
@@ -53,6 +55,8 @@ pub struct ReportRoom {
     pub disk: u64,
     /// See [`NodeRoom::short_of_memory`].
     pub short_of_memory: bool,
+    /// See [`NodeRoom::memory`].
+    pub memory: u64,
     /// The node's last measure. It counts if it is the newest.
     pub measured: Option<BacklogMeasure>,
 }
@@ -97,6 +101,7 @@ impl Room {
         let BacklogMeasure { index, live, balance } = self.measure;
         let nodes =
             self.nodes.iter().flat_map(|(node, room)| [node.0, room.disk, room.short_of_memory.into()]);
+        let nodes = nodes.chain(self.nodes.values().map(|room| room.memory).filter(|memory| *memory > 0));
         let basis = self.basis.into_iter().flat_map(|basis| [basis.disk, basis.node.0]);
         let words =
             [self.backlogs, self.balance, index.0, live, balance].into_iter().chain(nodes).chain(basis);
@@ -106,11 +111,11 @@ impl Room {
 
 impl ReportRoom {
     pub(crate) fn apply(self, broker: &mut Broker) {
-        let Self { origin, disk, short_of_memory, measured } = self;
+        let Self { origin, disk, short_of_memory, memory, measured } = self;
         if !broker.cluster.has(Capability::Backlogs) || !broker.cluster.proposal_cursors.alive(origin) {
             return;
         }
-        broker.store.room.nodes.insert(origin.node, NodeRoom { disk, short_of_memory });
+        broker.store.room.nodes.insert(origin.node, NodeRoom { disk, short_of_memory, memory });
         if let Some(measure) = measured.filter(|measure| measure.index > broker.store.room.measure.index) {
             broker.store.room.measure = measure;
         }

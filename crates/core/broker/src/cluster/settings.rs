@@ -140,6 +140,12 @@ settings! {
     /// Whether an MQTT 5.0 publisher that repeats the PUBREL of an accepted message gets success. Otherwise it gets 0x92, as for a refused
     /// message, and paho cannot tell the two apart. Clusters formed before 0.6.0 have `false`.
     42 confirm_repeated_pubrel: bool = false => true, Flag, since 6;
+    /// Whether MQTT clients have idempotency keys: the user property `idempotency-key`, and `$once/KEY/TOPIC`. Publishing over HTTP always
+    /// has them. Clusters formed before 0.6.0 have `false`.
+    43 idempotency_keys: bool = false => true, Flag, since 6;
+    /// The memory for idempotency keys on each node, at 46 bytes a key. With 0 it is an eighth of the lowest memory mark of the nodes, and
+    /// at least 100 MB.
+    44 idempotency_key_memory: u64 = 0, Bytes, since 6;
 }
 
 choice! {

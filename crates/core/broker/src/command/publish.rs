@@ -8,20 +8,22 @@
 //! that it does not overtake that one.
 
 mod compat;
+mod keys;
 
 use alloc::boxed::Box;
 use core::num::NonZeroU64;
 
-use quartet_packet::{PacketId, QoS, ReasonCode};
+use quartet_packet::{PacketId, QoS, ReasonCode, Utf8String};
 
 use crate::compat::repetitions::Content;
 use crate::effect::send;
 use crate::gate::inbound::{self as gate, Publisher, Refusal};
+use crate::message::publish_keys::keyed::Keyed;
 use crate::routing::fan_out::FanOut;
 use crate::session::inbound::{self, Arriving, Recognised};
 use crate::{
-    Broker, Capability, ConnectionId, Effects, KnownMessage, Limit, Message, ServerPacket, SessionSlot,
-    WhenPublishDenied, mutant,
+    Broker, Capability, ConnectionId, Effects, KeyRefusal, KnownMessage, Limit, Message, ServerPacket,
+    SessionSlot, WhenPublishDenied, mutant,
 };
 
 /// The verdict of the front end's rules (a token's claims, quotas) on a PUBLISH. The ACL is checked here.
@@ -48,6 +50,8 @@ pub struct Publish {
     pub verdict: PublishVerdict,
     /// The DUP flag. The log has it from cluster version 4 on.
     pub dup: bool,
+    /// The message's idempotency key, at QoS 1 or 2. Only a cluster with the setting `idempotency_keys` is sent one.
+    pub key: Option<Box<Utf8String>>,
 }
 
 impl Publish {
@@ -56,18 +60,23 @@ impl Publish {
             return;
         }
         let (to, answer) = (self.connection, Answer { packet_id: self.packet_id, qos: self.message.qos });
-        if self.is_deferred(broker, effects) {
+        let keyed = self.keyed(broker);
+        if self.is_deferred(keyed, broker, effects) {
             let is_first = broker
                 .receivers
                 .sessions
                 .get(self.session)
                 .is_some_and(|session| session.deferred == self.packet_id);
             return effects.send(to, || ServerPacket::Deferred {
-                publish: Box::new(Self { message: self.message.detach(), ..self }),
+                publish: Box::new(Self {
+                    message: self.message.detach(),
+                    key: self.key.map(|key| Box::new(key.detach())),
+                    ..self
+                }),
                 is_first,
             });
         }
-        let memory = match self.arrive(broker) {
+        let memory = match self.arrive(keyed, broker) {
             Arrival::New(memory) => memory,
             // A known message gets the same answer as before, whatever the verdict is now.
             Arrival::Known if !self.is_routed_by_mutant(broker) => {
@@ -78,7 +87,16 @@ impl Publish {
         let is_v5 = |broker: &Broker| {
             broker.receivers.sessions.get(self.session).is_some_and(|session| session.version.is_v5())
         };
-        let accepted = match self.verdict {
+        let (verdict, new_key) = match keyed.map_or(Ok(None), |keyed| self.judge_key(keyed, broker, effects))
+        {
+            Ok(new_key) => (self.verdict, new_key),
+            Err(ReasonCode::Success) => {
+                answer.hold(broker, self.session, memory);
+                return effects.push(send(to, answer.with(ReasonCode::Success)));
+            }
+            Err(reason) => (PublishVerdict::Refuse(reason), None),
+        };
+        let accepted = match verdict {
             PublishVerdict::Refuse(reason) => Err(reason),
             PublishVerdict::Admit => broker
                 .let_in(Publisher::Client(self.session), gate::Content::New(self.message), effects)
@@ -107,6 +125,7 @@ impl Publish {
             (false, false) => ReasonCode::NoMatchingSubscribers,
         };
         answer.hold(broker, self.session, memory);
+        new_key.into_iter().for_each(|keyed| broker.use_key(keyed));
         let answer = send(to, answer.with(reason));
         if self.packet_id.is_some() {
             effects.push(answer);
@@ -118,25 +137,35 @@ impl Publish {
         effects.push(answer);
     }
 
-    /// Whether the message has to wait for a full queue that drops nothing, or for room among the delayed messages. Before 5.0 a client
-    /// cannot be refused, so it gets no answer, and its connection proposes the message again. Until that succeeds all later ones are
+    /// Whether the message has to wait for a full queue that drops nothing, or for room among the delayed messages or the keys. Before 5.0 a
+    /// client cannot be refused, so it gets no answer, and its connection proposes the message again. Until that succeeds all later ones are
     /// deferred too, so that they keep their order.
-    fn is_deferred(&self, broker: &mut Broker, effects: &mut Effects) -> bool {
+    fn is_deferred(&self, keyed: Option<Keyed>, broker: &mut Broker, effects: &mut Effects) -> bool {
         let session = broker.receivers.sessions.get(self.session).filter(|session| !session.version.is_v5());
         let Some((session, packet_id)) = session.zip(self.packet_id) else { return false };
         let (first, is_held) = (session.deferred, session.inbound.holds(packet_id));
+        let waiting = session.waiting();
         if first.is_some_and(|first| first != packet_id)
             && !mutant!(broker.cluster.mutants, DeferredOvertaken)
         {
             return true;
         }
-        let is_new = |broker: &Broker| !is_held && self.refusal(broker).is_none();
-        let limit = if let Some(delay) = broker.cluster.delay_of(&self.message.topic) {
+        let by_key = keyed
+            .filter(|_| !is_held && self.refusal(broker).is_none())
+            .and_then(|keyed| broker.try_key(keyed).err());
+        let lacks_key_room = by_key == Some(KeyRefusal::NoRoom);
+        let is_new = |broker: &Broker| {
+            !is_held && by_key != Some(KeyRefusal::Repeated) && self.refusal(broker).is_none()
+        };
+        let limit = if lacks_key_room {
+            broker.count_key_refusal(KeyRefusal::NoRoom);
+            None
+        } else if let Some(delay) = broker.cluster.delay_of(&self.message.topic) {
             // The client's own messages may be what fills the budget, and it could not acknowledge them meanwhile.
-            let may_wait = (!broker.store.delayed.is_empty()
-                || broker.receivers.waiting() > session.waiting())
-                && is_new(broker);
-            let user = session.principal.0.clone();
+            let may_wait =
+                (!broker.store.delayed.is_empty() || broker.receivers.waiting() > waiting) && is_new(broker);
+            let session = broker.receivers.sessions.get(self.session);
+            let user = session.map(|session| session.principal.0.clone()).unwrap_or_default();
             may_wait
                 .then(|| broker.admit_delayed(&delay, user.as_str(), self.message.size(), effects).err())
                 .flatten()
@@ -152,23 +181,24 @@ impl Publish {
         if let Some(limit) = limit {
             broker.queues().count_refused(limit);
         }
-        if first.is_some() != limit.is_some() {
+        let waits = limit.is_some() || lacks_key_room;
+        if first.is_some() != waits {
             broker
                 .receivers
                 .sessions
-                .change(self.session, |session| session.deferred = limit.map(|_| packet_id));
+                .change(self.session, |session| session.deferred = waits.then_some(packet_id));
         }
-        limit.is_some()
+        waits
     }
 
     /// Decides whether the message is new or already known.
-    fn arrive(&self, broker: &mut Broker) -> Arrival {
+    fn arrive(&self, keyed: Option<Keyed>, broker: &mut Broker) -> Arrival {
         match self.packet_id {
             Some(packet_id) if self.message.qos != QoS::ExactlyOnce => {
                 broker.receivers.pass_identifier(self.session, packet_id, self.dup)
             }
             Some(packet_id) if broker.cluster.has(Capability::Deduplication) => {
-                return self.recognise(packet_id, broker);
+                return self.recognise(packet_id, keyed, broker);
             }
             Some(packet_id) => return self.recognise_by_old_rules(packet_id, broker),
             None => {}
@@ -176,7 +206,7 @@ impl Publish {
         Arrival::New(Memory::Nothing)
     }
 
-    fn recognise(&self, packet_id: PacketId, broker: &mut Broker) -> Arrival {
+    fn recognise(&self, packet_id: PacketId, keyed: Option<Keyed>, broker: &mut Broker) -> Arrival {
         let Some(session) = broker.receivers.sessions.get(self.session) else {
             return Arrival::New(Memory::Nothing);
         };
@@ -186,7 +216,8 @@ impl Publish {
             content: mutant!(
                 mutants,
                 AlikeContents,
-                right = inbound::content(broker.cluster.seed, &self.message),
+                // The key of `$once` is no part of the message any more, and two messages may differ only in that.
+                right = inbound::content(broker.cluster.seed ^ keyed.map_or(0, Keyed::word), &self.message),
                 wrong = NonZeroU64::MIN
             ),
             dup: self.dup,

@@ -3,12 +3,15 @@
 use alloc::boxed::Box;
 use core::num::NonZeroU64;
 
+use quartet_packet::Utf8String;
+
 use crate::effect::send;
 use crate::gate::inbound::{Content, Publisher};
+use crate::message::publish_keys::keyed::Keyed;
 use crate::session::users::user;
 use crate::{
-    Broker, Capability, ConnectionId, Effects, Limit, Login, Message, PublishKey, ServerPacket, Timestamp,
-    UsedKey,
+    Broker, Capability, ConnectionId, Effects, KeyRefusal, Limit, Login, Message, PublishKey, ServerPacket,
+    Timestamp, UsedKey,
 };
 
 /// Publishes a message, unless its key was used before.
@@ -18,7 +21,7 @@ pub struct PublishOnce {
     pub requester: ConnectionId,
     /// The idempotency key.
     pub key: PublishKey,
-    /// A hash of the message, to notice a key that is used for two messages.
+    /// The hash that keys from before cluster version 6 have of their message.
     pub content: u64,
     /// After this time the command changes nothing. So a late copy cannot come after its key is forgotten.
     pub valid_until: Timestamp,
@@ -26,6 +29,26 @@ pub struct PublishOnce {
     pub message: Message,
     /// How the user of [`Message::published_by`] has come in; `None` for an operator.
     pub login: Option<Box<Login>>,
+    /// What the key covers.
+    pub scope: KeyScope,
+}
+
+/// What the key of a [`PublishOnce`] covers.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum KeyScope {
+    /// Its node has proposed it for a cluster before version 6.
+    Earlier,
+    /// The key is that of a request over HTTP.
+    Http,
+    /// The request had none, so its node has made one up.
+    Unkeyed,
+    /// An operator publishes a message of a lost site again. In place of [`PublishOnce::key`], the key that its client had given counts.
+    Mqtt {
+        /// The client's user.
+        user: Utf8String,
+        /// The client's key.
+        key: Utf8String,
+    },
 }
 
 /// The result of a [`PublishOnce`].
@@ -41,7 +64,7 @@ pub enum PublishOutcome {
     Refused(Limit),
     /// The ACL, a ban or the state of its user forbids it.
     Denied,
-    /// The message's user has too many recent keys.
+    /// There is no room for the key.
     TooManyKeys,
 }
 
@@ -51,28 +74,82 @@ impl PublishOnce {
             return;
         }
         let requester = self.requester;
-        let outcome = match broker.store.publish_keys.get(self.key) {
+        let outcome = match self.earlier_use(broker) {
             Some(used) if used.content == self.content => PublishOutcome::Repeated,
             Some(_) => PublishOutcome::KeyInUse,
-            None => self.publish(broker, effects),
+            None => match self.keyed(broker) {
+                Some(keyed) => self.publish_keyed(keyed, broker, effects),
+                None => self.publish_by_earlier_rules(broker, effects),
+            },
         };
         effects.push(send(requester, ServerPacket::Published(outcome)));
     }
 
-    fn publish(self, broker: &mut Broker, effects: &mut Effects) -> PublishOutcome {
-        let by = self.message.published_by.as_ref().filter(|_| self.login.is_some());
-        let user = by.and_then(|by| NonZeroU64::new(user(broker.cluster.seed, by.user.as_bytes())));
-        if user.is_some_and(|user| !broker.store.publish_keys.make_room(user, broker.cluster.time)) {
+    /// The name of its user; `None` for an operator.
+    fn user(&self) -> Option<&str> {
+        self.message.published_by.as_ref().filter(|_| self.login.is_some()).map(|by| by.user.as_str())
+    }
+
+    /// The use of its key before cluster version 6, unless that was by a removed user of the same name.
+    fn earlier_use(&self, broker: &Broker) -> Option<UsedKey> {
+        let user = self
+            .user()
+            .and_then(|name| broker.registry.users.get(name))
+            .filter(|_| self.scope == KeyScope::Http);
+        let is_own = |used: &UsedKey| {
+            user.is_none_or(|user| user.added_at() <= broker.cluster.calendar.date_of(used.at))
+        };
+        broker.store.publish_keys.earlier.get(self.key).filter(is_own)
+    }
+
+    fn keyed(&self, broker: &Broker) -> Option<Keyed> {
+        match &self.scope {
+            KeyScope::Earlier => None,
+            KeyScope::Http => Some(broker.keyed_over_http(self.user(), self.key, &self.message)),
+            KeyScope::Unkeyed => Some(broker.unkeyed(self.key)),
+            KeyScope::Mqtt { user, key } => {
+                Some(broker.keyed_over_mqtt(user.as_str(), &[], key.as_bytes(), &self.message))
+            }
+        }
+    }
+
+    fn publish_keyed(self, keyed: Keyed, broker: &mut Broker, effects: &mut Effects) -> PublishOutcome {
+        if let Err(refusal) = broker.try_key(keyed) {
+            if self.scope != KeyScope::Unkeyed {
+                broker.count_key_refusal(refusal);
+            }
+            return match refusal {
+                KeyRefusal::Repeated => PublishOutcome::Repeated,
+                KeyRefusal::OtherContent => PublishOutcome::KeyInUse,
+                KeyRefusal::NoRoom => PublishOutcome::TooManyKeys,
+            };
+        }
+        let outcome = self.publish(broker, effects);
+        if outcome == PublishOutcome::Published {
+            broker.use_key(keyed);
+        }
+        outcome
+    }
+
+    fn publish_by_earlier_rules(self, broker: &mut Broker, effects: &mut Effects) -> PublishOutcome {
+        let user = self.user().and_then(|name| NonZeroU64::new(user(broker.cluster.seed, name.as_bytes())));
+        if user.is_some_and(|user| !broker.store.publish_keys.earlier.make_room(user, broker.cluster.time)) {
             return PublishOutcome::TooManyKeys;
         }
-        let publisher = self.login.map_or(Publisher::Http, |login| Publisher::HttpUser(*login));
-        if let Err(refusal) = broker.publish(publisher, Content::New(self.message), effects) {
-            return refusal.limit().map_or(PublishOutcome::Denied, PublishOutcome::Refused);
+        let (key, used) =
+            (self.key, UsedKey { content: self.content, at: broker.cluster.time, user, holder: None });
+        let outcome = self.publish(broker, effects);
+        if outcome == PublishOutcome::Published {
+            broker.store.publish_keys.earlier.insert(key, used);
         }
-        broker
-            .store
-            .publish_keys
-            .insert(self.key, UsedKey { content: self.content, at: broker.cluster.time, user });
-        PublishOutcome::Published
+        outcome
+    }
+
+    fn publish(self, broker: &mut Broker, effects: &mut Effects) -> PublishOutcome {
+        let publisher = self.login.map_or(Publisher::Http, |login| Publisher::HttpUser(*login));
+        match broker.publish(publisher, Content::New(self.message), effects) {
+            Ok(_) => PublishOutcome::Published,
+            Err(refusal) => refusal.limit().map_or(PublishOutcome::Denied, PublishOutcome::Refused),
+        }
     }
 }

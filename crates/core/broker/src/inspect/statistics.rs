@@ -56,6 +56,8 @@ pub struct NewerCounters {
 /// The content of the state in numbers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Statistics {
+    /// Idempotency keys.
+    pub keys: crate::KeyUse,
     /// Living sessions.
     pub sessions: u64,
     /// Living sessions with an owner.

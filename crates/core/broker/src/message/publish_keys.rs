@@ -1,22 +1,25 @@
-//! The idempotency keys of messages that were published without a session ([`PublishOnce`](crate::PublishOnce)).
+//! Idempotency keys: a message whose key was used before is acknowledged, and not published again.
+//!
+//! `keyed.rs` says what a key covers, `table.rs` how long it lasts, and `slots.rs` how it is kept in memory.
 
-use alloc::collections::{BTreeMap, BTreeSet};
+pub(crate) mod keyed;
+mod slots;
+pub(crate) mod table;
+
+use alloc::vec::Vec;
 use core::mem;
 use core::num::NonZeroU64;
 
 use crate::Timestamp;
+use crate::compat::earlier_keys::EarlierKeys;
 use crate::stored::digest::{DigestHasher, DigestKind};
+use table::KeyTable;
 
-/// Seconds that a key is remembered: programs repeat a request within minutes, job queues within hours.
-const REMEMBERED: u32 = 24 * 60 * 60;
-/// Most keys of operators, and most keys of users. Each costs about a hundred bytes of memory on every node.
-const MAXIMUM_KEYS: usize = 1_000_000;
+/// Seconds that a key is remembered if there is room: programs repeat a request within minutes, job queues within hours.
+pub(crate) const REMEMBERED: u32 = 24 * 60 * 60;
 
-/// Seconds before which no key of a user is forgotten. A new key is refused instead.
-const PROMISED: u32 = 10 * 60;
-
-const OF_OPERATORS: usize = 0;
-const OF_USERS: usize = 1;
+/// Seconds before which no key is forgotten. A new key is refused instead.
+pub(crate) const PROMISED: u32 = 10 * 60;
 
 /// The hash of an idempotency key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -29,127 +32,89 @@ pub struct UsedKey {
     pub content: u64,
     /// When the message was published.
     pub at: Timestamp,
-    /// The hash of the key's user; `None` for an operator.
+    /// The hash of the key's user, if it has one.
     pub user: Option<NonZeroU64>,
+    /// The hash of its user and client id; `None` for a key from before cluster version 6.
+    pub holder: Option<NonZeroU64>,
 }
+
+/// What keys have brought about since the cluster has had version 6.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub struct KeyCounts {
+    /// Messages that were acknowledged and not published.
+    pub repeated: u64,
+    /// Messages whose key was used for other content.
+    pub conflicts: u64,
+    /// Times that a new key found no room.
+    pub refused: u64,
+}
+
+/// Keys that were added or forgotten, in that order.
+pub(crate) type KeyChanges = Vec<(PublishKey, Option<UsedKey>)>;
 
 /// The remembered keys.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PublishKeys {
-    by_key: BTreeMap<PublishKey, UsedKey>,
-    /// Two indexes by age: the keys of operators, and the keys of users.
-    by_age: [BTreeSet<(Timestamp, PublishKey)>; 2],
-    count_by_user: BTreeMap<NonZeroU64, usize>,
-    digest: u64,
-    /// Changes since the last checkpoint.
-    changed: BTreeMap<PublishKey, Option<UsedKey>>,
+    pub(crate) table: KeyTable,
+    pub(crate) earlier: EarlierKeys,
+    pub(crate) counts: KeyCounts,
+}
+
+impl UsedKey {
+    pub(crate) fn element(self, key: PublishKey) -> u64 {
+        let mixer =
+            DigestHasher::new(DigestKind::PublishKey).bytes(&key.0).word(self.content).word(self.at.0);
+        self.user.into_iter().chain(self.holder).map(NonZeroU64::get).fold(mixer, DigestHasher::word).finish()
+    }
 }
 
 impl PublishKeys {
-    pub(crate) fn get(&self, key: PublishKey) -> Option<UsedKey> {
-        self.by_key.get(&key).copied()
-    }
-
-    /// Makes room for a key of this user; false if there is none. A user may have as many keys as are still free, so none takes all.
-    pub(crate) fn make_room(&mut self, user: NonZeroU64, now: Timestamp) -> bool {
-        self.count_by_user.get(&user).unwrap_or(&0) + self.by_age[OF_USERS].len() < MAXIMUM_KEYS
-            || self.forget_older(OF_USERS, PROMISED, now)
-    }
-
-    /// Remembers a new key.
-    pub(crate) fn insert(&mut self, key: PublishKey, used: UsedKey) {
-        if used.user.is_none() && self.by_age[OF_OPERATORS].len() >= MAXIMUM_KEYS {
-            self.forget_older(OF_OPERATORS, 0, used.at);
-        }
-        self.restore(key, used);
-        self.changed.insert(key, Some(used));
-    }
-
-    /// Restores a key from its row.
+    /// Restores a key from its row. [`KeyTable::end_restore`] has to follow the last one.
     pub(crate) fn restore(&mut self, key: PublishKey, used: UsedKey) {
-        self.digest ^= element((key, used));
-        self.by_key.insert(key, used);
-        self.by_age[used.user.map_or(OF_OPERATORS, |_| OF_USERS)].insert((used.at, key));
-        if let Some(user) = used.user {
-            *self.count_by_user.entry(user).or_default() += 1;
+        match used.holder {
+            Some(holder) => self.table.restore(key, used, holder),
+            None => self.earlier.restore(key, used),
         }
     }
 
-    /// Forgets keys that are too old, one unit of the budget each.
-    pub(crate) fn expire(&mut self, now: Timestamp, budget: &mut u32) {
-        while *budget > 0
-            && [OF_OPERATORS, OF_USERS].into_iter().any(|whose| self.forget_older(whose, REMEMBERED, now))
-        {
-            *budget -= 1;
-        }
+    /// All keys, ascending.
+    pub(crate) fn all(&self) -> Vec<(PublishKey, UsedKey)> {
+        let mut all = Vec::from_iter(self.earlier.iter().chain(self.table.iter()));
+        all.sort_unstable_by_key(|(key, _)| *key);
+        all
     }
 
-    /// Forgets the oldest key, if it is so many seconds old.
-    fn forget_older(&mut self, whose: usize, seconds: u32, now: Timestamp) -> bool {
-        let oldest = self.by_age[whose].first().filter(|(at, _)| at.plus_seconds(seconds) <= now);
-        let Some((key, used)) = oldest.and_then(|(_, key)| self.by_key.remove_entry(key)) else {
-            return false;
-        };
-        self.by_age[whose].pop_first();
-        self.digest ^= element((key, used));
-        self.changed.insert(key, None);
-        if let Some(user) = used.user
-            && let Some(count @ 2..) = self.count_by_user.remove(&user)
-        {
-            self.count_by_user.insert(user, count - 1);
-        }
-        true
-    }
-
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (PublishKey, UsedKey)> {
-        self.by_key.iter().map(|(key, used)| (*key, *used))
-    }
-
-    /// Number of keys with unwritten changes.
+    /// Number of unwritten changes.
     pub(crate) fn changed(&self) -> usize {
-        self.changed.len()
+        self.table.changed.len() + self.earlier.changed.len()
     }
 
     /// The unwritten changes, which count as written from now on.
-    pub(crate) fn take_changed(&mut self) -> BTreeMap<PublishKey, Option<UsedKey>> {
-        mem::take(&mut self.changed)
+    pub(crate) fn take_changed(&mut self) -> KeyChanges {
+        let mut changed = mem::take(&mut self.table.changed);
+        changed.extend(mem::take(&mut self.earlier.changed));
+        changed
     }
 
     /// 0 without keys, so that older releases get the same digest.
     pub(crate) fn digest(&self) -> u64 {
-        self.digest
+        self.table.digest() ^ self.earlier.digest() ^ self.digest_of_counts()
     }
 
     pub(crate) fn recompute_digest(&self) -> u64 {
-        self.iter().fold(0, |digest, entry| digest ^ element(entry))
+        let all = self.earlier.iter().chain(self.table.iter());
+        all.fold(self.digest_of_counts(), |digest, (key, used)| digest ^ used.element(key))
     }
-}
 
-fn element((key, used): (PublishKey, UsedKey)) -> u64 {
-    let mixer = DigestHasher::new(DigestKind::PublishKey).bytes(&key.0).word(used.content).word(used.at.0);
-    used.user.map_or(mixer, |user| mixer.word(user.get())).finish()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_user_at_its_bound_is_refused_and_others_are_not() {
-        let (mut keys, busy, start) = (PublishKeys::default(), NonZeroU64::MIN, Timestamp(0));
-        let mut count = 0_u128;
-        while keys.make_room(busy, start.plus_seconds(PROMISED - 1)) {
-            keys.restore(
-                PublishKey(count.to_be_bytes()),
-                UsedKey { content: 0, at: start, user: Some(busy) },
-            );
-            count += 1;
+    fn digest_of_counts(&self) -> u64 {
+        let KeyCounts { repeated, conflicts, refused } = self.counts;
+        match self.counts == KeyCounts::default() {
+            true => 0,
+            false => DigestHasher::new(DigestKind::PublishKey)
+                .word(repeated)
+                .word(conflicts)
+                .word(refused)
+                .finish(),
         }
-        assert_eq!(count, 500_000);
-        assert!(keys.make_room(NonZeroU64::MAX, start) && keys.get(PublishKey([0; 16])).is_some());
-        assert!(
-            keys.make_room(busy, start.plus_seconds(PROMISED)) && keys.get(PublishKey([0; 16])).is_none()
-        );
-        assert_eq!(keys.count_by_user[&busy], 499_999);
     }
 }

@@ -200,7 +200,10 @@ impl Broker {
         let added = self.check_edits(&edits)?;
         for edit in edits {
             let before = self.registry.users.get(&edit.name).cloned();
-            let user = edit.applied_to(before.as_deref(), asked_at).at(self.cluster.date());
+            let mut user = edit.applied_to(before.as_deref(), asked_at).at(self.cluster.date());
+            if before.is_none() && self.cluster.has(Capability::KeyTable) {
+                user.added_milliseconds = u16::try_from(asked_at.0 % 1000).unwrap_or(0);
+            }
             if before.as_deref() != Some(&user) {
                 self.put_user(user, before.as_deref(), effects);
             }

@@ -26,6 +26,8 @@ pub struct User {
     pub only_own_client_ids: bool,
     /// When the user was added, in seconds since the Unix epoch.
     pub added: u32,
+    /// The milliseconds of that second; 0 before cluster version 6. A script may remove a user and add it again within one second.
+    pub added_milliseconds: u16,
     /// `None` if all of them are empty.
     pub details: Option<Box<UserDetails>>,
 }
@@ -130,6 +132,11 @@ impl User {
         self
     }
 
+    /// The date on which the user was added.
+    pub(crate) fn added_at(&self) -> Timestamp {
+        Timestamp(u64::from(self.added) * 1000 + u64::from(self.added_milliseconds))
+    }
+
     pub(super) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
         let mixer = mixer
             .bytes(self.name.as_bytes())
@@ -139,6 +146,8 @@ impl User {
             .flag(self.owns_its_name)
             .flag(self.only_own_client_ids)
             .word(self.added.into());
+        let mixer =
+            if self.added_milliseconds > 0 { mixer.word(self.added_milliseconds.into()) } else { mixer };
         let Some(details) = &self.details else { return mixer };
         mixer
             .optional(details.until.map(|at| at.0))

@@ -52,6 +52,7 @@ impl BrokerBuilder {
         broker.cluster.time = header.time;
         broker.cluster.calendar = header.calendar;
         broker.cluster.era = header.era;
+        broker.store.publish_keys.counts = header.key_counts;
         broker.receivers.collectors.used_positions = header.used_positions;
         broker.store.messages = Messages::new(header.next_message);
         broker.receivers.groups = Groups::new(header.next_group);
@@ -282,6 +283,7 @@ impl BrokerBuilder {
                 return Err(Error::SessionTwice { slot });
             }
         }
+        self.broker.store.publish_keys.table.end_restore();
         let found = self.broker.digest();
         if found != self.expected {
             return Err(Error::Digest { index: self.broker.cluster.index, expected: self.expected, found });

@@ -20,6 +20,7 @@ use quartet_packet::Utf8String;
 
 use crate::collector::CollectorChanges;
 use crate::delayed::table::DelayedChanges;
+use crate::message::publish_keys::KeyChanges;
 use crate::message::retained::ChangedTopics;
 use crate::registry::rows::RegistryChanges;
 use crate::session::link_notes::NoteTable;
@@ -29,7 +30,7 @@ use crate::stored::frozen::{group_part, part};
 use crate::stored::parts::{RetainedPart, StateHeader};
 use crate::stored::queue_rows::QueueChange;
 use crate::stored::rows::{Row, RowChange, RowKey, Rows};
-use crate::{AccessState, Broker, LinkNote, LogIndex, PublishKey, QueueRules, UsedKey, mutant};
+use crate::{AccessState, Broker, LinkNote, LogIndex, QueueRules, mutant};
 
 /// Changes that were collected and not drained yet.
 #[derive(Clone, Debug)]
@@ -42,7 +43,7 @@ pub struct Changes {
     sessions: Vec<SessionChange>,
     ended: BTreeMap<Utf8String, Option<LogIndex>>,
     retained: ChangedTopics,
-    publish_keys: BTreeMap<PublishKey, Option<UsedKey>>,
+    publish_keys: KeyChanges,
     registry: RegistryChanges,
     collectors: CollectorChanges,
     delayed: DelayedChanges,
@@ -115,7 +116,13 @@ impl Broker {
             sessions: self.receivers.sessions.all(),
             ended: self.receivers.ends.iter().map(|(client_id, at)| (client_id.clone(), Some(at))).collect(),
             retained: self.store.retained.all(),
-            publish_keys: self.store.publish_keys.iter().map(|(key, used)| (key, Some(used))).collect(),
+            publish_keys: self
+                .store
+                .publish_keys
+                .all()
+                .into_iter()
+                .map(|(key, used)| (key, Some(used)))
+                .collect(),
             registry: self.registry.rows().map(Ok).collect(),
             notes: self.receivers.notes.all().clone(),
             collectors: self

@@ -59,7 +59,7 @@ impl Broker {
             retained: self.store.retained.iter().map(retained_part).collect(),
             slots: self.receivers.sessions.shared(),
             ends: ends.map(|(client, at)| (client.clone(), at)).collect(),
-            publish_keys: self.store.publish_keys.iter().collect(),
+            publish_keys: self.store.publish_keys.all(),
             registry: self.registry.rows().collect(),
             others: collectors
                 .chain(self.store.delayed.iter().cloned().map(Row::Delayed))
@@ -92,6 +92,7 @@ impl Broker {
             broadcasts: self.receivers.broadcasts.clone(),
             era: self.cluster.era,
             used_positions: self.receivers.collectors.used_positions.clone(),
+            key_counts: self.store.publish_keys.counts,
             digest: self.digest(),
         }
     }

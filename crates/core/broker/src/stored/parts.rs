@@ -96,6 +96,8 @@ pub struct StateHeader {
     pub era: Option<crate::Era>,
     /// The positions of removed streams.
     pub used_positions: crate::UsedPositions,
+    /// What idempotency keys have brought about.
+    pub key_counts: crate::KeyCounts,
     /// The digest of the whole state, including retained messages and sessions.
     pub digest: u64,
 }

@@ -173,6 +173,7 @@ fn a_reused_slot_keeps_nothing_of_its_earlier_session() {
                     message,
                     verdict,
                     dup: false,
+                    key: None,
                 }),
             );
         }

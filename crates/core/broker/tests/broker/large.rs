@@ -125,6 +125,7 @@ impl Cluster {
                 },
                 verdict: PublishVerdict::Admit,
                 dup: false,
+                key: None,
             })
             .into(),
         ))

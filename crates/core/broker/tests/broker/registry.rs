@@ -120,6 +120,7 @@ impl Cluster {
             message: message(),
             verdict,
             dup: false,
+            key: None,
         }));
         effects.iter().any(|effect| matches!(effect, Effect::Send { packet: ServerPacket::PubAck(..), .. }))
     }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   Refill         count (queue backlog from items)*
-//!   ReportRoom     origin disk short-of-memory [measure]
+//!   ReportRoom     origin disk short-of-memory [measure] [memory]
 //!   RaiseBudget    disk node
 //!   SetQueueRule   holder rule read-at
 //! ```
@@ -36,16 +36,26 @@ pub(super) fn refill(reader: &mut Reader) -> Result<Refill, Malformed> {
 }
 
 pub(super) fn put_report_room(out: &mut Writer<'_>, command: &ReportRoom) {
-    let ReportRoom { origin, disk, short_of_memory, measured } = *command;
+    let ReportRoom { origin, disk, short_of_memory, memory, measured } = *command;
     put_origin(out, kind::REPORT_ROOM, origin);
     out.u64(disk);
     out.bool(short_of_memory);
     out.option(measured, put_measure);
+    if memory > 0 {
+        out.u64(memory);
+    }
 }
 
 pub(super) fn report_room(reader: &mut Reader) -> Result<ReportRoom, Malformed> {
     let (origin, disk, short_of_memory) = (origin(reader)?, reader.u64()?, reader.bool()?);
-    Ok(ReportRoom { origin, disk, short_of_memory, measured: reader.option(measure)? })
+    let measured = reader.option(measure)?;
+    Ok(ReportRoom {
+        origin,
+        disk,
+        short_of_memory,
+        measured,
+        memory: reader.trailing(Reader::u64)?.unwrap_or(0),
+    })
 }
 
 pub(super) fn put_set_queue_rule(out: &mut Writer<'_>, command: &SetQueueRule) {

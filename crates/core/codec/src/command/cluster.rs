@@ -97,7 +97,12 @@ pub(super) fn decode(reader: &mut Reader) -> Result<ClusterCommand, Malformed> {
         kind::REMOVE_RETAINED => ClusterCommand::RemoveRetained(removal::remove_retained(reader)?),
         kind::CHANGE_LINK => ClusterCommand::ChangeLink(link::change_link(reader)?),
         kind::TAKE_LINK => ClusterCommand::TakeLink(link::take_link(reader)?),
-        kind::PUBLISH_ONCE => ClusterCommand::PublishOnce(link::publish_once(reader)?),
+        kind::PUBLISH_ONCE => {
+            ClusterCommand::PublishOnce(link::publish_once(quartet_broker::KeyScope::Earlier, reader)?)
+        }
+        kind::PUBLISH_IN_SCOPE => {
+            ClusterCommand::PublishOnce(link::publish_once(link::key_scope(reader)?, reader)?)
+        }
         kind::REPORT_REFUSAL => ClusterCommand::ReportRefusal(link::report_refusal(reader)?),
         kind::REFILL => ClusterCommand::Refill(backlog::refill(reader)?),
         kind::REPORT_ROOM => ClusterCommand::ReportRoom(backlog::report_room(reader)?),

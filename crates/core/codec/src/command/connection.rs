@@ -5,7 +5,7 @@
 //!                will(1: 0 none, 1 follows) [delay message] [address [maximum-packet-size [login [grants]]]]
 //!                an empty address and size 0 are none
 //!   Disconnect   serial slot flags(1: expiry follows, will due, by the client) [session-expiry] [reason]
-//!   Publish      serial slot packet-id(2; 0: none, QoS 0) verdict(1: 0 admit, else the refusal) message [DUP(1)]
+//!   Publish      serial slot packet-id(2; 0: none, QoS 0) verdict(1: 0 admit, else the refusal) message [DUP(1) [key]]
 //!   Acknowledge  serial slot count run* [reader-window]
 //!                run = head(1: kind 0-2, more than one 3, reason follows 4)  first packet-id(2)  [how many more]  [reason(1)]
 //!   Subscribe    serial slot packet-id(2) subscription-identifier (0: none)  count request*
@@ -179,7 +179,7 @@ pub(super) fn disconnect(origin: Origin, reader: &mut Reader) -> Result<Disconne
 }
 
 pub(super) fn put_publish(out: &mut Writer<'_>, command: &Publish) {
-    let Publish { connection, session, packet_id, message, verdict, dup } = command;
+    let Publish { connection, session, packet_id, message, verdict, dup, key } = command;
     put_head(out, kind::PUBLISH, *connection, *session);
     out.optional_packet_id(*packet_id);
     match verdict {
@@ -187,9 +187,10 @@ pub(super) fn put_publish(out: &mut Writer<'_>, command: &Publish) {
         PublishVerdict::Refuse(reason) => out.reason(*reason),
     }
     put_message(out, message);
-    if *dup {
-        out.bool(true);
+    if *dup || key.is_some() {
+        out.bool(*dup);
     }
+    key.iter().for_each(|key| out.bytes(key.as_bytes()));
 }
 
 pub(super) fn publish(origin: Origin, reader: &mut Reader) -> Result<Publish, Malformed> {
@@ -203,6 +204,7 @@ pub(super) fn publish(origin: Origin, reader: &mut Reader) -> Result<Publish, Ma
         },
         message: message(reader)?,
         dup: reader.trailing(Reader::bool)?.unwrap_or(false),
+        key: reader.trailing(Reader::string)?.map(Box::new),
     };
     if publish.packet_id.is_none() != (publish.message.qos == QoS::AtMostOnce) {
         return Err(reader.malformed("a packet identifier at qos 0, or none above it"));

@@ -133,6 +133,7 @@ fn publish() {
         message: message.clone(),
         verdict: PublishVerdict::Admit,
         dup: false,
+        key: None,
     };
     golden(ConnectionCommand::Publish(publish.clone()), b"\x03\xac\x02\x05\x01\x02\x00\x02\x03a/b\x05hello");
     golden(
@@ -379,6 +380,7 @@ fn commands_of_links() {
         valid_until: Timestamp(9),
         message,
         login: None,
+        scope: quartet_broker::KeyScope::Earlier,
     };
     let bytes = b"\x1e\x01\x02\x030123456789abcdef\0\0\0\0\0\0\0\x07\x09\x02\x01t\x02hi";
     golden(ClusterCommand::PublishOnce(of_operator.clone()), bytes);
@@ -456,7 +458,13 @@ fn commands_of_backlogs() {
         Some(BacklogMeasure { index: LogIndex(3), live: 4, balance: 5 }),
     );
     golden(
-        ClusterCommand::ReportRoom(ReportRoom { origin, disk: 300, short_of_memory: true, measured }),
+        ClusterCommand::ReportRoom(ReportRoom {
+            origin,
+            disk: 300,
+            short_of_memory: true,
+            measured,
+            memory: 0,
+        }),
         b"\x22\x01\x02\xac\x02\x01\x01\x03\x04\x05",
     );
     golden(ClusterCommand::SetDate(SetDate { at: Timestamp(1), date: Timestamp(300) }), b"\x29\x01\xac\x02");

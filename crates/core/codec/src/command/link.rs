@@ -11,8 +11,8 @@
 use alloc::boxed::Box;
 
 use quartet_broker::{
-    ChangeLink, ConnectionId, LinkChange, LogIndex, Origin, PublishKey, PublishOnce, ReportRefusal, TakeLink,
-    Timestamp,
+    ChangeLink, ConnectionId, KeyScope, LinkChange, LogIndex, Origin, PublishKey, PublishOnce, ReportRefusal,
+    TakeLink, Timestamp,
 };
 
 use super::cluster::{origin, put_origin_fields};
@@ -108,9 +108,22 @@ pub(super) fn take_link(reader: &mut Reader) -> Result<TakeLink, Malformed> {
     })
 }
 
+/// The scopes of keys.
+const HTTP: u8 = 1;
+const UNKEYED: u8 = 2;
+const MQTT: u8 = 3;
+
 pub(super) fn put_publish_once(out: &mut Writer<'_>, command: &PublishOnce) {
-    let PublishOnce { requester, key, content, valid_until, message, login } = command;
-    out.u8(kind::PUBLISH_ONCE);
+    let PublishOnce { requester, key, content, valid_until, message, login, scope } = command;
+    match scope {
+        KeyScope::Earlier => out.u8(kind::PUBLISH_ONCE),
+        KeyScope::Http => out.raw(&[kind::PUBLISH_IN_SCOPE, HTTP]),
+        KeyScope::Unkeyed => out.raw(&[kind::PUBLISH_IN_SCOPE, UNKEYED]),
+        KeyScope::Mqtt { user, key } => {
+            out.raw(&[kind::PUBLISH_IN_SCOPE, MQTT]);
+            [user, key].into_iter().for_each(|text| out.bytes(text.as_bytes()));
+        }
+    }
     put_connection(out, *requester);
     out.raw(&key.0);
     out.raw(&content.to_be_bytes());
@@ -119,8 +132,18 @@ pub(super) fn put_publish_once(out: &mut Writer<'_>, command: &PublishOnce) {
     login.iter().for_each(|login| put_login(out, **login));
 }
 
-pub(super) fn publish_once(reader: &mut Reader) -> Result<PublishOnce, Malformed> {
+pub(super) fn key_scope(reader: &mut Reader) -> Result<KeyScope, Malformed> {
+    Ok(match reader.u8()? {
+        HTTP => KeyScope::Http,
+        UNKEYED => KeyScope::Unkeyed,
+        MQTT => KeyScope::Mqtt { user: reader.string()?, key: reader.string()? },
+        _ => return Err(reader.malformed("no such scope of a key")),
+    })
+}
+
+pub(super) fn publish_once(scope: KeyScope, reader: &mut Reader) -> Result<PublishOnce, Malformed> {
     Ok(PublishOnce {
+        scope,
         requester: connection(reader)?,
         key: PublishKey(reader.take(16)?[..].try_into().map_err(|_| reader.malformed("ends early"))?),
         content: reader.fixed_u64()?,

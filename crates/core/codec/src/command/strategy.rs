@@ -122,6 +122,7 @@ fn publish() -> impl Strategy<Value = ConnectionCommand> {
                 message,
                 verdict,
                 dup: session.0 % 2 == 0,
+                key: None,
             })
         },
     )

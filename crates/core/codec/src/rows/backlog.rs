@@ -71,10 +71,13 @@ pub(super) fn put_room(out: &mut Writer<'_>, room: &Room, cluster_version: u16) 
     out.u64(*balance);
     put_measure(out, *measure);
     out.length(nodes.len());
-    for (node, NodeRoom { disk, short_of_memory }) in nodes {
+    for (node, NodeRoom { disk, short_of_memory, memory }) in nodes {
         out.u64(node.0);
         out.u64(*disk);
         out.bool(*short_of_memory);
+        if Capability::KeyTable.is_in(cluster_version) {
+            out.u64(*memory);
+        }
     }
     if Capability::BudgetBasis.is_in(cluster_version) {
         out.option(*basis, put_basis);
@@ -84,7 +87,9 @@ pub(super) fn put_room(out: &mut Writer<'_>, room: &Room, cluster_version: u16) 
 pub(super) fn room(reader: &mut Reader, cluster_version: u16) -> Result<Room, Malformed> {
     let (backlogs, balance, measure) = (reader.u64()?, reader.u64()?, measure(reader)?);
     let nodes = reader.list(3, |reader| {
-        Ok((NodeId(reader.u64()?), NodeRoom { disk: reader.u64()?, short_of_memory: reader.bool()? }))
+        let (node, disk, short_of_memory) = (NodeId(reader.u64()?), reader.u64()?, reader.bool()?);
+        let memory = if Capability::KeyTable.is_in(cluster_version) { reader.u64()? } else { 0 };
+        Ok((node, NodeRoom { disk, short_of_memory, memory }))
     })?;
     let basis = if Capability::BudgetBasis.is_in(cluster_version) { reader.option(basis)? } else { None };
     Ok(Room { backlogs, balance, measure, nodes: nodes.into_iter().collect(), basis })

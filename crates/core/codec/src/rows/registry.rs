@@ -3,7 +3,7 @@
 //! ```text
 //!   key               value
 //!   81                has-had-users regrouped-at [next-connection since [again]]
-//!   82 name           name [secret] groups disabled owns-name only-own added [[until] has-ended [old-secret [until]] client-ids note]
+//!   82 name           name [secret] groups disabled owns-name only-own added [[until] has-ended [old-secret [until]] client-ids note] [ms]
 //!   83 target         ban
 //!   84 name           token
 //!   85 cookie(16)     cookie(16) until
@@ -124,7 +124,17 @@ fn head(reader: &mut Reader) -> Result<RegistryHead, Malformed> {
 }
 
 fn put_user(out: &mut Writer<'_>, user: &User) {
-    let User { name, secret, groups, is_disabled, owns_its_name, only_own_client_ids, added, details } = user;
+    let User {
+        name,
+        secret,
+        groups,
+        is_disabled,
+        owns_its_name,
+        only_own_client_ids,
+        added,
+        added_milliseconds,
+        details,
+    } = user;
     put_text(out, name);
     out.option(secret.as_ref(), put_secret);
     put_texts(out, groups.names());
@@ -141,6 +151,9 @@ fn put_user(out: &mut Writer<'_>, user: &User) {
         put_texts(out, client_ids);
         put_text(out, note);
     });
+    if *added_milliseconds > 0 {
+        out.u16(*added_milliseconds);
+    }
 }
 
 fn user(reader: &mut Reader) -> Result<User, Malformed> {
@@ -161,6 +174,7 @@ fn user(reader: &mut Reader) -> Result<User, Malformed> {
                 note: text(reader)?,
             }))
         })?,
+        added_milliseconds: reader.trailing(Reader::u16)?.unwrap_or(0),
     })
 }
 
@@ -216,6 +230,7 @@ mod tests {
             only_own_client_ids: true,
             added: 6,
             details: Some(details.into()),
+            added_milliseconds: 0,
         };
         let answer = |outcome| RegistryRow::Answer(1, Timestamp(2), Answer { index: LogIndex(3), outcome });
         let one = &1_u64.to_be_bytes()[..];

@@ -159,6 +159,14 @@ impl Outgoing {
         publish.retain = message.retain && self.connack.retain_available;
         if self.plan.version.is_v5() {
             (publish.message_expiry, publish.properties) = (message.message_expiry, message.properties);
+            // The other broker sees one user, and would take equal keys of two publishers for a repeat.
+            if record.is_key_judged
+                && publish.properties.last_user_property(quartet_broker::IDEMPOTENCY_KEY).is_some()
+            {
+                publish.properties = publish
+                    .properties
+                    .without_user_properties(|name| name == quartet_broker::IDEMPOTENCY_KEY);
+            }
         }
         let largest = self.connack.maximum_packet_size.map_or(usize::MAX, |size| size.get() as usize);
         match encoded_len(&Packet::Publish(publish.clone()), self.plan.version) {

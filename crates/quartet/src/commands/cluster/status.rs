@@ -72,7 +72,12 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
         for site in sites(&members) {
             writeln!(out, "{site}")?;
         }
-        for line in backlog(&members).and_then(describe::summary).into_iter().chain(access_list(&members)) {
+        for line in backlog(&members)
+            .and_then(describe::summary)
+            .into_iter()
+            .chain(access_list(&members))
+            .chain(idempotency_keys(&members))
+        {
             writeln!(out, "{line}")?;
         }
         if let Some(cluster_version) = ClusterVersion::of(&members) {
@@ -110,6 +115,19 @@ fn access_list(members: &[Member]) -> Option<String> {
         Some(rules) => format!("access list: {}", words::count(rules.into(), "rule")),
         None => "no access list: clients may publish and receive everything (quartet acl load)".to_owned(),
     })
+}
+
+/// A line about the idempotency keys, if there are any.
+fn idempotency_keys(members: &[Member]) -> Option<String> {
+    let known = members.iter().filter_map(|member| member.status.as_ref().ok());
+    let keys = known.filter(|status| status.serving).max_by_key(|status| status.applied)?.idempotency_keys?;
+    Some(format!(
+        "idempotency keys: {} in {} of {}; they last {} or more",
+        keys.keys,
+        words::bytes(keys.bytes),
+        words::bytes(keys.room_bytes),
+        words::span(u64::from(keys.lifetime_seconds) / 60 * 60_000)
+    ))
 }
 
 /// A line about the nodes that run with switches for tests.

@@ -182,6 +182,7 @@ pub(super) fn sent(packet: &ServerPacket, content: Option<&Message>, payloads: b
             json!({ "kind": "relayed", "steps": relayed.steps, "limit": relayed.limit.map(|limit| limit.name()) })
         }
         ServerPacket::Published(outcome) => json!({ "kind": "published", "outcome": format!("{outcome:?}") }),
+        ServerPacket::KeyNote(note) => json!({ "kind": "key-note", "note": format!("{note:?}") }),
         ServerPacket::Routed => json!({ "kind": "routed" }),
         ServerPacket::Deferred { publish, .. } => {
             json!({ "kind": "deferred", "packet_id": id(publish.packet_id) })

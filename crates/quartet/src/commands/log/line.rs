@@ -233,6 +233,7 @@ mod tests {
             message,
             verdict,
             dup: false,
+            key: None,
         });
         LoggedCommand {
             position: 0,

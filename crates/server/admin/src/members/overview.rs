@@ -32,6 +32,7 @@ pub fn overview(members: &[Member], health: &Health) -> Nodes {
         cluster_version: known().map(|status| status.cluster_version.max(1)).max(),
         upgrade_in_milliseconds: known().find_map(|status| status.upgrade_in_milliseconds),
         access_rules: known().find_map(|status| status.access_rules),
+        idempotency_keys: known().filter(|status| status.serving).find_map(|status| status.idempotency_keys),
         digests: verdict(members).unwrap_or_default(),
         nodes: members.iter().map(listed).collect(),
         sites: super::sites(members),

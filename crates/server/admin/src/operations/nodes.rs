@@ -151,6 +151,27 @@ pub struct Node {
     #[prost(bool, tag = 43)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub standing_by: bool,
+    /// `None`: there are no keys
+    #[prost(message, optional, tag = 44)]
+    #[serde(skip)]
+    pub idempotency_keys: Option<IdempotencyKeys>,
+}
+
+/// The idempotency keys that the cluster remembers
+#[derive(Clone, Copy, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+pub struct IdempotencyKeys {
+    #[prost(uint64, tag = 1)]
+    pub keys: u64,
+    /// Their memory on each node
+    #[prost(uint64, tag = 2)]
+    pub bytes: u64,
+    /// The most that they may take
+    #[prost(uint64, tag = 3)]
+    pub room_bytes: u64,
+    /// How long the keys of the busiest client last now: from 10 minutes to a day
+    #[prost(uint32, tag = 4)]
+    pub lifetime_seconds: u32,
 }
 
 /// What a node has of its machine
@@ -299,6 +320,9 @@ pub struct Nodes {
     /// The time until a newer cluster version is put in force
     pub upgrade_in_milliseconds: Option<u64>,
     pub access_rules: Option<u32>,
+    /// Left out while there are none
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub idempotency_keys: Option<IdempotencyKeys>,
     pub digests: Digests,
     pub nodes: Vec<ListedNode>,
     /// Left out if no node names a site

@@ -153,6 +153,7 @@ impl Task {
         let cluster_version = self.context.replica.cluster_version();
         self.connection.set_collects(Capability::Collectors.is_in(cluster_version));
         self.connection.set_replicates_grants(Capability::Grants.is_in(cluster_version));
+        self.connection.set_uses_keys(self.context.replica.uses_keys());
     }
 
     /// Reads at most `most` bytes.

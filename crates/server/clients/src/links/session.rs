@@ -109,7 +109,12 @@ impl LinkSession for TakenLink {
                             let id = message.id_at(delivery.handle, era);
                             Arc::make_mut(&mut message).id = Some(id);
                         }
-                        Ok(SessionEvent::Record(Record { delivery, message, birth: None }))
+                        Ok(SessionEvent::Record(Record {
+                            delivery,
+                            message,
+                            birth: None,
+                            is_key_judged: replica.uses_keys(),
+                        }))
                     }
                     MailboxItem::Packet { packet, .. } => Ok(SessionEvent::Answer(packet)),
                     MailboxItem::Stored { .. } | MailboxItem::Close(_) | MailboxItem::Stop(_) => {
@@ -190,6 +195,7 @@ impl LinkSession for TakenLink {
                             message,
                             verdict,
                             dup,
+                            key: None,
                         })
                     }
                 };

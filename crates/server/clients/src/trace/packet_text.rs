@@ -1,7 +1,8 @@
 //! Packets and commands as lines of text, for traces and `quartet log`: `←` from the client, `→` to the client, `·` neither.
 
 use quartet_broker::{
-    AckKind, ConnectionCommand, FilterRequest, Message, Publish, PublishVerdict, ServerPacket, Undelivered,
+    AckKind, ConnectionCommand, FilterRequest, KeyRefusal, Message, Publish, PublishVerdict, ServerPacket,
+    Undelivered,
 };
 use quartet_connection::DropReason;
 use quartet_packet::{PacketId, ReasonCode};
@@ -127,6 +128,13 @@ pub fn of_packet(packet: &ServerPacket, content: Option<&Message>) -> String {
         ServerPacket::Linked(delivery) => format!("· position {} goes to the link", delivery.position),
         ServerPacket::Relayed(relayed) => format!("· {} messages are relayed", relayed.steps),
         ServerPacket::Published(outcome) => format!("· the request over HTTP is answered: {outcome:?}"),
+        ServerPacket::KeyNote(KeyRefusal::Repeated) => {
+            "· its idempotency key is known: the message is not published again".to_owned()
+        }
+        ServerPacket::KeyNote(KeyRefusal::OtherContent) => {
+            "· its idempotency key was used for another payload".to_owned()
+        }
+        ServerPacket::KeyNote(KeyRefusal::NoRoom) => "· there is no room for its idempotency key".to_owned(),
         ServerPacket::Routed => "· its QoS 0 message is routed".to_owned(),
         ServerPacket::Deferred { .. } => "· a PUBLISH waits for room in a full queue".to_owned(),
         ServerPacket::FreeId(of) => {

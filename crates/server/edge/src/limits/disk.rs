@@ -113,7 +113,14 @@ impl DiskReserve {
             self.for_backlogs.store(disk, Ordering::Relaxed);
             // The disk of a standby never limits the main site. Its status says if it is too small.
             let disk = if replica.stands_by() { UNKNOWN_ROOM } else { disk };
-            reports.look(&replica, origin, &memory, NodeRoom { disk, short_of_memory: of_memory }).await;
+            reports
+                .look(
+                    &replica,
+                    origin,
+                    &memory,
+                    NodeRoom { disk, short_of_memory: of_memory, memory: memory.mark().unwrap_or(0) },
+                )
+                .await;
             rise.look(&replica);
         }
     }

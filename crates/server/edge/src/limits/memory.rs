@@ -84,6 +84,11 @@ pub struct MemoryMark {
 }
 
 impl MemoryMark {
+    /// The mark in bytes, if there is one.
+    pub(crate) fn mark(&self) -> Option<u64> {
+        (self.mark != u64::MAX).then_some(self.mark)
+    }
+
     /// Uses this mark in bytes, or the default.
     pub fn new(mark: Option<u64>, metrics: Arc<Metrics>) -> Self {
         let mark = mark_or_usual(mark);

@@ -28,15 +28,16 @@ impl RoomReports {
         replica: &Replica,
         origin: Origin,
         memory: &MemoryMark,
-        NodeRoom { disk, short_of_memory }: NodeRoom,
+        NodeRoom { disk, short_of_memory, memory: mark }: NodeRoom,
     ) {
         let measure = replica.backlog_files().measure;
         let look = move |broker: &Broker| {
             let disk = broker.ledger().disk_to_report(disk);
+            let memory = if Capability::KeyTable.is_in(broker.cluster_version()) { mark } else { 0 };
             let measured = measure.filter(|measure| broker.ledger().is_corrected_by(*measure));
             let is_news = measured.is_some()
-                || differs(broker.ledger().room_of(origin.node), NodeRoom { disk, short_of_memory });
-            let report = ReportRoom { origin, disk, short_of_memory, measured };
+                || differs(broker.ledger().room_of(origin.node), NodeRoom { disk, short_of_memory, memory });
+            let report = ReportRoom { origin, disk, short_of_memory, memory, measured };
             (
                 broker.ledger().is_short_of_memory(),
                 (is_news && Capability::Backlogs.is_in(broker.cluster_version())).then_some(report),
@@ -54,6 +55,7 @@ impl RoomReports {
 fn differs(reported: Option<NodeRoom>, now: NodeRoom) -> bool {
     reported.is_none_or(|reported| {
         reported.short_of_memory != now.short_of_memory
+            || reported.memory != now.memory
             || reported.disk.abs_diff(now.disk) > (reported.disk / PART).max(SMALLEST_CHANGE)
     })
 }
@@ -64,7 +66,7 @@ mod tests {
 
     #[test]
     fn only_a_change_that_matters_is_news() {
-        let room = |mebibytes: u64| NodeRoom { disk: mebibytes << 20, short_of_memory: false };
+        let room = |mebibytes: u64| NodeRoom { disk: mebibytes << 20, short_of_memory: false, memory: 0 };
         let news = |before, now| differs(Some(room(before)), room(now));
         assert!(differs(None, room(0)));
         assert_eq!([news(1000, 990), news(1000, 989), news(1000, 1011)], [false, true, true]);

@@ -71,6 +71,7 @@ fn visit(connection: ConnectionId, session: SessionSlot, read_at: LogIndex) -> [
             message,
             verdict: PublishVerdict::Admit,
             dup: false,
+            key: None,
         }),
         ConnectionCommand::Acknowledge(Acknowledge { connection, session, acks, reader_window: None }),
         ConnectionCommand::Disconnect(Disconnect::lost(connection, session)),

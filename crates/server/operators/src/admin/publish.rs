@@ -5,11 +5,11 @@ use std::net::IpAddr;
 use bytes::BytesMut;
 use quartet_acl::Subject;
 use quartet_broker::{
-    Broker, Capability, ClientRights, ClusterCommand, Delay, Login, Message, PublishKey, PublishOnce,
-    PublishOutcome, PublishedBy, ServerPacket,
+    Broker, Capability, ClientRights, ClusterCommand, Delay, KeyScope, Login, Message, PublishKey,
+    PublishOnce, PublishOutcome, PublishedBy, ServerPacket, UNKEYED_FOR,
 };
 use quartet_codec::message::encode_message;
-use quartet_connection::ClientIdentity;
+use quartet_connection::{ClientIdentity, ONCE_PREFIX};
 use quartet_packet::{RESERVED_LEVELS, Topic};
 use tonic::Status;
 
@@ -17,9 +17,6 @@ use super::service::Service;
 use super::service::check_cluster_version;
 use aws_lc_rs::digest::{SHA256, digest};
 use quartet_clients::internal_connection::{InternalConnection, check_message};
-
-/// Seconds for which a proposal counts: longer than a request waits, and far shorter than a key is remembered.
-const VALID_FOR: u32 = 60;
 
 /// The client id of users' requests, as the ACL and bans see it.
 pub(crate) const HTTP_CLIENT_ID: &str = "$http";
@@ -64,6 +61,21 @@ impl Service {
         &self,
         publisher: &HttpPublisher,
         key: Option<&[u8]>,
+        message: Message,
+    ) -> Result<Option<PublishOutcome>, Status> {
+        let key = match key {
+            Some(key) => (PublishKey(publisher.key(key)), KeyScope::Http),
+            // It still needs a key, since it may be proposed several times.
+            None => (PublishKey(rand::random()), KeyScope::Unkeyed),
+        };
+        self.publish_once(publisher, key, message).await
+    }
+
+    /// The same for a key that has its hash and its scope.
+    pub(super) async fn publish_once(
+        &self,
+        publisher: &HttpPublisher,
+        (key, scope): (PublishKey, KeyScope),
         mut message: Message,
     ) -> Result<Option<PublishOutcome>, Status> {
         let context = &self.handle.context;
@@ -80,10 +92,14 @@ impl Service {
         let login = self.sign(publisher, &mut message)?;
         let command = ClusterCommand::PublishOnce(PublishOnce {
             requester: connection.id,
-            // Without a key it still needs one, since it may be proposed several times.
-            key: PublishKey(key.map_or_else(rand::random, |key| publisher.key(key))),
+            key,
+            scope: if Capability::KeyTable.is_in(context.replica.cluster_version()) {
+                scope
+            } else {
+                KeyScope::Earlier
+            },
             content: u64::from_be_bytes(hash(&encoded)),
-            valid_until: context.replica.read(Broker::time).plus_seconds(VALID_FOR),
+            valid_until: context.replica.read(Broker::time).plus_seconds(UNKEYED_FOR),
             message,
             login,
         });
@@ -139,6 +155,11 @@ impl Service {
             && Capability::Collectors.is_in(self.replica().cluster_version());
         if message.topic.is_reserved() && !is_delayed {
             return Err(format!("topics that begin with {RESERVED_LEVELS} belong to the cluster"));
+        }
+        if message.topic.as_str().starts_with(ONCE_PREFIX) && self.replica().uses_keys() {
+            return Err(format!(
+                "{ONCE_PREFIX} is for MQTT clients; name the real topic, and the key in the header Idempotency-Key"
+            ));
         }
         let largest = self.handle.context.reloadable().any_connection().maximum_packet_size;
         if message.size() > largest {

@@ -163,6 +163,7 @@ mod tests {
             },
             verdict: PublishVerdict::Admit,
             dup: false,
+            key: None,
         })
     }
 

@@ -97,6 +97,14 @@ fn node(handle: &Handle, cluster_id: String) -> Node {
         members: members.collect(),
         digests: Some(digests(&status)),
         access_rules: status.access_rules.map(|rules| u32::try_from(rules).unwrap_or(u32::MAX)),
+        idempotency_keys: Some(status.statistics.keys).filter(|keys| keys.keys > 0).map(|keys| {
+            nodes::IdempotencyKeys {
+                keys: keys.keys,
+                bytes: keys.bytes,
+                room_bytes: keys.room,
+                lifetime_seconds: keys.lifetime,
+            }
+        }),
         short_of_disk: status.short_of_disk.iter().map(|node| node.0).collect(),
         cluster_version: status.cluster_version.0.into(),
         newest_cluster_version: status.cluster_version.1.into(),

@@ -31,7 +31,10 @@ pub(super) fn of(handle: &Handle, node: &str) -> Vec<Reading> {
     let statistics = handle.replica.read(Broker::statistics);
     let alarm = |(kind, subject, cause, remedy): Words| Alarm::new(kind, subject, cause, remedy);
     let has_happened = |(_, total): &(Words, u64)| *total > 0;
-    let of_cluster = undelivered(&statistics).chain(at_limits(&statistics)).filter(has_happened);
+    let of_cluster = undelivered(&statistics)
+        .chain(at_limits(&statistics))
+        .chain([without_room_for_keys(&statistics)])
+        .filter(has_happened);
     let of_node = qos0_dropped(handle).chain(kept_out(handle)).filter(has_happened);
     let mut readings: Vec<Reading> =
         of_cluster.map(|(words, total)| Reading::Count(alarm(words), total)).collect();
@@ -141,6 +144,12 @@ fn undelivered(statistics: &Statistics) -> impl Iterator<Item = (Words, u64)> {
         let remedy = if reason == Undelivered::QueueFull { LONGEST_QUEUES } else { reason.remedy() };
         Some(((MessagesDropped, reason.name(), cause, remedy), total))
     })
+}
+
+fn without_room_for_keys(statistics: &Statistics) -> (Words, u64) {
+    let cause =
+        "messages refused or held back, since the idempotency keys of the last 10 minutes fill their room";
+    ((MessagesRefused, "idempotency_key_memory", cause, SETTINGS), statistics.keys.counts.refused)
 }
 
 /// What the replicated state has refused at limits that clients share.

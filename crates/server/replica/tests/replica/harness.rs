@@ -339,6 +339,7 @@ impl Client {
                 message,
                 verdict: PublishVerdict::Admit,
                 dup: false,
+                key: None,
             }),
         )
         .await;

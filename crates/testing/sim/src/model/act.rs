@@ -443,6 +443,7 @@ impl ModelState {
             ServerPacket::PubComp(..)
             | ServerPacket::SubAck(..)
             | ServerPacket::UnsubAck(..)
+            | ServerPacket::KeyNote(_)
             | ServerPacket::Routed
             | ServerPacket::FreeId(_)
             | ServerPacket::Replaying

@@ -242,6 +242,7 @@ impl ModelState {
                         message,
                         verdict,
                         dup: false,
+                        key: None,
                     }),
                 );
                 return Some(());

@@ -321,6 +321,7 @@ impl World {
                         PublishVerdict::Admit
                     },
                     dup: topic % 2 == 0,
+                    key: None,
                 })
                 .into()
             }

@@ -67,6 +67,7 @@ pub(crate) fn publish((connection, session): Peer, note: Note, prefix: &str) -> 
         message: message(note, prefix),
         verdict: PublishVerdict::Admit,
         dup: false,
+        key: None,
     })
     .into()
 }
@@ -96,6 +97,7 @@ pub(crate) fn request(requester: ConnectionId, note: Note, user: Option<usize>) 
         content: 0,
         valid_until: Timestamp(u64::MAX),
         message: Message { published_by: user.map(by), ..message(note, "") },
+        scope: quartet_broker::KeyScope::Earlier,
     })
     .into()
 }

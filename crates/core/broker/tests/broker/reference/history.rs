@@ -145,6 +145,7 @@ impl History {
                     disk,
                     short_of_memory: false,
                     measured: None,
+                    memory: 0,
                 }))
             }
             21 => {

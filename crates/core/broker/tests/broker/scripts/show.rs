@@ -134,6 +134,7 @@ fn outgoing(packet: &ServerPacket, store: &BTreeMap<MessageHandle, Message>) -> 
             relayed.limit.map(|limit| format!(", {}", limit.name())).unwrap_or_default()
         ),
         ServerPacket::Published(outcome) => format!("({outcome:?})"),
+        ServerPacket::KeyNote(note) => format!("(key: {note:?})"),
         ServerPacket::Routed => "(routed)".into(),
         ServerPacket::Deferred { publish, .. } => format!("(deferred {:?})", text(&publish.message.payload)),
         ServerPacket::FreeId(id) => format!("PUBREL {id} (frees it)"),

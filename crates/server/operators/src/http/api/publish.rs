@@ -41,7 +41,7 @@ pub(super) async fn answer(
         Some(PublishOutcome::Repeated) => Answer::json(StatusCode::OK, &json!(Published { repeated: true })),
         Some(PublishOutcome::KeyInUse) => Answer::error(
             StatusCode::UNPROCESSABLE_ENTITY,
-            "another message was published with this key; give each its own",
+            "another message was published with this key: its topic or payload differs; give each message its own key",
         ),
         Some(PublishOutcome::Refused(limit)) => Answer::error(
             StatusCode::TOO_MANY_REQUESTS,
@@ -53,7 +53,7 @@ pub(super) async fn answer(
         ),
         Some(PublishOutcome::TooManyKeys) => Answer::error(
             StatusCode::TOO_MANY_REQUESTS,
-            "this user has published too many messages in the last 10 minutes; try again later with the same key",
+            "the keys of the last 10 minutes fill their room (idempotency_key_memory); try again later with the same key",
         ),
         None => Answer::error(
             StatusCode::SERVICE_UNAVAILABLE,

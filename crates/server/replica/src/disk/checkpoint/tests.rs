@@ -131,8 +131,15 @@ impl Living {
         let (connection, session) = self.sessions[0];
         let packet_id = PacketId::new(packet_id).unwrap();
         let packet_id = Some(packet_id);
-        let publish =
-            Publish { connection, session, packet_id, message, verdict: PublishVerdict::Admit, dup: false };
+        let publish = Publish {
+            connection,
+            session,
+            packet_id,
+            message,
+            verdict: PublishVerdict::Admit,
+            dup: false,
+            key: None,
+        };
         self.apply(ConnectionCommand::Publish(publish));
     }
 

@@ -116,7 +116,14 @@ impl Stage {
         let (origin, disk) = (self.origin(line.word(1)?)?, line.number(2)?);
         let (index, balance) = (self.broker.index(), self.broker.freeze().header().room.balance);
         let measured = line.option("live")?.map(|live| BacklogMeasure { index, live, balance });
-        Ok(ClusterCommand::ReportRoom(ReportRoom { origin, disk, short_of_memory: false, measured }).into())
+        Ok(ClusterCommand::ReportRoom(ReportRoom {
+            origin,
+            disk,
+            short_of_memory: false,
+            measured,
+            memory: 0,
+        })
+        .into())
     }
 
     fn load_access(&self, line: &Line) -> Outcome<Command> {
@@ -191,6 +198,7 @@ impl Stage {
                     message: message(line)?,
                     verdict: reason.map_or(PublishVerdict::Admit, PublishVerdict::Refuse),
                     dup: line.has("dup"),
+                    key: None,
                 })
                 .into())
             }
@@ -299,6 +307,7 @@ impl Stage {
             content: line.option("content")?.unwrap_or(0),
             valid_until: Timestamp(line.option("valid_until")?.unwrap_or(u64::MAX)),
             message: message(line)?,
+            scope: quartet_broker::KeyScope::Earlier,
         })
         .into())
     }

@@ -1,0 +1,50 @@
+//! The idempotency key of a PUBLISH. It is judged after an open handshake and the rights, and before the limits. Only success uses it up.
+
+use quartet_packet::ReasonCode;
+
+use crate::effect::send;
+use crate::message::publish_keys::keyed::Keyed;
+use crate::{Broker, Capability, Effects, KeyRefusal, Publish, ServerPacket};
+
+impl Publish {
+    #[inline]
+    pub(super) fn keyed(&self, broker: &Broker) -> Option<Keyed> {
+        let key = self
+            .key
+            .as_ref()
+            .filter(|_| self.packet_id.is_some() && broker.cluster.has(Capability::KeyTable))?;
+        let session = broker.receivers.sessions.get(self.session)?;
+        Some(broker.keyed_over_mqtt(
+            session.principal.0.as_str(),
+            session.client_id.as_bytes(),
+            key.as_bytes(),
+            &self.message,
+        ))
+    }
+
+    /// Returns the key that publishing would use up, or the code that the message gets in place of being published.
+    pub(super) fn judge_key(
+        &self,
+        keyed: Keyed,
+        broker: &mut Broker,
+        effects: &mut Effects,
+    ) -> Result<Option<Keyed>, ReasonCode> {
+        if self.refusal(broker).is_some() {
+            return Ok(None);
+        }
+        let Err(refusal) = broker.try_key(keyed) else { return Ok(Some(keyed)) };
+        broker.count_key_refusal(refusal);
+        let is_v5 =
+            broker.receivers.sessions.get(self.session).is_some_and(|session| session.version.is_v5());
+        if is_v5 {
+            effects.push(send(self.connection, ServerPacket::KeyNote(refusal)));
+        }
+        match refusal {
+            KeyRefusal::Repeated => Err(ReasonCode::Success),
+            // Before 5.0 a client cannot be told, and what is acknowledged must be kept (invariant 20).
+            KeyRefusal::OtherContent | KeyRefusal::NoRoom if !is_v5 => Ok(None),
+            KeyRefusal::OtherContent => Err(ReasonCode::ImplementationSpecificError),
+            KeyRefusal::NoRoom => Err(ReasonCode::QuotaExceeded),
+        }
+    }
+}
