@@ -7,7 +7,7 @@ use std::path::Path;
 use anyhow::Context;
 use clap::Args;
 use quartet_admin::members;
-use quartet_admin::sites::{ReplacedCluster, SavedMessage};
+use quartet_admin::sites::{OriginalKey, ReplacedCluster, SavedMessage};
 use quartet_configuration::{Config, Overrides};
 use quartet_link::message_json::MessageJson;
 use quartet_operators::admin::address;
@@ -105,13 +105,26 @@ fn save(disk: &StoppedDisk, fork: &Predecessor, file: &Path) -> anyhow::Result<V
                 entries.start(),
                 entries.end()
             )),
-            TailItem::Message { key, date, client_id, http_user, message } => {
+            TailItem::Message { key, date, client_id, http_user, original_key, message } => {
                 let [client_id, http_user] =
                     [client_id, http_user].map(|name| Some(name?.as_str().to_owned()));
                 let message = serde_json::to_value(MessageJson::from(&*message))?;
+                let original_key = original_key.map(|(hash, scope)| match scope {
+                    quartet_broker::KeyScope::Mqtt { user, key } => {
+                        OriginalKey::Mqtt { user: user.as_str().to_owned(), key: key.as_str().to_owned() }
+                    }
+                    _ => OriginalKey::Http(format!("{:032x}", u128::from_be_bytes(hash.0))),
+                });
                 serde_json::to_writer(
                     &mut out,
-                    &SavedMessage { key, time: date_and_time(date), client_id, http_user, message },
+                    &SavedMessage {
+                        key,
+                        time: date_and_time(date),
+                        client_id,
+                        http_user,
+                        original_key,
+                        message,
+                    },
                 )?;
                 writeln!(out)?;
                 saved += 1;

@@ -55,8 +55,23 @@ pub struct SavedMessage {
     /// The message is published under the ACL of this user
     #[serde(skip_serializing_if = "Option::is_none")]
     pub http_user: Option<String>,
+    /// The key that its publisher gave it. If that has repeated the message since, it is not published again
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub original_key: Option<OriginalKey>,
     /// The message, in the format of `POST /api/v1/publish`
     pub message: serde_json::Value,
+}
+
+/// The idempotency key of a publisher
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase", deny_unknown_fields)]
+pub enum OriginalKey {
+    Mqtt {
+        user: String,
+        key: String,
+    },
+    /// The log has only the hash of the key and its owner, here in hexadecimal
+    Http(String),
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]

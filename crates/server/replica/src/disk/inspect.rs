@@ -120,7 +120,8 @@ impl DiskInspector {
         let mut tracker = ClientTracker::default();
         if let Ok(Some((database, _))) = &self.checkpoint {
             // A client that is not found only lacks its name in the output.
-            let read = connected(database, |connection, client_id| tracker.knows(connection, client_id));
+            let read =
+                connected(database, |connection, client_id, user| tracker.knows(connection, client_id, user));
             if let Err(error) = read {
                 tracing::debug!("not all clients are known: {error}");
             }
@@ -130,12 +131,15 @@ impl DiskInspector {
 }
 
 /// Calls `each` for every session with a connection, without loading the whole state.
-fn connected(database: &Database, mut each: impl FnMut(ConnectionId, &Utf8String)) -> Result<(), Error> {
+fn connected(
+    database: &Database,
+    mut each: impl FnMut(ConnectionId, &Utf8String, &quartet_broker::Principal),
+) -> Result<(), Error> {
     database.snapshot().sessions(|row| {
         if let Row::Session(session) = row
             && let Some(connection) = session.connection
         {
-            each(connection, &session.client_id);
+            each(connection, &session.client_id, &session.principal);
         }
     })
 }

@@ -8,12 +8,13 @@ use std::hash::{BuildHasher, RandomState};
 use std::ops::RangeInclusive;
 
 use quartet_broker::{
-    AckKind, ClusterCommand, Command, ConnectionCommand, LogIndex, Message, PublishVerdict, SessionSlot,
+    AckKind, ClusterCommand, Command, ConnectionCommand, KeyScope, LogIndex, Message, PublishKey,
+    PublishVerdict, SessionSlot,
 };
 use quartet_packet::{PacketId, QoS, Utf8String};
 use quartet_raft_log::Predecessor;
 
-use super::inspect::{CommandOutcome, DiskInspector, LoggedContent};
+use super::inspect::{ClientTracker, CommandOutcome, DiskInspector, LoggedContent};
 
 /// What a log has after a fork.
 pub enum TailItem {
@@ -27,6 +28,8 @@ pub enum TailItem {
         client_id: Option<Utf8String>,
         /// The user who has sent it over HTTP. The log does not show whether the ACL has allowed it.
         http_user: Option<Utf8String>,
+        /// The idempotency key that its publisher gave it, which may have repeated it in the new cluster since.
+        original_key: Option<(PublishKey, KeyScope)>,
         /// The message.
         message: Box<Message>,
     },
@@ -48,8 +51,12 @@ impl Repeats {
             Command::Connection(ConnectionCommand::Publish(publish))
                 if publish.verdict == PublishVerdict::Admit =>
             {
-                let content =
-                    self.hasher.hash_one((client_id, &publish.message.topic, &publish.message.payload));
+                let content = self.hasher.hash_one((
+                    client_id,
+                    &publish.key,
+                    &publish.message.topic,
+                    &publish.message.payload,
+                ));
                 let held = publish
                     .packet_id
                     .filter(|_| publish.message.qos == QoS::ExactlyOnce)
@@ -109,16 +116,39 @@ impl DiskInspector {
                 let counted =
                     logged.command.ok().filter(|_| outcome == CommandOutcome::Counted && !logged.poisoned);
                 let http_user = counted.as_ref().and_then(http_user);
+                let original_key = counted.as_ref().and_then(|command| original_key(command, &tracker));
                 if let Some(message) =
                     counted.and_then(|command| repeats.new_message(command, client_id.as_ref()))
                     && is_lost
                 {
                     let key = format!("{:032x}-{term}-{index}-{}", fork.cluster_id, logged.position);
-                    each(TailItem::Message { key, date, client_id, http_user, message: Box::new(message) })?;
+                    each(TailItem::Message {
+                        key,
+                        date,
+                        client_id,
+                        http_user,
+                        original_key,
+                        message: Box::new(message),
+                    })?;
                 }
             }
         }
         Ok(())
+    }
+}
+
+fn original_key(command: &Command, tracker: &ClientTracker) -> Option<(PublishKey, KeyScope)> {
+    match command {
+        Command::Connection(ConnectionCommand::Publish(publish)) => {
+            let (key, user) =
+                (Utf8String::clone(publish.key.as_ref()?), tracker.user(publish.connection)?.clone());
+            Some((PublishKey([0; 16]), KeyScope::Mqtt { user, key }))
+        }
+        Command::Cluster(ClusterCommand::PublishOnce(publish)) => match publish.scope {
+            KeyScope::Http | KeyScope::Mqtt { .. } => Some((publish.key, publish.scope.clone())),
+            KeyScope::Earlier | KeyScope::Unkeyed => None,
+        },
+        _ => None,
     }
 }
 

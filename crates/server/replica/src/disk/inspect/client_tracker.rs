@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use quartet_broker::{
-    Boot, Broker, ClusterCommand, Command, ConnectionCommand, ConnectionId, NodeId, Origin,
+    Boot, Broker, ClusterCommand, Command, ConnectionCommand, ConnectionId, NodeId, Origin, Principal,
 };
 use quartet_packet::Utf8String;
 
@@ -36,7 +36,8 @@ pub enum CommandOutcome {
 /// The known connections and streams.
 #[derive(Debug, Default)]
 pub struct ClientTracker {
-    clients: BTreeMap<ConnectionId, Utf8String>,
+    /// The client id and the user of each connection.
+    clients: BTreeMap<ConnectionId, (Utf8String, Utf8String)>,
     /// The last number of each node's boot; `None` if the boot has ended.
     streams: BTreeMap<NodeId, (Boot, Option<u64>)>,
 }
@@ -55,7 +56,7 @@ impl ClientTracker {
             let page = broker.inspect().session_page(&after, PAGE, true);
             for session in page.items {
                 if let Some(connection) = session.connection {
-                    tracker.knows(connection, &session.client_id);
+                    tracker.knows(connection, &session.client_id, &session.principal);
                 }
             }
             from = page.next;
@@ -64,9 +65,9 @@ impl ClientTracker {
     }
 
     /// Records the client of a connection.
-    pub(super) fn knows(&mut self, connection: ConnectionId, client_id: &Utf8String) {
+    pub(super) fn knows(&mut self, connection: ConnectionId, client_id: &Utf8String, user: &Principal) {
         // A copy: the text is a slice of its entry.
-        self.clients.insert(connection, client_id.detach());
+        self.clients.insert(connection, (client_id.detach(), user.0.detach()));
         if self.clients.len() > MAXIMUM_CONNECTIONS {
             self.clients.pop_first();
         }
@@ -75,7 +76,12 @@ impl ClientTracker {
     /// The client of a connection, if its CONNECT was in the log.
     #[must_use]
     pub fn client(&self, connection: ConnectionId) -> Option<&Utf8String> {
-        self.clients.get(&connection)
+        self.clients.get(&connection).map(|(client_id, _)| client_id)
+    }
+
+    /// The user of a connection, likewise.
+    pub(crate) fn user(&self, connection: ConnectionId) -> Option<&Utf8String> {
+        self.clients.get(&connection).map(|(_, user)| user)
     }
 
     /// Whether a client has a connection that ends with this node's boot.
@@ -83,7 +89,7 @@ impl ClientTracker {
     pub fn is_connected(&self, client_id: &str, node: NodeId) -> bool {
         let from = |node| ConnectionId { node, boot: Boot(0), serial: 0 };
         let mut of_node = self.clients.range(from(node)..from(NodeId(node.0.saturating_add(1))));
-        of_node.any(|(_, client)| client.as_str() == client_id)
+        of_node.any(|(_, (client, _))| client.as_str() == client_id)
     }
 
     /// Processes the next command. Returns its client, and whether it was applied.
@@ -92,7 +98,7 @@ impl ClientTracker {
             logged.from.map_or(CommandOutcome::Counted, |(origin, number)| self.admit(origin, number.0));
         let Ok(command) = &logged.command else { return (None, standing) };
         if let Command::Connection(ConnectionCommand::Connect(connect)) = command {
-            self.knows(connect.connection, &connect.client_id);
+            self.knows(connect.connection, &connect.client_id, &connect.principal);
         }
         let client = command.connection().and_then(|connection| self.client(connection).cloned());
         if standing == CommandOutcome::Counted {
