@@ -188,6 +188,7 @@ impl ConnectFlags {
             disconnect: Some(disconnect),
             observer: self.debug.then(log),
             single_try: dialect == Dialect::Mosquitto,
+            feature: None,
         };
         let keep_alive = Duration::from_secs(self.keepalive.into());
         Ok(ClientPlan {

@@ -12,6 +12,7 @@ use anyhow::{Context, bail, ensure};
 use bytes::Bytes;
 use clap::{ArgGroup, Args};
 use quartet_client::publisher::{self, PublishOptions};
+use quartet_client::{Feature, Keys};
 use quartet_packet::{Publish, QoS, Topic};
 use tokio::sync::mpsc;
 
@@ -77,6 +78,10 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "SECONDS", default_value = "0", value_parser = parse_delay)]
     repeat_delay: Duration,
 
+    /// Publish the message only if no earlier one on this topic had this key. With -l or --repeat, the keys are KEY-1, KEY-2 and so on
+    #[arg(long, value_name = "KEY")]
+    idempotency_key: Option<String>,
+
     /// With -l: maximum number of messages in flight; 0 is as many as the broker allows [default: 100]
     #[arg(short = 'M', long, value_name = "COUNT")]
     max_inflight: Option<u16>,
@@ -104,7 +109,7 @@ pub(super) async fn run_as(arguments: Arguments, dialect: Dialect) -> anyhow::Re
 }
 
 async fn publish(arguments: Arguments, dialect: Dialect) -> anyhow::Result<()> {
-    let plan = arguments.connect.plan("pub", &["publish"], dialect)?;
+    let mut plan = arguments.connect.plan("pub", &["publish"], dialect)?;
     let topic = match &plan.topic {
         Some(topic) => parse_topic(topic).map_err(|why| wrong_usage(format!("-L: {why}")))?,
         None => {
@@ -119,6 +124,22 @@ async fn publish(arguments: Arguments, dialect: Dialect) -> anyhow::Result<()> {
         properties: plan.properties.publish.forwarded,
         ..Publish::new(topic, Bytes::new())
     });
+    options.keys = arguments
+        .idempotency_key
+        .map(|text| Keys { text, is_numbered: arguments.lines || arguments.repeat > 1 });
+    if let Some(keys) = &options.keys {
+        if arguments.qos == QoS::AtMostOnce {
+            return Err(wrong_usage("--idempotency-key needs -q 1 or -q 2"));
+        }
+        if keys.text.is_empty()
+            || keys.apply(options.message.clone(), u64::MAX, plan.options.version).is_none()
+        {
+            return Err(wrong_usage(
+                "--idempotency-key is empty or too long; before MQTT 5.0 it must not have /, + or #",
+            ));
+        }
+        plan.options.extras.feature = Some(Feature::IdempotencyKeys);
+    }
     options.persistent = plan.persistent;
     options.session_expiry = plan.session_expiry.unwrap_or(options.session_expiry);
     options.confirms = dialect == Dialect::Quartet;

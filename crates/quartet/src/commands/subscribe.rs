@@ -7,11 +7,14 @@ mod metrics;
 mod printer;
 
 use std::io;
+use std::num::NonZeroU16;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
 use clap::Args;
+use quartet_broker::QUEUE_PREFIX;
+use quartet_client::Feature;
 use quartet_client::subscriber::{self, AfterMessage, SubscribeOptions};
 use quartet_packet::sparkplug::certificates_of;
 use quartet_packet::{Publish, QoS, TopicFilter, matches};
@@ -82,7 +85,11 @@ pub(crate) struct Arguments {
     #[arg(short = 'E', long)]
     exit_when_subscribed: bool,
 
-    /// Exit after this number of messages
+    /// Ask for the id of each message, and print it before the payload; with -F it is among the user properties, %P. MQTT 5.0 only
+    #[arg(long)]
+    message_id: bool,
+
+    /// Exit after this number of messages. As a worker or a member of a shared subscription, it takes one at a time
     #[arg(short = 'C', long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
 
@@ -119,7 +126,11 @@ pub(super) async fn run_as(arguments: Arguments, dialect: Dialect) -> anyhow::Re
 }
 
 async fn subscribe(arguments: Arguments, dialect: Dialect) -> anyhow::Result<()> {
-    let plan = arguments.connect.plan("sub", &["subscribe", "unsubscribe"], dialect)?;
+    let mut plan = arguments.connect.plan("sub", &["subscribe", "unsubscribe"], dialect)?;
+    if arguments.message_id && !plan.options.version.is_v5() {
+        return Err(wrong_usage("--message-id needs MQTT 5.0: add -V 5"));
+    }
+    plan.options.extras.feature = arguments.message_id.then_some(Feature::MessageIds);
     let of_url = plan.topic.as_deref().map(parse_filter).transpose();
     let of_url = of_url.map_err(|why| wrong_usage(format!("-L: {why}")))?;
     let (filters, mut history) =
@@ -130,7 +141,24 @@ async fn subscribe(arguments: Arguments, dialect: Dialect) -> anyhow::Result<()>
         filters.iter().filter_map(certificates_of).filter(|_| is_live && arguments.decode.is_some()),
     );
     let mut births = arguments.decode.is_some().then(metrics::NewestBirths::default);
+    // What a group or a queue has sent to this client, it does not send to another.
+    let mut leaves_first = filters.clone();
+    leaves_first.retain(|filter| {
+        arguments.count.is_some() && (filter.is_shared() || filter.as_str().starts_with(QUEUE_PREFIX))
+    });
+    if let Some(connect) = plan
+        .options
+        .extras
+        .connect
+        .as_mut()
+        .filter(|_| !leaves_first.is_empty() && plan.options.version.is_v5())
+    {
+        connect.receive_maximum.get_or_insert(NonZeroU16::MIN);
+    }
+    // A group ends with its last member, so one that is going to return stays. Its session keeps the next message for it.
+    leaves_first.retain(|filter| !(plan.persistent && filter.is_shared()));
     let subscribe = SubscribeOptions {
+        leaves_first,
         optional: optional.len(),
         filters: [&filters[..], &optional].concat(),
         qos: arguments.qos,
@@ -178,9 +206,19 @@ async fn subscribe(arguments: Arguments, dialect: Dialect) -> anyhow::Result<()>
             let metrics = metrics
                 .map(|metrics| metrics.inspect_err(|why| reporter(plan.quiet)(why)).unwrap_or_default());
             let shown = metrics.as_deref().unwrap_or(std::slice::from_ref(publish));
-            match shown.iter().try_for_each(|publish| arguments.printer.print(publish, dialect, plan.quiet)) {
+            let id = (arguments.message_id && !arguments.printer.has_format())
+                .then(|| publish.properties.last_user_property(Feature::MessageIds.property()))
+                .flatten();
+            let print = |publish: &Publish| match &id {
+                Some(id) => {
+                    let payload = [id.as_bytes(), b" ", &publish.payload].concat().into();
+                    arguments.printer.print(&Publish { payload, ..publish.clone() }, dialect, plan.quiet)
+                }
+                None => arguments.printer.print(publish, dialect, plan.quiet),
+            };
+            match shown.iter().try_for_each(print) {
                 // The reader of this pipe has ended, as `head` does.
-                Err(error) if error.kind() == io::ErrorKind::BrokenPipe => return Ok(AfterMessage::Stop),
+                Err(error) if error.kind() == io::ErrorKind::BrokenPipe => return Ok(AfterMessage::Decline),
                 printed => printed?,
             }
         }

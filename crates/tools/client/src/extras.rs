@@ -16,6 +16,8 @@ pub struct Extras {
     pub observer: Option<Arc<dyn PacketObserver>>,
     /// The first connection is tried once, even if the broker is only busy.
     pub single_try: bool,
+    /// What an MQTT 5.0 broker has to confirm.
+    pub feature: Option<crate::Feature>,
 }
 
 /// Sees the packets of a connection.

@@ -14,6 +14,8 @@
 mod backoff;
 mod connection;
 mod extras;
+mod feature;
+mod keys;
 mod live_connection;
 mod login;
 pub mod publisher;
@@ -29,6 +31,8 @@ use quartet_packet::{Connect, ReasonCode, Utf8String, Version, Will};
 
 pub use connection::{Connection, ConnectionError};
 pub use extras::{Extras, PacketObserver};
+pub use feature::Feature;
+pub use keys::{Keys, with_key};
 pub use live_connection::reason_text;
 pub use login::{Login, Password};
 pub use session_state::{IdentifierOrder, Received, SessionEvent, SessionState, subscribe};

@@ -103,6 +103,9 @@ impl LiveConnection {
         connect.clean_start = clean_start;
         if options.version.is_v5() {
             connect.session_expiry = (session_expiry > 0).then_some(session_expiry);
+            if let Some(feature) = options.extras.feature {
+                connect.user_properties = feature.asked_in(&connect.user_properties);
+            }
         }
         live.send(&[Packet::Connect(Box::new(connect))]).await?;
         match timeout(CONNECT_TIMEOUT, live.receive()).await {
@@ -131,6 +134,11 @@ impl LiveConnection {
                 let address = self.options.address();
                 return Err(ConnectionLoss::Permanent(Error::Refused { code, address, reason }));
             }
+        }
+        if let Some(feature) = self.options.extras.feature.filter(|_| self.options.version.is_v5()) {
+            let lacking =
+                |why| ConnectionLoss::Permanent(Error::Denied(format!("{}: {why}", self.options.address())));
+            feature.confirmed_in(&connack.user_properties).map_err(lacking)?;
         }
         if let Some(seconds) = connack.server_keep_alive {
             self.keep_alive = Duration::from_secs(seconds.into());

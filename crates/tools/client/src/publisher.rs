@@ -6,11 +6,12 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use quartet_packet::{ConnAck, Packet, PacketId, Publish, QoS, Version};
+use quartet_packet::{ConnAck, Packet, PacketId, PubAck, PubRec, Publish, QoS, Version};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::backoff::Backoff;
+use super::feature::is_true;
 use super::live_connection::{ConnectionLoss, LiveConnection, reason_text};
 use super::repeated_failures::{RepeatedFailures, unanswered};
 use super::session_state::{Received, SessionEvent, SessionState};
@@ -41,6 +42,8 @@ pub struct PublishOptions {
     pub pause: Duration,
     /// Whether to make sure that the broker has read the last message at QoS 0.
     pub confirms: bool,
+    /// The idempotency keys of the messages.
+    pub keys: Option<crate::Keys>,
 }
 
 impl PublishOptions {
@@ -54,6 +57,7 @@ impl PublishOptions {
             window: WINDOW,
             pause: Duration::ZERO,
             confirms: true,
+            keys: None,
         }
     }
 
@@ -83,6 +87,8 @@ pub async fn run(
         last_size: 0,
         failures: RepeatedFailures::default(),
         refused: 0,
+        published: 0,
+        repeated: 0,
         too_large: None,
     };
     publisher.run().await
@@ -107,6 +113,9 @@ struct Publisher<'a> {
     failures: RepeatedFailures,
     /// How many messages the broker refused.
     refused: u64,
+    /// How many messages were read, and how many of them the broker knew by their keys.
+    published: u64,
+    repeated: u64,
     /// The last message that was too large for the broker.
     too_large: Option<String>,
 }
@@ -133,6 +142,12 @@ impl Publisher<'_> {
                     connection.close(!persistent).await;
                     if cleans_apart {
                         self.end_session().await?;
+                    }
+                    if self.repeated > 0 {
+                        let (repeated, all) = (self.repeated, self.published);
+                        (self.notify)(&format!(
+                            "not published again, since the broker knows the key: {repeated} of {all}"
+                        ));
                     }
                     return match self.refused {
                         0 => self.perhaps_refused.take().map_or(Ok(()), Err),
@@ -242,10 +257,19 @@ impl Publisher<'_> {
             let wake_at = connection.wake_at();
             tokio::select! {
                 packet = connection.receive() => {
-                    let Received { reply, event } = self.session.receive(packet?);
+                    let packet = packet?;
+                    let mut explanation = None;
+                    if let Packet::PubAck(PubAck { user_properties, reason_string, .. })
+                    | Packet::PubRec(PubRec { user_properties, reason_string, .. }) = &packet
+                        && self.publish.keys.is_some()
+                    {
+                        self.repeated += u64::from(is_true(user_properties, "repeated"));
+                        explanation = reason_string.clone();
+                    }
+                    let Received { reply, event } = self.session.receive(packet);
                     if let Some(SessionEvent::Acknowledged(_, reason)) = event && reason.is_error() {
                         self.refused += 1;
-                        let (topic, reason) = (self.publish.topic(), reason_text(reason, None));
+                        let (topic, reason) = (self.publish.topic(), reason_text(reason, explanation.as_deref()));
                         (self.notify)(&format!("{topic}: the broker refuses the message: {reason}"));
                     }
                     connection.send(reply.as_slice()).await?;
@@ -267,6 +291,16 @@ impl Publisher<'_> {
         payload: Bytes,
     ) -> Result<(), ConnectionLoss> {
         let publish = Publish { payload, ..self.publish.message.clone() };
+        self.published += 1;
+        let publish = match &self.publish.keys {
+            Some(keys) => keys.apply(publish, self.published, self.options.version).ok_or_else(|| {
+                ConnectionLoss::Permanent(Error::Denied(format!(
+                    "{:?} cannot be an idempotency key",
+                    keys.text
+                )))
+            })?,
+            None => publish,
+        };
         self.paused_until = (!self.publish.pause.is_zero()).then(|| Instant::now() + self.publish.pause);
         // For its size any identifier will do.
         let packet_id = (publish.qos != QoS::AtMostOnce).then_some(PacketId::MIN);

@@ -179,6 +179,11 @@ impl SessionState {
         Received { reply, event }
     }
 
+    /// Forgets a message that was just received and will not be answered.
+    pub(crate) fn decline(&mut self, publish: &Publish) {
+        self.unreleased.retain(|packet_id, _| Some(*packet_id) != publish.packet_id);
+    }
+
     fn receive_publish(&mut self, publish: Publish) -> (Option<Packet>, Option<SessionEvent>) {
         match (publish.qos, publish.packet_id) {
             (QoS::AtLeastOnce, Some(packet_id)) => {

@@ -60,6 +60,8 @@ pub struct SubscribeOptions {
     pub spared: Vec<TopicFilter>,
     /// A message to publish once, when the broker has granted the subscription for its response.
     pub request: Option<Publish>,
+    /// Filters to unsubscribe from before the last message is acknowledged. The broker would otherwise hand out one more in its place.
+    pub leaves_first: Vec<TopicFilter>,
 }
 
 /// What to do after a message.
@@ -71,6 +73,8 @@ pub enum AfterMessage {
     Finish,
     /// Stop receiving, and disconnect.
     Stop,
+    /// The same, and this message is not acknowledged.
+    Decline,
 }
 
 /// Takes a message.
@@ -267,17 +271,19 @@ impl Subscriber<'_> {
             }
             packets.push(Packet::Subscribe(packet));
         }
-        for filter in unsubscribe {
-            let packet_id = self.session.free_id();
-            self.unsubscribing.insert(packet_id, filter.clone());
-            packets.push(Packet::Unsubscribe(Unsubscribe {
-                packet_id,
-                filters: vec![Ok(filter)],
-                beyond: Default::default(),
-                user_properties: options.unsubscribe_properties.clone(),
-            }));
-        }
+        packets.extend(unsubscribe.into_iter().map(|filter| self.unsubscribe(filter)));
         packets
+    }
+
+    fn unsubscribe(&mut self, filter: TopicFilter) -> Packet {
+        let packet_id = self.session.free_id();
+        self.unsubscribing.insert(packet_id, filter.clone());
+        Packet::Unsubscribe(Unsubscribe {
+            packet_id,
+            filters: vec![Ok(filter)],
+            beyond: Default::default(),
+            user_properties: self.subscribe.unsubscribe_properties.clone(),
+        })
     }
 
     fn is_done(&self) -> bool {
@@ -298,14 +304,25 @@ impl Subscriber<'_> {
             self.unsubscribed(unsuback);
             return Ok(());
         }
-        let Received { reply, event } = self.session.receive(packet);
+        let Received { mut reply, event } = self.session.receive(packet);
+        let mut packets = Vec::new();
         match event {
             Some(SessionEvent::Message(publish)) => {
                 let next = (self.on_message)(&publish);
                 let next = next.map_err(|error| ConnectionLoss::Permanent(Error::Io(error)))?;
-                self.stopped = next == AfterMessage::Stop;
+                self.stopped = matches!(next, AfterMessage::Stop | AfterMessage::Decline);
                 self.finishing |= next != AfterMessage::Continue;
-                self.plan_removal(&publish);
+                if self.stopped {
+                    packets.extend(
+                        self.subscribe.leaves_first.iter().map(|filter| self.unsubscribe(filter.clone())),
+                    );
+                }
+                if next == AfterMessage::Decline {
+                    self.session.decline(&publish);
+                    reply = None;
+                } else {
+                    self.plan_removal(&publish);
+                }
             }
             Some(SessionEvent::Subscribed(reasons)) => self.granted(&reasons)?,
             Some(SessionEvent::Acknowledged(Publish { topic: Some(topic), .. }, reason))
@@ -320,7 +337,7 @@ impl Subscriber<'_> {
             }
             _ => {}
         }
-        let mut packets = Vec::from_iter(reply);
+        packets.extend(reply);
         if let Some(request) = self.request.take_if(|_| self.subscribed) {
             packets.push(self.session.publish(request));
         }

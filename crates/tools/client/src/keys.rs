@@ -1,0 +1,36 @@
+//! Gives the messages of a publisher their idempotency keys.
+
+use quartet_packet::{Publish, Topic, Version};
+
+use crate::Feature;
+
+/// The key of one message, or the beginning of the keys of several.
+#[derive(Clone, Debug)]
+pub struct Keys {
+    /// The text that the user has given.
+    pub text: String,
+    /// Whether the n-th message gets `TEXT-n`, from 1. The same input then has the same keys in each run.
+    pub is_numbered: bool,
+}
+
+/// Puts a key into a user property, or before MQTT 5.0 into the topic. `None` if it cannot stand there.
+pub fn with_key(publish: Publish, key: &str, version: Version) -> Option<Publish> {
+    if version.is_v5() {
+        let properties =
+            publish.properties.with_user_properties(&[(Feature::IdempotencyKeys.property(), key)]);
+        return (!key.is_empty() && properties != publish.properties)
+            .then_some(Publish { properties, ..publish });
+    }
+    let topic = Topic::try_from(format!("$once/{key}/{}", publish.topic.as_ref()?).as_str()).ok();
+    Some(Publish { topic: Some(topic.filter(|_| !key.is_empty() && !key.contains('/'))?), ..publish })
+}
+
+impl Keys {
+    /// The message with this number, from 1, with its key.
+    pub fn apply(&self, publish: Publish, number: u64, version: Version) -> Option<Publish> {
+        match self.is_numbered {
+            true => with_key(publish, &format!("{}-{number}", self.text), version),
+            false => with_key(publish, &self.text, version),
+        }
+    }
+}
