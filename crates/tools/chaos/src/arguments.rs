@@ -27,6 +27,7 @@ use crate::{Passage, Plan, Scenario};
 ///   quartet chaos
 ///   quartet chaos --scenario kill --duration 10m --seed 7
 ///   quartet chaos --through queue
+///   quartet chaos --scenario programs
 ///   quartet chaos --targets localhost:1883 --scenario client-hop
 ///   quartet chaos --targets a:1883,b:1883 --kill 'ssh {host} systemctl kill -s KILL mqtt' \
 ///                 --start 'ssh {host} systemctl start mqtt'
@@ -62,6 +63,11 @@ pub struct Arguments {
     /// filter chaos/#
     #[arg(long, value_enum, value_name = "WHAT")]
     pub through: Option<Passage>,
+
+    /// With --scenario programs: use no idempotency keys and no message ids. This control must find duplicates
+    #[arg(long)]
+    pub no_keys: bool,
+
     /// How long faults are injected: 500ms, 60s, 10m or 2h. Finishing takes additional time
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = parse_duration)]
     pub duration: Duration,
@@ -153,6 +159,7 @@ impl Arguments {
             qos: self.qos,
             version: self.protocol_version,
             passage: self.through,
+            has_keys: !self.no_keys,
             faults: self.faults,
             recovery: self.recovery,
             drain: self.drain,

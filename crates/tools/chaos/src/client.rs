@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   participant              one client: many connections to many nodes, one session state (`quartet-client`)
+//!   program                  one program that is killed: it keeps only what it has stored
 //!     cuttable_connection    one connection, which ends where its cut says
 //!       cut                  the places where a connection can end, and the manners of ending it
 //!     message                the content of a message, which lets a delivery be judged by itself
@@ -11,5 +12,6 @@ pub mod cut;
 pub(crate) mod cuttable_connection;
 mod message;
 pub(crate) mod participant;
+pub(crate) mod program;
 
 pub use message::{MessageName, RunName};

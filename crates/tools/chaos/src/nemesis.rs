@@ -89,6 +89,9 @@ pub(crate) fn kinds(plan: &Plan, brokers: &dyn Brokers) -> (Vec<Draw>, Vec<&'sta
         }
         Scenario::Rooms => return only(&site::ROOMS, is_local, "rooms (needs nodes of its own)"),
         Scenario::Standby => return only(&site::STANDBY, is_local, "standby (needs nodes of its own)"),
+        Scenario::Programs => {
+            return only(&[kill::draw], brokers.abilities().kill, "kill (needs --kill and --start)");
+        }
         Scenario::Broadcast => return (vec![broadcast::draw], Vec::new()),
         _ => {}
     }
@@ -143,7 +146,7 @@ pub(crate) async fn run(
             deck.shuffle(&mut rng);
         }
         let Some(draw) = deck.pop() else {
-            if plan.scenario == Scenario::None {
+            if matches!(plan.scenario, Scenario::None | Scenario::Programs) {
                 pass(plan.duration, until, &mut stop).await;
             }
             return Ok(());

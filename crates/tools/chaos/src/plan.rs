@@ -35,6 +35,8 @@ pub enum Scenario {
     Rooms,
     /// A standby site, 50 ms away: it is cut off, switched to, and promoted while the main site is lost, which then returns
     Standby,
+    /// Publishers, workers and consumers are killed with all their state, and nodes too. They use idempotency keys and message ids
+    Programs,
     /// No fault, for comparison
     None,
 }
@@ -76,6 +78,8 @@ pub struct Plan {
     pub version: Option<Version>,
     /// What the messages pass on their way, if anything.
     pub passage: Option<Passage>,
+    /// Whether the programs of [`Scenario::Programs`] use keys and ids. Without them the run is a control, which must fail.
+    pub has_keys: bool,
     /// The load ends early after this many faults.
     pub faults: Option<NonZeroUsize>,
     /// A node that does not serve within this time after its fault was undone is a violation.
@@ -99,6 +103,7 @@ impl Default for Plan {
             qos: QoS::ExactlyOnce,
             version: None,
             passage: None,
+            has_keys: true,
             faults: None,
             recovery: Duration::from_secs(60),
             drain: Duration::from_secs(60),
@@ -142,6 +147,12 @@ impl Plan {
                     .to_owned(),
             );
         }
+        if self.scenario == Scenario::Programs && (self.passage.is_some() || self.hop.is_none()) {
+            return wrong("--scenario programs has its own work queue, and --hop says how long a program lives: leave out --through and --no-hop".to_owned());
+        }
+        if self.scenario != Scenario::Programs && !self.has_keys {
+            return wrong("--no-keys is the control of --scenario programs".to_owned());
+        }
         if self.size > MAXIMUM_SIZE {
             return wrong(format!("--size {}: at most {MAXIMUM_SIZE} bytes", self.size));
         }
@@ -175,6 +186,7 @@ impl Plan {
             qos: self.qos,
             version: self.version,
             passage: self.passage,
+            has_keys: self.has_keys,
             duration: self.duration,
         }
     }

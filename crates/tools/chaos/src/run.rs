@@ -13,12 +13,13 @@ use crate::checker::{self, Verdict};
 use crate::client::RunName;
 use crate::client::cut::ClientRole;
 use crate::client::participant::Participant;
+use crate::client::program::{DONE, Duty, Program, WORKERS};
 use crate::history::{History, Observation, PROMOTION, micros};
 use crate::inspection::Inspection;
 use crate::nemesis::{self, FaultContext};
 use crate::progress::Progress;
 use crate::run_state::{ClientStatus, RunPhase, RunState};
-use crate::{Error, Passage, Plan, TOPICS, samples};
+use crate::{Error, Passage, Plan, Scenario, TOPICS, samples};
 
 /// How long all clients may take to connect and subscribe. A new cluster may still be forming.
 const OPENING_TIMEOUT: Duration = Duration::from_secs(60);
@@ -67,7 +68,10 @@ pub(crate) async fn run_inspected(
     inspection: Option<&Inspection<'_>>,
 ) -> Result<Outcome, Error> {
     plan.check()?;
-    if let Some((inspection, passage)) = inspection.zip(plan.passage) {
+    let has_programs = plan.scenario == Scenario::Programs;
+    if let Some((inspection, passage)) =
+        inspection.zip(plan.passage.or(has_programs.then_some(Passage::Queue)))
+    {
         inspection.prepare(passage, OPENING_TIMEOUT).await?;
     }
     // The name does not follow from the seed: two runs with the same seed against one broker must not mix.
@@ -79,13 +83,14 @@ pub(crate) async fn run_inspected(
     let subscribed_topics =
         judged.iter().map(|filters| subscribed_topics(&run, filters, plan.publishers)).collect();
     let history = History {
-        at_least_once: plan.qos == QoS::AtLeastOnce,
+        at_least_once: plan.qos == QoS::AtLeastOnce && !has_programs,
         passage: plan.passage,
         ..History::new(usize::from(plan.publishers), subscribed_topics)
     };
     let state = Arc::new(RunState::new(run, plan.load(), plan.seed, brokers.addresses(), history));
     let clients = client_ids(&state.name, plan);
-    let mut participants = participants(&state, filters);
+    let mut participants =
+        if has_programs { programs(&state, filters) } else { participants(&state, filters) };
     let (kinds, left_out) = nemesis::kinds(plan, &*brokers);
     let context = FaultContext { run: Arc::clone(&state), brokers, recovery: plan.whole_recovery() };
 
@@ -229,6 +234,18 @@ fn participants(state: &Arc<RunState>, filters: Vec<Vec<TopicFilter>>) -> JoinSe
         participants.spawn(subscriber.run());
     }
     participants
+}
+
+fn programs(state: &Arc<RunState>, filters: Vec<Vec<TopicFilter>>) -> JoinSet<()> {
+    let publishers = (0..state.load.publishers)
+        .map(|index| (index, Duty::Publisher { outbox: Default::default(), next_at: Instant::now() }));
+    let of_results = |filter: &TopicFilter| format!("{DONE}{filter}").as_str().try_into().ok();
+    let consumers = filters.iter().map(|filters| Duty::Consumer {
+        filters: filters.iter().filter_map(of_results).collect(),
+        ids: Default::default(),
+    });
+    let all = publishers.chain((0..WORKERS).map(|index| (index, Duty::Worker))).chain((0..).zip(consumers));
+    all.map(|(index, duty)| Program::new(Arc::clone(state), duty, index).run()).collect()
 }
 
 fn client_ids(run: &RunName, plan: &Plan) -> Vec<String> {

@@ -53,6 +53,8 @@ pub(crate) struct Load {
     /// Protocol version of all clients; none for both versions.
     pub(crate) version: Option<Version>,
     pub(crate) passage: Option<Passage>,
+    /// Whether programs use keys and ids.
+    pub(crate) has_keys: bool,
     /// The planned time of publishing.
     pub(crate) duration: Duration,
 }

@@ -58,6 +58,11 @@ impl RunName {
         format!("chaos-{}-s{number}", self.0)
     }
 
+    /// Client id of a worker.
+    pub(crate) fn worker(&self, number: u16) -> String {
+        format!("chaos-{}-w{number}", self.0)
+    }
+
     /// Client id that asks a node whether it serves.
     pub fn probe(&self, node: usize) -> String {
         format!("chaos-{}-probe{node}", self.0)

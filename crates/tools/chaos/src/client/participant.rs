@@ -36,26 +36,26 @@ use crate::passage::{self, Passage};
 use crate::run_state::{ClientStatus, Load, RunPhase, RunState};
 
 /// How long a node may take to answer CONNECT before the client tries another one.
-const CONNACK_TIMEOUT: Duration = Duration::from_secs(3);
+pub(super) const CONNACK_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The client leaves a broker that sends nothing for so long, not even PINGRESP: the node is stopped or cut off.
-const SILENCE: Duration = Duration::from_secs(3);
+pub(super) const SILENCE: Duration = Duration::from_secs(3);
 
 /// Time between two PINGREQs.
-const PING_INTERVAL: Duration = Duration::from_secs(1);
+pub(super) const PING_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long to wait for the place of a cut. After that the connection is closed where it is.
-const CUT_TIMEOUT: Duration = Duration::from_millis(1500);
+pub(super) const CUT_TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// Wait between two tries to connect, in milliseconds.
-const RETRY_WAIT: std::ops::Range<u64> = 20..150;
+pub(super) const RETRY_WAIT: std::ops::Range<u64> = 20..150;
 
 /// How long sessions outlive their connections, in seconds: longer than any run, and sessions that could not be removed end
 /// some time after it.
-const SESSION_EXPIRY: u32 = 6 * 3600;
+pub(super) const SESSION_EXPIRY: u32 = 6 * 3600;
 
 /// Keep Alive in seconds: far longer than a client here waits for a silent broker.
-const KEEP_ALIVE: u16 = 60;
+pub(super) const KEEP_ALIVE: u16 = 60;
 
 /// A client.
 pub(crate) struct Participant {
