@@ -138,6 +138,14 @@ mutants! {
         30 ReaderQueueDrops,
         /// A restored stream uses positions again that its lost cluster has used.
         30 PositionsReused,
+        /// A message gets another id when it moves to disk.
+        30 IdFollowsHandle,
+        /// A restored cluster gives ids again that its lost cluster has given.
+        30 IdsReused,
+        /// A message that was refused has used up its idempotency key.
+        27 RefusalUsesKey,
+        /// An idempotency key counts only for the connection that has used it.
+        36 KeyOfConnection,
     }
     connection {
         /// PUBREC is sent when the PUBLISH is proposed.

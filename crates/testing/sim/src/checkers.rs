@@ -26,6 +26,7 @@ pub(crate) fn judge(cluster: &mut Cluster) -> Result<(), Finding> {
     linked::check(cluster, true)?;
     collected::check(cluster, true)?;
     order::check(cluster)?;
+    crate::programs::check(cluster)?;
     retained::check(cluster)?;
     leaks::check(cluster)
 }
@@ -36,5 +37,6 @@ pub(crate) fn judge_unfinished(cluster: &Cluster) -> Result<(), Finding> {
     shared::check(cluster, false)?;
     linked::check(cluster, false)?;
     collected::check(cluster, false)?;
+    crate::programs::check(cluster)?;
     order::check(cluster)
 }

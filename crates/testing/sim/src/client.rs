@@ -96,6 +96,7 @@ impl SimulatedClient {
             session_expiry: self.plan.session_expiry,
             receive_maximum: self.plan.receive_maximum,
             will,
+            asks_for_ids: self.plan.is_program,
         });
         // A client whose session may be gone must not resume handshakes before it knows.
         socket.eager = self.plan.lasting() && random.chance(self.plan.eager);
@@ -110,13 +111,17 @@ impl SimulatedClient {
         self.wills += 1;
         let id = MessageId { publisher: MessageId::FIRST_OF_WILLS + self.index as u8, sequence: self.wills };
         let qos = QoS::ExactlyOnce;
-        let message = WorkloadMessage { id, topic: WILL_TOPIC, qos, expiry: None, large: false };
+        let message =
+            WorkloadMessage { id, topic: WILL_TOPIC, qos, expiry: None, large: false, has_key: false };
         Some(WorkloadWill { message, delay })
     }
 
     /// Resumes open handshakes, then repeats unanswered subscriptions.
     fn resume(&mut self, step: u64, history: &mut ClientHistory) {
-        self.to_write.extend(self.publisher.again(self.plan.publishes_again));
+        self.to_write.extend(match self.plan.is_program {
+            true => self.publisher.restart(),
+            false => self.publisher.again(self.plan.publishes_again),
+        });
         let unanswered: Vec<_> = core::mem::take(&mut self.asking).into_values().collect();
         for (filter, qos, subscribe) in unanswered {
             self.ask(filter, qos, subscribe, step, history);
@@ -251,10 +256,10 @@ impl SimulatedClient {
                 }));
                 self.to_write.extend(received.answer);
             }
-            BrokerPacket::Publish { packet_id, qos, message, identifiers, .. } => {
+            BrokerPacket::Publish { packet_id, qos, message, identifiers, message_id, .. } => {
                 let received = self.subscriber.publish(packet_id, qos, message, &self.plan)?;
                 if received.new {
-                    history.delivered(self.index, Delivery { step, message, qos, identifiers });
+                    history.delivered(self.index, Delivery { step, message, qos, identifiers, message_id });
                 }
                 self.to_write.extend(received.answer);
             }

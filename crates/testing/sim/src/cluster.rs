@@ -86,6 +86,9 @@ impl Cluster {
         let collectors = has_collectors.then(|| options.add_collectors(&mut random));
         if planted.map_or(seed.is_multiple_of(5), PlantedBug::needs_withdrawals) {
             options.add_withdrawals(&mut random);
+        } else if planted.map_or(seed % 11 < 3, PlantedBug::needs_programs) {
+            // A user that is added again has new keys, so these runs have no withdrawals.
+            options.add_programs(&mut random);
         }
         let is_in_broker = planted.is_some_and(PlantedBug::is_in_broker);
         if is_in_broker && planted != Some(PlantedBug::Shipped(Mutant::WillKeptAfterDisconnect)) {
@@ -302,9 +305,15 @@ impl Cluster {
         };
         let expiry = random.chance(self.options.expiring).then(|| random.between(1, 3) as u32);
         let large = random.chance(self.options.large);
-        let publisher = index as u8;
-        let make =
-            |sequence| WorkloadMessage { id: MessageId { publisher, sequence }, topic, qos, expiry, large };
+        let (publisher, has_key) = (index as u8, client.plan.is_program);
+        let make = |sequence| WorkloadMessage {
+            id: MessageId { publisher, sequence },
+            topic,
+            qos,
+            expiry,
+            large,
+            has_key,
+        };
         self.history.time = self.log.tip().time().0;
         let made = client.publish(&mut self.random, self.step, &mut self.history, make);
         if made {

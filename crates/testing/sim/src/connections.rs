@@ -110,6 +110,7 @@ impl NodeProcess {
         let (id, config) = (self.connection_id(self.serials), Arc::clone(&self.connection_config));
         let mut driven = DrivenConnection::new(id, Utf8String::default(), config, BEGINNING);
         driven.connection.set_arrived_after(socket.arrived);
+        driven.connection.set_uses_keys(self.broker.settings().idempotency_keys);
         let ClientPlan { version, takes_large, has_user, .. } = *plan;
         let connection = NodeConnection {
             socket: socket.id,

@@ -32,6 +32,8 @@ pub(crate) struct Delivery {
     pub(crate) qos: QoS,
     /// The identifiers of the subscriptions that it matched.
     pub(crate) identifiers: Vec<u32>,
+    /// The broker's id, if the client has asked for ids.
+    pub(crate) message_id: Option<String>,
 }
 
 /// A step of a subscription, as the subscriber sees it.

@@ -42,6 +42,7 @@ mod node;
 mod operator;
 mod options;
 mod planted_bug;
+mod programs;
 mod proposing;
 mod publisher;
 mod raft;

@@ -64,6 +64,8 @@ pub(crate) struct ClientPlan {
     pub(crate) will_delays: &'static [u32],
     /// The client has a user and an address, which an operator withdraws at times.
     pub(crate) has_user: bool,
+    /// The client forgets its handshakes with each connection. Its messages have keys, and it asks for ids.
+    pub(crate) is_program: bool,
     /// The step before which the client does not connect.
     pub(crate) begins: u64,
 }
@@ -461,6 +463,7 @@ fn draw_plan(random: &mut Random, index: usize, topics: u8, sessions_end: bool) 
         will_delays: wills[random.below(wills.len())],
         has_user: false,
         begins: 0,
+        is_program: false,
     };
     if plan.lasting() && random.chance(25) {
         plan.speak_3_1_1();
@@ -487,6 +490,7 @@ fn draw_consumer(random: &mut Random, sessions_end: bool) -> ClientPlan {
         will_delays: &[],
         has_user: false,
         begins: 0,
+        is_program: false,
     }
 }
 

@@ -78,6 +78,10 @@ impl PlantedBug {
         self.place().1 == 23
     }
 
+    pub(crate) fn needs_programs(self) -> bool {
+        self.place().1 == 36
+    }
+
     pub(crate) fn needs_broadcasts(self) -> bool {
         matches!(self, Self::Shipped(Mutant::StepsUncounted | Mutant::TurnOvertaken))
     }

@@ -79,6 +79,15 @@ impl SenderState {
         self.open.iter().map(packet).collect()
     }
 
+    /// The program has restarted. It sends its outbox as new packets, with identifiers from 1.
+    pub(crate) fn restart(&mut self) -> Vec<ClientPacket> {
+        let packet = |(packet_id, open): (u16, &mut OpenHandshake)| {
+            (open.packet_id, open.released) = (packet_id, false);
+            ClientPacket::Publish { packet_id, dup: false, message: open.message }
+        };
+        (1..).zip(&mut self.open).map(packet).collect()
+    }
+
     /// The session is gone, and its handshakes with it.
     pub(crate) fn forget(&mut self) {
         self.open.clear();

@@ -53,6 +53,8 @@ pub(crate) struct WorkloadMessage {
     pub(crate) expiry: Option<u32>,
     /// Larger than some subscribers accept.
     pub(crate) large: bool,
+    /// Its name is its idempotency key.
+    pub(crate) has_key: bool,
 }
 
 /// The will of a CONNECT.
@@ -71,6 +73,7 @@ pub(crate) enum ClientPacket {
         session_expiry: u32,
         receive_maximum: u16,
         will: Option<WorkloadWill>,
+        asks_for_ids: bool,
     },
     Publish {
         packet_id: u16,
@@ -107,6 +110,7 @@ pub(crate) enum BrokerPacket {
         qos: QoS,
         message: MessageId,
         identifiers: Vec<u32>,
+        message_id: Option<String>,
         told: Told,
     },
     PubAck(u16, IsRefused),

@@ -3,6 +3,7 @@
 use core::num::{NonZeroU16, NonZeroU32};
 
 use bytes::{Bytes, BytesMut};
+use quartet_broker::{IDEMPOTENCY_KEY, MESSAGE_ID};
 use quartet_packet::{
     Connect, Decoder, DecoderRole, Disconnect, Packet, PacketId, PubAck, PubComp, PubRec, PubRel, Publish,
     QoS, ReasonCode, Subscribe, SubscriptionOptions, SubscriptionRequest, Topic, TopicFilter, Unsubscribe,
@@ -27,7 +28,7 @@ pub(crate) fn bytes_of(
 ) -> BytesMut {
     let is_v5 = version.is_v5();
     let packet = match *packet {
-        ClientPacket::Connect { clean_start, session_expiry, receive_maximum, will } => {
+        ClientPacket::Connect { clean_start, session_expiry, receive_maximum, will, asks_for_ids } => {
             let mut connect = Connect::new(version, client_id(client));
             connect.clean_start = clean_start;
             connect.keep_alive = 0;
@@ -40,6 +41,8 @@ pub(crate) fn bytes_of(
                 connect.session_expiry = Some(session_expiry);
                 connect.receive_maximum = NonZeroU16::new(receive_maximum);
                 connect.maximum_packet_size = (!takes_large).then_some(SMALL_PACKETS);
+                let asking = asks_for_ids.then(|| (utf8(MESSAGE_ID), utf8("true")));
+                connect.user_properties = UserProperties::new(asking).expect("one short property");
             }
             Packet::Connect(Box::new(connect))
         }
@@ -49,7 +52,7 @@ pub(crate) fn bytes_of(
             retain: message.topic >= FIRST_RETAINED,
             packet_id: PacketId::new(packet_id),
             message_expiry: message.expiry.filter(|_| is_v5),
-            ..Publish::new(topic(message.topic), payload(message))
+            ..with_key(message, is_v5)
         }),
         ClientPacket::PubAck(id) => Packet::PubAck(PubAck::new(identifier(id))),
         ClientPacket::PubRec(id) => Packet::PubRec(PubRec::new(identifier(id))),
@@ -84,6 +87,20 @@ pub(crate) fn bytes_of(
     bytes
 }
 
+/// A PUBLISH with the message's topic and payload, and with its key if it has one.
+fn with_key(message: WorkloadMessage, is_v5: bool) -> Publish {
+    let (topic, key) = (topic(message.topic), format!("{}.{}", message.id.publisher, message.id.sequence));
+    if message.has_key && !is_v5 {
+        let topic = format!("$once/{key}/{topic}").as_str().try_into().expect("a key is a level of a topic");
+        return Publish::new(topic, payload(message));
+    }
+    let mut publish = Publish::new(topic, payload(message));
+    if message.has_key {
+        publish.properties = publish.properties.with_user_properties(&[(IDEMPOTENCY_KEY, &key)]);
+    }
+    publish
+}
+
 /// The packets that a node wrote. DISCONNECT is left out, since the close follows.
 pub(crate) fn packets_of(written: &mut BytesMut, version: Version) -> Vec<BrokerPacket> {
     let mut decoder = Decoder::new(DecoderRole::Client);
@@ -106,6 +123,7 @@ fn down(packet: Packet) -> Option<BrokerPacket> {
             qos: publish.qos,
             message: from_payload(&publish.payload).0,
             identifiers: publish.subscription_identifiers.clone(),
+            message_id: publish.properties.last_user_property(MESSAGE_ID).map(|id| id.as_str().to_owned()),
             told: Told::of(&publish),
         }),
         Packet::PubAck(ack) => Some(BrokerPacket::PubAck(ack.packet_id.get(), ack.reason.is_error())),

@@ -116,6 +116,9 @@ impl Publish {
             }
             Err(reason) => {
                 answer.note_refusal(broker, self.session);
+                if let Some(keyed) = new_key.filter(|_| mutant!(broker.cluster.mutants, RefusalUsesKey)) {
+                    broker.use_key(keyed);
+                }
                 return effects.push(send(to, answer.with(reason)));
             }
         };

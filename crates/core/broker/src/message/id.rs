@@ -7,7 +7,7 @@ use core::num::NonZeroU64;
 
 use crate::cluster::ClusterState;
 use crate::stored::digest::{DigestHasher, DigestKind};
-use crate::{Broker, Capability, Message, MessageHandle, Timestamp};
+use crate::{Broker, Capability, Message, MessageHandle, Timestamp, mutant};
 
 /// The user property by which a client asks for ids, and that carries them.
 pub const MESSAGE_ID: &str = "message-id";
@@ -54,12 +54,14 @@ impl Message {
 impl ClusterState {
     /// The id of a message that is first stored under this handle.
     pub(crate) fn message_id(&self, handle: MessageHandle) -> Option<MessageId> {
-        self.era.map(|era| MessageId { era, number: handle.number() })
+        self.era
+            .filter(|_| !mutant!(self.mutants, IdFollowsHandle))
+            .map(|era| MessageId { era, number: handle.number() })
     }
 
     /// `now` tells two restores of one backup apart.
     pub(crate) fn begin_era(&mut self, now: Timestamp) {
-        if self.has(Capability::LastingIds) {
+        if self.has(Capability::LastingIds) && (self.era.is_none() || !mutant!(self.mutants, IdsReused)) {
             let earlier = self.era.map(|era| era.0.get());
             let hash = DigestHasher::new(DigestKind::Header)
                 .word(self.seed)

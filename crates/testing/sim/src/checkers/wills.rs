@@ -201,7 +201,10 @@ impl WillModel {
 /// Adds the will to the history as a message made at this step.
 fn make(will: &Will, step: u64, history: &mut ClientHistory) -> MessageId {
     let (id, large) = from_payload(&will.message.payload);
-    history.made(step, WorkloadMessage { id, topic: WILL_TOPIC, qos: will.message.qos, expiry: None, large });
+    history.made(
+        step,
+        WorkloadMessage { id, topic: WILL_TOPIC, qos: will.message.qos, expiry: None, large, has_key: false },
+    );
     id
 }
 

@@ -1,10 +1,12 @@
 //! The idempotency key of a PUBLISH. It is judged after an open handshake and the rights, and before the limits. Only success uses it up.
 
+use alloc::string::ToString;
+
 use quartet_packet::ReasonCode;
 
 use crate::effect::send;
 use crate::message::publish_keys::keyed::Keyed;
-use crate::{Broker, Capability, Effects, KeyRefusal, Publish, ServerPacket};
+use crate::{Broker, Capability, Effects, KeyRefusal, Publish, ServerPacket, mutant};
 
 impl Publish {
     #[inline]
@@ -14,8 +16,10 @@ impl Publish {
             .as_ref()
             .filter(|_| self.packet_id.is_some() && broker.cluster.has(Capability::KeyTable))?;
         let session = broker.receivers.sessions.get(self.session)?;
+        let of_connection =
+            mutant!(broker.cluster.mutants, KeyOfConnection).then(|| self.connection.serial.to_string());
         Some(broker.keyed_over_mqtt(
-            session.principal.0.as_str(),
+            of_connection.as_deref().unwrap_or(session.principal.0.as_str()),
             session.client_id.as_bytes(),
             key.as_bytes(),
             &self.message,

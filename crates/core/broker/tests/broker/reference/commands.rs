@@ -59,15 +59,20 @@ pub(crate) fn message(note: Note, prefix: &str) -> Message {
     }
 }
 
-pub(crate) fn publish((connection, session): Peer, note: Note, prefix: &str) -> Command {
+pub(crate) fn publish(peer: Peer, note: Note, prefix: &str) -> Command {
+    publish_as(peer, note, prefix, note.number)
+}
+
+/// Each message has its number as its key.
+pub(crate) fn publish_as((connection, session): Peer, note: Note, prefix: &str, packet_id: usize) -> Command {
     ConnectionCommand::Publish(Publish {
         connection,
         session,
-        packet_id: PacketId::new(note.number as u16).filter(|_| note.qos > 0),
+        packet_id: PacketId::new(packet_id as u16).filter(|_| note.qos > 0),
         message: message(note, prefix),
         verdict: PublishVerdict::Admit,
         dup: false,
-        key: None,
+        key: Some(Box::new(text(&note.number.to_string()))),
     })
     .into()
 }
@@ -97,7 +102,7 @@ pub(crate) fn request(requester: ConnectionId, note: Note, user: Option<usize>) 
         content: 0,
         valid_until: Timestamp(u64::MAX),
         message: Message { published_by: user.map(by), ..message(note, "") },
-        scope: quartet_broker::KeyScope::Earlier,
+        scope: KeyScope::Http,
     })
     .into()
 }

@@ -9,6 +9,8 @@ pub(crate) enum Feature {
     Will,
     Delayed,
     FromLink,
+    /// A publisher that has restarted sends it again, with its key.
+    Repeated,
     Http,
     DeadLetter,
     Live,
@@ -30,9 +32,9 @@ pub(crate) enum Feature {
 
 use Feature::*;
 
-const ALL: [Feature; 22] = [
-    Publish, Qos0, Will, Delayed, FromLink, Http, DeadLetter, Live, Retained, Shared, Stream, Job, ToLink,
-    AclChange, Withdrawal, Limit, Budget, Expiry, BadWorker, Mqtt311, Checkpoint, Restore,
+const ALL: [Feature; 23] = [
+    Publish, Qos0, Will, Delayed, FromLink, Repeated, Http, DeadLetter, Live, Retained, Shared, Stream, Job,
+    ToLink, AclChange, Withdrawal, Limit, Budget, Expiry, BadWorker, Mqtt311, Checkpoint, Restore,
 ];
 
 /// A set of features.
@@ -57,7 +59,7 @@ impl Pairs {
 
     pub(crate) fn missing(&self) -> Vec<(Feature, Feature)> {
         let pairs = ALL.into_iter().flat_map(|one| ALL.map(|other| (one, other)));
-        // A message comes in by only one of the first six ways.
+        // The first seven are the ways in.
         pairs
             .filter(|(one, other)| {
                 one < other && *other > Http && self.0[*one as usize][*other as usize] == 0

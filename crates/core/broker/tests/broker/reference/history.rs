@@ -1,6 +1,6 @@
 //! One random history: what clients and an operator do, told to the broker and to the model.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use quartet_broker::*;
 use quartet_packet::{QoS, SubscriptionOptions, Version};
@@ -26,6 +26,10 @@ pub(crate) struct History {
     /// The connections that have written retained messages at QoS 0.
     replaying: Vec<Peer>,
     backup: Option<(Subject, Model, [Peer; CLIENTS + 1], NodeId)>,
+    /// What each client has published, and may send again. Programs keep this and the next through a restore.
+    outboxes: [Vec<(Note, Feature)>; CLIENTS],
+    /// The message that each id has named.
+    named: BTreeMap<u128, (usize, &'static str)>,
     random: u64,
     notes: usize,
     is_traced: bool,
@@ -48,6 +52,8 @@ impl History {
             withheld,
             backup,
             replaying: Vec::new(),
+            outboxes: Default::default(),
+            named: BTreeMap::new(),
             random: seed,
             notes,
             is_traced,
@@ -169,6 +175,7 @@ impl History {
                 let way = self.pick(&WAYS);
                 self.subscribe(client, way)
             }
+            41..=44 if is_client => self.publish_again(client),
             41..=68 => self.publish(client),
             _ => {
                 let answer = self.pick(&[Answer::Done, Answer::Done, Answer::Done, Answer::Refused]);
@@ -238,6 +245,8 @@ impl History {
                 Seen::Replaying => self.replaying.push(self.peers[client]),
                 Seen::Connected(slot) => self.peers[client].1 = slot,
                 Seen::Message(sent, is_withheld) => {
+                    let first = *self.named.entry(sent.message_id).or_insert((sent.number, sent.topic));
+                    require(first == (sent.number, sent.topic), "an id names one message", (sent, first))?;
                     self.model.receive(client, sent, is_withheld)?;
                     self.withheld.extend(
                         (is_withheld && sent.qos > 0
@@ -397,16 +406,29 @@ impl History {
     fn publish(&mut self, client: usize) -> Outcome {
         let (note, peer) = (self.note(), self.peers[client]);
         match self.below(4) {
-            _ if client == RUNNER => self.offer(commands::relay(peer, note), note, None, Feature::FromLink),
-            0 => self.offer(
-                commands::publish(peer, note, &format!("$delayed/{LIFE}/")),
-                note,
-                Some(client),
-                Feature::Delayed,
-            ),
+            _ if client == RUNNER => self.offer(commands::relay(peer, note), None, |model, is_accepted| {
+                model.offer(note, None, Feature::FromLink, is_accepted)
+            }),
             1 if self.below(2) == 0 => self.publish_at_qos0(client, Note { qos: 0, ..note }),
-            _ => self.offer(commands::publish(peer, note, ""), note, Some(client), Feature::Publish),
+            roll => {
+                let by = if roll == 0 { Feature::Delayed } else { Feature::Publish };
+                self.outboxes[client].push((note, by));
+                self.offer(commands::publish(peer, note, &prefix(by)), Some(client), |model, is_accepted| {
+                    model.offer(note, Some(client), by, is_accepted)
+                })
+            }
         }
+    }
+
+    /// A program that has restarted does not know what became of a message. It sends that again as a new packet.
+    fn publish_again(&mut self, client: usize) -> Outcome {
+        let at = self.below(self.outboxes[client].len().max(1));
+        let Some((note, by)) = self.outboxes[client].get(at).copied() else { return Ok(()) };
+        self.notes += 1;
+        let command = commands::publish_as(self.peers[client], note, &prefix(by), self.notes);
+        self.offer(command, Some(client), |model, is_accepted| {
+            model.offer_again(note, client, by, is_accepted)
+        })
     }
 
     /// A stream or a link wants each topic, so these messages take the log too.
@@ -415,11 +437,16 @@ impl History {
         self.run(commands::publish(self.peers[client], note, ""))
     }
 
-    fn offer(&mut self, command: Command, note: Note, user: Option<usize>, by: Feature) -> Outcome {
+    fn offer(
+        &mut self,
+        command: Command,
+        user: Option<usize>,
+        judge: impl FnOnce(&mut Model, bool) -> Outcome,
+    ) -> Outcome {
         let mut is_refused = false;
         self.ask(command, |history, is_accepted| {
             is_refused = !is_accepted;
-            history.model.offer(note, user, by, is_accepted)
+            judge(&mut history.model, is_accepted)
         })?;
         // MQTT 3.1.1 has no refusal. Such a client is kept waiting, and gives up.
         let waits = |client: &usize| {
@@ -511,6 +538,7 @@ impl History {
             return Ok(());
         }
         self.model.remove_user(client);
+        self.outboxes[client].clear();
         self.change_registry(RegistryChange::RemoveUser(name(client).into()))?;
         self.model.withdrawn.remove(&client);
         self.change_registry(commands::put_user(client, false))
@@ -577,4 +605,8 @@ impl History {
         self.change("out", LinkChange::Resume)?;
         self.wait(lost.now - self.model.now)
     }
+}
+
+fn prefix(by: Feature) -> String {
+    if by == Feature::Delayed { format!("$delayed/{LIFE}/") } else { String::new() }
 }

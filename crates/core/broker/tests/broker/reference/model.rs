@@ -78,6 +78,7 @@ pub(crate) struct Sent {
     pub(crate) topic: &'static str,
     pub(crate) position: u64,
     pub(crate) attempt: u32,
+    pub(crate) message_id: u128,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -114,6 +115,10 @@ pub(crate) struct Model {
     pub(crate) stream_maximum: usize,
     pub(crate) last_position: u64,
     retained: BTreeMap<&'static str, (Note, u64, Option<usize>)>,
+    /// The messages whose idempotency keys are used up.
+    pub(crate) used_keys: BTreeSet<usize>,
+    /// The id that each message was first seen with.
+    ids: BTreeMap<usize, u128>,
     pub(crate) met: BTreeMap<usize, Met>,
 }
 
@@ -270,12 +275,22 @@ impl Model {
                 && (note.retain || self.debts_for(note).iter().any(|debt| self.may_be_full(debt.owner)));
         require(is_accepted || may_refuse, "a publisher is refused only for a full receiver", note)?;
         require(!is_accepted || !must_refuse, "a full owner that keeps refuses its publishers", note)?;
+        self.used_keys.extend(is_accepted.then_some(note.number));
         match timer {
             _ if !is_accepted => {}
             Some(timer) => self.debts.push(timer),
             None => self.publish(note, user, by),
         }
         Ok(())
+    }
+
+    /// A publisher has sent a message again with the same key, and got this answer.
+    pub(crate) fn offer_again(&mut self, note: Note, user: usize, by: Feature, is_accepted: bool) -> Outcome {
+        self.meet(note.number, Feature::Repeated);
+        match self.used_keys.contains(&note.number) && self.allows(user, note.topic) {
+            true => require(is_accepted, "a repeat is acknowledged", note),
+            false => self.offer(note, Some(user), by, is_accepted),
+        }
     }
 
     pub(crate) fn publish(&mut self, note: Note, user: Option<usize>, by: Feature) {
@@ -330,6 +345,11 @@ impl Model {
     /// A client is sent a message, or its node withholds it.
     pub(crate) fn receive(&mut self, client: usize, sent: Sent, is_withheld: bool) -> Outcome {
         require(is_withheld != self.allows(client, sent.topic), "the ACL decides who receives", sent)?;
+        // A job that an operator repeats may have a second dead letter.
+        if sent.topic != DEAD_LETTERS {
+            let first = *self.ids.entry(sent.number).or_insert(sent.message_id);
+            require(first == sent.message_id, "a message keeps its id", sent)?;
+        }
         let (owner, by) = match sent.way {
             Way::Plain(_) => {
                 (Owner::Session(client), if sent.retain { Feature::Retained } else { Feature::Live })

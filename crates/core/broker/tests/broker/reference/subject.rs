@@ -114,7 +114,9 @@ impl Subject {
             Label::Attempt(attempt) => (0, attempt),
         };
         let topic = TOPICS.into_iter().find(|topic| *topic == message.topic.as_str()).unwrap_or_default();
+        let message_id = message.id_at(handle, self.broker.era()?);
         let sent = Sent {
+            message_id: u128::from(message_id.era.0.get()) << 64 | u128::from(message_id.number),
             id: id.map_or(0, |id| id.get()),
             qos,
             dup,
