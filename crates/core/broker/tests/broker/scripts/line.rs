@@ -4,10 +4,11 @@
 //! alice CONNECT [node=B] [clean] [expiry=60|never] [receive_maximum=2] [read_at=-1] [principal=x] [v3] [maximum_packet_size=20]
 //!               [will=w/alice [will_text=gone] [will_qos=2] [delay=30] [will_expiry=10] [will_retain]]
 //! alice DISCONNECT [expiry=0] [will]           alice LOST                     (a lost socket)
-//! alice PUBLISH t "hi" [qos=2] [id=7] [dup] [retain] [expiry=10] [refuse=0x87]
+//! alice PUBLISH t "hi" [qos=2] [id=7] [dup] [retain] [expiry=10] [refuse=0x87] [key=k]
 //! alice PUBACK 1 [2 3 …] [reason=0x80]         PUBREC, PUBREL, PUBCOMP, DISCARD, WITHHELD, LEFTOUT likewise: one command
 //! alice SUBSCRIBE a @1, b/# @2 no_local as_published handling=1 [identifier=5] [refuse=0x8F]  (@ or qos=: the level)
 //! alice REPLAYED                               her node has written the last batch of a replay at QoS 0
+//! alice WINDOW 3                               her node has measured that she may have so many QoS 2 handshakes
 //! alice UNSUBSCRIBE a, b/#
 //! NODEUP A 2      NODEDOWN A 2                 wait 5
 //! settings maximum_inflight=2 …                upgrade 2       vote A 7 digest=1      poison alice
@@ -17,7 +18,7 @@
 //! remove a a/b     an operator removes retained messages; number=0: the first that was ever retained
 //! link db define a/# b [qos=1] [read_at=3]     an operator adds or replaces a link; also pause, resume, remove
 //! db TAKE [node=B] [window=2] [read_at=3]      a runner takes the link, and is the connection `db` from then on
-//! web ONCE t "hi" key=1 [content=2] [retain] [valid_until=0]   a message with an idempotency key
+//! web ONCE t "hi" key=1 [content=2] [retain] [valid_until=0] [http]   a message with an idempotency key; http: from cluster version 6 on
 //! disk A short    disk A room                  node A's report about its disk
 //! room A 1000 [live=30]                        its room for backlogs, and what it has measured of them
 //! stream s a/# [keep=60] [maximum=99]   queue q a/# [key=topic.2] [window=1] [attempts=2] [pause=1] [timeout=5] [dead=x]
@@ -28,7 +29,7 @@
 //! lose …command…  the command gets its number, but is lost
 //! resend A        node A sends all its commands beyond its cursor again
 //! replay A        node A sends all commands of its boot again
-//! show alice      her session                  show $share/g/t: the group      show backlog
+//! show alice      her session                  show $share/g/t: the group      show backlog      show $queue/q
 //! trace           also shows what is stored, released and routed
 //! cycle 100 alice t qos=1 bob                  alice publishes and bob answers, so many times, without output
 //! fill 300 alice home/   alice sets so many retained messages at QoS 1, home/0000 and so on, without output

@@ -166,8 +166,14 @@ pub(crate) fn session(view: &SessionView) -> Vec<String> {
             Inflight::AwaitingPubComp => "PUBCOMP",
         };
         let owed = if message.owed { ", owed" } else { "" };
-        said.push(format!("  to the client: {id} awaits {awaits}{owed}"));
+        let resumed = if message.is_resumed { ", resumed" } else { "" };
+        said.push(format!("  to the client: {id} awaits {awaits}{owed}{resumed}"));
     }
+    said.extend(
+        (view.resumed_handshakes > 0)
+            .then(|| format!("  {} ended on a later connection", view.resumed_handshakes)),
+    );
+    said.extend(view.is_stuck.then(|| "  stuck".to_owned()));
     if let Some(will) = &view.will {
         let due = match will.due_at {
             Some(at) => format!("due at {} ms", at.0),

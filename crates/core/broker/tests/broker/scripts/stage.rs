@@ -6,9 +6,9 @@ mod commands;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quartet_broker::{
-    Admission, BacklogId, Broker, Command, CommandNumber, ConnectionCommand, ConnectionId, Delivery, Effect,
-    Effects, History, LogIndex, Message, MessageHandle, Origin, PublishDue, Refill, Rows, ServerPacket,
-    SessionSlot, Settings, Timestamp, invariants,
+    Admission, Backlog, BacklogId, Broker, Command, CommandNumber, ConnectionCommand, ConnectionId, Delivery,
+    Effect, Effects, History, JobList, LogIndex, Message, MessageHandle, Origin, PublishDue, Refill, Rows,
+    ServerPacket, SessionSlot, Settings, Timestamp, invariants,
 };
 use quartet_packet::TopicFilter;
 
@@ -101,6 +101,15 @@ impl Stage {
                         all.messages_on_disk, all.used, all.budget
                     ));
                     return Ok(said);
+                }
+                if let Some(name) = name.strip_prefix("$queue/") {
+                    let queue = self.broker.receivers().work_queue(name).ok_or("no such queue")?;
+                    let [failed, in_doubt] = [JobList::Failed, JobList::InDoubt]
+                        .map(|list| queue.list(list).map_or(0, Backlog::messages));
+                    return Ok(vec![format!(
+                        "{name}: {} done, {failed} failed, {in_doubt} in doubt",
+                        queue.progress.done
+                    )]);
                 }
                 if let Some(filter) = name.starts_with("$share/").then(|| TopicFilter::try_from(name)) {
                     let filter = filter.map_err(|error| error.to_string())?;

@@ -198,13 +198,23 @@ impl Stage {
                     message: message(line)?,
                     verdict: reason.map_or(PublishVerdict::Admit, PublishVerdict::Refuse),
                     dup: line.has("dup"),
-                    key: None,
+                    key: line.text("key").map(text).transpose()?.map(Box::new),
                 })
                 .into())
             }
             "RELAY" => {
                 Ok(ConnectionCommand::Relay(Relay { connection, session, steps: vec![relay_step(line)?] })
                     .into())
+            }
+            "WINDOW" => {
+                let reader_window = std::num::NonZeroU16::new(small(line.number(2)?)?);
+                Ok(ConnectionCommand::Acknowledge(Acknowledge {
+                    connection,
+                    session,
+                    acks: Vec::new(),
+                    reader_window,
+                })
+                .into())
             }
             "GRANTS" => {
                 let set = quartet_broker::SetGrants { connection, session, grants: grants(line)? };
@@ -307,7 +317,11 @@ impl Stage {
             content: line.option("content")?.unwrap_or(0),
             valid_until: Timestamp(line.option("valid_until")?.unwrap_or(u64::MAX)),
             message: message(line)?,
-            scope: quartet_broker::KeyScope::Earlier,
+            scope: if line.has("http") {
+                quartet_broker::KeyScope::Http
+            } else {
+                quartet_broker::KeyScope::Earlier
+            },
         })
         .into())
     }
