@@ -7,6 +7,8 @@ use std::error::Error;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+// The library links the prebuilt RocksDB.
+use quartet_raft_log as _;
 use rocksdb::{ColumnFamilyDescriptor, DB, DBRecoveryMode, Options, WriteBatch, WriteOptions};
 
 /// Small, so that the first write-ahead logs are full soon.
