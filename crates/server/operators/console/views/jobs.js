@@ -1,4 +1,4 @@
-// The current and the failed jobs of one work queue.
+// The current and the failed jobs of one work queue, or its jobs in doubt.
 
 import { change, operator, read } from "../api.js";
 import { h } from "../dom.js";
@@ -11,16 +11,19 @@ import { bytes, count, name, number, span } from "../words.js";
  *   worker: string | null, worker_connected: boolean, age_milliseconds: number, payload: string | null, payload_bytes: number }} Job
  */
 
+const IN_DOUBT = "Their workers have reconnected during the handshake. They count as done, but a worker that had restarted has lost them.";
+
 const ACTIONS = {
   retry: { verb: "Repeat", about: "The job is delivered again. At QoS 2, a worker that was lost may have done it already." },
   purge: { verb: "Delete", about: "No worker will get the job." },
 };
 
 /**
- * @param {{ queue: string }} query
+ * @param {{ queue: string, in_doubt?: string }} query
  * @param {AbortSignal} signal
  */
-export default function jobs({ queue }, signal) {
+export default function jobs({ queue, in_doubt }, signal) {
+  const inDoubt = in_doubt === "true";
   const path = `queues/${encodeURIComponent(queue)}`;
   /** @type {Record<string, false | ((job: Job) => unknown)>} */
   const columns = {
@@ -33,12 +36,14 @@ export default function jobs({ queue }, signal) {
     "#Age": (job) => span(job.age_milliseconds),
     Actions: operator.mayChange && ((job) => (job.state === "open" && job.worker_connected ? "–" : buttons(path, job.id))),
   };
-  const none = "No job is being worked on, and no failed one is kept.";
+  const none = inDoubt ? "No job is in doubt." : "No job is being worked on, and no failed one is kept.";
   const list = paged(
     signal,
-    (/** @type {object} */ page, /** @type {AbortSignal} */ request) => read(`${path}/jobs`, page, request),
+    (/** @type {object} */ page, /** @type {AbortSignal} */ request) => read(`${path}/jobs`, { ...page, in_doubt }, request),
     (/** @type {{ jobs: Job[] }} */ page) => table(page.jobs, (/** @type {Job} */ job) => job.id, columns, nothingOn(page, none)),
   );
+  // Each failover makes jobs in doubt, so no button repeats them all.
+  if (inDoubt) return card(`Jobs in doubt of ${queue}`, h("p", IN_DOUBT), list);
   return [operator.mayChange && buttons(path), card(`Work queue ${queue}`, list)];
 }
 

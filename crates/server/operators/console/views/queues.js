@@ -11,7 +11,8 @@ import { bytes, count, date, name, number, span } from "../words.js";
  * @typedef {{ name: string, filter: string, key: string, window: number,
  *   attempts: number | null, pause_seconds: number, timeout_seconds: number | null,
  *   dead_letters: string | null, waiting: number, open: number, paused: number, oldest_milliseconds: number | null, done: number,
- *   failed_attempts: number, dead: number, kept?: number, stalled?: string | null, worker_count: number, workers: Worker[] }} Queue
+ *   failed_attempts: number, dead: number, kept?: number, in_doubt?: number, stalled?: string | null,
+ *   worker_count: number, workers: Worker[] }} Queue
  * @typedef {{ number: number, due: string, topic: string, key: string | null, payload_bytes: number }} Delayed
  */
 
@@ -58,6 +59,7 @@ function describe(queue) {
       "Failed attempts": number(queue.failed_attempts),
       Dead: [number(queue.dead), queue.dead_letters && [", published to ", name(queue.dead_letters)]],
       Jobs: link("jobs", { queue: queue.name }, `The current jobs, and ${count(queue.kept ?? 0, "failed job")}`),
+      "In doubt": link("jobs", { queue: queue.name, in_doubt: "true" }, count(queue.in_doubt ?? 0, "job")),
       Attempts: `${queue.attempts ?? "unlimited"}, the second after ${span(queue.pause_seconds * 1000)}`,
       Timeout: queue.timeout_seconds == null ? "never" : span(queue.timeout_seconds * 1000),
     }),
