@@ -116,19 +116,36 @@ pub(crate) struct PublishTemplate {
     pub(crate) size: usize,
     /// Protocol of the connection.
     pub(crate) protocol: Protocol,
+    /// Whether each message has its header, in hexadecimal, as its idempotency key. That needs MQTT 5.0.
+    pub(crate) has_key: bool,
 }
+
+/// The properties of a PUBLISH up to the 32 digits of its key.
+const BEFORE_KEY: &[u8] = b"\x34\x26\x00\x0fidempotency-key\x00\x20";
 
 impl PublishTemplate {
     /// Writes a PUBLISH; `id` is ignored at QoS 0.
     pub(crate) fn put(&self, out: &mut BytesMut, id: u16, header: &[u8; crate::sequence::HEADER]) {
         out.extend_from_slice(&[0x30 | self.qos << 1]);
         let id_length = if self.qos > 0 { 2 } else { 0 };
-        let properties: &[u8] = if self.protocol == Protocol::V5 { &[0] } else { &[] };
-        put_variable_integer(out, 2 + self.topic.len() + id_length + properties.len() + self.size);
+        let (properties, key): (&[u8], &[u8]) = match self.protocol {
+            Protocol::V5 if self.has_key => (BEFORE_KEY, header),
+            Protocol::V5 => (&[0], &[]),
+            Protocol::V3_1_1 => (&[], &[]),
+        };
+        put_variable_integer(
+            out,
+            2 + self.topic.len() + id_length + properties.len() + 2 * key.len() + self.size,
+        );
         out.extend_from_slice(&(self.topic.len() as u16).to_be_bytes());
         out.extend_from_slice(self.topic.as_bytes());
         out.extend_from_slice(&id.to_be_bytes()[..id_length]);
         out.extend_from_slice(properties);
+        out.extend(
+            key.iter()
+                .flat_map(|byte| [byte >> 4, byte & 15])
+                .map(|digit| b"0123456789abcdef"[usize::from(digit)]),
+        );
         out.extend_from_slice(header);
         out.resize(out.len() + self.size - header.len(), b'.');
     }
@@ -150,7 +167,7 @@ mod tests {
     const BOTH: [Protocol; 2] = [Protocol::V3_1_1, Protocol::V5];
 
     fn message(protocol: Protocol, qos: u8) -> PublishTemplate {
-        PublishTemplate { topic: "load/1".to_owned(), qos, size: 300, protocol }
+        PublishTemplate { topic: "load/1".to_owned(), qos, size: 300, protocol, has_key: qos == 2 }
     }
 
     #[test]
@@ -181,6 +198,8 @@ mod tests {
             decoder.set_version(protocol.version());
             let packet = decoder.decode(&mut out).expect("well-formed").expect("whole");
             let Packet::Publish(publish) = packet else { panic!("{packet:?}") };
+            let key = publish.properties.last_user_property("idempotency-key");
+            assert_eq!(key.as_deref(), (protocol == Protocol::V5).then_some(&*"07".repeat(16)));
             assert_eq!(publish.topic.expect("a topic").as_str(), "load/1");
             assert_eq!(publish.payload.len(), 300);
             assert_eq!(publish.payload.slice(..16), Bytes::from_static(&[7; 16]));

@@ -5,6 +5,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use bytes::{Buf as _, BytesMut};
+use quartet_client::Feature;
 use quartet_client::{Connection, Layer, Stream, reason_text, subscribe};
 use quartet_packet::{Connect, Packet, PacketId, QoS, ReasonCode, TopicFilter, Utf8String};
 use tokio::io::AsyncReadExt as _;
@@ -78,6 +79,9 @@ impl LoadConnection {
         if connack.reason != ReasonCode::Success {
             let reason = reason_text(connack.reason, connack.reason_string.as_deref());
             return Err(ClientFault::Refused(format!("{target}: {reason}")));
+        }
+        for feature in features(options) {
+            feature.confirmed_in(&connack.user_properties).map_err(|why| failed(why.to_owned()))?;
         }
         let receive_maximum = connack.receive_maximum.map_or(u16::MAX, Into::into);
         let seconds = connack.server_keep_alive.unwrap_or(options.keep_alive);
@@ -215,6 +219,10 @@ fn lost(error: std::io::Error) -> ClientFault {
     ClientFault::Lost(error.to_string())
 }
 
+fn features(options: &Options) -> impl Iterator<Item = Feature> {
+    [Feature::IdempotencyKeys, Feature::MessageIds].into_iter().filter(|_| options.keys)
+}
+
 fn connect(options: &Options, client_id: &str, session: SessionUse) -> Result<Connect, String> {
     let text = |text: &str| Utf8String::try_from(text).map_err(|problem| format!("{text}: {problem:?}"));
     let mut connect = Connect::new(options.protocol.version(), text(client_id)?);
@@ -223,6 +231,8 @@ fn connect(options: &Options, client_id: &str, session: SessionUse) -> Result<Co
         Protocol::V3_1_1 => connect.clean_start = !persistent,
         Protocol::V5 => connect.session_expiry = persistent.then_some(SESSION_EXPIRY),
     }
+    features(options)
+        .for_each(|feature| connect.user_properties = feature.asked_in(&connect.user_properties));
     connect.keep_alive = options.keep_alive;
     connect.username = options.username.as_deref().map(text).transpose()?;
     connect.password = options.password.clone().map(|password| password.into_bytes().into());

@@ -173,6 +173,10 @@ pub struct Options {
     #[arg(long)]
     pub persistent: bool,
 
+    /// Give each message an idempotency key, and ask for message ids. It needs Quartet, MQTT 5.0, and QoS 1 or 2
+    #[arg(long)]
+    pub keys: bool,
+
     /// In the scenario `connections`: a client that loses its connection connects again, and the report says how long that took
     #[arg(long)]
     pub reconnect: bool,
@@ -252,6 +256,9 @@ impl Options {
                 "--reconnect needs --scenario connections; quartet chaos tests messages through faults"
                     .to_owned(),
             );
+        }
+        if self.keys && (self.protocol != Protocol::V5 || self.qos == 0) {
+            return Some("--keys needs MQTT 5.0, and QoS 1 or 2".to_owned());
         }
         let parts = self.parts();
         let fewest = match self.scenario {

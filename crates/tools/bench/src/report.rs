@@ -56,6 +56,9 @@ pub struct Settings {
     pub rate: Option<f64>,
     pub size: u32,
     pub persistent: bool,
+    /// Whether messages have idempotency keys and ids. Results before release 0.6.0 lack this field.
+    #[serde(default)]
+    pub keys: bool,
     /// Whether any target has TLS. Results of release 0.2.0 lack this field and the next.
     #[serde(default)]
     pub tls: bool,
@@ -208,6 +211,7 @@ impl Report {
             rate: options.rate,
             size: options.size,
             persistent: options.persistent,
+            keys: options.keys,
             tls: options.tls.any() || urls().any(|url| url.scheme.tls),
             websocket: urls().any(|url| url.scheme.websocket),
             warm_up_seconds: options.warm_up.as_secs_f64(),
@@ -283,7 +287,12 @@ impl Display for Settings {
             None => write!(f, ", window {}", self.window)?,
         }
         write!(f, ", MQTT {}", self.protocol.name())?;
-        let marks = [(self.websocket, "WebSocket"), (self.tls, "TLS"), (self.persistent, "persistent")];
+        let marks = [
+            (self.websocket, "WebSocket"),
+            (self.tls, "TLS"),
+            (self.persistent, "persistent"),
+            (self.keys, "keys and ids"),
+        ];
         marks.iter().filter(|(is_on, _)| *is_on).try_for_each(|(_, mark)| write!(f, ", {mark}"))
     }
 }

@@ -275,6 +275,7 @@ impl LoadRun {
                     qos: self.options.qos,
                     size: self.options.size as usize,
                     protocol: self.options.protocol,
+                    has_key: self.options.keys,
                 },
                 topic,
                 publishers: self.topology.publishers,
