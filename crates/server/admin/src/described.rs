@@ -67,6 +67,7 @@ pub(crate) struct LinkDefinition {
 /// A message. It has either `payload` or `payload_base64`
 #[derive(JsonSchema)]
 pub(crate) struct Message {
+    #[schemars(pattern(crate::grammar::TOPIC))]
     topic: String,
     payload: Option<String>,
     payload_base64: Option<String>,

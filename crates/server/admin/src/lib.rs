@@ -15,6 +15,7 @@ mod client;
 mod described;
 pub mod everywhere;
 mod fields;
+mod grammar;
 pub mod grpc;
 pub mod members;
 mod openapi;

@@ -122,6 +122,7 @@ pub struct TestAccess {
     /// The action to test
     pub action: Action,
     /// For subscribe a topic filter
+    #[schemars(length(min = 1))]
     pub topic: String,
 }
 

@@ -1,6 +1,7 @@
 //! The audit trail.
 
 use super::prelude::*;
+use crate::grammar;
 
 operations! {
     ListAudit => AuditRecords: route(GET, "/audit", Reader);
@@ -13,6 +14,7 @@ pub struct ListAudit {
     /// Only records with this text in any field, ignoring case
     pub search: String,
     /// `next` of the page before
+    #[schemars(pattern(grammar::NUMBER_OR_NONE))]
     pub from: String,
     /// Most records on the page; 1,000 at most
     pub limit: u32,

@@ -3,6 +3,7 @@
 use serde::Deserializer;
 
 use super::prelude::*;
+use crate::grammar;
 
 operations! {
     GetBacklog => Backlog: route(GET, "/backlog", Reader);
@@ -162,15 +163,19 @@ pub enum Holder {
 pub struct RuleValues {
     /// A number, or `unlimited`
     #[serde(deserialize_with = "text")]
+    #[schemars(pattern(grammar::LIMIT_COUNT))]
     pub messages: Option<String>,
     /// A size such as `10 GiB`, or `unlimited`
     #[serde(deserialize_with = "text")]
+    #[schemars(pattern(grammar::LIMIT_SIZE))]
     pub bytes: Option<String>,
     /// A span such as `7d`, or `never`
     #[serde(deserialize_with = "text")]
+    #[schemars(pattern(grammar::LIMIT_AGE))]
     pub age: Option<String>,
     /// `keep`, `drop-newest` or `drop-oldest`
     #[serde(deserialize_with = "text")]
+    #[schemars(pattern(grammar::WHEN_FULL))]
     pub when_full: Option<String>,
 }
 

@@ -1,6 +1,7 @@
 //! Bans of client ids, users and addresses.
 
 use super::prelude::*;
+use crate::grammar;
 
 operations! {
     ListBans => Bans: route(GET, "/bans", Reader);
@@ -58,10 +59,12 @@ pub struct AddBan {
 pub struct NewBan {
     pub kind: BanKind,
     /// A client id, a user name, an address, or a range such as `10.0.0.0/8`
+    #[schemars(length(min = 1))]
     pub value: String,
     #[serde(default)]
     pub reason: String,
     /// When the ban expires: a date, a time in RFC 3339, a duration from now such as `1h`, or `never`
+    #[schemars(pattern(grammar::END))]
     pub until: Option<String>,
 }
 

@@ -1,6 +1,7 @@
 //! Delayed messages.
 
 use super::prelude::*;
+use crate::grammar;
 
 operations! {
     ListDelayed => DelayedMessages: route(GET, "/delayed", Reader).within(ALL_TIMEOUT);
@@ -16,6 +17,7 @@ pub const AT_ONCE: usize = 1000;
 #[serde(default)]
 pub struct ListDelayed {
     /// Only messages whose real topic matches this filter. A page may then be empty although more follow
+    #[schemars(pattern(grammar::FILTER))]
     pub filter: String,
     /// `next` of the page before
     pub from: String,

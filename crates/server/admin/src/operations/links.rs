@@ -6,6 +6,7 @@ use serde_json::Value;
 use super::backlog::QueueLimits;
 use super::prelude::*;
 use crate::described::{LinkDefinition, Message as MessageJson};
+use crate::grammar;
 
 /// The timeout for testing a link and retrying its dead letters. It is longer than the node's own wait for the target.
 const LINK_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(25);
@@ -171,6 +172,7 @@ pub enum LinkState {
 /// Add a link, or replace its definition
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct PutLink {
+    #[schemars(pattern(grammar::NAME))]
     pub name: String,
     #[serde(with = "Embedded::<LinkDefinition>")]
     pub body: String,

@@ -2,6 +2,7 @@
 
 use super::prelude::*;
 use crate::described::Message as MessageJson;
+use crate::grammar;
 
 operations! {
     ListRetained => Retained: route(GET, "/retained", Reader).protobuf("Retained");
@@ -16,9 +17,11 @@ operations! {
 pub struct ListRetained {
     /// A topic filter. Without it, all messages but those whose topic begins with $
     #[prost(string, tag = 3)]
+    #[schemars(pattern(grammar::FILTER))]
     pub filter: String,
     /// `next` of the page before; without it, the first page
     #[prost(string, tag = 4)]
+    #[schemars(pattern(grammar::TOPIC_OR_NONE))]
     pub from: String,
     /// The number of items, 1000 at most. A search that takes over a second returns fewer, or none, with a next page
     #[prost(uint32, tag = 5)]
@@ -66,10 +69,12 @@ pub struct RetainedSummary {
 pub struct RemoveRetained {
     /// A topic or topic filter. It matches topics that begin with $ only if it begins with $ too. $SYS is refused
     #[prost(string, tag = 3)]
+    #[schemars(pattern(grammar::FILTER), length(min = 1))]
     pub filter: String,
     /// `next` of the page before; without it, the first page
     #[prost(string, tag = 4)]
     #[serde(default)]
+    #[schemars(pattern(grammar::TOPIC_OR_NONE))]
     pub from: String,
     /// The number of items, 1000 at most
     #[prost(uint32, tag = 5)]
@@ -93,6 +98,7 @@ pub struct Removed {
 pub struct GetRetained {
     /// The topic of the retained message
     #[prost(string, tag = 3)]
+    #[schemars(pattern(grammar::TOPIC))]
     pub topic: String,
 }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use super::access::Decision;
 use super::backlog::QueueLimits;
 use super::prelude::*;
+use crate::grammar;
 
 operations! {
     ListSessions => Sessions: route(GET, "/sessions", Reader).protobuf("Sessions");
@@ -374,6 +375,7 @@ pub struct Ended {
 pub struct ListSubscriptions {
     /// Only subscriptions that match this topic
     #[prost(string, tag = 3)]
+    #[schemars(pattern(grammar::TOPIC_OR_NONE))]
     pub topic: String,
     /// `next` of the page before; without it, the first page
     #[prost(string, tag = 4)]

@@ -1,6 +1,7 @@
 //! Streams: the history of topics.
 
 use super::prelude::*;
+use crate::grammar;
 
 operations! {
     ListStreams => Streams: route(GET, "/streams", Reader);
@@ -58,18 +59,22 @@ pub struct GetStream {
 pub struct StreamValues {
     /// The stream keeps the messages that match one of these topic filters
     #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(inner(pattern(grammar::FILTER), length(min = 1)))]
     pub filters: Vec<String>,
     /// A span such as `7d`, which is the default, or `forever`
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(pattern(grammar::SPAN_OR_FOREVER))]
     pub keep: Option<String>,
     /// A size such as `50 GiB`, or `unlimited`, which is the default
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(pattern(grammar::SIZE))]
     pub maximum: Option<String>,
 }
 
 /// Add a stream, which keeps all matching messages from now on. Repeating the request changes nothing
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct AddStream {
+    #[schemars(pattern(grammar::NAME))]
     pub name: String,
     pub body: StreamValues,
 }

@@ -1,6 +1,7 @@
 //! The cluster's tokens for the API and the console.
 
 use super::prelude::*;
+use crate::grammar;
 
 operations! {
     ListTokens => Tokens: route(GET, "/tokens", Reader);
@@ -50,9 +51,11 @@ pub struct AddToken {
 #[schemars(inline)]
 pub struct NewToken {
     /// The name of its operator, as the audit trail has it
+    #[schemars(length(min = 1))]
     pub name: String,
     pub role: TokenRole,
     /// When the token expires: a date, a time in RFC 3339, a duration from now such as `90d`, or `never`
+    #[schemars(pattern(grammar::END))]
     pub until: Option<String>,
     /// With the role `users`: it manages only users that are in some of these groups, and in no others
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -1,6 +1,7 @@
 //! What clients publish: the tree of topics, and the rates of the last hour.
 
 use super::prelude::*;
+use crate::grammar;
 
 operations! {
     ListTopics => Topics: route(GET, "/topics", Reader).within(ALL_TIMEOUT);
@@ -17,6 +18,7 @@ pub const BRANCHES: usize = 200;
 #[serde(default)]
 pub struct ListTopics {
     /// The levels above, with their last slash, as `plant/hall-2/`. Empty: the first level
+    #[schemars(pattern(grammar::PREFIX))]
     pub prefix: String,
 }
 

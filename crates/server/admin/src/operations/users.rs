@@ -1,6 +1,7 @@
 //! The users of the cluster. A change is answered when all nodes have it, and have closed the connections that it withdraws.
 
 use super::prelude::*;
+use crate::grammar;
 
 operations! {
     ListUsers => Users: route(GET, "/users", Reader).for_users();
@@ -114,6 +115,7 @@ pub struct UserFields {
     pub only_own_client_ids: Option<bool>,
     /// When the user expires: a date, a time in RFC 3339, a duration from now such as `30d`, or `never`
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(pattern(grammar::END))]
     pub until: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
@@ -210,6 +212,7 @@ pub struct NewSecret {
     /// Store keys for SCRAM-SHA-256
     pub scram: bool,
     /// The present secret still counts until then: a date, a time, a span such as `7d`, or `never`. Without it, it ends now
+    #[schemars(pattern(grammar::END))]
     pub keep_old_until: Option<String>,
     /// With keep_old_until: which secret ends, if the user has two already
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -1,6 +1,7 @@
 //! What has become of one client and its messages, in sentences.
 
 use super::prelude::*;
+use crate::grammar;
 
 operations! {
     ExplainClient => Explanation: route(GET, "/why", Reader).within(2 * ALL_TIMEOUT);
@@ -17,6 +18,7 @@ pub struct ExplainClient {
     pub is_user: bool,
     /// A topic that it should receive or publish to
     #[serde(default)]
+    #[schemars(pattern(grammar::TOPIC_OR_NONE))]
     pub topic: String,
 }
 

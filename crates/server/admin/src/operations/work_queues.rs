@@ -1,6 +1,7 @@
 //! Work queues: each message goes to one worker.
 
 use super::prelude::*;
+use crate::grammar;
 
 operations! {
     ListWorkQueues => WorkQueues: route(GET, "/queues", Reader);
@@ -103,30 +104,38 @@ pub struct GetWorkQueue {
 pub struct WorkValues {
     /// The queue takes the messages that match this topic filter
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(pattern(grammar::FILTER), length(min = 1))]
     pub filter: Option<String>,
     /// Jobs with one key keep their order: `none` (the default), `all`, `publisher`, `topic`, or a level as in `topic.2`
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(pattern(grammar::JOB_KEY))]
     pub key: Option<String>,
     /// Most jobs at one worker, by default 20; and then only one for a worker at QoS 2 without a persistent session
     #[serde(deserialize_with = "text", skip_serializing_if = "Option::is_none")]
+    #[schemars(pattern(grammar::NUMBER_OR_NONE), length(min = 1))]
     pub window: Option<String>,
     /// A number, or `unlimited`. By default 5 with dead letters, and otherwise unlimited
     #[serde(deserialize_with = "text", skip_serializing_if = "Option::is_none")]
+    #[schemars(pattern(grammar::COUNT))]
     pub attempts: Option<String>,
     /// The span before the second attempt, by default `1s`. It doubles with each attempt, six times at most
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(pattern(grammar::SPAN))]
     pub pause: Option<String>,
     /// The span in which a worker at QoS 1 has to answer, by default `5min`, or `never`
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(pattern(grammar::SPAN_OR_NEVER))]
     pub timeout: Option<String>,
     /// The topic of jobs whose last attempt has failed. Empty: the queue keeps them
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(pattern(grammar::TOPIC_OR_NONE))]
     pub dead_letters: Option<String>,
 }
 
 /// Add a work queue, which collects all matching messages from now on. Repeating the request changes nothing
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct AddWorkQueue {
+    #[schemars(pattern(grammar::NAME))]
     pub name: String,
     pub body: WorkValues,
 }
@@ -159,6 +168,7 @@ pub struct ListJobs {
     pub in_doubt: bool,
     /// `next` of the page before
     #[serde(default)]
+    #[schemars(pattern(grammar::JOB))]
     pub from: String,
     /// Most jobs of the page
     #[serde(default)]
@@ -202,6 +212,7 @@ pub struct Job {
 #[schemars(inline)]
 pub struct JobChoice {
     /// The ids of the jobs, at most 100
+    #[schemars(inner(pattern(grammar::JOB), length(min = 1)))]
     pub ids: Vec<String>,
     /// All failed jobs
     pub failed: bool,
