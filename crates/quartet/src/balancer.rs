@@ -21,9 +21,12 @@ use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{ReadHalf, WriteHalf};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
+
+/// Bytes for a client that wait in each socket. With megabytes, a node would not see that a slow client reads.
+const MOST_BUFFERED: u32 = 16 << 10;
 
 /// Limit of open client connections; further clients wait in the listener's backlog. Each takes two sockets and two buffers, and larger
 /// loads belong on the nodes' own ports.
@@ -124,7 +127,7 @@ impl Balancer {
     async fn connect(&self) -> Option<TcpStream> {
         for index in self.order() {
             let address = self.backends[index].address;
-            if let Ok(Ok(node)) = timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await {
+            if let Ok(Ok(node)) = timeout(CONNECT_TIMEOUT, connect(address)).await {
                 return Some(node);
             }
             self.counts.skipped.fetch_add(1, Ordering::Relaxed);
@@ -147,10 +150,17 @@ impl Balancer {
     }
 }
 
+async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    socket.set_recv_buffer_size(MOST_BUFFERED)?;
+    socket.connect(address).await
+}
+
 /// Copies bytes both ways until the connection ends.
 async fn relay(mut client: TcpStream, mut node: TcpStream) {
     // Small packets are sent at once. A socket that refuses this option still works.
     let _delayed = client.set_nodelay(true).and(node.set_nodelay(true));
+    quartet_edge::system::limit_unsent(&client, MOST_BUFFERED);
     let (mut from_client, mut to_client) = client.split();
     let (mut from_node, mut to_node) = node.split();
     {

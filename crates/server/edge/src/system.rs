@@ -82,6 +82,17 @@ pub(crate) fn delivered_bytes(_socket: &impl AsFd) -> Option<u64> {
     None
 }
 
+/// Lets a socket, and those that it accepts, take no more bytes while so many are unsent.
+#[cfg(target_os = "linux")]
+pub fn limit_unsent(socket: &impl AsFd, bytes: u32) {
+    // A socket that refuses this option still works.
+    let _unlimited = socket2::SockRef::from(socket).set_tcp_notsent_lowat(bytes);
+}
+
+/// The buffers of macOS are small anyway.
+#[cfg(not(target_os = "linux"))]
+pub fn limit_unsent(_socket: &impl AsFd, _bytes: u32) {}
+
 #[cfg(test)]
 mod tests {
     use std::io::{Read, Write};

@@ -57,6 +57,9 @@ pub fn bind(address: SocketAddr) -> io::Result<std::net::TcpListener> {
     Ok(socket.into())
 }
 
+/// Bytes that wait in the kernel for a slow client. Behind a balancer it would take megabytes, and PINGRESP would wait behind them all.
+const MOST_UNSENT: u32 = 128 << 10;
+
 /// A listening socket, and the last entry that was applied here while its backlog was empty.
 #[derive(Debug)]
 pub struct TcpAcceptor {
@@ -77,6 +80,7 @@ impl TcpAcceptor {
     /// # Errors
     /// The error of the system.
     pub fn new(socket: std::net::TcpListener) -> io::Result<Self> {
+        system::limit_unsent(&socket, MOST_UNSENT);
         let direct = socket.try_clone()?;
         Ok(Self {
             socket: TcpListener::from_std(socket)?,
