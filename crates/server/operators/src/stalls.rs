@@ -61,7 +61,9 @@ pub(super) fn in_words(replica: &Replica, name: &str, queue: &WorkView) -> Optio
         );
         return Some((
             cause,
-            format!("start a worker for $queue/{name}, or check its rights with quartet acl test"),
+            format!(
+                "start a worker for $queue/{name}, or check its ACL and its token with quartet why CLIENT"
+            ),
         ));
     };
     let (id, key) = (

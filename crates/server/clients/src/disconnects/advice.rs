@@ -60,7 +60,8 @@ fn of_error(error: Error) -> Option<&'static str> {
         }
         Error::Authentication(ReasonCode::ImplementationSpecificError) => return of_error(Error::Internal),
         Error::Authentication(_) => {
-            "check its user name and password, or its token, against `quartet user show` and what [authentication] configures"
+            "check its user name and password, or its token, against `quartet user show` and what [authentication] configures; \
+             the node's log says why a token is refused"
         }
         Error::WillNotGranted => "let its credentials allow the topic of its will",
         Error::DollarTopic => "have it publish to another topic",

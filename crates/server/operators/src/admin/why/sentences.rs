@@ -339,23 +339,27 @@ impl ClientFacts<'_> {
         let remembered = || self.own_events().next().map(|(_, event)| event.user.as_str());
         let Some(user) = self.session.map(SessionState::user).or_else(remembered) else { return Vec::new() };
         let decide = |action, topic: &str| (self.decide)(user, self.client_id, action, topic);
-        let Some(topic) = self.topic.map(Topic::as_str) else {
-            let filters =
-                self.session.iter().flat_map(|session| &session.subscriptions).map(|one| one.filter.as_str());
-            let denied = filters.take(NAMED).filter_map(|filter| {
-                let Decision { reason, .. } =
-                    decide(Action::Subscribe, filter).filter(|decision| !decision.allowed)?;
-                Some(finding(Problem, format!("It gets nothing of {filter:?}: that is denied {reason}.")))
-            });
-            return denied.collect();
+        let topic = self.topic.map(Topic::as_str);
+        // A member or a worker that lacks any topic of its filter gets none.
+        let takes_all_or_none = |filter: &str, topic| {
+            filter.starts_with(QUEUE_PREFIX) || filter.starts_with("$share/") && filter_matches(filter, topic)
         };
+        let filters =
+            self.session.iter().flat_map(|session| &session.subscriptions).map(|one| one.filter.as_str());
+        let filters = filters.filter(|filter| topic.is_none_or(|topic| takes_all_or_none(filter, topic)));
+        let denied = filters.take(NAMED).filter_map(|filter| {
+            let Decision { reason, .. } =
+                decide(Action::Subscribe, filter).filter(|decision| !decision.allowed)?;
+            Some(finding(Problem, format!("It gets nothing of {filter:?}: that is denied {reason}.")))
+        });
+        let Some(topic) = topic else { return denied.collect() };
         let actions = [(Action::Receive, "Receiving", Problem), (Action::Publish, "Publishing to", Note)];
         let decided = actions.into_iter().filter_map(|(action, verb, when_denied)| {
             let Decision { allowed, reason } = decide(action, topic)?;
             let (level, word) = if allowed { (Fine, "allowed") } else { (when_denied, "denied") };
             Some(finding(level, format!("{verb} {topic:?} is {word} {reason}.")))
         });
-        decided.collect()
+        decided.chain(denied).collect()
     }
 
     /// Where this answer may be incomplete.
