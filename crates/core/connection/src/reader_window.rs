@@ -4,6 +4,7 @@
 //! client gets no more messages at once than it has just shown that it handles:
 //!
 //! 1. The window has 20 handshakes, or as many as have left it in the last *period*. That is 0.1 s, or twice the quickest handshake.
+//!    The two commits of a handshake are added: while a busy log holds it up, the reader is not to blame.
 //! 2. A handshake leaves at its PUBCOMP, or when the client answers a packet that was sent after its PUBREL. Time alone frees no place,
 //!    since a slow reader is still at work.
 //! 3. Readers that acknowledge in batches must not stall. While all handshakes wait for PUBCOMP, one more PUBLISH goes out. While all wait
@@ -22,6 +23,9 @@ use crate::MonotonicTime;
 /// Milliseconds.
 const SHORTEST_PERIOD: u64 = 100;
 
+/// Most milliseconds that count for one commit. A failover must not open the window.
+const LONGEST_COMMIT: u64 = 250;
+
 /// Handshakes that leave within this part of a period are counted together. So a few counts cover it.
 const PARTS: u64 = 16;
 
@@ -33,8 +37,8 @@ const TOLERANCE: u32 = 8;
 enum Awaits {
     PubAck,
     PubRec,
-    /// Our PUBREL is on its way through the log.
-    PubRel,
+    /// Our PUBREL is on its way through the log, since this time.
+    PubRel(MonotonicTime),
     PubComp,
     /// It has left the window, and still waits for PUBCOMP.
     Nothing,
@@ -63,6 +67,8 @@ pub(crate) struct ReaderWindow {
     left: VecDeque<(MonotonicTime, u32)>,
     /// Milliseconds of the quickest handshake.
     quickest: Option<u64>,
+    /// Milliseconds from the last PUBREC to its PUBREL.
+    commit: u64,
     /// The last answer or doubling, or the PUBLISH that ended an idle time.
     silent_since: MonotonicTime,
     /// The size that silence has brought; 0 after an answer.
@@ -82,6 +88,7 @@ impl ReaderWindow {
             packets: 0,
             left,
             quickest: None,
+            commit: 0,
             silent_since: now,
             doubled: 0,
             proposed: smallest(),
@@ -103,8 +110,11 @@ impl ReaderWindow {
     }
 
     /// A PUBREL was written for a handshake that the core counts.
-    pub(crate) fn released(&mut self, packet_id: PacketId) {
+    pub(crate) fn released(&mut self, now: MonotonicTime, packet_id: PacketId) {
         let before = self.handshakes.get(&packet_id).copied();
+        if let Some(Handshake { awaits: Awaits::PubRel(since), .. }) = before {
+            self.commit = now.0.saturating_sub(since.0).min(LONGEST_COMMIT);
+        }
         if before.is_none_or(|before| !matches!(before.awaits, Awaits::PubComp | Awaits::Nothing)) {
             self.packets += 1;
             let began = before.and_then(|before| before.began);
@@ -129,7 +139,7 @@ impl ReaderWindow {
                 self.count_left();
             }
         } else if handshake.awaits == Awaits::PubRec {
-            self.set(packet_id, Some(Handshake { awaits: Awaits::PubRel, ..handshake }));
+            self.set(packet_id, Some(Handshake { awaits: Awaits::PubRel(now), ..handshake }));
         }
         self.pass_releases(handshake.packet);
     }
@@ -205,7 +215,7 @@ impl ReaderWindow {
     }
 
     fn period(&self) -> u64 {
-        self.quickest.map_or(0, |quickest| 2 * quickest).max(SHORTEST_PERIOD)
+        self.quickest.map_or(0, |quickest| 2 * quickest).max(SHORTEST_PERIOD) + 2 * self.commit
     }
 
     fn after_period(&self, since: MonotonicTime) -> MonotonicTime {
@@ -221,7 +231,7 @@ impl ReaderWindow {
     }
 
     fn in_window(&self) -> u32 {
-        self.count(Awaits::PubRec) + self.count(Awaits::PubRel) + self.count(Awaits::PubComp)
+        self.count(Awaits::PubRec) + self.count(Awaits::PubRel(self.now)) + self.count(Awaits::PubComp)
     }
 
     fn count(&self, awaits: Awaits) -> u32 {
@@ -243,7 +253,7 @@ impl Awaits {
         match self {
             Self::PubAck => 0,
             Self::PubRec => 1,
-            Self::PubRel => 2,
+            Self::PubRel(_) => 2,
             Self::PubComp => 3,
             Self::Nothing => 4,
         }

@@ -54,7 +54,7 @@ impl Connection {
             ServerPacket::PubRel(packet_id, reason) => {
                 let is_resumed = self.in_flight.released(&mut self.faults);
                 if !is_resumed && !reason.is_error() {
-                    self.reader_window(now).into_iter().for_each(|window| window.released(packet_id));
+                    self.reader_window(now).into_iter().for_each(|window| window.released(now, packet_id));
                 }
                 self.backed_up.wrote_request();
                 self.write(&Packet::PubRel(PubRel::with_reason(packet_id, reason)))

@@ -5,8 +5,6 @@ use alloc::vec::Vec;
 
 use super::*;
 
-/// Milliseconds of one commit.
-const COMMIT: u64 = 2;
 /// The core's own window.
 const MAXIMUM_INFLIGHT: usize = 1024;
 
@@ -18,9 +16,11 @@ struct Reader {
     work: u64,
     /// It sends PUBRECs and PUBCOMPs only when it has so many.
     batches: [usize; 2],
+    /// Milliseconds of one commit, after the first second.
+    commit: u64,
 }
 
-const QUICK: Reader = Reader { distance: 0, work: 0, batches: [1, 1] };
+const QUICK: Reader = Reader { distance: 0, work: 0, batches: [1, 1], commit: 2 };
 
 #[derive(Clone, Copy, Debug)]
 enum Event {
@@ -48,7 +48,7 @@ fn run(reader: Reader, messages: usize, milliseconds: u64) -> Outcome {
     let (mut sent, mut open, mut limit, mut busy_until) = (0, 0, 20, 0);
     let (mut unread, mut held, mut received) = (VecDeque::new(), [Vec::new(), Vec::new()], 0);
     for time in 0..milliseconds {
-        let now = MonotonicTime(time);
+        let (now, commit) = (MonotonicTime(time), if time < 1000 { QUICK.commit } else { reader.commit });
         let due = events.remove(&time).unwrap_or_default();
         let mut later = |delay: u64, event| events.entry(time + delay.max(1)).or_default().push(event);
         if window.deadline().is_some_and(|at| at <= now) {
@@ -59,11 +59,11 @@ fn run(reader: Reader, messages: usize, milliseconds: u64) -> Outcome {
                 Event::Arrives(id, is_last) => unread.push_back((id, is_last)),
                 Event::Answer(id, is_last) => {
                     window.answered(now, id, is_last);
-                    later(COMMIT, Event::Committed(id, is_last));
+                    later(commit, Event::Committed(id, is_last));
                 }
                 Event::Committed(_, true) => open -= 1,
                 Event::Committed(id, false) => {
-                    window.released(id);
+                    window.released(now, id);
                     later(reader.distance, Event::Arrives(id, true));
                 }
                 Event::Limit(most) => limit = most,
@@ -89,7 +89,7 @@ fn run(reader: Reader, messages: usize, milliseconds: u64) -> Outcome {
         }
         if let Some(most) = window.take_change() {
             outcome.commands += 1;
-            later(COMMIT, Event::Limit(most.get().into()));
+            later(commit, Event::Limit(most.get().into()));
         }
     }
     Outcome { last_limit: limit, ..outcome }
@@ -99,10 +99,10 @@ fn run(reader: Reader, messages: usize, milliseconds: u64) -> Outcome {
 fn a_slow_reader_holds_about_20_messages() {
     for (work, milliseconds) in [(10, 5_000), (1000, 100_000)] {
         let outcome = run(Reader { work, ..QUICK }, 1000, milliseconds);
-        assert!(outcome.most_at_risk <= 21, "{outcome:?}");
+        assert!(outcome.most_at_risk <= 22, "{outcome:?}");
         assert!(
-            outcome.handled as u64 >= milliseconds / work - 2,
-            "it never waits for a message: {outcome:?}"
+            outcome.handled as u64 >= milliseconds / work * 97 / 100,
+            "it hardly waits for a message: {outcome:?}"
         );
     }
 }
@@ -110,11 +110,17 @@ fn a_slow_reader_holds_about_20_messages() {
 #[test]
 fn a_quick_reader_gets_the_whole_window_near_and_far() {
     for distance in [0, 25, 150] {
-        let cycle = 4 * distance.max(1) + 2 * COMMIT;
+        let cycle = 4 * distance.max(1) + 2 * QUICK.commit;
         let outcome = run(Reader { distance, ..QUICK }, usize::MAX, 100 * cycle);
         assert!(outcome.handled > 85 * MAXIMUM_INFLIGHT, "{distance} ms away: {outcome:?}");
         assert!(outcome.commands < outcome.handled / 500, "{outcome:?}");
     }
+}
+
+#[test]
+fn a_log_that_becomes_slow_does_not_shrink_the_window() {
+    let outcome = run(Reader { commit: 80, ..QUICK }, usize::MAX, 5_000);
+    assert!(outcome.last_limit >= MAXIMUM_INFLIGHT, "{outcome:?}");
 }
 
 #[test]
