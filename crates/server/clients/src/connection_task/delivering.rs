@@ -69,6 +69,8 @@ impl Task {
             MailboxItem::Packet { packet, message } => {
                 if let ServerPacket::ConnAck { session, .. } = &packet {
                     self.session = Some(*session);
+                    // The node may have read CONNECT before it had replayed its log.
+                    self.follow_cluster_version();
                 }
                 self.send_window.sent(&packet);
                 let message = match message.map(|message| self.let_out(&packet, message)).transpose() {
