@@ -195,6 +195,8 @@ impl Changes {
                 None => RowChange::Delete(RowKey::Retained(topic)),
             });
         }
+        // A database takes sorted keys several times faster. The changes of one key keep their order.
+        self.publish_keys.sort_by_key(|(key, _)| u128::from_be_bytes(key.0));
         for (key, used) in mem::take(&mut self.publish_keys) {
             each(match used {
                 Some(used) => RowChange::Put(Row::UsedKey(key, used)),
