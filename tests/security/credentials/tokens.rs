@@ -136,3 +136,32 @@ fn why_names_the_token_that_denies_a_topic() -> Result<()> {
         Ok(())
     })
 }
+
+#[test]
+fn why_names_the_token_that_keeps_a_member_from_an_allowed_topic() -> Result<()> {
+    story(LIMIT, async {
+        let known = Known::start(1).await?;
+        limited(&known, 0, "old", &["orders/#"]).await?.subscribe(1, &[("$share/g/orders/#", 1)]).await?;
+        let _old = limited(&known, 0, "old", &["orders/north"]).await?;
+        let said = known.cluster.run(0, &["why", "old", "orders/north"]).await?;
+        said.says(&["It gets nothing of \"$share/g/orders/#\": that is denied by its token"])
+    })
+}
+
+#[test]
+fn a_job_is_kept_if_only_an_absent_client_with_a_token_takes_its_dead_letter() -> Result<()> {
+    story(LIMIT, async {
+        let known = Known::start(1).await?;
+        let add =
+            ["queue", "add", "jobs", "--filter", "jobs", "--attempts", "1", "--dead-letters", "failed/jobs"];
+        known.cluster.run(0, &add).await?.expect_code(0)?;
+        limited(&known, 0, "away", &["failed/other"]).await?.subscribe(1, &[("failed/#", 1)]).await?;
+        known.cluster.has_left("away").await?;
+        let mut worker = limited(&known, 0, "worker", &["#"]).await?;
+        worker.publish("jobs", "work", 1, 1).await?;
+        worker.subscribe(2, &[("$queue/jobs", 1)]).await?;
+        worker.receive_publish().await?;
+        drop(worker);
+        known.cluster.metric_becomes(0, "quartet_work_queue_failed_jobs{work_queue=\"jobs\"}", 1).await
+    })
+}

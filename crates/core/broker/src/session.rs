@@ -90,6 +90,8 @@ pub(crate) struct Session {
     pub(crate) login: Login,
     /// What the owner's token allows, if it lists topics.
     pub(crate) grants: Option<Box<Grants>>,
+    /// Whether its last connection had grants. The next one may then be denied what waits for it.
+    pub(crate) had_grants: bool,
     /// The first PUBLISH of the session's connection that waits for room in a queue.
     pub(crate) deferred: Option<PacketId>,
     pub(crate) inbound: LazyBox<Inbound>,
@@ -135,6 +137,7 @@ impl Session {
             maximum_packet_size: None,
             login: Login::default(),
             grants: None,
+            had_grants: false,
             deferred: None,
             inbound: LazyBox::default(),
             outbound: Outbound::new(window),
@@ -275,6 +278,7 @@ impl Session {
         let mixer = self.deferred.iter().fold(mixer, |mixer, first| mixer.word(first.get().into()));
         let mixer = self.login.mix(mix_counts(self.undelivered.as_deref(), mixer));
         let mixer = self.grants.iter().fold(mixer, |mixer, grants| mixer.word(grants.digest));
+        let mixer = if self.had_grants { mixer.flag(true) } else { mixer };
         let mixer =
             if self.resumed_handshakes > 0 { mixer.word(self.resumed_handshakes.into()) } else { mixer };
         match self.connection {

@@ -271,7 +271,7 @@ impl Connect {
             session.version = self.version;
             session.maximum_packet_size = maximum_packet_size;
             session.login = login;
-            session.grants = grants;
+            (session.had_grants, session.grants) = (grants.is_some(), grants);
             let shares = session.shares_not_granted();
             if !shares.is_empty() {
                 effects.push(Effect::Route(RouteChange::NotGranted { session: slot, shares }));

@@ -26,6 +26,7 @@ impl SetGrants {
         }
         let shares = broker.receivers.sessions.change(self.session, |session| {
             session.grants = Grants::new(self.grants);
+            session.had_grants = session.grants.is_some();
             session.shares_not_granted()
         });
         let shares = shares.unwrap_or_default();

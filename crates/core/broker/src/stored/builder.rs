@@ -220,7 +220,7 @@ impl BrokerBuilder {
         session.undelivered = part.undelivered;
         session.maximum_packet_size = part.maximum_packet_size;
         session.login = part.login;
-        session.grants = Grants::new(part.grants);
+        (session.grants, session.had_grants) = (Grants::new(part.grants), part.had_grants);
         session.deferred = part.deferred;
 
         for (packet_id, message) in part.unreleased {

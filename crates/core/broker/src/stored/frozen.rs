@@ -199,6 +199,7 @@ pub(crate) fn part(slot: SessionSlot, session: &Session) -> SessionPart {
         unreleased: session.inbound.messages().collect(),
         window: outbound.window(),
         places: outbound.places,
+        had_grants: session.had_grants,
         outcomes: session.inbound.outcomes.clone(),
         resumed_handshakes: session.resumed_handshakes,
         next_packet_id: outbound.next_packet_id(),

@@ -162,6 +162,8 @@ pub struct SessionPart {
     pub login: Login,
     /// What the owner's token allows; no list if it allows all.
     pub grants: AccessList,
+    /// Whether its last connection had any.
+    pub had_grants: bool,
     /// QoS 2 identifiers that the client has not released, ascending.
     pub unreleased: Vec<(PacketId, KnownMessage)>,
     /// Most unacknowledged messages towards the current or last connection.

@@ -37,6 +37,7 @@ const GRANTS: u8 = 12;
 const PLACES: u8 = 13;
 const RESUMED_HANDSHAKES: u8 = 14;
 const OUTCOMES: u8 = 15;
+const HAD_GRANTS: u8 = 16;
 
 pub(super) fn put_additions(session: &SessionPart) -> BytesMut {
     let mut bytes = BytesMut::new();
@@ -105,6 +106,9 @@ pub(super) fn put_additions(session: &SessionPart) -> BytesMut {
         out.u8(OUTCOMES);
         put_outcomes(out, &session.outcomes);
     }
+    if session.had_grants {
+        out.u8(HAD_GRANTS);
+    }
     bytes
 }
 
@@ -131,6 +135,7 @@ pub(super) fn additions(reader: &mut Reader, session: &mut SessionPart) -> Resul
                     Places { for_resumed: reader.u16()?, at_qos2: NonZeroU16::new(reader.u16()?) }
             }
             RESUMED_HANDSHAKES => session.resumed_handshakes = reader.u32()?,
+            HAD_GRANTS => session.had_grants = true,
             OUTCOMES => session.outcomes = outcomes(reader)?,
             READINGS => {
                 for (_, replay) in &mut session.replays {
@@ -144,22 +149,21 @@ pub(super) fn additions(reader: &mut Reader, session: &mut SessionPart) -> Resul
     Ok(())
 }
 
-fn put_outcomes(out: &mut Writer<'_>, Outcomes { accepted, refused }: &Outcomes) {
-    out.option(*accepted, |out, (lowest, highest)| {
+fn put_outcomes(out: &mut Writer<'_>, outcomes: &Outcomes) {
+    out.option(outcomes.accepted, |out, (lowest, highest)| {
         [lowest, highest].into_iter().for_each(|id| out.packet_id(id))
     });
-    out.length(refused.len());
-    for (word, bits) in refused {
+    out.length(outcomes.refused_words().count());
+    for (word, bits) in outcomes.refused_words() {
         out.u16(*word);
         out.u64(*bits);
     }
 }
 
 fn outcomes(reader: &mut Reader) -> Result<Outcomes, Malformed> {
-    Ok(Outcomes {
-        accepted: reader.option(|reader| Ok((reader.packet_id()?, reader.packet_id()?)))?,
-        refused: reader.list(2, |reader| Ok((reader.u16()?, reader.u64()?)))?.into_iter().collect(),
-    })
+    let accepted = reader.option(|reader| Ok((reader.packet_id()?, reader.packet_id()?)))?;
+    let refused = reader.list(2, |reader| Ok((reader.u16()?, reader.u64()?)))?;
+    Ok(Outcomes { accepted, refused: (!refused.is_empty()).then(|| Box::new(refused.into_iter().collect())) })
 }
 
 fn put_marks(out: &mut Writer<'_>, LinkMarks { skipped, dead_letters, offsets }: &LinkMarks) {

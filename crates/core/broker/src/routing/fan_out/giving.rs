@@ -23,6 +23,9 @@ impl FanOutRun<'_> {
         if to.is_none() && self.system {
             return;
         }
+        // The token of its next connection may deny the message, so a job is not given up for its dead letter here.
+        let was_taken =
+            (to.is_none() && owner.is_some_and(|session| session.had_grants)).then_some(self.is_taken);
         self.broker.queues().count_matched(1);
         match (qos, to) {
             // A QoS 0 message for a link cannot be refused, and would fill the disk.
@@ -36,6 +39,7 @@ impl FanOutRun<'_> {
             (QoS::AtMostOnce, None) => self.drop_qos0(QueueName::Session(slot), Undelivered::AwayAtQos0),
             (qos @ (QoS::AtLeastOnce | QoS::ExactlyOnce), to) => self.deliver(slot, to, (qos, mark), merged),
         }
+        self.is_taken = was_taken.unwrap_or(self.is_taken);
     }
 
     pub(super) fn drop_copy(&mut self, receiver: QueueName, reason: Undelivered) {
