@@ -41,6 +41,22 @@ fn a_cluster_of_its_own_under_all_faults_is_clean() -> Result<()> {
 }
 
 #[test]
+fn killed_programs_double_messages_only_without_keys_and_ids() -> Result<()> {
+    story(LIMIT, async {
+        let root = tempfile::tempdir()?;
+        let arguments = ["--scenario", "programs", "--duration", "10s", "--seed", "1", "--json"];
+        let report = chaos(root.path(), &arguments).await?.expect_code(0)?.json()?;
+        ensure!(report["verdict"]["delivered"].as_u64() > Some(200), "{report:#}");
+        ensure!(report["connections"]["cut"].as_u64() > Some(10), "{report:#}");
+        let control = [&arguments[..], &["--no-keys", "--dir", "control"]].concat();
+        let report = chaos(root.path(), &control).await?.expect_code(1)?.json()?;
+        let sentence = report["sentence"].as_str().unwrap_or_default();
+        ensure!(sentence.starts_with("0 lost,") && !sentence.contains(" 0 duplicated"), "{report:#}");
+        Ok(())
+    })
+}
+
+#[test]
 fn ctrl_c_still_gives_a_verdict_and_leaves_no_process() -> Result<()> {
     story(LIMIT, async {
         let root = tempfile::tempdir()?;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use quartet_packet::QoS;
 use quartet_units::grouped;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -10,7 +11,7 @@ use crate::checker::{self, Gaps};
 use crate::history::{Arrival, History, Micros, PublishResult};
 use crate::progress::seconds;
 use crate::samples::{self, Growth};
-use crate::{Outcome, Plan};
+use crate::{Outcome, Plan, Scenario};
 
 /// Printed examples of each violated property; the JSON has more.
 const PRINTED_EXAMPLES: usize = 5;
@@ -77,17 +78,21 @@ pub(crate) fn text(outcome: &Outcome, plan: &Plan) -> String {
         plan.seed
     ));
     let connections = history.connections;
-    line(format!(
-        "{} connections: {} cut by the client on purpose ({} of them taken over), {} lost or refused, {} failed tries",
-        grouped(connections.accepted),
-        grouped(connections.cut),
-        grouped(connections.taken_over),
-        grouped(connections.lost),
-        grouped(connections.failed)
-    ));
+    let [accepted, cut, taken_over, lost, failed] =
+        [connections.accepted, connections.cut, connections.taken_over, connections.lost, connections.failed]
+            .map(grouped);
+    line(match plan.scenario == Scenario::Programs {
+        true => format!(
+            "{accepted} starts of programs: {cut} killed on purpose, {lost} ended with their connection"
+        ),
+        false => format!(
+            "{accepted} connections: {cut} cut by the client on purpose ({taken_over} of them taken over), {lost} lost or refused, \
+             {failed} failed tries"
+        ),
+    });
     line(format!(
         "PUBLISH to {} {} (p50), {} (p99); to the subscriber {} (p50), {} (p99); one client waited {:.2} s at most",
-        if history.at_least_once { "PUBACK" } else { "PUBCOMP" },
+        if plan.qos == QoS::AtLeastOnce { "PUBACK" } else { "PUBCOMP" },
         milliseconds(latency.p50),
         milliseconds(latency.p99),
         milliseconds(delivery.p50),
