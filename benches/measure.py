@@ -87,7 +87,8 @@ def megabytes(broker):
 
 def load(program, broker, flags, seconds, meanwhile=lambda: None):
     targets, pids = ",".join(f"{HOST}:{port}" for port in broker.ports), ",".join(map(str, broker.pids))
-    command = f"bench --targets {targets} --pid {pids} --duration {seconds}s -V 311 --persistent --quiet --json - {flags}"
+    version = "" if "-V " in flags else "-V 311"
+    command = f"bench --targets {targets} --pid {pids} --duration {seconds}s {version} --persistent --quiet --json - {flags}"
     with subprocess.Popen([program, *command.split()], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
         try:
             meanwhile()
