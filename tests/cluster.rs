@@ -7,6 +7,7 @@ mod links;
 mod load;
 mod mqtt;
 mod replication;
+mod restarts;
 mod security;
 mod storage;
 mod upgrade;

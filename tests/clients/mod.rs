@@ -31,7 +31,7 @@ mod bridge;
 pub(crate) mod browser;
 mod features;
 mod go_java_c;
-mod installed;
+pub(crate) mod installed;
 mod majority;
 mod mosquitto;
 mod node_red;
@@ -52,7 +52,7 @@ use tokio::time::timeout;
 const CLIENT_LIMIT: Duration = Duration::from_secs(180);
 
 /// Runs a command to its end, which must be a good one.
-async fn run(command: &mut Command) -> Result<Output> {
+pub(crate) async fn run(command: &mut Command) -> Result<Output> {
     let shown = format!("{:?}", command.as_std());
     let command = command.stdin(Stdio::null()).kill_on_drop(true);
     let output =

@@ -11,6 +11,7 @@
 mod collectors;
 mod faults_of_0_4;
 mod handshakes;
+mod keys;
 mod packets;
 mod queues;
 mod stored;

@@ -1,0 +1,47 @@
+//! `quartet pub` and `sub` with keys and ids.
+
+use anyhow::{Result, ensure};
+use quartet_tests::{Finished, LIMIT, quartet, story};
+
+use crate::security::users::Plant;
+
+async fn client(plant: &Plant, words: &str) -> Result<Finished> {
+    let address = plant.cluster.address(1);
+    quartet(format!("{words} -h {} -p {}", address.ip(), address.port()).split(' ')).await
+}
+
+#[test]
+fn pub_repeats_nothing_and_sub_takes_only_what_it_prints() -> Result<()> {
+    story(LIMIT, async {
+        let plant = Plant::start().await?;
+        plant.run("queue add jobs --filter jobs/# --attempts 1").await?;
+        let publish = "pub -q 2 -t jobs/1 -m work --repeat 6 --idempotency-key order";
+        client(&plant, publish).await?.expect_code(0)?;
+        client(&plant, publish).await?.expect_code(0)?.says(&["6 of 6"])?;
+        client(&plant, &format!("{publish} -V 311")).await?.expect_code(0)?;
+        client(&plant, "pub -q 1 -t jobs/1 -m other --idempotency-key order-1")
+            .await?
+            .says(&["another payload"])?;
+        client(&plant, "pub -t jobs/1 -m work --idempotency-key order").await?.expect_code(2)?;
+
+        let mut lines = std::collections::BTreeSet::new();
+        for flags in ["-q 1", "-q 2", "-q 2 -c -i worker"].repeat(2) {
+            let printed = client(&plant, &format!("sub -t $queue/jobs -C 1 --message-id {flags}"))
+                .await?
+                .expect_code(0)?
+                .stdout;
+            ensure!(
+                printed.ends_with(" work\n") && printed.lines().count() == 1 && lines.insert(printed),
+                "{lines:?}"
+            );
+        }
+        plant.cluster.metric_becomes(0, "quartet_backlog_used_bytes", 0).await?;
+        plant.cluster.metric_becomes(0, "quartet_work_queue_failed_jobs{work_queue=\"jobs\"}", 0).await?;
+
+        plant.run("settings set idempotency_keys=false").await?;
+        plant.cluster.agrees_and_is_drained().await?;
+        let refused = client(&plant, publish).await?;
+        ensure!(refused.code != Some(0), "{refused:?}");
+        refused.says(&["settings set idempotency_keys=true"])
+    })
+}

@@ -1,0 +1,119 @@
+//! Unchanged programs at QoS 2: they lose little, block nothing, and are named.
+
+use anyhow::{Context, Result, ensure};
+use quartet_tests::{AckKind, Client, Connect, LIMIT, Packet, Publisher, Version, frame, story, until};
+use serde_json::Value;
+
+use crate::security::users::Plant;
+
+async fn backlog(plant: &Plant, topic: &str, count: usize) -> Result<()> {
+    let mut publisher = Publisher::new(Connect::kept(Version::V5, "publisher"));
+    publisher.join(plant.cluster.address(0)).await?;
+    for number in 0..count {
+        publisher.publish(topic, number.to_string(), 2).await?;
+        publisher.finish_down_to(500).await?;
+    }
+    publisher.finish_down_to(0).await
+}
+
+/// Answers so many messages with PUBREC, as paho does at once, and reads their PUBRELs. Returns their identifiers.
+async fn hold(client: &mut Client, count: usize) -> Result<Vec<u16>> {
+    let mut released = Vec::new();
+    while released.len() < count {
+        match client.receive().await? {
+            Packet::Publish(message) => client.send(&frame::pubrec(message.id.context("QoS 0")?)).await?,
+            Packet::Ack { kind: AckKind::PubRel, id, .. } => released.push(id),
+            other => anyhow::bail!("{other:?}"),
+        }
+    }
+    Ok(released)
+}
+
+#[test]
+fn readers_that_acknowledge_in_batches_get_everything() -> Result<()> {
+    story(LIMIT, async {
+        let (plant, connect) = (Plant::start().await?, Connect::kept(Version::V311, "reader"));
+        plant.connect(1, &connect).await?.subscribe(1, &[("orders", 2)]).await?;
+        plant.cluster.has_left("reader").await?;
+        backlog(&plant, "orders", 1000).await?;
+        let mut reader = plant.connect(1, &connect).await?;
+        let mut batch = Vec::new();
+        for number in 0..500 {
+            let message = reader.receive_publish().await?;
+            ensure!(message.payload == number.to_string().as_bytes(), "{message}");
+            batch.extend(frame::pubrec(message.id.context("QoS 0")?));
+        }
+        reader.send(&batch).await?;
+        // From now on it answers each PUBLISH at once, and no PUBREL.
+        hold(&mut reader, 1000).await.map(drop)
+    })
+}
+
+#[test]
+fn forgotten_handshakes_block_nothing_and_a_client_that_is_stuck_is_named() -> Result<()> {
+    story(2 * LIMIT, async {
+        let (plant, connect) = (Plant::start().await?, Connect::kept(Version::V5, "reader"));
+        plant.run("settings set maximum_inflight=3").await?;
+        let mut reader = plant.connect(0, &connect).await?;
+        reader.subscribe(1, &[("orders", 2)]).await?;
+        backlog(&plant, "orders", 4).await?;
+        let forgotten = hold(&mut reader, 3).await?;
+
+        let _stuck = plant.connect(1, &Connect { receive_maximum: Some(3), ..connect.clone() }).await?;
+        let words = ["\"reader\" gets no messages", "Receive Maximum"];
+        until("the status names it", || async { Ok(plant.tries("status").await?.says(&words).is_ok()) })
+            .await?;
+        plant.tries("why reader").await?.says(&["3 PUBRELs of earlier connections", "fill its window"])?;
+
+        let mut reader = plant.connect(2, &connect).await?;
+        reader
+            .receive_where(
+                "the last message",
+                |packet| matches!(packet, Packet::Publish(message) if message.payload == b"3"),
+            )
+            .await?;
+        reader.send(&Vec::from_iter(forgotten.into_iter().flat_map(frame::pubcomp))).await?;
+        let words = ["3 QoS 2 handshakes on a later connection", "docs/restarts.md"];
+        until("why counts them", || async { Ok(plant.tries("why reader").await?.says(&words).is_ok()) }).await
+    })
+}
+
+#[test]
+fn jobs_in_doubt_are_listed_and_repeated_only_when_asked_for() -> Result<()> {
+    story(LIMIT, async {
+        let (mut plant, connect) = (Plant::start().await?, Connect::kept(Version::V5, "worker"));
+        plant.run("queue add jobs --filter jobs").await?;
+        backlog(&plant, "jobs", 3).await?;
+        let mut worker = plant.connect(0, &connect).await?;
+        worker.subscribe(1, &[("$queue/jobs", 2)]).await?;
+        let forgotten = hold(&mut worker, 3).await?;
+        let mut worker = plant.connect(1, &connect).await?;
+        worker.send(&Vec::from_iter(forgotten.into_iter().flat_map(frame::pubcomp))).await?;
+        let in_doubt = "quartet_work_queue_jobs_in_doubt{work_queue=\"jobs\"}";
+        plant.cluster.metric_becomes(0, in_doubt, 3).await?;
+        // A backup makes a checkpoint, so that the restart reads the list from rows.
+        plant.run(&format!("backup create {}", plant.cluster.directory().join("backup").display())).await?;
+        plant.cluster.kill_all()?;
+        plant.cluster.restart_all().await?;
+
+        plant.tries("queue show jobs").await?.says(&["in doubt", "3 jobs"])?;
+        plant.tries("queue jobs jobs --in-doubt").await?.says(&["doubt-1", "doubt-3", "in-doubt"])?;
+        ensure!(
+            plant.ask(0, "GET queues/jobs/jobs", Value::Null, 200).await?["jobs"]
+                .as_array()
+                .is_some_and(Vec::is_empty)
+        );
+        ensure!(plant.run("queue retry jobs --failed").await? == "repeated 0 jobs");
+        ensure!(plant.run("queue purge jobs doubt-1").await? == "deleted 1 job");
+        ensure!(plant.run("queue retry jobs doubt-3").await? == "repeated 1 job");
+        ensure!(plant.run("queue retry jobs --in-doubt").await? == "repeated 1 job");
+        let mut worker = plant.connect(2, &connect).await?;
+        let jobs = [worker.receive_publish().await?, worker.receive_publish().await?];
+        ensure!(jobs[0].payload == b"2" && jobs[1].payload == b"1", "{jobs:?}");
+        for job in jobs {
+            worker.finish(&job).await?;
+        }
+        plant.cluster.metric_becomes(0, in_doubt, 0).await?;
+        plant.cluster.metric_becomes(0, "quartet_backlog_used_bytes", 0).await
+    })
+}
