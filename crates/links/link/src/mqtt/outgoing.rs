@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use quartet_broker::{Ack, AckKind, LinkMarks, Undelivered};
+use quartet_broker::{Ack, AckKind, IDEMPOTENCY_KEY, LinkMarks, Undelivered};
 use quartet_packet::{ConnAck, Packet, PacketId, PubRel, Publish, QoS, ReasonCode, encoded_len};
 
 use super::{BridgeOutput, MqttPlan};
@@ -159,13 +159,12 @@ impl Outgoing {
         publish.retain = message.retain && self.connack.retain_available;
         if self.plan.version.is_v5() {
             (publish.message_expiry, publish.properties) = (message.message_expiry, message.properties);
-            // The other broker sees one user, and would take equal keys of two publishers for a repeat.
-            if record.is_key_judged
-                && publish.properties.last_user_property(quartet_broker::IDEMPOTENCY_KEY).is_some()
-            {
-                publish.properties = publish
-                    .properties
-                    .without_user_properties(|name| name == quartet_broker::IDEMPOTENCY_KEY);
+            // The other broker sees one user, and would take equal keys of two publishers for a repeat. So the link gives its own.
+            if record.is_key_judged && publish.properties.last_user_property(IDEMPOTENCY_KEY).is_some() {
+                let own = record.message.id.map(|id| format!("{id}-{}", record.position()));
+                let own = own.as_deref().map(|key| (IDEMPOTENCY_KEY, key));
+                let others = publish.properties.without_user_properties(|name| name == IDEMPOTENCY_KEY);
+                publish.properties = others.with_user_properties(own.as_slice());
             }
         }
         let largest = self.connack.maximum_packet_size.map_or(usize::MAX, |size| size.get() as usize);
