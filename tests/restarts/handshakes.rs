@@ -97,7 +97,12 @@ fn jobs_in_doubt_are_listed_and_repeated_only_when_asked_for() -> Result<()> {
         plant.cluster.restart_all().await?;
 
         plant.tries("queue show jobs").await?.says(&["in doubt", "3 jobs"])?;
-        plant.tries("queue jobs jobs --in-doubt").await?.says(&["doubt-1", "doubt-3", "in-doubt"])?;
+        plant.tries("queue jobs jobs --in-doubt").await?.says(&[
+            "doubt-1",
+            "doubt-3",
+            "in-doubt",
+            "worker (away)",
+        ])?;
         ensure!(
             plant.ask(0, "GET queues/jobs/jobs", Value::Null, 200).await?["jobs"]
                 .as_array()

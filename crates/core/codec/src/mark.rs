@@ -1,6 +1,6 @@
 //! The mark of a message in a stream or a work queue: a kind, and its value.
 
-use quartet_broker::{JobFailure, Mark, TopicSignature};
+use quartet_broker::{JobFailure, Mark, SessionSlot, TopicSignature};
 
 use crate::{Malformed, Reader, Writer};
 
@@ -11,6 +11,7 @@ const ATTEMPT: u8 = 4;
 const EXPIRING: u8 = 5;
 const FAILED: u8 = 6;
 const LIVE: u8 = 7;
+const IN_DOUBT: u8 = 8;
 
 /// Writes nothing for `Mark::None`: a flag before it has to say that.
 pub(crate) fn put_mark(out: &mut Writer<'_>, mark: Mark) {
@@ -45,6 +46,12 @@ pub(crate) fn put_mark(out: &mut Writer<'_>, mark: Mark) {
             out.u32(attempts);
             put_failure(out, failure);
         }
+        Mark::InDoubt(key, worker, check) => {
+            out.u8(IN_DOUBT);
+            out.raw(&key.to_be_bytes());
+            out.u32(worker.0);
+            out.u16(check);
+        }
         Mark::Attempt(attempt) => {
             out.u8(ATTEMPT);
             out.u32(attempt);
@@ -60,6 +67,7 @@ pub(crate) fn mark(reader: &mut Reader) -> Result<Mark, Malformed> {
         KEY => Mark::Key(reader.fixed_u64()?),
         EXPIRING => Mark::Expiring(reader.fixed_u64()?, reader.u32()?),
         FAILED => Mark::Failed(reader.fixed_u64()?, reader.u32()?, failure(reader)?),
+        IN_DOUBT => Mark::InDoubt(reader.fixed_u64()?, SessionSlot(reader.u32()?), reader.u16()?),
         ATTEMPT => Mark::Attempt(reader.u32()?),
         _ => return Err(reader.malformed("unknown mark; run a newer release")),
     })

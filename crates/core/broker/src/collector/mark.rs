@@ -1,7 +1,7 @@
 //! What collectors note on a copy of a message, and what its receiver is told of that.
 
 use crate::stored::digest::DigestHasher;
-use crate::{Delivery, JobFailure, Timestamp, TopicSignature};
+use crate::{Delivery, JobFailure, SessionSlot, Timestamp, TopicSignature};
 
 /// The note of a [`Delivery`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -22,6 +22,9 @@ pub enum Mark {
     Expiring(u64, u32),
     /// Among the failed jobs of a work queue: the hash of its key, its attempts, and why the last one failed.
     Failed(u64, u32, JobFailure),
+    /// Among the jobs in doubt of a work queue: the hash of its key, and its worker's slot with a short hash of that client id. Another
+    /// session may have the slot by now.
+    InDoubt(u64, SessionSlot, u16),
     /// For a worker: the number of this attempt, from 1.
     Attempt(u32),
 }
@@ -50,6 +53,9 @@ impl Mark {
                 mixer.word(6).word(key).word(attempts.into()).bytes(failure.name().as_bytes())
             }
             Self::Live(position, tag) => mixer.word(7).word(position).word(tag.into()),
+            Self::InDoubt(key, worker, check) => {
+                mixer.word(8).word(key).word(worker.0.into()).word(check.into())
+            }
             Self::Key(key) => mixer.word(3).word(key),
             Self::Attempt(attempt) => mixer.word(4).word(attempt.into()),
         }
@@ -61,7 +67,12 @@ impl Delivery {
         match self.mark {
             Mark::Position(position) | Mark::Live(position, _) => Label::Position(position, self.link_time),
             Mark::Attempt(attempt) => Label::Attempt(attempt),
-            Mark::None | Mark::Topic(_) | Mark::Key(_) | Mark::Expiring(..) | Mark::Failed(..) => Label::None,
+            Mark::None
+            | Mark::Topic(_)
+            | Mark::Key(_)
+            | Mark::Expiring(..)
+            | Mark::Failed(..)
+            | Mark::InDoubt(..) => Label::None,
         }
     }
 

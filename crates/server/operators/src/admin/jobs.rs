@@ -57,12 +57,15 @@ impl Perform<ListJobs> for Service {
             JobId::Listed(list, place) => (Vec::new(), list, place),
         };
         let listed = self.read_listed(&name, list, place..u64::MAX, most + 1 - current.len()).await?;
-        let listed = listed.into_iter().map(move |(place, job)| {
+        let holders = self.replica().read(|broker| {
+            Vec::from_iter(listed.iter().map(|(_, job)| broker.inspect().worker_in_doubt(job)))
+        });
+        let listed = listed.into_iter().zip(holders).map(move |((place, job), holder)| {
             let (stage, attempts) = match job.mark {
                 Mark::Failed(_, attempts, failure) => (Stage::Dead(failure), attempts),
                 _ => (Stage::Ready, 0),
             };
-            (JobId::Listed(list, place), JobView { job, stage, attempts, holder: None, behind: 0 })
+            (JobId::Listed(list, place), JobView { job, stage, attempts, holder, behind: 0 })
         });
         let all = current.into_iter().map(|view| (JobId::of(&view), view)).chain(listed);
         let replica = self.replica().clone();

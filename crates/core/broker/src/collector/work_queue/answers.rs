@@ -57,7 +57,9 @@ impl WorkQueues<'_> {
             match (ack.kind, ack.undelivered()) {
                 (AckKind::LeftOut, _) => self.fail(name, JobFailure::NotSent, Retry::Never, effects),
                 _ if !is_over => {}
-                (AckKind::PubComp, None) if open.is_resumed => self.finish_in_doubt(name, effects),
+                (AckKind::PubComp, None) if open.is_resumed => {
+                    self.finish_in_doubt(name, open.worker, effects)
+                }
                 (AckKind::PubAck | AckKind::PubComp, None) => self.finish_job(name, effects),
                 (AckKind::PubAck | AckKind::PubRec, Some(_)) => {
                     self.fail(

@@ -6,12 +6,16 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
+use quartet_packet::Utf8String;
+
 use super::dispatch::SHORTEST_RUN;
 use super::{ALL_IDS, KeyQueueName};
 use crate::backlog::summary::Amount;
+use crate::stored::digest::{DigestHasher, DigestKind};
 use crate::views::WorkQueues;
 use crate::{
-    Backlog, Delivery, Effect, Effects, ITEM_BYTES, JobAction, KeyQueue, Mark, QueueName, SessionSlot, Stage,
+    Backlog, Delivery, Effect, Effects, ITEM_BYTES, Inspector, JobAction, KeyQueue, Mark, QueueName,
+    SessionSlot, Stage,
 };
 
 /// Seconds for which a job stays listed: time for a person to look.
@@ -48,10 +52,16 @@ impl WorkQueues<'_> {
     }
 
     /// Ends a resumed job as done, and lists it.
-    pub(super) fn finish_in_doubt(&mut self, (slot, key): KeyQueueName, effects: &mut Effects) {
+    pub(super) fn finish_in_doubt(
+        &mut self,
+        (slot, key): KeyQueueName,
+        worker: SessionSlot,
+        effects: &mut Effects,
+    ) {
         let Some(job) = self.change_key_queue((slot, key), KeyQueue::finish).flatten() else { return };
         let now = self.cluster.time;
-        let (mark, expires_at) = (Mark::Key(key), Some(now.plus_seconds(LISTED)));
+        let check = self.receivers.sessions.get(worker).map_or(0, |session| short_hash(&session.client_id));
+        let (mark, expires_at) = (Mark::InDoubt(key, worker, check), Some(now.plus_seconds(LISTED)));
         let delivery = self
             .queues()
             .move_to_disk(Delivery { mark, expires_at, outlives: 0, link_time: now, ..job }, effects);
@@ -99,7 +109,8 @@ impl WorkQueues<'_> {
             return self.store.room.free(removed);
         }
         self.store.room.free(Amount { bytes: 0, ..removed });
-        let job = Delivery { expires_at: None, link_time: self.cluster.time, ..job };
+        let mark = if let Mark::InDoubt(key, ..) = job.mark { Mark::Key(key) } else { job.mark };
+        let job = Delivery { mark, expires_at: None, link_time: self.cluster.time, ..job };
         self.queues().count_matched(1);
         self.queues().spill(QueueName::Session(slot), job, effects);
     }
@@ -111,4 +122,21 @@ impl WorkQueues<'_> {
             self.store.room.free(list.clear());
         }
     }
+}
+
+impl Inspector<'_> {
+    /// The worker of a job in doubt while its session lasts, and whether it is connected.
+    #[must_use]
+    pub fn worker_in_doubt(self, job: &Delivery) -> Option<(Utf8String, bool)> {
+        let Mark::InDoubt(_, worker, check) = job.mark else { return None };
+        let session =
+            self.receivers.sessions.get(worker).filter(|session| short_hash(&session.client_id) == check)?;
+        Some((session.client_id.clone(), self.cluster.live(session).is_some()))
+    }
+}
+
+fn short_hash(client_id: &Utf8String) -> u16 {
+    let [low, high, ..] =
+        DigestHasher::new(DigestKind::Collector).bytes(client_id.as_bytes()).finish().to_le_bytes();
+    u16::from_le_bytes([low, high])
 }

@@ -110,7 +110,7 @@ impl WorkQueues<'_> {
     /// The worker keeps such a job in its window, and may still acknowledge it.
     fn time_out(&mut self, name: KeyQueueName, open: OpenJob, effects: &mut Effects) {
         if open.is_resumed {
-            return self.finish_in_doubt(name, effects);
+            return self.finish_in_doubt(name, open.worker, effects);
         }
         if self.cluster.has_fix_for(Mutant::LateAnswerIgnored)
             && let Some(queue) = self.receivers.collectors.queue_mut(name.0)
