@@ -148,6 +148,10 @@ impl Iterator for EncodedCommands {
 
 /// One part of a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "a batch has one for each node, and few commands of the cluster"
+)]
 pub enum Segment {
     /// Commands of a node's numbered stream.
     Numbered(NumberedCommands),

@@ -1,5 +1,7 @@
 //! The expected bytes of every command. They are in logs on disk, so a change here is a new format version.
 
+mod restarts;
+
 use core::num::NonZeroU32;
 
 use bytes::{Bytes, BytesMut};

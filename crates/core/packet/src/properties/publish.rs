@@ -72,9 +72,9 @@ impl PublishProperties {
     /// The value of the last user property with this name.
     #[must_use]
     pub fn last_user_property(&self, name: &str) -> Option<Utf8String> {
-        let values = self.iter().filter_map(|property| match property {
-            PublishProperty::UserProperty(other, value) if other.as_str() == name => Some(value),
-            _ => None,
+        let values = self.iter().filter_map(|property| {
+            let PublishProperty::UserProperty(other, value) = property else { return None };
+            (other.as_str() == name).then_some(value)
         });
         values.last()
     }

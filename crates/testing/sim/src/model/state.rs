@@ -57,6 +57,7 @@ pub(crate) struct FaultsLeft {
 
 /// The command of an entry.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[expect(clippy::large_enum_variant, reason = "a state has few entries")]
 pub(crate) enum EntryCommand {
     Numbered { origin: Origin, number: u64, command: Arc<ConnectionCommand> },
     Plain(ClusterCommand),

@@ -1,0 +1,100 @@
+//! What cluster version 6 adds to commands for programs that restart. Each addition is shown beside the older form.
+
+use core::num::{NonZeroU16, NonZeroU64};
+
+use quartet_broker::{Era, KeyScope, MessageId};
+
+use super::*;
+
+fn message() -> Message {
+    Message { topic: Topic::try_from("t").expect("valid"), ..Message::lost() }
+}
+
+#[track_caller]
+fn appends(older: impl Into<Command>, newer: impl Into<Command>, tail: &[u8]) {
+    golden(newer, &[&encoded(&older.into())[..], tail].concat());
+}
+
+#[test]
+fn a_key_follows_the_dup_flag() {
+    let publish = |key| {
+        let (connection, session, packet_id, verdict) =
+            (CONNECTION, SESSION, Some(id(1)), PublishVerdict::Admit);
+        ConnectionCommand::Publish(Publish {
+            connection,
+            session,
+            packet_id,
+            message: message(),
+            verdict,
+            dup: false,
+            key,
+        })
+    };
+    appends(publish(None), publish(Some(text("k").into())), b"\x00\x01k");
+}
+
+#[test]
+fn a_window_follows_the_acknowledgements() {
+    let acknowledge = |most| {
+        let reader_window = NonZeroU16::new(most);
+        ConnectionCommand::Acknowledge(Acknowledge {
+            connection: CONNECTION,
+            session: SESSION,
+            acks: Vec::new(),
+            reader_window,
+        })
+    };
+    appends(acknowledge(0), acknowledge(20), b"\x14");
+}
+
+#[test]
+fn a_memory_mark_follows_the_room() {
+    let report = |memory| {
+        ClusterCommand::ReportRoom(ReportRoom {
+            origin: ORIGIN,
+            disk: 1,
+            short_of_memory: false,
+            memory,
+            measured: None,
+        })
+    };
+    appends(report(0), report(300), b"\xAC\x02");
+}
+
+#[test]
+fn a_scope_stands_before_a_request() {
+    let request = |scope| {
+        let (key, valid_until) = (PublishKey([7; 16]), Timestamp(9));
+        let once = PublishOnce {
+            requester: CONNECTION,
+            key,
+            content: 1,
+            valid_until,
+            message: message(),
+            login: None,
+            scope,
+        };
+        Command::from(ClusterCommand::PublishOnce(once))
+    };
+    let scopes: [(KeyScope, &[u8]); 3] = [
+        (KeyScope::Http, b"\x2A\x01"),
+        (KeyScope::Unkeyed, b"\x2A\x02"),
+        (KeyScope::Mqtt { user: text("u"), key: text("k") }, b"\x2A\x03\x01u\x01k"),
+    ];
+    for (scope, head) in scopes {
+        golden(request(scope), &[head, &encoded(&request(KeyScope::Earlier))[1..]].concat());
+    }
+}
+
+#[test]
+fn an_id_follows_its_message_and_has_the_highest_flag() {
+    let bytes = |id| {
+        let mut bytes = BytesMut::new();
+        crate::message::put_message(&mut crate::Writer::new(&mut bytes), &Message { id, ..message() });
+        bytes.to_vec()
+    };
+    let mut expected = [&bytes(None)[..], b"\x01\x02\x03\x04\x05\x06\xAC\x02"].concat();
+    expected[0] |= 0x80;
+    let era = Era(NonZeroU64::new(0x0605_0403_0201).expect("not 0"));
+    assert_eq!(bytes(Some(MessageId { era, number: 300 })), expected);
+}
