@@ -30,6 +30,8 @@ impl Connection {
         applied: LogIndex,
         outputs: &mut Vec<Output>,
     ) {
+        let without_key = self.without_key_of_will(connect);
+        let connect = without_key.as_ref().unwrap_or(connect);
         let client = Client::new(&self.config, connect, &self.assigned_client_id);
         let is_dropped =
             |will: &&quartet_packet::Will| self.config.drops_reserved_wills && is_reserved(&will.topic);

@@ -6,6 +6,7 @@
 
 use alloc::format;
 
+use quartet_broker::KeyRefusal;
 use quartet_packet::{ReasonCode, Utf8String};
 
 /// Texts for PUBACK and PUBREC.
@@ -30,10 +31,19 @@ const OF_PUBLISH: [(ReasonCode, &str); 5] = [
     (ReasonCode::NotAuthorized, "not authorized to publish to this topic"),
 ];
 
-pub(crate) const OTHER_PAYLOAD: &str =
-    "this idempotency key was used for another payload on this topic; that message stands";
-pub(crate) const NO_ROOM_FOR_KEY: &str =
-    "the room for idempotency keys is full; send the message again later, with the same key";
+/// Why a message with an idempotency key is not published.
+#[must_use]
+pub fn why_key_is_refused(refusal: KeyRefusal) -> &'static str {
+    match refusal {
+        KeyRefusal::Repeated => "the message with this idempotency key was published before",
+        KeyRefusal::OtherContent => {
+            "this idempotency key was used for another payload on this topic; that message stands"
+        }
+        KeyRefusal::NoRoom => {
+            "the room for idempotency keys is full; send the message again later, with the same key"
+        }
+    }
+}
 
 /// Texts for SUBACK and UNSUBACK.
 const OF_FILTER: [(ReasonCode, &str); 4] = [

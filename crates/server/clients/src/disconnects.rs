@@ -16,7 +16,7 @@ use std::sync::LazyLock;
 use std::time::Instant;
 
 use parking_lot::Mutex;
-use quartet_broker::{CloseReason, ServerPacket};
+use quartet_broker::{CloseReason, KeyRefusal, ServerPacket};
 use quartet_connection::{ConnectRefusal, DisconnectReason, DropReason, Error, StopReason};
 use quartet_packet::{ReasonCode, Utf8String, Version};
 
@@ -51,6 +51,8 @@ pub enum RefusedRequest {
     Will,
     /// A message that it published.
     Message(ReasonCode),
+    /// The same, for its idempotency key.
+    Key(ReasonCode, KeyRefusal),
     /// A message for the client that is larger than its maximum packet size.
     TooLarge,
 }
@@ -138,6 +140,13 @@ impl RefusedRequest {
         let (what, code) = match self {
             Self::Filters(code) => ("subscription refused", code),
             Self::Message(code) => ("message refused", code),
+            Self::Key(code, refusal) => {
+                return format!(
+                    "message refused: {code:?} ({:#04x}); {}",
+                    code.value(),
+                    quartet_connection::why_key_is_refused(refusal)
+                );
+            }
             Self::Will => ("its will is going to be dropped", ReasonCode::NotAuthorized),
             Self::TooLarge => {
                 return "message not delivered: it is larger than the maximum packet size that the client announced"

@@ -101,7 +101,7 @@ fn a_slow_reader_holds_about_20_messages() {
         let outcome = run(Reader { work, ..QUICK }, 1000, milliseconds);
         assert!(outcome.most_at_risk <= 22, "{outcome:?}");
         assert!(
-            outcome.handled as u64 >= milliseconds / work * 97 / 100,
+            u64::try_from(outcome.handled).is_ok_and(|handled| handled >= milliseconds / work * 97 / 100),
             "it hardly waits for a message: {outcome:?}"
         );
     }
@@ -129,7 +129,7 @@ fn readers_that_acknowledge_in_batches_do_not_stall() {
         let outcome = run(
             Reader { batches, ..QUICK },
             21_000,
-            3_000 + 12_000 / batches[0].max(batches[1]) as u64 * 250,
+            3_000 + u64::try_from(12_000 / batches[0].max(batches[1]) * 250).expect("it fits"),
         );
         assert_eq!(outcome.handled, 21_000, "{batches:?}: {outcome:?}");
     }

@@ -117,7 +117,17 @@ impl Arguments {
         let topic =
             || Topic::try_from(self.topic.as_str()).with_context(|| format!("topic {:?}", self.topic));
         Ok(match self.action {
-            ClientAction::Publish => rights.publish(&topic()?),
+            ClientAction::Publish => match quartet_connection::without_key(&topic()?) {
+                Some(real) => {
+                    writeln!(
+                        anstream::stderr(),
+                        "this judges {:?}, as a cluster with idempotency_keys does",
+                        real.as_str()
+                    )?;
+                    rights.publish(&real)
+                }
+                None => rights.publish(&topic()?),
+            },
             ClientAction::Receive => rights.receive(&topic()?),
             ClientAction::Subscribe => {
                 let filter = TopicFilter::try_from(self.topic.as_str())

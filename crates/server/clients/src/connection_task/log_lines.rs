@@ -37,7 +37,7 @@ impl Task {
         disconnects::log_refused(refused, &self.client());
         let (action, code) = match refused {
             RefusedRequest::Filters(code) => ("subscribe", code),
-            RefusedRequest::Message(code) => ("publish", code),
+            RefusedRequest::Message(code) | RefusedRequest::Key(code, _) => ("publish", code),
             // Nothing is refused yet.
             RefusedRequest::Will => return,
             // Its event could be too large as well, and cause the next one.

@@ -57,7 +57,10 @@ impl Task {
 
     /// Reports what an answer refuses. A SUBACK gets one line in the log, and each of its filters is remembered.
     pub(super) fn report_answer(&mut self, packet: &ServerPacket) {
-        let refused = RefusedRequest::of(packet);
+        let refused = RefusedRequest::of(packet).map(|refused| match (refused, self.connection.key_note()) {
+            (RefusedRequest::Message(code), Some(refusal)) => RefusedRequest::Key(code, refusal),
+            _ => refused,
+        });
         let ServerPacket::SubAck(packet_id, codes) = packet else {
             return refused.into_iter().for_each(|refused| self.report_refused(refused, None));
         };

@@ -3,7 +3,8 @@
 use quartet_acl::{AccessList, Subject};
 use quartet_admin::access::{Action, Decision, TestAccess};
 use quartet_broker::ClientRights;
-use quartet_packet::TopicFilter;
+use quartet_connection::without_key;
+use quartet_packet::{Topic, TopicFilter};
 use quartet_replica::Replica;
 use tonic::Status;
 
@@ -27,6 +28,12 @@ pub(super) fn by_acl_and_token(replica: &Replica, request: &TestAccess) -> Resul
     })
 }
 
+/// A topic without its `$once/KEY/`, if the cluster has keys.
+pub(super) fn published_topic(replica: &Replica, text: &str) -> Result<Topic, Status> {
+    let topic = topic_name(text)?;
+    Ok(without_key(&topic).filter(|_| replica.uses_keys()).unwrap_or(topic))
+}
+
 fn ask(replica: &Replica, list: &AccessList, request: &TestAccess) -> Result<quartet_acl::Decision, Status> {
     let TestAccess { user, client_id, action, topic } = request;
     let (groups, has_certificates) = replica.read(|broker| {
@@ -36,7 +43,7 @@ fn ask(replica: &Replica, list: &AccessList, request: &TestAccess) -> Result<qua
     let rights = ClientRights { list, subject, cluster_version: replica.cluster_version() };
     // Who receives a Sparkplug certificate needs the right to its birth too.
     let (decision, certificates) = match action {
-        Action::Publish => (rights.publish(&topic_name(topic)?), None),
+        Action::Publish => (rights.publish(&published_topic(replica, topic)?), None),
         Action::Receive => (rights.receive(&topic_name(topic)?), TopicFilter::try_from(topic.as_str()).ok()),
         Action::Subscribe => {
             let filter = topic_filter(topic)?;

@@ -14,12 +14,13 @@ use quartet_admin::why::{
     ClientEvent, ClientEventKind, ClientEvents, ClientEventsHere, ExplainClient, Explanation, Finding,
 };
 use quartet_broker::Delay;
-use quartet_connection::{DisconnectReason, reason_name, why_filter_is_refused, why_message_is_refused};
+use quartet_connection::{
+    DisconnectReason, reason_name, why_filter_is_refused, why_key_is_refused, why_message_is_refused,
+};
 use quartet_packet::{ReasonCode, Topic, TopicFilter};
 use tonic::Status;
 
 use super::scan::in_turn;
-use super::service::topic_name;
 use super::status::milliseconds;
 use super::{Service, decisions};
 use quartet_clients::client_events::{Happened, RememberedEvent};
@@ -40,7 +41,8 @@ impl Perform<ExplainClient> for Service {
         &self,
         ExplainClient { client_id: name, is_user, topic }: ExplainClient,
     ) -> Result<Explanation, Status> {
-        let topic = (!topic.is_empty()).then(|| topic_name(&topic)).transpose()?;
+        let topic =
+            (!topic.is_empty()).then(|| decisions::published_topic(self.replica(), &topic)).transpose()?;
         let tries_user =
             is_user || self.replica().read(|broker| broker.inspect().last_connect(&name).is_none());
         let mut clients =
@@ -197,6 +199,9 @@ fn in_words((client_id, event): (String, RememberedEvent)) -> Option<ClientEvent
         }
         Happened::Refused(RefusedRequest::Message(reason)) => {
             (ClientEventKind::PublishRefused, code(reason, why_message_is_refused(reason)))
+        }
+        Happened::Refused(RefusedRequest::Key(reason, refusal)) => {
+            (ClientEventKind::PublishRefused, code(reason, Some(why_key_is_refused(refusal))))
         }
         Happened::Refused(RefusedRequest::Will) => {
             (ClientEventKind::WillDenied, code(ReasonCode::NotAuthorized, None))
