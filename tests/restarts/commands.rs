@@ -18,10 +18,12 @@ fn pub_repeats_nothing_and_sub_takes_only_what_it_prints() -> Result<()> {
         let publish = "pub -q 2 -t jobs/1 -m work --repeat 6 --idempotency-key order";
         client(&plant, publish).await?.expect_code(0)?;
         client(&plant, publish).await?.expect_code(0)?.says(&["6 of 6"])?;
-        client(&plant, &format!("{publish} -V 311")).await?.expect_code(0)?;
+        client(&plant, &format!("{publish} -V 311")).await?.expect_code(2)?;
         client(&plant, "pub -q 1 -t jobs/1 -m other --idempotency-key order-1")
             .await?
             .says(&["another payload"])?;
+        client(&plant, "pub -i shop -q 1 -t $once/order-1/jobs/1 -m other").await?;
+        plant.tries("why shop").await?.says(&["was used for another payload"])?;
         client(&plant, "pub -t jobs/1 -m work --idempotency-key order").await?.expect_code(2)?;
 
         let mut lines = std::collections::BTreeSet::new();

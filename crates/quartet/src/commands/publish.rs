@@ -78,7 +78,7 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "SECONDS", default_value = "0", value_parser = parse_delay)]
     repeat_delay: Duration,
 
-    /// Publish the message only if no earlier one on this topic had this key. With -l or --repeat, the keys are KEY-1, KEY-2 and so on
+    /// Publish the message only if no earlier one on this topic had this key. With -l or --repeat, the keys are KEY-1, KEY-2 and so on. MQTT 5.0 only
     #[arg(long, value_name = "KEY")]
     idempotency_key: Option<String>,
 
@@ -131,12 +131,14 @@ async fn publish(arguments: Arguments, dialect: Dialect) -> anyhow::Result<()> {
         if arguments.qos == QoS::AtMostOnce {
             return Err(wrong_usage("--idempotency-key needs -q 1 or -q 2"));
         }
+        // Only a CONNACK of MQTT 5.0 confirms keys. A broker without them would publish on a topic that nobody reads.
+        if !plan.options.version.is_v5() {
+            return Err(wrong_usage("--idempotency-key needs MQTT 5.0: add -V 5"));
+        }
         if keys.text.is_empty()
             || keys.apply(options.message.clone(), u64::MAX, plan.options.version).is_none()
         {
-            return Err(wrong_usage(
-                "--idempotency-key is empty or too long; before MQTT 5.0 it must not have /, + or #",
-            ));
+            return Err(wrong_usage("--idempotency-key is empty or too long"));
         }
         plan.options.extras.feature = Some(Feature::IdempotencyKeys);
     }

@@ -89,7 +89,7 @@ pub(crate) struct Arguments {
     #[arg(long)]
     message_id: bool,
 
-    /// Exit after this number of messages. As a worker or a member of a shared subscription, it takes one at a time
+    /// Exit after this number of messages. As a worker or a member of a shared subscription, it takes one at a time; that needs MQTT 5.0
     #[arg(short = 'C', long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
 
