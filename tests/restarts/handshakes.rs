@@ -63,6 +63,13 @@ fn forgotten_handshakes_block_nothing_and_a_client_that_is_stuck_is_named() -> R
         let words = ["\"reader\" gets no messages", "Receive Maximum"];
         until("the status names it", || async { Ok(plant.tries("status").await?.says(&words).is_ok()) })
             .await?;
+        let session = plant.cluster.session("reader").await?;
+        ensure!(
+            session["stuck"] == true
+                && session["open_resumed_handshakes"] == 3
+                && session["qos2_window"] == 3,
+            "{session}"
+        );
         plant.tries("why reader").await?.says(&["3 PUBRELs of earlier connections", "fill its window"])?;
 
         let mut reader = plant.connect(2, &connect).await?;

@@ -87,6 +87,11 @@ fn the_acl_judges_the_inner_topic_and_a_refusal_keeps_the_key_free() -> Result<(
         {
             ensure!(publish_with(&mut shop, topic, "late", &[]).await? == (0x87, false), "{topic}");
         }
+        plant.tries("acl test - shop publish $once/a/orders/secret").await?.expect_code(1)?;
+        ensure!(publish_with(&mut shop, "$once/a/$once/b/orders/1", "two keys", &[]).await? == (0x90, false));
+        let will = Some(quartet_tests::Will::new("$once/a/orders/will", "gone", 1));
+        drop(plant.connect(0, &Connect { will, ..Connect::clean(Version::V311, "device") }).await?);
+        ensure!(reader.take().await?.topic == "orders/will");
         load("allow everyone all orders/#\n").await?;
         ensure!(publish_with(&mut shop, "$once/a/$delayed/1/orders/secret", "late", &[]).await? == NEW);
         ensure!(publish_with(&mut shop, "$delayed/0/$once/a/orders/secret", "late", &[]).await? == REPEATED);
@@ -100,6 +105,7 @@ fn a_full_table_refuses_and_says_so_until_it_has_room() -> Result<()> {
     story(LIMIT, async {
         let plant = Plant::start().await?;
         plant.run("settings set idempotency_key_memory=1KB").await?;
+        plant.run("queue add orders --filter orders/#").await?;
         let mut shop = plant.connect(0, &asking("shop")).await?;
         let mut taken = 0;
         while keyed(&mut shop, "orders/1", "order", &taken.to_string()).await? == NEW {
@@ -125,6 +131,27 @@ fn a_full_table_refuses_and_says_so_until_it_has_room() -> Result<()> {
         plant.run("settings set idempotency_key_memory=1MB").await?;
         ensure!(old.receive_ack(quartet_tests::AckKind::PubAck, 7).await? == 0);
         ensure!(keyed(&mut shop, "orders/1", "waits", "late").await? == REPEATED);
+        Ok(())
+    })
+}
+
+#[test]
+fn a_link_gives_each_keyed_message_a_key_of_its_own() -> Result<()> {
+    story(LIMIT, async {
+        let (near, far) = (Plant::start().await?, Plant::start().await?);
+        let mut reader = far.connect(0, &asking("reader")).await?;
+        reader.subscribe(1, &[("orders/#", 1)]).await?;
+        near.run(&format!("link add out --filter orders/# --to mqtt://{}", far.cluster.address(0))).await?;
+        for user in ["ann", "bob"] {
+            let connect = asking(user).with_login(user, near.run(&format!("user add {user}")).await?);
+            ensure!(keyed(&mut near.connect(0, &connect).await?, "orders/1", "order", "same").await? == NEW);
+        }
+        let messages = [reader.take().await?, reader.take().await?];
+        let keys = messages.each_ref().map(|message| values(&message.properties, "idempotency-key"));
+        ensure!(
+            keys.iter().all(|keys| keys.len() == 1 && keys[0] != "same") && keys[0] != keys[1],
+            "{keys:?}"
+        );
         Ok(())
     })
 }

@@ -34,6 +34,7 @@ pub(crate) mod will;
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
+use core::num::NonZeroU32;
 
 use quartet_packet::{PacketId, TopicFilter, Utf8String, Version};
 
@@ -80,12 +81,10 @@ pub(crate) struct Session {
     pub(crate) unpumped: bool,
     /// Messages that were not queued because of its limits.
     pub(crate) overflowed: u64,
-    /// QoS 2 handshakes that have ended on a later connection than their PUBREC came on.
-    pub(crate) resumed_handshakes: u32,
     /// Messages that the session will never get; most sessions have none.
     pub(crate) undelivered: Option<Box<UndeliveredCounts>>,
     /// The session's last connection takes no packet above this size in bytes.
-    pub(crate) maximum_packet_size: Option<u32>,
+    maximum_packet_size: Option<NonZeroU32>,
     /// How the session's last connection logged in.
     pub(crate) login: Login,
     /// What the owner's token allows, if it lists topics.
@@ -110,6 +109,15 @@ pub(crate) struct Session {
 }
 
 impl Session {
+    pub(crate) fn maximum_packet_size(&self) -> Option<u32> {
+        self.maximum_packet_size.map(NonZeroU32::get)
+    }
+
+    /// No packet has 0 bytes, so that size is none. It saves every session a word.
+    pub(crate) fn set_maximum_packet_size(&mut self, size: Option<u32>) {
+        self.maximum_packet_size = size.and_then(NonZeroU32::new);
+    }
+
     /// An empty session. `seed` is the state's.
     pub(crate) fn new(
         seed: u64,
@@ -132,7 +140,6 @@ impl Session {
             ending: false,
             unpumped: false,
             overflowed: 0,
-            resumed_handshakes: 0,
             undelivered: None,
             maximum_packet_size: None,
             login: Login::default(),
@@ -274,13 +281,16 @@ impl Session {
         // Left out where they are empty, so that older releases get the same digest.
         let mixer = self.left_at.iter().fold(mixer, |mixer, at| mixer.word(at.0));
         let mixer = self.link.iter().fold(mixer, |mixer, link| mixer.word(link.element()));
-        let mixer = self.maximum_packet_size.into_iter().map(u64::from).fold(mixer, DigestHasher::word);
+        let mixer = self.maximum_packet_size().into_iter().map(u64::from).fold(mixer, DigestHasher::word);
         let mixer = self.deferred.iter().fold(mixer, |mixer, first| mixer.word(first.get().into()));
         let mixer = self.login.mix(mix_counts(self.undelivered.as_deref(), mixer));
         let mixer = self.grants.iter().fold(mixer, |mixer, grants| mixer.word(grants.digest));
         let mixer = if self.had_grants { mixer.flag(true) } else { mixer };
-        let mixer =
-            if self.resumed_handshakes > 0 { mixer.word(self.resumed_handshakes.into()) } else { mixer };
+        let mixer = if self.outbound.resumed_handshakes > 0 {
+            mixer.word(self.outbound.resumed_handshakes.into())
+        } else {
+            mixer
+        };
         match self.connection {
             Some(ConnectionId { node, boot, serial }) => {
                 mixer.word(1).word(node.0).word(boot.0).word(serial).finish()

@@ -233,7 +233,7 @@ impl Ack {
             AckKind::PubRec => outbound.pubrec(self.packet_id, self.reason),
             AckKind::PubComp => {
                 let is_resumed = outbound.is_resumed(self.packet_id);
-                session.resumed_handshakes = session.resumed_handshakes.saturating_add(is_resumed.into());
+                outbound.resumed_handshakes = outbound.resumed_handshakes.saturating_add(is_resumed.into());
                 outbound.pubcomp(self.packet_id)
             }
             AckKind::LeftOut => outbound.pubrec(self.packet_id, ReasonCode::Success),

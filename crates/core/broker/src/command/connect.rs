@@ -269,7 +269,7 @@ impl Connect {
             session.deferred = None;
             session.last_connect = index;
             session.version = self.version;
-            session.maximum_packet_size = maximum_packet_size;
+            session.set_maximum_packet_size(maximum_packet_size);
             session.login = login;
             (session.had_grants, session.grants) = (grants.is_some(), grants);
             let shares = session.shares_not_granted();

@@ -96,6 +96,7 @@ impl Publish {
             }
             Err(reason) => (PublishVerdict::Refuse(reason), None),
         };
+        let is_retained = self.message.retain;
         let accepted = match verdict {
             PublishVerdict::Refuse(reason) => Err(reason),
             PublishVerdict::Admit => broker
@@ -128,7 +129,11 @@ impl Publish {
             (false, false) => ReasonCode::NoMatchingSubscribers,
         };
         answer.hold(broker, self.session, memory);
-        new_key.into_iter().for_each(|keyed| broker.use_key(keyed));
+        // A message that nobody gets cannot be doubled. Its publisher may send it again when there is a receiver.
+        new_key
+            .filter(|_| is_retained || accepted.is_wanted())
+            .into_iter()
+            .for_each(|keyed| broker.use_key(keyed));
         let answer = send(to, answer.with(reason));
         if self.packet_id.is_some() {
             effects.push(answer);

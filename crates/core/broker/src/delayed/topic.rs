@@ -44,6 +44,10 @@ impl Delay {
         })
     }
 
+    pub(crate) fn is_cancellation(&self) -> bool {
+        self.when.is_none()
+    }
+
     pub(super) fn is_date(&self) -> bool {
         self.when >= Some(UNIX_TIME)
     }

@@ -112,7 +112,7 @@ impl<'a> Inspector<'a> {
             expires_at: session.expires_at,
             window: outbound.window(),
             reader_window: outbound.places.at_qos2.map(core::num::NonZeroU16::get),
-            resumed_handshakes: session.resumed_handshakes,
+            resumed_handshakes: session.outbound.resumed_handshakes,
             is_stuck: self.cluster.live(session).is_some() && outbound.is_stuck(),
             unreleased: session.inbound.iter().collect(),
             inflight,

@@ -66,6 +66,8 @@ pub(crate) struct Outbound {
     /// Most unacknowledged messages towards the current connection.
     window: u16,
     pub(crate) places: Places,
+    /// QoS 2 handshakes that have ended on a later connection than their PUBREC came on.
+    pub(crate) resumed_handshakes: u32,
     /// The identifier to try next.
     next_packet_id: PacketId,
     /// How many identifiers the client may hold from before a fork (`freeing.rs`).
@@ -109,6 +111,7 @@ impl Outbound {
         Self {
             window,
             places: Places::default(),
+            resumed_handshakes: 0,
             next_packet_id: PacketId::MIN,
             unfreed: 0,
             next_sequence: 0,

@@ -61,8 +61,9 @@ impl SharedGroups<'_> {
         let size = delivery.size;
         // So no consumer gets it twice, whatever its CONNECT said.
         self.receivers.sessions.change(slot, |session| {
-            session.maximum_packet_size =
-                Some(session.maximum_packet_size.map_or(size, |most| most.min(size)));
+            session.set_maximum_packet_size(Some(
+                session.maximum_packet_size().map_or(size, |most| most.min(size)),
+            ));
         });
         let (receiver, reason) = match large_enough(size, |size| self.consumer_above(id, size)) {
             Some((other, true)) => return self.begin_with_consumer(id, other, delivery, effects),
@@ -91,7 +92,7 @@ impl SharedGroups<'_> {
     /// Whether a consumer may read a shared subscription, and takes packets above this size.
     pub(crate) fn takes_share(&self, slot: SessionSlot, filter: &TopicFilter, size: u32) -> bool {
         self.receivers.sessions.get(slot).is_some_and(|session| {
-            session.maximum_packet_size.is_none_or(|most| most > size)
+            session.maximum_packet_size().is_none_or(|most| most > size)
                 && self.rights.shares(session.client(), filter)
         })
     }

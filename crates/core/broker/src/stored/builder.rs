@@ -218,7 +218,7 @@ impl BrokerBuilder {
         session.unpumped = part.unpumped;
         session.overflowed = part.overflowed;
         session.undelivered = part.undelivered;
-        session.maximum_packet_size = part.maximum_packet_size;
+        session.set_maximum_packet_size(part.maximum_packet_size);
         session.login = part.login;
         (session.grants, session.had_grants) = (Grants::new(part.grants), part.had_grants);
         session.deferred = part.deferred;
@@ -249,7 +249,7 @@ impl BrokerBuilder {
             part.inflight,
         );
         session.outbound.places = part.places;
-        session.resumed_handshakes = part.resumed_handshakes;
+        session.outbound.resumed_handshakes = part.resumed_handshakes;
         session.outbound.cursors.0 = part.cursors.into();
         session.outbound.set_unfreed_ids(part.unfreed_ids);
         if let Some(link) = part.link {

@@ -122,8 +122,8 @@ fn idempotency_keys(members: &[Member]) -> Option<String> {
     let known = members.iter().filter_map(|member| member.status.as_ref().ok());
     let keys = known.filter(|status| status.serving).max_by_key(|status| status.applied)?.idempotency_keys?;
     Some(format!(
-        "idempotency keys: {} in {} of {}; they last {} or more",
-        keys.keys,
+        "idempotency keys: {} in {} of {}; at this rate they last {}",
+        quartet_units::grouped(keys.keys),
         words::bytes(keys.bytes),
         words::bytes(keys.room_bytes),
         words::span(u64::from(keys.lifetime_seconds) / 60 * 60_000)

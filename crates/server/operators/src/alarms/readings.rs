@@ -149,7 +149,8 @@ fn undelivered(statistics: &Statistics) -> impl Iterator<Item = (Words, u64)> {
 fn without_room_for_keys(statistics: &Statistics) -> (Words, u64) {
     let cause =
         "messages refused or held back, since the idempotency keys of the last 10 minutes fill their room";
-    ((MessagesRefused, "idempotency_key_memory", cause, SETTINGS), statistics.keys.counts.refused)
+    let remedy = "raise the setting idempotency_key_memory";
+    ((MessagesRefused, "idempotency_key_memory", cause, remedy), statistics.keys.counts.refused)
 }
 
 /// What the replicated state has refused at limits that clients share.

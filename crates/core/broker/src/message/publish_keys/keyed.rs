@@ -84,8 +84,8 @@ impl Broker {
         key: &[u8],
         message: &Message,
     ) -> Keyed {
-        // A program that repeats a delayed message may name a shorter delay.
-        let delay = self.cluster.delay_of(&message.topic);
+        // A program that repeats a delayed message may name a shorter delay. But one that cancels it does not repeat it.
+        let delay = self.cluster.delay_of(&message.topic).filter(|delay| !delay.is_cancellation());
         let topic = delay.as_ref().map_or(&message.topic, |delay| &delay.topic);
         Keyed {
             key: self.hash(&[b"mqtt", name.as_bytes(), &self.added(name), topic.as_bytes(), key]),
@@ -148,18 +148,18 @@ impl Broker {
         let keys = &self.store.publish_keys;
         let recent = keys.table.last_eviction.filter(|(at, _)| self.cluster.time < at.plus_seconds(PROMISED));
         let (bytes, room) = (keys.table.bytes(), self.key_room());
-        // Before the first eviction, a room that is nearly full promises no more than the least.
-        let without_eviction = if bytes > room - room / 16 && keys.table.last_eviction.is_none() {
-            PROMISED
-        } else {
-            REMEMBERED
-        };
+        // Until keys give way, the rate so far says when the room will be full.
+        let age = keys
+            .table
+            .oldest()
+            .map_or(0, |oldest| self.cluster.time.0.saturating_sub(oldest.0) / 1000)
+            .max(1);
+        let seconds = recent.map_or(age.saturating_mul(room / bytes.max(1)), |(_, age)| age / 1000);
         KeyUse {
             keys: keys.table.len() + length(keys.earlier.len()),
             bytes,
             room,
-            lifetime: recent
-                .map_or(without_eviction, |(_, age)| u32::try_from(age / 1000).unwrap_or(REMEMBERED)),
+            lifetime: u32::try_from(seconds).unwrap_or(REMEMBERED).clamp(PROMISED, REMEMBERED),
             counts: keys.counts,
         }
     }

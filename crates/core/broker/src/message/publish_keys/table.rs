@@ -230,6 +230,11 @@ impl KeyTable {
         )
     }
 
+    /// When the oldest key of a publisher was used.
+    pub(super) fn oldest(&self) -> Option<Timestamp> {
+        self.by_age.first().map(|(at, _)| *at)
+    }
+
     /// The bytes that count towards the room.
     pub(crate) fn bytes(&self) -> u64 {
         self.bytes

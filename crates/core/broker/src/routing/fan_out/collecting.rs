@@ -113,7 +113,7 @@ impl FanOutRun<'_> {
             return;
         };
         let (to, outbound, maximum_packet_size) =
-            (self.broker.cluster.live(session), &session.outbound, session.maximum_packet_size);
+            (self.broker.cluster.live(session), &session.outbound, session.maximum_packet_size());
         let (qos, held_qos0) = (outbound.qos(QoS::ExactlyOnce, merged.qos), outbound.holds_qos0());
         let is_first = outbound.queue().is_empty() && outbound.replays().is_empty();
         self.broker.queues().count_matched(1);
