@@ -104,7 +104,7 @@ fn steady(text: &str) -> String {
             Vec::from_iter(
                 text.lines()
                     .filter(|line| {
-                        !["limits  ", "set aside  ", "expired  ", "filtered  "]
+                        !["limits  ", "set aside  ", "expired  ", "filtered  ", "idempotency keys: "]
                             .iter()
                             .any(|new| line.starts_with(new))
                     })
@@ -132,6 +132,10 @@ fn steady_json(key: &str, value: &mut Value) {
                         .contains(&key.as_str())
                 });
             }
+            // 0.5.0 lacks these. `tests/restarts` checks them.
+            let of_restarts =
+                ["resumed_handshakes", "open_resumed_handshakes", "stuck", "qos2_window", "idempotency_keys"];
+            fields.retain(|key, _| !of_restarts.contains(&key.as_str()));
             if fields.contains_key("definition") {
                 fields.retain(|key, _| {
                     ![
