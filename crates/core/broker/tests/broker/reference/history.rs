@@ -30,6 +30,8 @@ pub(crate) struct History {
     outboxes: [Vec<(Note, Feature)>; CLIENTS],
     /// The message that each id has named.
     named: BTreeMap<u128, (usize, &'static str)>,
+    /// Whether publishers send messages again. Only even seeds do, so the rare odd ones stay the histories that have found a fault.
+    has_restarts: bool,
     random: u64,
     notes: usize,
     is_traced: bool,
@@ -54,6 +56,7 @@ impl History {
             replaying: Vec::new(),
             outboxes: Default::default(),
             named: BTreeMap::new(),
+            has_restarts: seed.is_multiple_of(2),
             random: seed,
             notes,
             is_traced,
@@ -175,7 +178,7 @@ impl History {
                 let way = self.pick(&WAYS);
                 self.subscribe(client, way)
             }
-            41..=44 if is_client => self.publish_again(client),
+            41..=46 if is_client && self.has_restarts => self.publish_again(client),
             41..=68 => self.publish(client),
             _ => {
                 let answer = self.pick(&[Answer::Done, Answer::Done, Answer::Done, Answer::Refused]);
