@@ -1,19 +1,14 @@
 //! Unchanged programs at QoS 2: they lose little, block nothing, and are named.
 
 use anyhow::{Context, Result, ensure};
-use quartet_tests::{AckKind, Client, Connect, LIMIT, Packet, Publisher, Version, frame, story, until};
+use quartet_tests::{AckKind, Client, Connect, LIMIT, Packet, Version, frame, story, until};
 use serde_json::Value;
 
 use crate::security::users::Plant;
+use crate::storage::collectors::publish;
 
 async fn backlog(plant: &Plant, topic: &str, count: usize) -> Result<()> {
-    let mut publisher = Publisher::new(Connect::kept(Version::V5, "publisher"));
-    publisher.join(plant.cluster.address(0)).await?;
-    for number in 0..count {
-        publisher.publish(topic, number.to_string(), 2).await?;
-        publisher.finish_down_to(500).await?;
-    }
-    publisher.finish_down_to(0).await
+    publish(plant, (0..count).map(|number| (topic.to_owned(), number.to_string()))).await
 }
 
 /// Answers so many messages with PUBREC, as paho does at once, and reads their PUBRELs. Returns their identifiers.

@@ -6,6 +6,6 @@ mod backlog_disk;
 mod backlog_memory;
 pub(crate) mod backlog_operator;
 mod backup;
-mod collectors;
+pub(crate) mod collectors;
 mod damage;
 mod disk_reserve;

@@ -7,8 +7,9 @@ mod streams;
 mod together;
 
 use anyhow::Result;
-use quartet_tests::{Client, ClusterOptions, Connect, PropertyValue, Publish, Publisher, Version, unique};
+use quartet_tests::{Client, ClusterOptions, Connect, Publish, Publisher, Version, unique};
 
+use crate::restarts::values;
 use crate::security::users::Plant;
 
 async fn one_node() -> Result<Plant> {
@@ -24,7 +25,10 @@ async fn subscribed(plant: &Plant, node: usize, client_id: &str, filter: &str, q
 }
 
 /// Publishes topics with their payloads at QoS 2.
-async fn publish(plant: &Plant, messages: impl IntoIterator<Item = (String, String)>) -> Result<()> {
+pub(crate) async fn publish(
+    plant: &Plant,
+    messages: impl IntoIterator<Item = (String, String)>,
+) -> Result<()> {
     let mut publisher = Publisher::new(Connect::kept(Version::V5, unique("publisher")));
     publisher.join(plant.cluster.address(0)).await?;
     for (topic, payload) in messages {
@@ -39,9 +43,5 @@ fn messages<const N: usize>(all: [(&str, &str); N]) -> [(String, String); N] {
 }
 
 fn property<'a>(publish: &'a Publish, wanted: &str) -> &'a str {
-    let mut pairs = publish.properties.iter().filter_map(|property| match &property.value {
-        PropertyValue::Pair(name, value) if name == wanted => Some(value.as_str()),
-        _ => None,
-    });
-    pairs.next_back().unwrap_or_default()
+    values(&publish.properties, wanted).pop().unwrap_or_default()
 }
