@@ -565,8 +565,7 @@ impl PartialEq for Broker {
             && self.store.room == other.store.room
             && self.receivers.queue_rules == other.receivers.queue_rules
             && self.receivers.notes.all() == other.receivers.notes.all()
-            && self.store.publish_keys.all() == other.store.publish_keys.all()
-            && self.store.publish_keys.counts == other.store.publish_keys.counts
+            && self.store.publish_keys == other.store.publish_keys
             && self.registry == other.registry
             && self.receivers.collectors.iter().eq(other.receivers.collectors.iter())
             && self.receivers.collectors.used_positions == other.receivers.collectors.used_positions

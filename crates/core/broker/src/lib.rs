@@ -165,6 +165,7 @@ pub use ledger::limits::LEFT_FOR_OTHERS;
 pub use ledger::listing::{Holding, Owner};
 pub use message::accounts::Accounts;
 pub use message::id::{Era, MESSAGE_ID, MessageId};
+pub use message::publish_keys::batch::{KeyBatch, KeyBatchId};
 pub use message::publish_keys::keyed::{IDEMPOTENCY_KEY, KeyRefusal, KeyUse};
 pub use message::publish_keys::table::{KEY_BYTES, UNKEYED_FOR};
 pub use message::publish_keys::{KeyCounts, PublishKey, UsedKey};

@@ -12,11 +12,12 @@
 //!   33 slot(4) place(8)          an item of its queue
 //!   48 client-id                 the index of the last CONNECT of a client whose session has ended
 //!   64 topic                     a retained message without its payload
-//!   80 key(16)                   an idempotency key: content(8) time [user [holder]]
+//!   80 key(16)                   an idempotency key from before cluster version 6: content(8) time [user]
 //!   81 … 87                      users, bans, tokens and the audit trail: see `rows/registry.rs`
 //!   88 slot(4)                   a stream or a work queue
 //!   89 number(8)                 a delayed message without its payload
 //!   90 slot(4) key               a note of a link: key value
+//!   91 time(8) holder(8)         idempotency keys: user count (key(16) content(8))*
 //!   96 backlog(8) place(8)       items on disk, which are no part of the state: see [`backlog`](crate::backlog)
 //!
 //!   handle(8)                    a message, in a family of its own
@@ -32,6 +33,7 @@ pub(crate) mod backlog;
 pub(crate) mod collector;
 pub(crate) mod full_queue;
 mod group;
+mod keys;
 mod registry;
 mod retained;
 mod session;
@@ -46,7 +48,7 @@ use bytes::{Bytes, BytesMut};
 use quartet_broker::{
     Accounts, Boot, Broadcasts, Calendar, Capability, CommandNumber, CommandStream, EventCounters, GroupId,
     KeyCounts, LimitCounts, LogIndex, MessageHandle, NewerCounters, NodeId, Origin, PublishKey, RetainedPart,
-    Room, Row, RowKey, SessionSlot, StateHeader, Timestamp, UsedKey,
+    Room, Row, RowKey, SessionSlot, StateHeader, Timestamp,
 };
 use quartet_packet::{Topic, Utf8String};
 
@@ -113,6 +115,7 @@ const USED_KEY: u8 = 80;
 const COLLECTOR: u8 = 88;
 const DELAYED: u8 = 89;
 const LINK_NOTE: u8 = 90;
+const KEY_BATCH: u8 = 91;
 
 /// Whether the key belongs to a session.
 #[must_use]
@@ -166,6 +169,11 @@ pub fn put_key(key: &RowKey, out: &mut Vec<u8>) {
             out.extend_from_slice(&link.0.to_be_bytes());
             out.extend_from_slice(key.as_bytes());
         }
+        RowKey::KeyBatch(id) => {
+            out.push(KEY_BATCH);
+            out.extend_from_slice(&id.at.0.to_be_bytes());
+            out.extend_from_slice(&id.holder.get().to_be_bytes());
+        }
         RowKey::UsedKey(key) => {
             out.push(USED_KEY);
             out.extend_from_slice(&key.0);
@@ -188,15 +196,8 @@ pub fn put_row(row: &Row, out: &mut BytesMut) {
         Row::Collector(_, collector) => collector::put_collector(collector, out),
         Row::Delayed(message) => collector::put_delayed(message, out),
         Row::LinkNote(_, note) => put_note(&mut Writer::new(out), note),
-        Row::UsedKey(_, used) => {
-            let out = &mut Writer::new(out);
-            out.raw(&used.content.to_be_bytes());
-            out.u64(used.at.0);
-            if used.user.is_some() || used.holder.is_some() {
-                out.u64(used.user.map_or(0, core::num::NonZeroU64::get));
-            }
-            used.holder.iter().for_each(|holder| out.u64(holder.get()));
-        }
+        Row::UsedKey(_, used) => keys::put_earlier(used, out),
+        Row::KeyBatch(batch) => keys::put_batch(batch, out),
     }
 }
 
@@ -265,16 +266,10 @@ pub fn decode_row(key: &[u8], value: Bytes) -> Result<Row, Malformed> {
             Row::Retained(RetainedPart { topic, retained: retained(value)? })
         }
         USED_KEY => {
-            let mut reader = Reader::new("row of an idempotency key", value);
-            let used = UsedKey {
-                content: reader.fixed_u64()?,
-                at: Timestamp(reader.u64()?),
-                user: reader.trailing(Reader::u64)?.and_then(core::num::NonZeroU64::new),
-                holder: reader.trailing(Reader::u64)?.and_then(core::num::NonZeroU64::new),
-            };
-            reader.end()?;
-            Row::UsedKey(PublishKey(rest.try_into().map_err(|_| malformed("it has the wrong length"))?), used)
+            let key = PublishKey(rest.try_into().map_err(|_| malformed("it has the wrong length"))?);
+            Row::UsedKey(key, keys::earlier(value)?)
         }
+        KEY_BATCH => Row::KeyBatch(keys::batch(Timestamp(number(rest, 0)?), number(rest, 8)?, value)?),
         LINK_NOTE => {
             let mut reader = Reader::new("row of a link's note", value);
             let note = note(&mut reader)?;

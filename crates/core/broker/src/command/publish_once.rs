@@ -136,8 +136,7 @@ impl PublishOnce {
         if user.is_some_and(|user| !broker.store.publish_keys.earlier.make_room(user, broker.cluster.time)) {
             return PublishOutcome::TooManyKeys;
         }
-        let (key, used) =
-            (self.key, UsedKey { content: self.content, at: broker.cluster.time, user, holder: None });
+        let (key, used) = (self.key, UsedKey { content: self.content, at: broker.cluster.time, user });
         let outcome = self.publish(broker, effects);
         if outcome == PublishOutcome::Published {
             broker.store.publish_keys.earlier.insert(key, used);

@@ -46,7 +46,7 @@ impl EarlierKeys {
 
     /// Restores a key from its row.
     pub(crate) fn restore(&mut self, key: PublishKey, used: UsedKey) {
-        self.digest ^= used.element(key);
+        self.digest ^= used.element(key, None);
         self.by_key.insert(key, used);
         self.by_age[used.user.map_or(OF_OPERATORS, |_| OF_USERS)].insert((used.at, key));
         if let Some(user) = used.user {
@@ -70,7 +70,7 @@ impl EarlierKeys {
             return false;
         };
         self.by_age[whose].pop_first();
-        self.digest ^= used.element(key);
+        self.digest ^= used.element(key, None);
         self.changed.push((key, None));
         if let Some(user) = used.user
             && let Some(count @ 2..) = self.count_by_user.remove(&user)
@@ -105,7 +105,7 @@ mod tests {
         while keys.make_room(busy, start.plus_seconds(PROMISED - 1)) {
             keys.restore(
                 PublishKey(count.to_be_bytes()),
-                UsedKey { content: 0, at: start, user: Some(busy), holder: None },
+                UsedKey { content: 0, at: start, user: Some(busy) },
             );
             count += 1;
         }

@@ -1,13 +1,13 @@
 //! Idempotency keys: a message whose key was used before is acknowledged, and not published again.
 //!
-//! `keyed.rs` says what a key covers, `table.rs` how long it lasts, and `slots.rs` how it is kept in memory.
+//! `keyed.rs` says what a key covers, `table.rs` how long it lasts, `slots.rs` how it is kept in memory, and `batch.rs` on disk.
 
+pub(crate) mod batch;
 pub(crate) mod keyed;
 mod slots;
 pub(crate) mod table;
 
 use alloc::vec::Vec;
-use core::mem;
 use core::num::NonZeroU64;
 
 use crate::Timestamp;
@@ -34,8 +34,6 @@ pub struct UsedKey {
     pub at: Timestamp,
     /// The hash of the key's user, if it has one.
     pub user: Option<NonZeroU64>,
-    /// The hash of its user and client id; `None` for a key from before cluster version 6.
-    pub holder: Option<NonZeroU64>,
 }
 
 /// What keys have brought about since the cluster has had version 6.
@@ -49,7 +47,7 @@ pub struct KeyCounts {
     pub refused: u64,
 }
 
-/// Keys that were added or forgotten, in that order.
+/// Keys from before cluster version 6 that were added or forgotten, in that order.
 pub(crate) type KeyChanges = Vec<(PublishKey, Option<UsedKey>)>;
 
 /// The remembered keys.
@@ -61,39 +59,26 @@ pub(crate) struct PublishKeys {
 }
 
 impl UsedKey {
-    pub(crate) fn element(self, key: PublishKey) -> u64 {
+    /// A key from before cluster version 6 has no holder.
+    pub(crate) fn element(self, key: PublishKey, holder: Option<NonZeroU64>) -> u64 {
         let mixer =
             DigestHasher::new(DigestKind::PublishKey).bytes(&key.0).word(self.content).word(self.at.0);
-        self.user.into_iter().chain(self.holder).map(NonZeroU64::get).fold(mixer, DigestHasher::word).finish()
+        self.user.into_iter().chain(holder).map(NonZeroU64::get).fold(mixer, DigestHasher::word).finish()
+    }
+}
+
+impl PartialEq for PublishKeys {
+    fn eq(&self, other: &Self) -> bool {
+        self.table.iter().eq(other.table.iter())
+            && self.earlier.iter().eq(other.earlier.iter())
+            && self.counts == other.counts
     }
 }
 
 impl PublishKeys {
-    /// Restores a key from its row. [`KeyTable::end_restore`] has to follow the last one.
-    pub(crate) fn restore(&mut self, key: PublishKey, used: UsedKey) {
-        match used.holder {
-            Some(holder) => self.table.restore(key, used, holder),
-            None => self.earlier.restore(key, used),
-        }
-    }
-
-    /// All keys, ascending.
-    pub(crate) fn all(&self) -> Vec<(PublishKey, UsedKey)> {
-        let mut all = Vec::from_iter(self.earlier.iter().chain(self.table.iter()));
-        all.sort_unstable_by_key(|(key, _)| *key);
-        all
-    }
-
-    /// Number of unwritten changes.
+    /// Number of rows to write or to delete.
     pub(crate) fn changed(&self) -> usize {
-        self.table.changed.len() + self.earlier.changed.len()
-    }
-
-    /// The unwritten changes, which count as written from now on.
-    pub(crate) fn take_changed(&mut self) -> KeyChanges {
-        let mut changed = mem::take(&mut self.table.changed);
-        changed.extend(mem::take(&mut self.earlier.changed));
-        changed
+        self.table.changed.0.len() + self.earlier.changed.len()
     }
 
     /// 0 without keys, so that older releases get the same digest.
@@ -102,8 +87,9 @@ impl PublishKeys {
     }
 
     pub(crate) fn recompute_digest(&self) -> u64 {
-        let all = self.earlier.iter().chain(self.table.iter());
-        all.fold(self.digest_of_counts(), |digest, (key, used)| digest ^ used.element(key))
+        let earlier = self.earlier.iter().map(|(key, used)| used.element(key, None));
+        let all = earlier.chain(self.table.iter().map(|(key, used, holder)| used.element(key, Some(holder))));
+        all.fold(self.digest_of_counts(), |digest, element| digest ^ element)
     }
 
     fn digest_of_counts(&self) -> u64 {

@@ -119,7 +119,11 @@ impl BrokerBuilder {
                 Ok(())
             }
             Row::UsedKey(key, used) => {
-                self.broker.store.publish_keys.restore(key, used);
+                self.broker.store.publish_keys.earlier.restore(key, used);
+                Ok(())
+            }
+            Row::KeyBatch(batch) => {
+                self.broker.store.publish_keys.table.restore(batch, self.broker.cluster.time);
                 Ok(())
             }
         }
@@ -283,7 +287,6 @@ impl BrokerBuilder {
                 return Err(Error::SessionTwice { slot });
             }
         }
-        self.broker.store.publish_keys.table.end_restore();
         let found = self.broker.digest();
         if found != self.expected {
             return Err(Error::Digest { index: self.broker.cluster.index, expected: self.expected, found });

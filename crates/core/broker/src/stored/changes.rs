@@ -21,6 +21,7 @@ use quartet_packet::Utf8String;
 use crate::collector::CollectorChanges;
 use crate::delayed::table::DelayedChanges;
 use crate::message::publish_keys::KeyChanges;
+use crate::message::publish_keys::batch::BatchChanges;
 use crate::message::retained::ChangedTopics;
 use crate::registry::rows::RegistryChanges;
 use crate::session::link_notes::NoteTable;
@@ -43,7 +44,8 @@ pub struct Changes {
     sessions: Vec<SessionChange>,
     ended: BTreeMap<Utf8String, Option<LogIndex>>,
     retained: ChangedTopics,
-    publish_keys: KeyChanges,
+    earlier_keys: KeyChanges,
+    key_batches: BatchChanges,
     registry: RegistryChanges,
     collectors: CollectorChanges,
     delayed: DelayedChanges,
@@ -83,7 +85,8 @@ impl Broker {
             sessions: Vec::new(),
             ended: self.receivers.ends.take_changed(),
             retained: self.store.retained.take_changed(),
-            publish_keys: self.store.publish_keys.take_changed(),
+            earlier_keys: mem::take(&mut self.store.publish_keys.earlier.changed),
+            key_batches: self.store.publish_keys.table.changed.take(self.cluster.time),
             registry: self.registry.take_changed(),
             collectors: self.receivers.collectors.take_changed(),
             delayed: self.store.delayed.take_changed(),
@@ -116,11 +119,12 @@ impl Broker {
             sessions: self.receivers.sessions.all(),
             ended: self.receivers.ends.iter().map(|(client_id, at)| (client_id.clone(), Some(at))).collect(),
             retained: self.store.retained.all(),
-            publish_keys: self
+            key_batches: self.store.publish_keys.table.all(),
+            earlier_keys: self
                 .store
                 .publish_keys
-                .all()
-                .into_iter()
+                .earlier
+                .iter()
                 .map(|(key, used)| (key, Some(used)))
                 .collect(),
             registry: self.registry.rows().map(Ok).collect(),
@@ -195,9 +199,13 @@ impl Changes {
                 None => RowChange::Delete(RowKey::Retained(topic)),
             });
         }
-        // A database takes sorted keys several times faster. The changes of one key keep their order.
-        self.publish_keys.sort_by_key(|(key, _)| u128::from_be_bytes(key.0));
-        for (key, used) in mem::take(&mut self.publish_keys) {
+        for (id, batch) in mem::take(&mut self.key_batches).0 {
+            each(match batch {
+                Some(batch) => RowChange::Put(Row::KeyBatch(batch)),
+                None => RowChange::Delete(RowKey::KeyBatch(id)),
+            });
+        }
+        for (key, used) in mem::take(&mut self.earlier_keys) {
             each(match used {
                 Some(used) => RowChange::Put(Row::UsedKey(key, used)),
                 None => RowChange::Delete(RowKey::UsedKey(key)),

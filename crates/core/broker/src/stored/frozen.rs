@@ -59,11 +59,12 @@ impl Broker {
             retained: self.store.retained.iter().map(retained_part).collect(),
             slots: self.receivers.sessions.shared(),
             ends: ends.map(|(client, at)| (client.clone(), at)).collect(),
-            publish_keys: self.store.publish_keys.all(),
+            publish_keys: self.store.publish_keys.earlier.iter().collect(),
             registry: self.registry.rows().collect(),
             others: collectors
                 .chain(self.store.delayed.iter().cloned().map(Row::Delayed))
                 .chain(notes)
+                .chain(self.store.publish_keys.table.all().0.into_values().flatten().map(Row::KeyBatch))
                 .collect(),
         }
     }

@@ -34,11 +34,11 @@ pub struct BrokerParts {
     pub sessions: Vec<SessionPart>,
     /// Clients whose session has ended, with the index of their last CONNECT.
     pub ends: Vec<(Utf8String, LogIndex)>,
-    /// Idempotency keys, ascending.
+    /// Idempotency keys from before cluster version 6, ascending.
     pub publish_keys: Vec<(PublishKey, UsedKey)>,
     /// The rows of the registry.
     pub registry: Vec<RegistryRow>,
-    /// The rows of collectors and delayed messages.
+    /// The rows of collectors, delayed messages, links' notes and idempotency keys.
     pub others: Vec<crate::Row>,
 }
 

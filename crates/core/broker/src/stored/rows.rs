@@ -10,11 +10,12 @@
 //!   queued   slot, place     one item of a session's queue; written once, deleted when it has left
 //!   ended    client id       a client whose session has ended, with the index of its last CONNECT
 //!   retained topic           a retained message without its payload
-//!   used     key             an idempotency key
+//!   used     key             an idempotency key from before cluster version 6
 //!   registry …               users, bans, tokens and the audit trail (`registry/rows.rs`)
 //!   collector slot           a stream or a work queue
 //!   delayed  number          a delayed message without its payload
 //!   note     slot, key       a note of a link
+//!   keys     time, holder    the idempotency keys of one client and millisecond
 //! ```
 //!
 //! [`Broker::begin_changes`](crate::Broker::begin_changes) returns the changes since the last checkpoint; [`BrokerBuilder`] builds the
@@ -33,8 +34,8 @@ use quartet_packet::{Topic, Utf8String};
 
 use crate::stored::parts::{GroupPart, RetainedPart, SessionPart, StateHeader};
 use crate::{
-    AccessState, BrokerBuilder, Collector, DelayedMessage, Error, GroupId, LinkNote, LogIndex, PublishKey,
-    QueueItem, QueueRules, RegistryKey, RegistryRow, SessionSlot, UsedKey,
+    AccessState, BrokerBuilder, Collector, DelayedMessage, Error, GroupId, KeyBatch, KeyBatchId, LinkNote,
+    LogIndex, PublishKey, QueueItem, QueueRules, RegistryKey, RegistryRow, SessionSlot, UsedKey,
 };
 
 /// The key of a row. Rows are read in this order.
@@ -58,7 +59,7 @@ pub enum RowKey {
     Ended(Utf8String),
     /// A topic's retained message.
     Retained(Topic),
-    /// An idempotency key.
+    /// An idempotency key from before cluster version 6.
     UsedKey(PublishKey),
     /// A row of the registry.
     Registry(RegistryKey),
@@ -68,6 +69,8 @@ pub enum RowKey {
     Delayed(u64),
     /// A note of a link, by its key.
     LinkNote(SessionSlot, String),
+    /// Idempotency keys.
+    KeyBatch(KeyBatchId),
 }
 
 /// A row with its key.
@@ -110,7 +113,7 @@ pub enum Row {
     },
     /// A topic's retained message.
     Retained(RetainedPart),
-    /// An idempotency key.
+    /// An idempotency key from before cluster version 6.
     UsedKey(PublishKey, UsedKey),
     /// A row of the registry.
     Registry(RegistryRow),
@@ -120,6 +123,8 @@ pub enum Row {
     Delayed(DelayedMessage),
     /// A note of a link.
     LinkNote(SessionSlot, LinkNote),
+    /// Idempotency keys.
+    KeyBatch(KeyBatch),
 }
 
 impl Row {
@@ -141,6 +146,7 @@ impl Row {
             Self::Collector(slot, _) => RowKey::Collector(*slot),
             Self::Delayed(message) => RowKey::Delayed(message.number),
             Self::LinkNote(link, note) => RowKey::LinkNote(*link, note.key.clone()),
+            Self::KeyBatch(batch) => RowKey::KeyBatch(batch.id),
         }
     }
 }

@@ -91,6 +91,7 @@ impl Sweep {
             | Row::Ended { .. }
             | Row::Retained(_)
             | Row::UsedKey(..)
+            | Row::KeyBatch(_)
             | Row::LinkNote(..)
             | Row::Registry(_) => {}
         }

@@ -124,7 +124,7 @@ impl Broker {
 
     /// Remembers the key of a message that is published. [`try_key`](Self::try_key) has allowed it.
     pub(crate) fn use_key(&mut self, Keyed { key, content, user, holder }: Keyed) {
-        let used = UsedKey { content, at: self.cluster.time, user, holder: Some(holder) };
+        let used = UsedKey { content, at: self.cluster.time, user };
         self.store.publish_keys.table.insert(key, used, holder);
     }
 

@@ -5,6 +5,7 @@
 
 use alloc::vec::Vec;
 
+use crate::prefetch::prefetch;
 use crate::{PublishKey, Timestamp};
 
 /// The end of a chain or list.
@@ -101,17 +102,7 @@ impl Slots {
         Some(slot)
     }
 
-    /// Puts a list in the order of age.
-    pub(super) fn sort(&mut self, list: &mut List) {
-        let indexes = core::iter::successors(Some(list.first), |index| Some(self.slot(*index)?.next));
-        let mut order = Vec::from_iter(indexes.filter_map(|index| Some((self.slot(index)?.at, index))));
-        order.sort_unstable();
-        *list = List::default();
-        order.into_iter().for_each(|(_, index)| self.append(list, index));
-    }
-
     fn append(&mut self, list: &mut List, index: u32) {
-        self.slot_mut(index).next = NONE;
         match list.len {
             0 => list.first = index,
             _ => self.slot_mut(list.last).next = index,
@@ -129,7 +120,12 @@ impl Slots {
         let new = self.buckets.len();
         self.buckets.push(NONE);
         let Some(bit) = new.checked_ilog2() else { return };
-        let mut index = core::mem::replace(&mut self.buckets[new - (1 << bit)], NONE);
+        let old = new - (1 << bit);
+        // Buckets are split in their order, so the slots of the next ones can be requested now.
+        let first_of = |bucket: usize| self.slot(*self.buckets.get(bucket)?);
+        first_of(old + 2).inspect(|first| prefetch(*first));
+        first_of(old + 1).and_then(|first| self.slot(first.chain)).inspect(|second| prefetch(*second));
+        let mut index = core::mem::replace(&mut self.buckets[old], NONE);
         while let Some(slot) = self.slot(index).copied() {
             self.chain(index, slot.key);
             index = slot.chain;

@@ -3,14 +3,15 @@
 //! A key lasts a day if there is room, and never less than ten minutes. When room is needed, the client that holds most gives up its oldest
 //! keys. So a publisher that was down for an hour is still recognised beside busy ones.
 //!
-//! A client's keys of one millisecond go together. Their order among each other is not stored, so it differs after a restart.
+//! A client's keys of one millisecond go together, since they share a row.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::num::NonZeroU64;
 use core::ops::Bound::{Excluded, Included, Unbounded};
 
+use super::batch::{BatchChanges, KeyBatch, KeyBatchId};
 use super::slots::{List, Slots};
-use super::{KeyChanges, PROMISED, REMEMBERED};
+use super::{PROMISED, REMEMBERED};
 use crate::{PublishKey, Timestamp, UsedKey};
 
 /// The memory of one key, with its share of the buckets.
@@ -62,7 +63,7 @@ pub(crate) struct KeyTable {
     pub(crate) last_eviction: Option<(Timestamp, u64)>,
     digest: u64,
     /// Changes since the last checkpoint.
-    pub(crate) changed: KeyChanges,
+    pub(crate) changed: BatchChanges,
 }
 
 impl KeyTable {
@@ -106,22 +107,32 @@ impl KeyTable {
         if holder == UNKEYED && self.unkeyed.len >= MOST_UNKEYED {
             self.forget_oldest(UNKEYED);
         }
-        self.restore(key, used, holder);
-        self.changed.push((key, Some(used)));
+        self.remember(key, used, holder);
+        self.changed.add(key, used, holder);
     }
 
-    pub(super) fn restore(&mut self, key: PublishKey, used: UsedKey, holder: NonZeroU64) {
-        self.digest ^= used.element(key);
+    /// Restores a row of a state whose time is `now`. Rows come in their order.
+    pub(crate) fn restore(&mut self, batch: KeyBatch, now: Timestamp) {
+        for (key, content) in batch.keys.iter().copied() {
+            self.remember(key, UsedKey { content, at: batch.id.at, user: batch.user }, batch.id.holder);
+        }
+        if batch.id.at >= now {
+            self.changed.0.insert(batch.id, Some(batch));
+        }
+    }
+
+    /// All keys as changes to an empty store.
+    pub(crate) fn all(&self) -> BatchChanges {
+        let mut all = BatchChanges::default();
+        self.iter().for_each(|(key, used, holder)| all.add(key, used, holder));
+        all
+    }
+
+    fn remember(&mut self, key: PublishKey, used: UsedKey, holder: NonZeroU64) {
+        self.digest ^= used.element(key, Some(holder));
         self.change(holder, used.user, |slots, holder| {
             slots.push(&mut holder.keys, key, used.content, used.at)
         });
-    }
-
-    /// Rows come in the order of their keys, and not of their age.
-    pub(crate) fn end_restore(&mut self) {
-        for holder in alloc::vec::Vec::from_iter(self.holders.keys().copied().chain([UNKEYED])) {
-            self.change(holder, None, |slots, holder| slots.sort(&mut holder.keys));
-        }
     }
 
     /// Forgets keys that are too old, and those beyond a room that has become smaller. One millisecond of a client is one unit of the budget.
@@ -163,18 +174,18 @@ impl KeyTable {
 
     /// Forgets the keys of a holder's oldest millisecond, and returns that.
     fn forget_oldest(&mut self, id: NonZeroU64) -> Option<Timestamp> {
-        let (mut changed, mut digest) = (core::mem::take(&mut self.changed), self.digest);
+        let mut digest = self.digest;
         let oldest = self.change(id, None, |slots, holder| {
             let oldest = slots.oldest(holder.keys)?;
             while slots.oldest(holder.keys) == Some(oldest) {
                 let slot = slots.pop(&mut holder.keys)?;
-                digest ^= UsedKey { content: slot.content, at: slot.at, user: holder.user, holder: Some(id) }
-                    .element(slot.key);
-                changed.push((slot.key, None));
+                digest ^= UsedKey { content: slot.content, at: slot.at, user: holder.user }
+                    .element(slot.key, Some(id));
             }
             Some(oldest)
         });
-        (self.changed, self.digest) = (changed, digest);
+        self.digest = digest;
+        self.changed.0.extend(oldest.map(|at| (KeyBatchId { at, holder: id }, None)));
         oldest
     }
 
@@ -220,12 +231,13 @@ impl KeyTable {
         }
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = (PublishKey, UsedKey)> {
+    /// Each key with its holder.
+    pub(super) fn iter(&self) -> impl Iterator<Item = (PublishKey, UsedKey, NonZeroU64)> {
         let holders = self.holders.iter().map(|(id, holder)| (*id, *holder));
         holders.chain([(UNKEYED, Holder { user: None, keys: self.unkeyed })]).flat_map(
             |(id, Holder { user, keys })| {
-                let used = move |content, at| UsedKey { content, at, user, holder: Some(id) };
-                self.slots.iter(keys).map(move |slot| (slot.key, used(slot.content, slot.at)))
+                let used = move |content, at| UsedKey { content, at, user };
+                self.slots.iter(keys).map(move |slot| (slot.key, used(slot.content, slot.at), id))
             },
         )
     }

@@ -218,7 +218,11 @@ impl BackupExaminer {
                 countable([message.number])?;
                 contents.delayed_messages += 1;
             }
-            Row::QueueRules(_) | Row::Ended { .. } | Row::UsedKey(..) | Row::LinkNote(..) => {}
+            Row::QueueRules(_)
+            | Row::Ended { .. }
+            | Row::UsedKey(..)
+            | Row::KeyBatch(_)
+            | Row::LinkNote(..) => {}
         }
         Ok(())
     }

@@ -1,7 +1,5 @@
 //! The promises of the table, with a room of some thousand keys.
 
-use alloc::vec::Vec;
-
 use super::*;
 use crate::stored::digest::{DigestHasher, DigestKind};
 
@@ -26,11 +24,7 @@ fn publish(table: &mut KeyTable, client: Client, number: u64, milliseconds: u64)
     table.expire(ROOM, at, &mut 256);
     let has_room = table.make_room(user, holder, ROOM, at);
     if has_room {
-        table.insert(
-            key(client, number),
-            UsedKey { content: number, at, user, holder: Some(holder) },
-            holder,
-        );
+        table.insert(key(client, number), UsedKey { content: number, at, user }, holder);
     }
     assert!(table.bytes() <= ROOM);
     has_room
@@ -107,19 +101,21 @@ fn a_table_from_its_rows_decides_as_the_one_that_wrote_them() {
         let client = u64::from(random[0]).pow(3) >> 19;
         publish(table, (1 + client % 3, 1 + client), number, number / 7 * 500)
     };
-    let (mut table, mut rows) = (KeyTable::default(), BTreeMap::new());
-    (0..20_000).for_each(|number| _ = step(&mut table, number));
-    for (key, used) in Vec::from_iter(table.changed.drain(..)) {
-        _ = if let Some(used) = used { rows.insert(key, used) } else { rows.remove(&key) };
-    }
-    let mut restored = KeyTable::default();
-    rows.into_iter().for_each(|(key, used)| restored.restore(key, used, used.holder.expect("a holder")));
-    restored.end_restore();
-    for number in 20_000..40_000 {
+    let (mut table, mut restored, mut rows) = (KeyTable::default(), KeyTable::default(), BTreeMap::new());
+    for number in 0..40_000 {
         assert_eq!(
             (step(&mut table, number), table.digest()),
             (step(&mut restored, number), restored.digest())
         );
+        // Most checkpoints and restarts fall between two keys of one millisecond.
+        let now = Timestamp(number / 7 * 500);
+        if number % 100 == 0 {
+            rows.extend(restored.changed.take(now).0);
+        }
+        if number % 2000 == 0 {
+            restored = KeyTable::default();
+            rows.values().flatten().for_each(|batch| restored.restore(batch.clone(), now));
+        }
     }
-    assert!(table.iter().all(|(key, used)| restored.content(key) == Some(used.content)));
+    assert!(table.iter().eq(restored.iter()));
 }
