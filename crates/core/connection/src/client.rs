@@ -50,12 +50,7 @@ impl Client {
     /// Also called for a client that is refused, because its CONNACK depends on these values.
     pub(crate) fn new(config: &Config, connect: &Connect, assigned: &Utf8String) -> Self {
         let is_v5 = connect.version.is_v5();
-        let asks = |wanted: &str| {
-            connect
-                .user_properties
-                .iter()
-                .any(|(name, value)| name.as_str() == wanted && value.as_str() == "true")
-        };
+        let asks = |wanted: &str| connect.user_properties.is_true(wanted);
         let given = connect.keep_alive;
         let maximum = config.maximum_keep_alive;
         let server_keep_alive = is_v5 && maximum != 0 && (given == 0 || given > maximum);

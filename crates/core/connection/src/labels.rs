@@ -1,13 +1,16 @@
 //! The user properties that the broker adds to a message for an MQTT 5.0 receiver. They follow those of the publisher.
 
-use alloc::format;
 use alloc::string::{String, ToString};
+use core::fmt::Write as _;
 
 use quartet_broker::{ConnectionId, Era, Label, MESSAGE_ID, Message, MessageHandle};
 use quartet_packet::PublishProperties;
 
 const POSITION: &str = "stream-position";
 const TIME: &str = "ts";
+
+/// Room for the text of an id, so that it does not grow while it is written.
+const ID_BYTES: usize = 48;
 
 /// Gives the ids of messages to a client that has asked for them.
 #[derive(Clone, Copy, Debug)]
@@ -30,12 +33,16 @@ impl MessageIds {
         handle: MessageHandle,
         connection: ConnectionId,
     ) -> String {
-        if handle != MessageHandle(0) {
-            return message.id_at(handle, self.era).to_string();
-        }
-        self.unstored += 1;
-        let ConnectionId { node, boot, serial } = connection;
-        format!("{}-{}.{}.{serial}.{}", self.era, node.0, boot.0, self.unstored)
+        let mut id = String::with_capacity(ID_BYTES);
+        // Writing to a string cannot fail.
+        _ = if handle == MessageHandle(0) {
+            self.unstored += 1;
+            let ConnectionId { node, boot, serial } = connection;
+            write!(id, "{}-{}.{}.{serial}.{}", self.era, node.0, boot.0, self.unstored)
+        } else {
+            write!(id, "{}", message.id_at(handle, self.era))
+        };
+        id
     }
 }
 

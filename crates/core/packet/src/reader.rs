@@ -110,7 +110,7 @@ impl PacketReader {
     }
 
     /// Skips binary data and returns it borrowed, without a new reference to the buffer.
-    fn peek_binary(&mut self, field: &'static str) -> Result<&[u8], PacketProblem> {
+    pub(crate) fn peek_binary(&mut self, field: &'static str) -> Result<&[u8], PacketProblem> {
         let length = usize::from(self.u16(field)?);
         let start = self.at;
         if length > self.remaining() {

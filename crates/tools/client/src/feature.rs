@@ -29,7 +29,7 @@ impl Feature {
     /// Checks the user properties of CONNACK. The error says what to do.
     pub fn confirmed_in(self, properties: &UserProperties) -> Result<(), &'static str> {
         match self {
-            _ if is_true(properties, self.property()) => Ok(()),
+            _ if properties.is_true(self.property()) => Ok(()),
             Self::IdempotencyKeys => Err(
                 "the broker has no idempotency keys; in Quartet 0.6.0 or later: quartet settings set idempotency_keys=true",
             ),
@@ -38,8 +38,4 @@ impl Feature {
             }
         }
     }
-}
-
-pub(crate) fn is_true(properties: &UserProperties, wanted: &str) -> bool {
-    properties.iter().any(|(name, value)| name.as_str() == wanted && value.as_str() == "true")
 }

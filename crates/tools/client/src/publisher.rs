@@ -11,7 +11,6 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::backoff::Backoff;
-use super::feature::is_true;
 use super::live_connection::{ConnectionLoss, LiveConnection, reason_text};
 use super::repeated_failures::{RepeatedFailures, unanswered};
 use super::session_state::{Received, SessionEvent, SessionState};
@@ -263,7 +262,7 @@ impl Publisher<'_> {
                     | Packet::PubRec(PubRec { user_properties, reason_string, .. }) = &packet
                         && self.publish.keys.is_some()
                     {
-                        self.repeated += u64::from(is_true(user_properties, "repeated"));
+                        self.repeated += u64::from(user_properties.is_true("repeated"));
                         explanation = reason_string.clone();
                     }
                     let Received { reply, event } = self.session.receive(packet);

@@ -25,6 +25,7 @@ use crate::{
     Broker, Capability, ConnectionId, Effects, KeyRefusal, KnownMessage, Limit, Message, ServerPacket,
     SessionSlot, WhenPublishDenied, mutant,
 };
+use keys::KeyVerdict;
 
 /// The verdict of the front end's rules (a token's claims, quotas) on a PUBLISH. The ACL is checked here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -87,15 +88,15 @@ impl Publish {
         let is_v5 = |broker: &Broker| {
             broker.receivers.sessions.get(self.session).is_some_and(|session| session.version.is_v5())
         };
-        let (verdict, new_key) = match keyed.map_or(Ok(None), |keyed| self.judge_key(keyed, broker, effects))
-        {
-            Ok(new_key) => (self.verdict, new_key),
-            Err(ReasonCode::Success) => {
-                answer.hold(broker, self.session, memory);
-                return effects.push(send(to, answer.with(ReasonCode::Success)));
-            }
-            Err(reason) => (PublishVerdict::Refuse(reason), None),
-        };
+        let (verdict, new_key) =
+            match keyed.map_or(KeyVerdict::Pass(None), |keyed| self.judge_key(keyed, broker, effects)) {
+                KeyVerdict::Pass(new_key) => (self.verdict, new_key),
+                KeyVerdict::Repeat => {
+                    answer.hold(broker, self.session, memory);
+                    return effects.push(send(to, answer.with(ReasonCode::Success)));
+                }
+                KeyVerdict::Refuse(reason) => (PublishVerdict::Refuse(reason), None),
+            };
         let is_retained = self.message.retain;
         let accepted = match verdict {
             PublishVerdict::Refuse(reason) => Err(reason),

@@ -72,11 +72,20 @@ impl PublishProperties {
     /// The value of the last user property with this name.
     #[must_use]
     pub fn last_user_property(&self, name: &str) -> Option<Utf8String> {
-        let values = self.iter().filter_map(|property| {
-            let PublishProperty::UserProperty(other, value) = property else { return None };
-            (other.as_str() == name).then_some(value)
-        });
-        values.last()
+        let (mut reader, mut last) = (PacketReader::new(self.0.clone()), None);
+        // Each keyed PUBLISH passes here, so the other strings are not checked again.
+        while let Ok(id) = reader.u8("property identifier") {
+            if id == id::PAYLOAD_FORMAT_INDICATOR {
+                reader.u8("property value").ok()?;
+            } else if id == id::USER_PROPERTY
+                && reader.peek_binary("user property name").ok()? == name.as_bytes()
+            {
+                last = reader.string("user property value").ok();
+            } else {
+                reader.skip_binary("property value").ok()?;
+            }
+        }
+        last
     }
 
     /// A copy without the user properties for whose names `is_left_out` is true. It sees the names in their order.
@@ -247,6 +256,23 @@ impl fmt::Debug for PublishProperties {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_last_user_property_is_found_among_all_other_properties() {
+        let text = |text: &str| Utf8String::try_from(text).expect("a string");
+        let properties = PublishProperties::new([
+            PublishProperty::UserProperty(text("key"), text("first")),
+            PublishProperty::PayloadFormatIndicator(true),
+            PublishProperty::ContentType(text("key")),
+            PublishProperty::UserProperty(text("key"), text("last")),
+            PublishProperty::UserProperty(text("other"), text("key")),
+        ])
+        .expect("properties");
+        assert_eq!(
+            ["key", "last"].map(|name| properties.last_user_property(name)),
+            [Some(text("last")), None]
+        );
+    }
 
     #[test]
     fn disallowed_code_points_are_found_in_each_string() {

@@ -69,6 +69,11 @@ impl UserProperties {
         })
     }
 
+    /// Whether a property with this name has the value `true`.
+    pub fn is_true(&self, wanted: &str) -> bool {
+        self.iter().any(|(name, value)| name.as_str() == wanted && value.as_str() == "true")
+    }
+
     /// A copy in a buffer of its own.
     pub fn detach(&self) -> Self {
         Self(Bytes::copy_from_slice(&self.0))

@@ -8,6 +8,16 @@ use crate::effect::send;
 use crate::message::publish_keys::keyed::Keyed;
 use crate::{Broker, Capability, Effects, KeyRefusal, Publish, ServerPacket, mutant};
 
+/// What its key means for a PUBLISH.
+pub(super) enum KeyVerdict {
+    /// The message goes to the gate. If it is published, it uses up this key.
+    Pass(Option<Keyed>),
+    /// The message is acknowledged, and not published.
+    Repeat,
+    /// The message gets this code.
+    Refuse(ReasonCode),
+}
+
 impl Publish {
     #[inline]
     pub(super) fn keyed(&self, broker: &Broker) -> Option<Keyed> {
@@ -26,17 +36,11 @@ impl Publish {
         ))
     }
 
-    /// Returns the key that publishing would use up, or the code that the message gets in place of being published.
-    pub(super) fn judge_key(
-        &self,
-        keyed: Keyed,
-        broker: &mut Broker,
-        effects: &mut Effects,
-    ) -> Result<Option<Keyed>, ReasonCode> {
+    pub(super) fn judge_key(&self, keyed: Keyed, broker: &mut Broker, effects: &mut Effects) -> KeyVerdict {
         if self.refusal(broker).is_some() {
-            return Ok(None);
+            return KeyVerdict::Pass(None);
         }
-        let Err(refusal) = broker.try_key(keyed) else { return Ok(Some(keyed)) };
+        let Err(refusal) = broker.try_key(keyed) else { return KeyVerdict::Pass(Some(keyed)) };
         broker.count_key_refusal(refusal);
         let is_v5 =
             broker.receivers.sessions.get(self.session).is_some_and(|session| session.version.is_v5());
@@ -44,11 +48,11 @@ impl Publish {
             effects.push(send(self.connection, ServerPacket::KeyNote(refusal)));
         }
         match refusal {
-            KeyRefusal::Repeated => Err(ReasonCode::Success),
+            KeyRefusal::Repeated => KeyVerdict::Repeat,
             // Before 5.0 a client cannot be told, and what is acknowledged must be kept (invariant 20).
-            KeyRefusal::OtherContent | KeyRefusal::NoRoom if !is_v5 => Ok(None),
-            KeyRefusal::OtherContent => Err(ReasonCode::ImplementationSpecificError),
-            KeyRefusal::NoRoom => Err(ReasonCode::QuotaExceeded),
+            KeyRefusal::OtherContent | KeyRefusal::NoRoom if !is_v5 => KeyVerdict::Pass(None),
+            KeyRefusal::OtherContent => KeyVerdict::Refuse(ReasonCode::ImplementationSpecificError),
+            KeyRefusal::NoRoom => KeyVerdict::Refuse(ReasonCode::QuotaExceeded),
         }
     }
 }
