@@ -99,6 +99,12 @@ fn templates_headers_logins_and_a_record_that_is_too_large() -> Result<()> {
         let expected = "quartet.position:1,mqtt.topic:plant/hall 1,mqtt.qos:2,mqtt.content_type:application/json,unit:C,\
                         mqtt.user.mqtt.topic:forged\tm7\t{\"id\":\"m7\"}\nquartet.position:3,mqtt.topic:plant/hall 1,mqtt.qos:0\t\tlast";
         ensure!(found == expected, "{found}");
+
+        stage.add("records", &right.replace("{json.id}", "{message_id}")).await?;
+        let id = stage.send_for_id("plant/ids").await?;
+        stage.link_where("records", |link| link["position"] == 6).await?;
+        let found = records(&stage, "plant.ids", "--max-messages 1 --property print.key=true").await?;
+        ensure!(found == format!("{id}\tone"), "{found}");
         Ok(())
     })
 }

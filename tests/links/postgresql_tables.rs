@@ -234,3 +234,15 @@ fn an_upsert_keeps_the_newest_row_and_all_rows_without_a_key() -> Result<()> {
         Ok(())
     })
 }
+
+#[test]
+fn a_column_has_the_id_that_subscribers_see() -> Result<()> {
+    on_stage(async |stage| {
+        let _server = start(&stage).await?;
+        let columns = "--column id=message_id --column by_jq=$message_id";
+        stage.add("rows", &format!("{} {columns}", flags(&stage, 5432))).await?;
+        let id = stage.send_for_id("plant/a").await?;
+        stage.link_where("rows", |link| link["position"] == 1).await?;
+        expect(&stage, "SELECT id, by_jq FROM rows", &format!("{id}|{id}")).await
+    })
+}

@@ -14,6 +14,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::links::server::output;
+use crate::restarts::{asking, id};
 
 /// The password of all targets, in the secret `right`.
 pub(crate) const PASSWORD: &str = "sesame-7c1f09";
@@ -144,6 +145,14 @@ impl Stage {
             publisher.finish_down_to(50).await?;
         }
         publisher.finish_down_to(0).await
+    }
+
+    /// Publishes a message, and returns the id that a subscriber sees.
+    pub(crate) async fn send_for_id(&self, topic: &str) -> Result<String> {
+        let mut reader = Client::connect(self.cluster.address(1), &asking(&unique("reader"))).await?;
+        reader.subscribe(1, &[(topic, 1)]).await?;
+        self.send(topic, ["one"]).await?;
+        id(&reader.take().await?)
     }
 
     /// Writes `server.crt` as a plain `openssl x509 -req` does: of version 1, with the host as its common name only.

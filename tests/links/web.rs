@@ -208,3 +208,23 @@ fn a_later_message_is_tried_behind_those_that_fill_the_window() -> Result<()> {
         stage.link_where("hook", |link| link["position"] == 2 && link["set_aside"] == 1).await.map(drop)
     })
 }
+
+#[test]
+fn a_message_keeps_its_id_when_it_is_set_aside_and_retried() -> Result<()> {
+    on_stage(async |stage| {
+        let _server = Server::script(&stage, "receiver.py", 8443).await?;
+        stage.add("hook", &format!("{} --header X-Id={{message_id}}", flags(&stage, 8443))).await?;
+        fs::write(stage.file("broken"), "")?;
+        let id = stage.send_for_id("plant/a").await?;
+        stage.fails("hook", "422").await?;
+        stage.run("link skip hook").await?;
+        stage.refused("hook", 1).await?;
+        fs::remove_file(stage.file("broken"))?;
+        stage.run("link retry hook").await?;
+        stage.link_where("hook", |link| link["position"] == 2).await?;
+        let requests = requests(&stage)?;
+        ensure!(accepted(&requests).count() == 1, "{requests:?}");
+        ensure!(requests.iter().all(|request| request["headers"]["x-id"] == id), "{id}: {requests:?}");
+        Ok(())
+    })
+}

@@ -9,6 +9,8 @@ use quartet_tests::{
     Subscriber, Traffic, Version, http, numbered, package, quartet, quartet_binary, story, unique, until,
 };
 
+use crate::restarts::{NEW, REPEATED, asking, id, publish_with};
+
 const EAST: (&str, &str) = ("east", "broker");
 const WEST: (&str, &str) = ("west", "standby");
 
@@ -69,6 +71,11 @@ async fn promote_with_loss(cluster: &Cluster, node: usize) -> Result<()> {
         .await?
         .expect_code(0)?
         .says(&["has everything up to", "west is the main site"])
+}
+
+/// The file that `site rejoin` names.
+fn saved_file(said: &Finished) -> Result<&str> {
+    said.stdout.split_whitespace().find(|word| word.ends_with(".jsonl")).context("it names the file")
 }
 
 /// A publisher and its subscriber, with the topic between them.
@@ -232,11 +239,7 @@ fn the_old_site_is_fenced_and_returns_with_its_messages() -> Result<()> {
         for node in 0..3 {
             let said = on_machine(&cluster, node, &["site", "rejoin"]).await?.expect_code(0)?;
             said.says(&["saved 4 messages"])?;
-            let file = said
-                .stdout
-                .split_whitespace()
-                .find(|word| word.ends_with(".jsonl"))
-                .context("it names the file")?;
+            let file = saved_file(&said)?;
             cluster.run(3, &["site", "publish", file]).await?.expect_code(0)?.says(&[if node == 0 {
                 "4 published, 0"
             } else {
@@ -250,6 +253,51 @@ fn the_old_site_is_fenced_and_returns_with_its_messages() -> Result<()> {
         subscriber.join(cluster.address(0)).await?;
         subscriber.drain_to(&numbered("p", 5, 0)).await?;
         History::of(subscriber.delivered()).judge("p", Expected::AtLeastOnce(5))
+    })
+}
+
+#[test]
+fn a_promotion_repeats_no_id_and_saved_messages_keep_their_keys() -> Result<()> {
+    story(LIMIT, async {
+        let mut cluster = start(&[EAST, WEST]).await?;
+        let order = async |shop: &mut Client, key: &str| {
+            publish_with(shop, "orders", key, &[("idempotency-key", key)]).await
+        };
+        let mut books = Client::connect(cluster.address(0), &asking("books")).await?;
+        books.subscribe(1, &[("orders", 1)]).await?;
+        let mut shop = Client::connect(cluster.address(0), &asking("shop")).await?;
+        order(&mut shop, "replicated").await?;
+        let mut ids = vec![id(&books.receive_publish().await?)?];
+        has_caught_up(&cluster, 1).await?;
+        cluster.kill(1)?;
+        for key in ["repeated", "saved"] {
+            order(&mut shop, key).await?;
+            ids.push(id(&books.receive_publish().await?)?);
+        }
+        cluster.kill(0)?;
+        cluster.restart(1)?;
+        promote_with_loss(&cluster, 1).await?;
+
+        let mut shop = Client::connect(cluster.address(1), &asking("shop")).await?;
+        ensure!(
+            order(&mut shop, "replicated").await? == REPEATED && order(&mut shop, "repeated").await? == NEW
+        );
+        cluster.restart(0)?;
+        ensure!(cluster.fails(0).await?.contains("is fenced"));
+        let said = on_machine(&cluster, 0, &["site", "rejoin"]).await?.expect_code(0)?;
+        cluster.run(1, &["site", "publish", saved_file(&said)?]).await?.says(&["1 published, 1"])?;
+        ensure!(order(&mut shop, "saved").await? == REPEATED);
+
+        let mut books = Client::connect(cluster.address(1), &asking("books")).await?;
+        ensure!(id(&books.receive_publish().await?)? == ids[0]);
+        for key in ["repeated", "saved"] {
+            let message = books.receive_publish().await?;
+            ensure!(
+                message.payload == key.as_bytes() && !ids.contains(&id(&message)?),
+                "{message:?} after {ids:?}"
+            );
+        }
+        books.silence().await
     })
 }
 

@@ -124,3 +124,33 @@ fn jobs_in_doubt_are_listed_and_repeated_only_when_asked_for() -> Result<()> {
         plant.cluster.metric_becomes(0, "quartet_backlog_used_bytes", 0).await
     })
 }
+
+#[test]
+fn forgotten_handshakes_and_jobs_in_doubt_have_their_bounds() -> Result<()> {
+    story(2 * LIMIT, async {
+        let (plant, connect) = (Plant::start().await?, Connect::kept(Version::V311, "worker"));
+        plant.run("queue add jobs --filter jobs --window 1024").await?;
+        backlog(&plant, "jobs", 10 * 1024).await?;
+        let (mut worker, mut forgotten) = (plant.connect(0, &connect).await?, Vec::new());
+        worker.subscribe(1, &[("$queue/jobs", 2)]).await?;
+        // 8,192 take no place, and the next ones fill the window.
+        for crashes in 1..=9 {
+            forgotten = hold(&mut worker, crashes * 1024).await?;
+            worker = plant.connect(0, &connect).await?;
+        }
+        hold(&mut worker, 9 * 1024).await?;
+        worker.silence().await?;
+        ensure!(plant.cluster.session("worker").await?["stuck"] == true);
+
+        worker.send(&Vec::from_iter(forgotten.into_iter().flat_map(frame::pubcomp))).await?;
+        let forgotten = hold(&mut worker, 1024).await?;
+        let mut worker = plant.connect(0, &connect).await?;
+        worker.send(&Vec::from_iter(forgotten.into_iter().flat_map(frame::pubcomp))).await?;
+        until("the oldest have left the list", || async {
+            let list = plant.ask(0, "GET queues/jobs/jobs?in_doubt=true&limit=1", Value::Null, 200).await?;
+            Ok(list["jobs"][0]["id"] == "doubt-241")
+        })
+        .await?;
+        plant.cluster.metric_becomes(0, "quartet_work_queue_jobs_in_doubt{work_queue=\"jobs\"}", 10_000).await
+    })
+}

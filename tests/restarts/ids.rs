@@ -1,17 +1,10 @@
 //! The ids of messages.
 
 use anyhow::{Context, Result, ensure};
-use quartet_tests::{
-    Client, Cluster, ClusterOptions, Connect, LIMIT, Publish, Version, frame, quartet, story,
-};
+use quartet_tests::{Client, Cluster, ClusterOptions, Connect, LIMIT, Version, frame, quartet, story};
 
-use super::{asking, publish_with, values};
+use super::{asking, id, publish_with, values};
 use crate::security::users::Plant;
-
-fn id(message: &Publish) -> Result<String> {
-    Ok((*values(&message.properties, "message-id").last().with_context(|| format!("{message} has no id"))?)
-        .to_owned())
-}
 
 async fn reader(cluster: &Cluster, client_id: &str, filter: &str) -> Result<Client> {
     let mut client = Client::connect(cluster.address(1), &asking(client_id)).await?;

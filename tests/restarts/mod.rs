@@ -6,8 +6,8 @@ mod ids;
 pub(crate) mod keys;
 mod shop;
 
-use anyhow::{Result, bail};
-use quartet_tests::{Client, Connect, Packet, Property, PropertyValue, Version, frame};
+use anyhow::{Context, Result, bail};
+use quartet_tests::{Client, Connect, Packet, Property, PropertyValue, Publish, Version, frame};
 
 /// A client of MQTT 5.0 that asks for keys and ids.
 pub(crate) fn asking(client_id: &str) -> Connect {
@@ -23,6 +23,12 @@ pub(crate) fn values<'a>(properties: &'a [Property], wanted: &str) -> Vec<&'a st
         _ => None,
     });
     pairs.collect()
+}
+
+/// The id that the broker has given a message.
+pub(crate) fn id(message: &Publish) -> Result<String> {
+    Ok((*values(&message.properties, "message-id").last().with_context(|| format!("{message} has no id"))?)
+        .to_owned())
 }
 
 /// Publishes at QoS 1 with user properties. Returns the code of PUBACK, 0 for any success, and whether that says `repeated`.

@@ -108,6 +108,26 @@ run({
     await tab.go("queues");
   },
 
+  async "a job in doubt is listed and repeated"() {
+    await quartet("queue add unsure --filter unsure");
+    const crashing = await connect("crashing");
+    const released = new Promise((resolve) => (crashing.handleMessage = resolve));
+    await crashing.subscribeAsync("$queue/unsure", { qos: 2 });
+    await device.publishAsync("unsure", "<b>forgotten</b>", { qos: 2 });
+    await released;
+    const restarted = await connect("crashing");
+    const repeated = new Promise((resolve) => restarted.once("message", (_, payload) => resolve(payload.toString())));
+    await tab.go("jobs", { queue: "unsure", in_doubt: true });
+    await tab.row("doubt-1", "crashing", "<b>forgotten</b>");
+    await tab.isUsable();
+    await tab.press("Repeat doubt-1");
+    await tab.confirm("Repeat");
+    assert.equal(await repeated, "<b>forgotten</b>");
+    await tab.sees("No job is in doubt");
+    await quartet("queue remove unsure --force");
+    await tab.go("queues");
+  },
+
   async "a delayed message is cancelled, and all is removed"() {
     await device.publishAsync("$delayed/600:off/lamps/7", "off", { qos: 1 });
     await tab.row("lamps/7", "off");
