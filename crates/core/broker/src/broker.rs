@@ -505,6 +505,7 @@ impl Broker {
         // 0 while the policy is off, so that older releases get the same digest.
         digest ^= self.receivers.full_queues.digest()
             ^ self.store.room.digest()
+            ^ self.receivers.subscriptions.crowds.digest()
             ^ self.receivers.queue_rules.digest()
             ^ self.receivers.collectors.used_positions.digest()
             ^ self.cluster.era.map_or(0, |era| era.0.get());
@@ -566,6 +567,7 @@ impl PartialEq for Broker {
             && self.receivers.queue_rules == other.receivers.queue_rules
             && self.receivers.notes.all() == other.receivers.notes.all()
             && self.store.publish_keys == other.store.publish_keys
+            && self.receivers.subscriptions.crowds.missed == other.receivers.subscriptions.crowds.missed
             && self.registry == other.registry
             && self.receivers.collectors.iter().eq(other.receivers.collectors.iter())
             && self.receivers.collectors.used_positions == other.receivers.collectors.used_positions

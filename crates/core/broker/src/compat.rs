@@ -92,6 +92,8 @@ capabilities! {
     6 LastingIds,
     /// MQTT and HTTP share one table of idempotency keys. Before, only HTTP has keys, by the rules of `compat/earlier_keys.rs`.
     6 KeyTable,
+    /// What many offline subscribers of one filter miss at QoS 0 is counted once, and added to each session when that returns or ends.
+    6 Crowds,
 }
 
 impl Capability {

@@ -196,6 +196,7 @@ pub use routing::access_history::{AccessHistory, EarlierAccess};
 pub use routing::broadcasts::{Broadcast, Broadcasts};
 pub use routing::routes::{MessageCopy, Routes};
 pub use routing::subscriptions::Subscription;
+pub use routing::subscriptions::crowds::MissedByCrowds;
 pub use session::dead_letters::{DeadLetterPage, dead_letter_queue_name};
 pub use session::deduplication::id_count::{IdCount, RecentIds};
 pub use session::deduplication::{Deduplication, DeduplicationTimes, KnownMessage};

@@ -83,6 +83,8 @@ pub(crate) struct Session {
     pub(crate) overflowed: u64,
     /// Messages that the session will never get; most sessions have none.
     pub(crate) undelivered: Option<Box<UndeliveredCounts>>,
+    /// While it is offline: how much of the counts of its crowds it has not missed (`subscriptions/crowds.rs`).
+    pub(crate) missed_before: u64,
     /// The session's last connection takes no packet above this size in bytes.
     maximum_packet_size: Option<NonZeroU32>,
     /// How the session's last connection logged in.
@@ -141,6 +143,7 @@ impl Session {
             unpumped: false,
             overflowed: 0,
             undelivered: None,
+            missed_before: 0,
             maximum_packet_size: None,
             login: Login::default(),
             grants: None,
@@ -206,6 +209,11 @@ impl Session {
         self.linked =
             Some(Box::new(Receiver::of_link(link_name(self.client_id.as_str()).unwrap_or_default())));
         self.outbound.is_link = true;
+    }
+
+    /// Whether the session waits for its client.
+    pub(crate) fn is_offline(&self) -> bool {
+        self.connection.is_none() && !self.ending && self.link.is_none()
     }
 
     /// Whether the session has expired.
@@ -285,6 +293,7 @@ impl Session {
         let mixer = self.deferred.iter().fold(mixer, |mixer, first| mixer.word(first.get().into()));
         let mixer = self.login.mix(mix_counts(self.undelivered.as_deref(), mixer));
         let mixer = self.grants.iter().fold(mixer, |mixer, grants| mixer.word(grants.digest));
+        let mixer = if self.missed_before > 0 { mixer.word(self.missed_before) } else { mixer };
         let mixer = if self.had_grants { mixer.flag(true) } else { mixer };
         let mixer = if self.outbound.resumed_handshakes > 0 {
             mixer.word(self.outbound.resumed_handshakes.into())

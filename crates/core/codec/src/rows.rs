@@ -307,6 +307,7 @@ fn put_header(header: &StateHeader, out: &mut BytesMut) {
         era,
         used_positions,
         key_counts,
+        missed_by_crowds,
         digest,
     } = header;
     let out = &mut Writer::new(out);
@@ -391,6 +392,10 @@ fn put_header(header: &StateHeader, out: &mut BytesMut) {
         [key_counts.repeated, key_counts.conflicts, key_counts.refused]
             .into_iter()
             .for_each(|count| out.u64(count));
+        out.length(missed_by_crowds.len());
+        for (filter, [at_qos0, above]) in missed_by_crowds {
+            [filter, at_qos0, above].into_iter().for_each(|number| out.u64(*number));
+        }
     }
 }
 
@@ -430,6 +435,7 @@ fn header(bytes: Bytes) -> Result<StateHeader, Malformed> {
         broadcasts: Broadcasts::default(),
         era: None,
         key_counts: KeyCounts::default(),
+        missed_by_crowds: Default::default(),
         used_positions: Default::default(),
         digest: reader.fixed_u64()?,
     };
@@ -465,6 +471,9 @@ fn header(bytes: Bytes) -> Result<StateHeader, Malformed> {
         header.used_positions = collector::used_positions(&mut reader)?;
         header.key_counts =
             KeyCounts { repeated: reader.u64()?, conflicts: reader.u64()?, refused: reader.u64()? };
+        header
+            .missed_by_crowds
+            .extend(reader.list(3, |reader| Ok((reader.u64()?, [reader.u64()?, reader.u64()?])))?);
     }
     reader.end()?;
     Ok(header)

@@ -6,7 +6,8 @@ use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, Ordering};
 
 use parking_lot::RwLock;
 use quartet_broker::{
-    AccessState, Broker, ConnectionCommand, LogIndex, Origin, Routes, Settings, WhenWillDenied,
+    AccessState, Broker, Capability, ConnectionCommand, LogIndex, Message, Origin, Routes, Settings,
+    WhenWillDenied,
 };
 use quartet_packet::{Topic, Utf8String};
 use quartet_replica_core::{CLUSTER_COMMANDS, Serving, WIDE};
@@ -97,7 +98,7 @@ impl View {
             .drops_denied_wills
             .store(broker.settings().when_will_denied == WhenWillDenied::Drop, Ordering::Relaxed);
         numbers.era.store(broker.era().map_or(0, |era| era.0.get()), Ordering::Relaxed);
-        let has_keys = quartet_broker::Capability::KeyTable.is_in(broker.cluster_version());
+        let has_keys = Capability::KeyTable.is_in(broker.cluster_version());
         numbers.uses_keys.store(has_keys && broker.settings().idempotency_keys, Ordering::Relaxed);
         numbers.events.store(broker.settings().events, Ordering::Relaxed);
         numbers.is_short_of_disk.store(broker.is_short_of_disk(), Ordering::Relaxed);
@@ -125,15 +126,20 @@ impl View {
     /// The receivers of a command's messages, and of a will that it may publish. While no message can be wide, none is counted.
     pub(crate) fn receivers(&self, command: &ConnectionCommand, will: Option<&Topic>) -> u64 {
         let reach = self.numbers.reach.load(Ordering::Relaxed);
-        let of = |topic| if reach < WIDE { 0 } else { self.routes.read().receivers(topic) };
+        let has_crowds = Capability::Crowds.is_in(self.numbers.cluster_version.load(Ordering::Relaxed));
+        let count =
+            |topic: &Topic, qos| if reach < WIDE { 0 } else { self.routes.read().receivers(topic, qos) };
+        let of = |message: &Message| count(&message.topic, has_crowds.then_some(message.qos));
+        let of_will = || will.map_or(0, |topic| count(topic, None));
         match command {
-            ConnectionCommand::Publish(publish) => of(&publish.message.topic),
+            ConnectionCommand::Publish(publish) => of(&publish.message),
             ConnectionCommand::Relay(relay) => {
-                relay.steps.iter().flat_map(|step| &step.messages).map(|message| of(&message.topic)).sum()
+                relay.steps.iter().flat_map(|step| &step.messages).map(of).sum()
             }
-            ConnectionCommand::Disconnect(disconnect) => will.filter(|_| disconnect.will_due).map_or(0, of),
-            ConnectionCommand::Connect(_) => will.map_or(0, of),
+            ConnectionCommand::Disconnect(disconnect) if disconnect.will_due => of_will(),
+            ConnectionCommand::Connect(_) => of_will(),
             ConnectionCommand::Acknowledge(_)
+            | ConnectionCommand::Disconnect(_)
             | ConnectionCommand::Subscribe(_)
             | ConnectionCommand::Unsubscribe(_)
             | ConnectionCommand::SetGrants(_) => 0,

@@ -301,6 +301,7 @@ impl Connect {
                 }
             }
         });
+        broker.queues().follow_presence(slot, effects);
         broker.system.clients_maximum =
             broker.system.clients_maximum.max(length(broker.receivers.sessions.indexes().attached()));
         broker.work_queues().worker_resumed(slot);

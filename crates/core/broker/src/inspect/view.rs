@@ -100,6 +100,8 @@ impl<'a> Inspector<'a> {
         let mut inflight: Vec<_> = inflight.map(|(id, message)| (*id, message.clone())).collect();
         inflight.sort_unstable_by_key(|(_, message)| message.sequence);
         let subscriptions = session.filters.iter();
+        let mut undelivered = session.undelivered.as_deref().copied().unwrap_or_default();
+        undelivered.add(crate::Undelivered::AwayAtQos0, self.receivers.missed_in_crowds(slot));
         Some(SessionView {
             slot,
             client_id: session.client_id.clone(),
@@ -125,7 +127,7 @@ impl<'a> Inspector<'a> {
                 .filter_map(|(filter, replay)| Some((filter.clone(), replay.reading.as_ref()?.position())))
                 .collect(),
             overflowed: session.overflowed,
-            undelivered: session.undelivered.as_deref().copied().unwrap_or_default(),
+            undelivered,
             subscriptions: subscriptions.map(|(f, s)| (f.clone(), *s)).collect(),
             will: session.will.as_deref().cloned(),
             groups: session.filters.shared().filter_map(|(filter, _)| self.group(filter)).collect(),

@@ -1,4 +1,4 @@
-//! The trie contains exactly the filters of all sessions.
+//! The trie contains exactly the filters of all sessions, and knows which are offline.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -11,6 +11,11 @@ pub(super) const INVARIANT: Invariant = Invariant { id: "subscriptions-mirror-se
 fn check(broker: &Broker) -> Result<(), Violation> {
     let mut listed = BTreeMap::new();
     for (slot, session) in broker.receivers.sessions.iter() {
+        require(
+            broker.receivers.subscriptions.crowds.is_offline(slot) == session.is_offline(),
+            INVARIANT.id,
+            || format!("the trie is wrong about whether {slot:?} is offline"),
+        )?;
         for (filter, subscription) in session.filters.iter() {
             listed.insert((filter.as_bytes().to_vec(), slot), *subscription);
         }

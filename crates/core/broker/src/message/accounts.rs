@@ -11,7 +11,7 @@ use alloc::boxed::Box;
 
 use crate::stored::digest::DigestHasher;
 use crate::views::Queues;
-use crate::{Capability, Effect, Effects, QueueName, Receivers, Undelivered, UndeliveredCounts};
+use crate::{Capability, Effect, Effects, QueueName, Receivers, SessionSlot, Undelivered, UndeliveredCounts};
 
 /// The accounts of the cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -47,6 +47,12 @@ pub(crate) fn mix_counts(counts: Option<&UndeliveredCounts>, mixer: DigestHasher
 }
 
 impl Receivers {
+    /// The QoS 0 messages that an offline session has missed beyond its own counts.
+    pub(crate) fn missed_in_crowds(&self, slot: SessionSlot) -> u64 {
+        let before = self.sessions.get(slot).map_or(0, |session| session.missed_before);
+        self.subscriptions.crowds.missed_by(slot).saturating_sub(before)
+    }
+
     /// The copies that are neither delivered nor counted as undelivered.
     pub(crate) fn waiting(&self) -> u64 {
         self.sessions.indexes().totals().waiting + self.groups.waiting().0 + self.collectors.jobs()
@@ -94,6 +100,30 @@ impl Queues<'_> {
     ) {
         let Some(accounts) = self.accounts().filter(|_| count > 0) else { return };
         accounts.undelivered.add(reason, count);
+        self.count_for_receiver(receiver, reason, count, effects);
+    }
+
+    /// A session's client has left or returned, or the session has ended. What its crowds have missed meanwhile becomes its own count.
+    pub(crate) fn follow_presence(&mut self, slot: SessionSlot, effects: &mut Effects) {
+        let Some(session) = self.receivers.sessions.get(slot) else { return };
+        let (missed, before) = (self.receivers.missed_in_crowds(slot), session.missed_before);
+        self.receivers.subscriptions.set_offline(slot, session.is_offline());
+        let now = self.receivers.subscriptions.crowds.missed_by(slot);
+        if now != before {
+            self.receivers.sessions.change(slot, |session| session.missed_before = now);
+        }
+        if missed > 0 {
+            self.count_for_receiver(QueueName::Session(slot), Undelivered::AwayAtQos0, missed, effects);
+        }
+    }
+
+    fn count_for_receiver(
+        &mut self,
+        receiver: QueueName,
+        reason: Undelivered,
+        count: u64,
+        effects: &mut Effects,
+    ) {
         let add =
             |counts: &mut Option<Box<UndeliveredCounts>>| counts.get_or_insert_default().add(reason, count);
         let receiver = match receiver {

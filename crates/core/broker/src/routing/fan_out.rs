@@ -12,6 +12,7 @@ mod collecting;
 mod filtered_share;
 mod giving;
 mod matching;
+mod passed_over;
 mod refusal;
 mod spreading;
 
@@ -108,7 +109,8 @@ enum MessageBytes {
 impl FanOut {
     /// A message of a PUBLISH. `publisher` is its session, for No Local ([MQTT-3.8.3-3]).
     pub(crate) fn of_message(broker: &Broker, mut message: Message, publisher: Option<SessionSlot>) -> Self {
-        let matched = matching(broker, &message.topic, (publisher, message.published_by.as_deref()));
+        let matched =
+            matching(broker, &message.topic, message.qos, (publisher, message.published_by.as_deref()));
         if matched.has_link && broker.cluster.has(Capability::Relay) && message.published_by.is_none() {
             message.published_by =
                 publisher.and_then(|slot| broker.receivers.sessions.get(slot)).map(Session::as_publisher);
@@ -164,7 +166,7 @@ impl FanOut {
     /// A message that is stored already. Its expiry counts from now. It takes over the caller's reference.
     pub(crate) fn of_stored(broker: &Broker, stored: StoredMessage, publisher: Option<SessionSlot>) -> Self {
         Self {
-            matched: matching(broker, &stored.topic, (publisher, None)),
+            matched: matching(broker, &stored.topic, stored.qos, (publisher, None)),
             qos: stored.qos,
             retain: stored.retain,
             message_expiry: stored.message_expiry,
@@ -192,7 +194,7 @@ impl FanOut {
 
     /// Whether any session receives the message. Run the fan-out even if none does.
     pub(crate) fn is_wanted(&self) -> bool {
-        self.width() > 0
+        self.width() > 0 || self.matched.passed_over.is_some()
     }
 
     /// The number of copies: the work that running it costs.
@@ -217,6 +219,9 @@ impl FanOut {
         };
         if !self.matched.faults.is_empty() {
             broker.counts.faults.add(&self.matched.faults);
+        }
+        if let Some(passed_over) = self.matched.passed_over.filter(|_| !self.system) {
+            passed_over.count(self.qos, broker);
         }
         let mut run = FanOutRun {
             broker: &mut *broker,

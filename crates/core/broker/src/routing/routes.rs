@@ -10,7 +10,7 @@ use core::num::NonZeroU32;
 
 use quartet_packet::{QoS, Topic, TopicFilter, sparkplug};
 
-use crate::routing::subscriptions::{Subscription, Subscriptions};
+use crate::routing::subscriptions::{Subscription, Subscriptions, crowds};
 use crate::shared::passing_on::large_enough;
 use crate::stored::digest::length;
 use crate::{ConnectionId, Message, RouteChange, SessionSlot, Settings};
@@ -104,7 +104,10 @@ impl Routes {
                     self.slot_owner(*session).map(|owner| SlotOwner { holds_qos0: false, ..*owner }),
                 );
             }
-            RouteChange::Link { session, exists: true } => self.links.extend([*session]),
+            RouteChange::Link { session, exists: true } => {
+                self.links.insert(*session);
+                self.subscriptions.set_offline(*session, false);
+            }
             RouteChange::Link { session, exists: false } => {
                 self.links.remove(session);
             }
@@ -129,6 +132,7 @@ impl Routes {
     }
 
     fn set_owner(&mut self, session: SessionSlot, owner: Option<SlotOwner>) {
+        self.subscriptions.set_offline(session, owner.is_none() && !self.links.contains(&session));
         let place = session.index();
         if self.owners.len() <= place {
             self.owners.resize(place + 1, None);
@@ -158,20 +162,32 @@ impl Routes {
             takes |= self.links.contains(&session);
             takes |= !own && self.slot_owner(session).map_or(self.queues_qos0, |owner| owner.holds_qos0);
         };
-        self.subscriptions.matching(topic, visit, |_, _| {});
-        takes
+        let mut offline = 0;
+        self.subscriptions.matching(
+            topic,
+            visit,
+            |_, _| {},
+            |id| offline += crowds::count(self.subscriptions.crowds.offline(id)),
+        );
+        takes || self.queues_qos0 && offline > 0
     }
 
-    /// The most receivers that a message on this topic has, the readers of streams included.
+    /// The most receivers that a message on this topic has, the readers of streams included. With its QoS, crowds of offline
+    /// subscribers that do not get it are left out.
     #[must_use]
-    pub fn receivers(&self, topic: &Topic) -> u64 {
+    pub fn receivers(&self, topic: &Topic, qos: Option<QoS>) -> u64 {
         let (all, levels) = (&self.subscriptions, || topic.as_bytes().split(|byte| *byte == b'/'));
         let readers =
-            all.read_streams().map(|name| all.count([b"$stream", name].into_iter().chain(levels())));
+            all.read_streams().map(|name| all.count([b"$stream", name].into_iter().chain(levels()), None));
         let certificate = || sparkplug::CERTIFICATES.split_terminator('/').map(str::as_bytes).chain(levels());
-        let of_certificate =
-            if self.sparkplug_aware && sparkplug::is_birth(topic) { all.count(certificate()) } else { 0 };
-        length(all.count(levels()) + of_certificate + readers.sum::<usize>())
+        let of_certificate = if self.sparkplug_aware && sparkplug::is_birth(topic) {
+            all.count(certificate(), None)
+        } else {
+            0
+        };
+        length(
+            all.count(levels(), qos.filter(|_| !self.queues_qos0)) + of_certificate + readers.sum::<usize>(),
+        )
     }
 
     /// Passes each copy of a message on `topic` to `visit`, with the session and connection that get it, in ascending slots. Shared
@@ -189,7 +205,7 @@ impl Routes {
                 found.push((session, *subscription));
             }
         };
-        self.subscriptions.matching(topic, &mut visit_session, |_, _| {});
+        self.subscriptions.matching(topic, &mut visit_session, |_, _| {}, |_| {});
         merge(&mut found, publisher, self.copies, |session, merged| {
             if let Some(connection) = owner(session) {
                 visit(session, merged, connection);
@@ -219,6 +235,7 @@ impl Routes {
                     visit(connection, subscription.identifier);
                 }
             },
+            |_| {},
         );
     }
 
@@ -251,7 +268,7 @@ pub(crate) fn merge(
     mut visit: impl FnMut(SessionSlot, MessageCopy),
 ) {
     found.retain(|(session, subscription)| !(subscription.options.no_local && Some(*session) == publisher));
-    found.sort_unstable_by_key(|(session, subscription)| (*session, subscription.identifier));
+    found.sort_by_key(|(session, subscription)| (*session, subscription.identifier));
     for mut rest in found.chunk_by(|(one, _), (other, _)| one == other) {
         let most = if copies { MAXIMUM_COPIES } else { 1 };
         for copy in 1..=most {

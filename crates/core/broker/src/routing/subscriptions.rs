@@ -14,6 +14,7 @@
 //! The code does not recurse and does not iterate over the hash table. The order in the arena is not visible: callers sort the matches by
 //! session. The trie is derived from the sessions' filters and built when a state is loaded.
 
+pub(crate) mod crowds;
 mod level;
 mod reach;
 mod share;
@@ -24,10 +25,11 @@ use core::hash::Hasher;
 use core::num::NonZeroU32;
 
 use hashbrown::HashTable;
-use quartet_packet::{SubscriptionOptions, Topic, TopicFilter};
+use quartet_packet::{QoS, SubscriptionOptions, Topic, TopicFilter};
 use siphasher::sip::SipHasher13;
 
 use crate::SessionSlot;
+use crowds::{CROWD, CrowdId, Crowds};
 use level::Level;
 use reach::Reach;
 pub(crate) use share::Share;
@@ -43,7 +45,7 @@ pub struct Subscription {
 }
 
 /// The index of a node in the arena.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct NodeIndex(u32);
 
 const ROOT: NodeIndex = NodeIndex(0);
@@ -69,6 +71,7 @@ pub(crate) struct Subscriptions {
     count: usize,
     shares: usize,
     reach: Reach,
+    pub(crate) crowds: Crowds,
 }
 
 impl Subscriptions {
@@ -81,6 +84,7 @@ impl Subscriptions {
             count: 0,
             shares: 0,
             reach: Reach::default(),
+            crowds: Crowds::default(),
         }
     }
 
@@ -109,16 +113,39 @@ impl Subscriptions {
                 None => self.grow(place, level),
             };
         }
-        self.nodes[index(place)].subscribers.change(multi, |Subscribers { sessions, shares }| {
+        self.nodes[index(place)].subscribers.change(multi, |subscribers| {
             if filter.is_shared() {
-                let share = shares.entry(filter.clone()).or_default();
+                let share = subscribers.shares.entry(filter.clone()).or_default();
                 self.shares += usize::from(share.consumers.is_empty());
                 self.count += usize::from(share.consumers.insert(session, subscription).is_none());
-            } else if sessions.insert(session, subscription).is_none() {
+                return;
+            }
+            let is_new = subscribers.take(session, &mut self.crowds).is_none();
+            subscribers.add(session, subscription, &mut self.crowds);
+            let all = subscribers.len(&self.crowds);
+            if is_new {
                 self.count += 1;
-                self.reach.changed(filter, sessions.len() - 1, sessions.len());
+                self.reach.changed(filter, all - 1, all);
+            }
+            let hash = hash(self.seed, ROOT, filter.as_bytes());
+            if subscribers.crowd.is_none() && (all >= CROWD || self.crowds.missed.contains_key(&hash)) {
+                subscribers.become_crowd(CrowdId(place, multi), hash, &mut self.crowds);
             }
         });
+    }
+
+    /// Notes whether a session is offline. That costs a step for each crowd that it is in.
+    pub(crate) fn set_offline(&mut self, session: SessionSlot, is_offline: bool) {
+        if !self.crowds.set_offline(session, is_offline) {
+            return;
+        }
+        for CrowdId(place, multi) in Vec::from_iter(self.crowds.of(session)) {
+            self.nodes[index(place)].subscribers.change(multi, |subscribers| {
+                if let Some(subscription) = subscribers.take(session, &mut self.crowds) {
+                    subscribers.add(session, subscription, &mut self.crowds);
+                }
+            });
+        }
     }
 
     /// Removes a subscription and the nodes that only it needed. False if it was missing, or its branch was incomplete.
@@ -131,33 +158,39 @@ impl Subscriptions {
                 None => return false,
             }
         }
-        let removed =
-            self.nodes[index(place)].subscribers.change(multi, |Subscribers { sessions, shares }| {
-                if filter.is_shared() {
-                    let consumers = &mut shares.get_mut(filter)?.consumers;
-                    consumers.remove(&session)?;
-                    if consumers.is_empty() {
-                        shares.remove(filter);
-                        self.shares -= 1;
-                    }
-                } else {
-                    sessions.remove_entry(&session)?;
-                    self.reach.changed(filter, sessions.len() + 1, sessions.len());
+        let removed = self.nodes[index(place)].subscribers.change(multi, |subscribers| {
+            if filter.is_shared() {
+                let consumers = &mut subscribers.shares.get_mut(filter)?.consumers;
+                consumers.remove(&session)?;
+                if consumers.is_empty() {
+                    subscribers.shares.remove(filter);
+                    self.shares -= 1;
                 }
-                self.count -= 1;
-                Some(())
-            });
+            } else {
+                subscribers.take(session, &mut self.crowds)?;
+                let all = subscribers.len(&self.crowds);
+                self.reach.changed(filter, all + 1, all);
+                subscribers.crowd.take_if(|_| all == 0).inspect(|id| self.crowds.end(*id));
+            }
+            self.count -= 1;
+            Some(())
+        });
         removed.is_some() && self.prune(place)
     }
 
-    /// Passes on all matching subscriptions and shares, in no particular order.
+    /// Passes on the matching subscriptions and shares, in no particular order. Of a crowd it passes on only the online sessions, and its id.
     pub(crate) fn matching(
         &self,
         topic: &Topic,
-        visit: impl FnMut(SessionSlot, &Subscription),
-        visit_share: impl FnMut(&TopicFilter, &Share),
+        mut visit: impl FnMut(SessionSlot, &Subscription),
+        mut visit_share: impl FnMut(&TopicFilter, &Share),
+        mut visit_crowd: impl FnMut(CrowdId),
     ) {
-        self.matching_levels(topic.as_bytes().split(|byte| *byte == b'/'), visit, visit_share);
+        self.walk(topic.as_bytes().split(|byte| *byte == b'/'), |Subscribers { sessions, crowd, shares }| {
+            sessions.iter().for_each(|(session, subscription)| visit(*session, subscription));
+            shares.iter().for_each(|(filter, share)| visit_share(filter, share));
+            crowd.iter().for_each(|id| visit_crowd(*id));
+        });
     }
 
     /// Visits all subscriptions and shares that match the topic with these levels.
@@ -167,16 +200,21 @@ impl Subscriptions {
         mut visit: impl FnMut(SessionSlot, &Subscription),
         mut visit_share: impl FnMut(&TopicFilter, &Share),
     ) {
-        self.walk(levels, |Subscribers { sessions, shares }| {
-            sessions.iter().for_each(|(session, subscription)| visit(*session, subscription));
-            shares.iter().for_each(|(filter, share)| visit_share(filter, share));
+        self.walk(levels, |subscribers| {
+            subscribers.each(&self.crowds, &mut visit);
+            subscribers.shares.iter().for_each(|(filter, share)| visit_share(filter, share));
         });
     }
 
-    /// The number of subscriptions and groups that match. It costs the same for any number of subscribers.
-    pub(crate) fn count<'a>(&self, levels: impl Iterator<Item = &'a [u8]>) -> usize {
+    /// The number of subscriptions and groups that match. With the QoS of a message, it leaves out those that this passes over. It costs the
+    /// same for any number of subscribers.
+    pub(crate) fn count<'a>(&self, levels: impl Iterator<Item = &'a [u8]>, qos: Option<QoS>) -> usize {
         let mut count = 0;
-        self.walk(levels, |Subscribers { sessions, shares }| count += sessions.len() + shares.len());
+        self.walk(levels, |subscribers| {
+            let passed =
+                subscribers.crowd.zip(qos).map_or(0, |(id, qos)| crowds::count(self.crowds.split(id, qos).0));
+            count += subscribers.len(&self.crowds) - passed + subscribers.shares.len();
+        });
         count
     }
 
@@ -234,11 +272,11 @@ impl Subscriptions {
             path.reverse();
             for multi in [false, true] {
                 path.extend(multi.then_some(b"#".as_slice()));
-                node.subscribers.show(multi, |Subscribers { sessions, shares }| {
-                    sessions
-                        .iter()
-                        .for_each(|(session, subscription)| visit(&path.join(&b'/'), *session, subscription));
-                    for (filter, share) in shares {
+                node.subscribers.show(multi, |subscribers| {
+                    subscribers.each(&self.crowds, |session, subscription| {
+                        visit(&path.join(&b'/'), session, subscription)
+                    });
+                    for (filter, share) in &subscribers.shares {
                         share.consumers.iter().for_each(|(session, subscription)| {
                             visit(filter.as_bytes(), *session, subscription)
                         });
@@ -446,7 +484,7 @@ mod tests {
                 let mut shared = Vec::new();
                 trie.matching(&topic, |session, _| found.push(session), |filter, share| {
                     shared.extend(share.consumers.keys().map(|session| (filter.clone(), *session)));
-                });
+                }, |_| {});
                 prop_assert!(found.len() + trie.shares() <= trie.reach(), "{}", topic);
                 for (filter, session) in &shared {
                     prop_assert!(filter.is_shared() && plain.contains(&(filter.clone(), *session)));

@@ -98,6 +98,7 @@ impl Broker {
             return 0;
         };
         effects.push(Effect::Route(RouteChange::Detached { session: slot }));
+        self.queues().follow_presence(slot, effects);
         let work = self.work_queues().worker_lost(slot, false, effects)
             + self.session_event("disconnected", slot, effects, |json| json.text("reason", reason));
         if expiry > 0 {
@@ -120,6 +121,7 @@ impl Broker {
             session.unpumped = false;
             (session.client_id.clone(), session.last_connect, waiting - session.waiting())
         });
+        self.queues().follow_presence(slot, effects);
         self.queues().drop_from_backlog(QueueName::Session(slot), Queue::drop_backlog);
         if let Some((client_id, last_connect, dropped)) = ended {
             self.queues().count_undelivered(QueueName::Session(slot), end.undelivered(), dropped, effects);

@@ -53,6 +53,7 @@ impl BrokerBuilder {
         broker.cluster.calendar = header.calendar;
         broker.cluster.era = header.era;
         broker.store.publish_keys.counts = header.key_counts;
+        broker.receivers.subscriptions.crowds.missed = header.missed_by_crowds;
         broker.receivers.collectors.used_positions = header.used_positions;
         broker.store.messages = Messages::new(header.next_message);
         broker.receivers.groups = Groups::new(header.next_group);
@@ -261,6 +262,8 @@ impl BrokerBuilder {
             self.broker.receivers.links.extend(name.filter(|_| !session.ending).map(|name| (name, slot)));
             session.set_link(link);
         }
+        session.missed_before = part.missed_before;
+        self.broker.receivers.subscriptions.set_offline(slot, session.is_offline());
         for (filter, subscription) in part.subscriptions {
             self.broker.receivers.subscriptions.insert(&filter, slot, subscription);
             session.filters.insert(filter, subscription);

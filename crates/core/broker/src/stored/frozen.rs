@@ -94,6 +94,7 @@ impl Broker {
             era: self.cluster.era,
             used_positions: self.receivers.collectors.used_positions.clone(),
             key_counts: self.store.publish_keys.counts,
+            missed_by_crowds: self.receivers.subscriptions.crowds.missed.clone(),
             digest: self.digest(),
         }
     }
@@ -201,6 +202,7 @@ pub(crate) fn part(slot: SessionSlot, session: &Session) -> SessionPart {
         window: outbound.window(),
         places: outbound.places,
         had_grants: session.had_grants,
+        missed_before: session.missed_before,
         outcomes: session.inbound.outcomes.clone(),
         resumed_handshakes: session.outbound.resumed_handshakes,
         next_packet_id: outbound.next_packet_id(),

@@ -152,6 +152,7 @@ impl Import {
         session.session_expiry = expiry;
         session.expires_at = (expiry != NEVER).then(|| broker.cluster.time.plus_seconds(expiry));
         let slot = broker.receivers.sessions.insert(session);
+        broker.receivers.subscriptions.set_offline(slot, true);
         for (filter, subscription) in subscriptions {
             broker.add_subscription(slot, filter, subscription, &mut Effects::all());
         }

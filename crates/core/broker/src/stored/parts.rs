@@ -98,6 +98,8 @@ pub struct StateHeader {
     pub used_positions: crate::UsedPositions,
     /// What idempotency keys have brought about.
     pub key_counts: crate::KeyCounts,
+    /// What the offline subscribers of popular filters have missed at QoS 0.
+    pub missed_by_crowds: crate::MissedByCrowds,
     /// The digest of the whole state, including retained messages and sessions.
     pub digest: u64,
 }
@@ -164,6 +166,8 @@ pub struct SessionPart {
     pub grants: AccessList,
     /// Whether its last connection had any.
     pub had_grants: bool,
+    /// How much of [`StateHeader::missed_by_crowds`] for its filters it has not missed.
+    pub missed_before: u64,
     /// QoS 2 identifiers that the client has not released, ascending.
     pub unreleased: Vec<(PacketId, KnownMessage)>,
     /// Most unacknowledged messages towards the current or last connection.

@@ -38,6 +38,7 @@ const PLACES: u8 = 13;
 const RESUMED_HANDSHAKES: u8 = 14;
 const OUTCOMES: u8 = 15;
 const HAD_GRANTS: u8 = 16;
+const MISSED_BEFORE: u8 = 17;
 
 pub(super) fn put_additions(session: &SessionPart) -> BytesMut {
     let mut bytes = BytesMut::new();
@@ -109,6 +110,10 @@ pub(super) fn put_additions(session: &SessionPart) -> BytesMut {
     if session.had_grants {
         out.u8(HAD_GRANTS);
     }
+    if session.missed_before > 0 {
+        out.u8(MISSED_BEFORE);
+        out.u64(session.missed_before);
+    }
     bytes
 }
 
@@ -136,6 +141,7 @@ pub(super) fn additions(reader: &mut Reader, session: &mut SessionPart) -> Resul
             }
             RESUMED_HANDSHAKES => session.resumed_handshakes = reader.u32()?,
             HAD_GRANTS => session.had_grants = true,
+            MISSED_BEFORE => session.missed_before = reader.u64()?,
             OUTCOMES => session.outcomes = outcomes(reader)?,
             READINGS => {
                 for (_, replay) in &mut session.replays {

@@ -113,7 +113,7 @@ impl Service {
                 self.replica()
                     .routes()
                     .read()
-                    .receivers(Delay::of(topic).as_ref().map_or(topic, |delay| &delay.topic))
+                    .receivers(Delay::of(topic).as_ref().map_or(topic, |delay| &delay.topic), None)
                     > 0
             }),
             is_current: self.handle.context.serves(),

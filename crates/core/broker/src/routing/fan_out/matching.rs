@@ -1,12 +1,14 @@
 //! Finds the receivers of a message. It changes nothing.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use quartet_packet::Topic;
+use quartet_packet::{QoS, Topic};
 use smallvec::SmallVec;
 
 use super::collecting::CopyKind;
 use super::filtered_share::{self, ShareReceiver};
+use super::passed_over::PassedOver;
 use crate::faults::{FaultKind, Faults};
 use crate::routing::routes::{MatchedSubscriptions, MessageCopy, merge};
 use crate::{Broker, GroupId, PublishedBy, QueueName, SessionSlot, TopicSignature};
@@ -21,6 +23,7 @@ pub(super) struct Matched {
     pub(super) denied: Vec<QueueName>,
     /// The streams, ascending. Their readers are among `sessions`.
     pub(super) streams: Vec<(SessionSlot, TopicSignature)>,
+    pub(super) passed_over: Option<Box<PassedOver>>,
     pub(super) has_link: bool,
     pub(super) faults: Faults,
 }
@@ -29,9 +32,10 @@ pub(super) struct Matched {
 pub(super) fn matching(
     broker: &Broker,
     topic: &Topic,
+    qos: QoS,
     (publisher, by): (Option<SessionSlot>, Option<&PublishedBy>),
 ) -> Matched {
-    let mut found = MatchedSubscriptions::new();
+    let (mut found, mut crowds) = (MatchedSubscriptions::new(), Vec::new());
     let (mut matched, mut consumers) = (Matched::default(), Vec::new());
     broker.receivers.subscriptions.matching(
         topic,
@@ -45,7 +49,11 @@ pub(super) fn matching(
                 matched.denied.extend(broker.receivers.groups.find(filter).map(QueueName::Group))
             }
         },
+        |id| crowds.push(id),
     );
+    if !crowds.is_empty() {
+        matched.passed_over = PassedOver::of(broker, &crowds, qos, &mut found);
+    }
     matched.groups.sort_unstable();
     matched.denied.sort_unstable();
     matched.sessions.reserve(found.len());

@@ -63,8 +63,10 @@ impl FanOut {
 
     /// The limit that a keeping receiver of this topic has passed already. Due messages may pass it, so no further ones are delayed for it.
     pub(crate) fn passed_limit(topic: &Topic, broker: &Broker) -> Option<Limit> {
-        let (ledger, matched) =
-            (broker.ledger(), broker.ledger().may_keep().then(|| matching(broker, topic, (None, None)))?);
+        let (ledger, matched) = (
+            broker.ledger(),
+            broker.ledger().may_keep().then(|| matching(broker, topic, QoS::AtLeastOnce, (None, None)))?,
+        );
         let sessions = matched.sessions.iter().map(|(slot, ..)| QueueName::Session(*slot));
         let all = sessions.chain(matched.groups.iter().copied().map(QueueName::Group));
         let nothing = QueueLoad { count: 0, size: 0, takes_reserve: false };

@@ -6,6 +6,7 @@ use core::mem;
 
 use quartet_packet::TopicFilter;
 
+use super::crowds::{CrowdId, Crowds, count};
 use super::{Share, Subscription};
 use crate::effect::SessionSlot;
 use crate::small_map::SmallMap;
@@ -13,8 +14,45 @@ use crate::small_map::SmallMap;
 /// The subscribers of one pattern.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Subscribers {
+    /// All of them, or the online ones of a crowd.
     pub(super) sessions: SmallMap<SessionSlot, Subscription>,
+    pub(super) crowd: Option<CrowdId>,
     pub(super) shares: BTreeMap<TopicFilter, Share>,
+}
+
+impl Subscribers {
+    /// The number of sessions.
+    pub(super) fn len(&self, crowds: &Crowds) -> usize {
+        self.sessions.len() + self.crowd.map_or(0, |id| count(crowds.offline(id)))
+    }
+
+    /// Visits all sessions.
+    pub(super) fn each(&self, crowds: &Crowds, mut visit: impl FnMut(SessionSlot, &Subscription)) {
+        let offline = self.crowd.into_iter().flat_map(|id| crowds.offline(id)).flatten();
+        self.sessions.iter().chain(offline).for_each(|(session, subscription)| visit(*session, subscription));
+    }
+
+    /// Adds a session that is not among them.
+    pub(super) fn add(&mut self, session: SessionSlot, subscription: Subscription, crowds: &mut Crowds) {
+        if !self.crowd.is_some_and(|id| crowds.join(id, session, subscription)) {
+            self.sessions.insert(session, subscription);
+        }
+    }
+
+    pub(super) fn take(&mut self, session: SessionSlot, crowds: &mut Crowds) -> Option<Subscription> {
+        self.crowd
+            .and_then(|id| crowds.leave(id, session))
+            .or_else(|| Some(self.sessions.remove_entry(&session)?.1))
+    }
+
+    /// `filter` is the hash of their filter.
+    pub(super) fn become_crowd(&mut self, id: CrowdId, filter: u64, crowds: &mut Crowds) {
+        crowds.begin(id, filter);
+        self.crowd = Some(id);
+        for (session, subscription) in mem::take(&mut self.sessions).iter() {
+            self.add(*session, *subscription, crowds);
+        }
+    }
 }
 
 /// The subscribers of a node's two patterns: the one that ends there, and the one with a `#` after it (`multi`).
@@ -43,6 +81,7 @@ impl NodeSubscribers {
             Self::One { multi: own, session, subscription } if own == multi => {
                 show(&Subscribers {
                     sessions: SmallMap::One(session, subscription),
+                    crowd: None,
                     shares: BTreeMap::new(),
                 });
             }
@@ -73,7 +112,9 @@ impl NodeSubscribers {
 
     fn pack(both: [Subscribers; 2]) -> Self {
         match (&both[0].sessions, &both[1].sessions) {
-            _ if both.iter().any(|one| !one.shares.is_empty()) => Self::Many(Box::new(both)),
+            _ if both.iter().any(|one| !one.shares.is_empty() || one.crowd.is_some()) => {
+                Self::Many(Box::new(both))
+            }
             (SmallMap::Empty, SmallMap::Empty) => Self::None,
             (&SmallMap::One(session, subscription), SmallMap::Empty) => {
                 Self::One { multi: false, session, subscription }

@@ -29,7 +29,7 @@ pub(super) async fn answer(
     let read = serde_json::from_str(&super::body::text(&mut request).await?)
         .map_err(|error| format!("the body is no message: {error}"));
     let message = read.and_then(MessageJson::into_message).map_err(Status::invalid_argument)?;
-    let is_wide = admin.handle.replica.routes().read().receivers(&message.topic) >= WIDE;
+    let is_wide = admin.handle.replica.routes().read().receivers(&message.topic, None) >= WIDE;
     let _turn = if is_wide { Some(wide_turn.lock().await) } else { None };
     while is_wide && admin.handle.replica.read(quartet_broker::Broker::is_broadcasting) {
         quartet_replica::tick(std::time::Duration::from_millis(50)).await;
