@@ -94,6 +94,8 @@ capabilities! {
     6 KeyTable,
     /// What many offline subscribers of one filter miss at QoS 0 is counted once, and added to each session when that returns or ends.
     6 Crowds,
+    /// A search of retained messages uses the index of last levels, and so ends in fewer entries.
+    6 RetainedEndings,
 }
 
 impl Capability {

@@ -92,6 +92,8 @@ impl RetainedMessage {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RetainedMessages {
     by_topic: BTreeMap<Key, RetainedMessage>,
+    /// The keys by the hash of their last level, for filters such as `devices/+/command`.
+    by_ending: BTreeSet<(u64, Key)>,
     deadlines: BTreeSet<(Timestamp, Key)>,
     /// Bytes of the messages that count towards the limits.
     bytes: u64,
@@ -168,8 +170,15 @@ impl RetainedMessages {
 
     /// Sets a topic's message; returns the previous one.
     pub(crate) fn set(&mut self, topic: &Topic, retained: RetainedMessage) -> Option<MessageHandle> {
-        let replaced = self.remove(topic);
-        let key: Key = key(topic).into();
+        let wanted = key(topic);
+        let (key, replaced) = match self.take(&wanted) {
+            Some((key, handle)) => (key, Some(handle)),
+            None => {
+                let key = Key::from(wanted);
+                self.by_ending.insert((ending(&key, SEPARATOR), Arc::clone(&key)));
+                (key, None)
+            }
+        };
         self.digest ^= retained.element(&key);
         match is_system(&key, SEPARATOR) {
             true => {
@@ -233,6 +242,14 @@ impl RetainedMessages {
     }
 
     fn remove_key(&mut self, key: &[u8]) -> Option<MessageHandle> {
+        let (key, handle) = self.take(key)?;
+        let indexed = self.by_ending.remove(&(ending(&key, SEPARATOR), key));
+        self.faults.require(indexed, FaultKind::Index);
+        Some(handle)
+    }
+
+    /// Takes a message out of everything but `by_ending`, which a new value of the topic does not change.
+    fn take(&mut self, key: &[u8]) -> Option<(Key, MessageHandle)> {
         let (key, old) = self.by_topic.remove_entry(key)?;
         self.digest ^= old.element(&key);
         match is_system(&key, SEPARATOR) {
@@ -245,10 +262,10 @@ impl RetainedMessages {
         self.users.follow(old.user, old.usage(), UserUsage::default());
         self.changed.insert(Arc::clone(&key), None);
         if let Some(at) = old.expires_at {
-            let indexed = self.deadlines.remove(&(at, key));
+            let indexed = self.deadlines.remove(&(at, Arc::clone(&key)));
             self.faults.require(indexed, FaultKind::Index);
         }
-        Some(old.handle)
+        Some((key, old.handle))
     }
 
     pub(crate) fn get(&self, topic: &Topic) -> Option<&RetainedMessage> {
@@ -332,6 +349,12 @@ pub(crate) fn publisher(seed: u64, client_id: &[u8]) -> u64 {
 /// Whether a topic belongs to `$SYS`; `separator` stands between its levels.
 fn is_system(topic: &[u8], separator: u8) -> bool {
     topic.strip_prefix(b"$SYS").is_some_and(|below| below.first() == Some(&separator))
+}
+
+/// The hash of the last level of a key or a filter. Levels with one hash only cost a search some steps.
+fn ending(text: &[u8], separator: u8) -> u64 {
+    let level = text.rsplit(|byte| *byte == separator).next().unwrap_or(text);
+    DigestHasher::new(DigestKind::Retained).bytes(level).finish()
 }
 
 fn key(topic: &Topic) -> Vec<u8> {

@@ -147,7 +147,9 @@ impl Broker {
         let (groups, seed, access) =
             (&mut self.receivers.groups, self.cluster.seed, self.acl.rights(&self.registry, &self.cluster));
         let (now, retained, messages) = (self.cluster.time, &self.store.retained, &mut self.store.messages);
-        let search = if self.cluster.has(Capability::Turns) {
+        let search = if self.cluster.has(Capability::RetainedEndings) {
+            RetainedMessages::seek
+        } else if self.cluster.has(Capability::Turns) {
             RetainedMessages::stride
         } else {
             RetainedMessages::step

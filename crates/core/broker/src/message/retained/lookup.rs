@@ -12,7 +12,7 @@
 use alloc::vec::Vec;
 use core::ops::Bound::{Included, Unbounded};
 
-use super::{RetainedMessage, RetainedMessages, SEPARATOR};
+use super::{RetainedMessage, RetainedMessages, SEPARATOR, ending};
 
 /// The byte after [`SEPARATOR`], not above any other byte of a key. A level followed by it is the position after all keys below that level.
 const AFTER: u8 = SEPARATOR + 1;
@@ -82,6 +82,21 @@ impl RetainedMessages {
             }
         }
         self.step(filter, last)
+    }
+
+    /// Like [`stride`](Self::stride), but where the filter names its last level, it looks only at the topics that end with that.
+    pub(crate) fn seek(&self, filter: &[u8], from: &[u8]) -> LookupStep<'_> {
+        if matches!(filter.last(), Some(b'+' | b'#')) {
+            return self.stride(filter, from);
+        }
+        let from = match self.step(filter, from) {
+            LookupStep::Leap(to) if !from.is_empty() => to,
+            other @ (LookupStep::Match { .. } | LookupStep::Leap(_) | LookupStep::Over) => return other,
+        };
+        let wanted = ending(filter, b'/');
+        let keys = self.by_ending.range((wanted, from.into())..).take_while(|(ending, _)| *ending == wanted);
+        let found = keys.enumerate().find(|(passed, (_, key))| *passed == STRIDE || may_match(filter, key));
+        found.map_or(LookupStep::Over, |(_, (_, key))| self.step(filter, key))
     }
 }
 
@@ -227,6 +242,7 @@ mod tests {
     fn walk(messages: &RetainedMessages, filter: &str) -> (Vec<u64>, usize) {
         let by_steps = walk_by(|from| messages.step(filter.as_bytes(), from));
         assert_eq!(walk_by(|from| messages.stride(filter.as_bytes(), from)).0, by_steps.0);
+        assert_eq!(walk_by(|from| messages.seek(filter.as_bytes(), from)).0, by_steps.0);
         by_steps
     }
 
@@ -238,6 +254,7 @@ mod tests {
         for (handle, topic) in (0..).zip(topics) {
             messages.set(&topic.as_str().try_into().expect("a topic"), retained(handle, None));
         }
+        assert!(walk_by(|from| messages.seek(b"dev/+/to/nobody", from)).1 <= 2);
         let (found, strides) = walk_by(|from| messages.stride(b"dev/+/to/me", from));
         assert!(found == [1000] && strides < 12, "{found:?} in {strides}");
     }
