@@ -4,23 +4,27 @@
 //! groups can starve the others.
 
 use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
+
+use quartet_packet::TopicFilter;
 
 use crate::faults::FaultKind;
-use crate::session::filters::Filters;
 use crate::session::pump_context::{PumpContext, Subscriber};
 use crate::session::queue::Delivery;
 use crate::shared::consumers::keeps;
 use crate::shared::table::Groups;
+use crate::stored::digest::length;
 use crate::{GroupId, GroupSource, MessageHandle, SessionSlot};
 
 /// The groups of one session that have waiting messages.
-#[derive(Debug)]
 pub(crate) struct Pulls<'a> {
     slot: SessionSlot,
     groups: &'a mut Groups,
-    filters: &'a Filters,
-    /// The first message of each group.
-    fronts: BTreeSet<(MessageHandle, GroupId)>,
+    subscriber: &'a Subscriber<'a>,
+    /// The first message of each group of the session. It is listed only when the index of all groups has proved to be the longer way.
+    fronts: Option<BTreeSet<(MessageHandle, GroupId)>>,
+    /// The groups of other sessions that may still be passed in that index.
+    patience: u32,
 }
 
 /// The result of a pull.
@@ -35,30 +39,63 @@ pub(crate) enum PullOutcome {
 }
 
 impl<'a> Pulls<'a> {
-    /// Looks at each group of the session once; `Settings::maximum_shared_subscriptions` bounds their number.
-    pub(crate) fn new(slot: SessionSlot, subscriber: &Subscriber<'a>, groups: &'a mut Groups) -> Self {
-        let filters = subscriber.filters;
-        let mut fronts = BTreeSet::new();
-        if groups.waiting().0 > 0 {
-            for (filter, _) in filters.shared().filter(|(_, subscription)| keeps(subscription)) {
-                let id = groups.find(filter);
-                let id = groups.faults.expect(id, FaultKind::Group);
-                let front = id.and_then(|id| Some((groups.get(id)?.front()?.handle, id)));
-                fronts.extend(front.filter(|_| subscriber.may_share(filter)));
-                id.into_iter().for_each(|id| groups.pull(id));
-            }
+    /// Asks for the backlogs of the session's groups.
+    pub(crate) fn new(slot: SessionSlot, subscriber: &'a Subscriber<'a>, groups: &'a mut Groups) -> Self {
+        let patience = subscriber.filters.shared_len();
+        let pulls = Self { slot, groups, subscriber, fronts: None, patience };
+        let unpulled = pulls.groups.unpulled();
+        if !unpulled.is_empty() && pulls.groups.waiting().0 > 0 {
+            let own = if length(unpulled.len()) < patience.into() {
+                Vec::from_iter(unpulled.iter().copied().filter(|id| pulls.own_filter(*id).is_some()))
+            } else {
+                Vec::from_iter(pulls.own_groups())
+            };
+            own.into_iter().for_each(|id| pulls.groups.pull(id));
         }
-        Self { slot, groups, filters, fronts }
+        pulls
+    }
+
+    /// The groups whose messages wait for this session. `Settings::maximum_shared_subscriptions` bounds their number.
+    fn own_groups(&self) -> impl Iterator<Item = GroupId> {
+        let filters = self.subscriber.filters.shared().filter(|(_, subscription)| keeps(subscription));
+        filters.filter_map(|(filter, _)| self.groups.find(filter))
+    }
+
+    /// The filter of a group, if that is one of them.
+    fn own_filter(&self, id: GroupId) -> Option<&TopicFilter> {
+        let filter = &self.groups.get(id)?.filter;
+        self.subscriber.filters.get(filter).is_some_and(keeps).then_some(filter)
+    }
+
+    fn may_take(&self, id: GroupId) -> bool {
+        self.own_filter(id).is_some_and(|filter| self.subscriber.may_share(filter))
+    }
+
+    /// The message that has waited longest in the session's groups.
+    fn oldest(&mut self) -> Option<(MessageHandle, GroupId)> {
+        if self.fronts.is_none() {
+            let mut all = self.groups.fronts().iter();
+            while self.patience > 0 {
+                let front = all.next()?;
+                if self.may_take(front.1) {
+                    return Some(*front);
+                }
+                self.patience -= 1;
+            }
+            let fronts = self.own_groups().filter_map(|id| Some((self.groups.get(id)?.front()?.handle, id)));
+            self.fronts = Some(fronts.filter(|(_, id)| self.may_take(*id)).collect());
+        }
+        self.fronts.as_ref()?.first().copied()
     }
 
     /// Takes the message that has waited longest, if it has waited longer than `own`.
     pub(crate) fn next(&mut self, own: Option<MessageHandle>, context: &mut PumpContext<'_>) -> PullOutcome {
         let now = context.now;
-        while let Some((handle, id)) = self.fronts.first().copied() {
+        while let Some((handle, id)) = self.oldest() {
             if own.is_some_and(|own| own < handle) {
                 return PullOutcome::Nothing;
             }
-            let (slot, filters) = (self.slot, self.filters);
+            let (slot, filters) = (self.slot, self.subscriber.filters);
             let out_of_work = context.work.left == 0;
             let popped = self.groups.change(id, |group| {
                 let expired = group.front()?.expired(now);
@@ -76,8 +113,10 @@ impl<'a> Pulls<'a> {
             let Some((delivery, expired, next, subscription)) = popped.flatten() else {
                 return PullOutcome::OutOfWork;
             };
-            self.fronts.remove(&(handle, id));
-            self.fronts.extend(next.map(|next| (next, id)));
+            if let Some(fronts) = &mut self.fronts {
+                fronts.remove(&(handle, id));
+                fronts.extend(next.map(|next| (next, id)));
+            }
             match subscription {
                 Some(subscription) if !expired => {
                     let from = GroupSource { group: id, qos: delivery.qos, retain: delivery.retain };

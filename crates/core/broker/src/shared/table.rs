@@ -48,6 +48,10 @@ struct Facets {
     abandoned: bool,
     unpumped: bool,
     needs_refill: bool,
+    /// The first message that waits in memory for a consumer.
+    front: Option<MessageHandle>,
+    /// Whether it has a backlog for which no consumer has asked yet.
+    is_unpulled: bool,
     size_class: u32,
     /// The group's weight, if consumers have returned messages to it.
     with_returned: Option<u64>,
@@ -61,6 +65,9 @@ impl Facets {
             abandoned: group.abandoned,
             unpumped: group.unpumped,
             needs_refill: group.needs_refill(),
+            front: group.front().filter(|_| !group.abandoned).map(|front| front.handle),
+            is_unpulled: !group.abandoned
+                && group.queue().backlog().is_some_and(|backlog| !backlog.is_pulled),
             size_class: if group.abandoned { 0 } else { size_class(group.queue(), true) },
             with_returned: group
                 .returned()
@@ -83,6 +90,8 @@ pub(crate) struct Groups {
     abandoned: BTreeSet<GroupId>,
     unpumped: BTreeSet<GroupId>,
     needing_refill: BTreeSet<GroupId>,
+    fronts: BTreeSet<(MessageHandle, GroupId)>,
+    unpulled: BTreeSet<GroupId>,
     by_size: BTreeSet<(u32, GroupId)>,
     /// The groups with returned messages, by their weight. `by_size` knows only their queues.
     with_returned: BTreeSet<(u64, GroupId)>,
@@ -111,6 +120,8 @@ impl Groups {
             unpumped: BTreeSet::new(),
             expiries: BTreeSet::new(),
             needing_refill: BTreeSet::new(),
+            fronts: BTreeSet::new(),
+            unpulled: BTreeSet::new(),
             by_size: BTreeSet::new(),
             with_returned: BTreeSet::new(),
             abandoned_bytes: 0,
@@ -246,6 +257,16 @@ impl Groups {
         if self.get(id).and_then(|group| group.queue().backlog()).is_some_and(|backlog| !backlog.is_pulled) {
             self.change(id, Group::pull);
         }
+    }
+
+    /// The first message of each group that has consumers, the oldest first.
+    pub(crate) fn fronts(&self) -> &BTreeSet<(MessageHandle, GroupId)> {
+        &self.fronts
+    }
+
+    /// The groups for which [`pull`](Self::pull) would change something.
+    pub(crate) fn unpulled(&self) -> &BTreeSet<GroupId> {
+        &self.unpulled
     }
 
     /// The groups whose consumers need items from disk.
@@ -419,6 +440,8 @@ impl Groups {
     fn follow(&mut self, id: GroupId, before: Facets, after: Facets) {
         mark(&mut self.abandoned, id, after.abandoned);
         mark(&mut self.unpumped, id, after.unpumped);
+        mark(&mut self.unpulled, id, after.is_unpulled);
+        replace(&mut self.fronts, [before, after].map(|facets| Some((facets.front?, id))));
         mark(&mut self.needing_refill, id, after.needs_refill);
         replace(
             &mut self.by_size,
