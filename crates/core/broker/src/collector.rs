@@ -70,6 +70,7 @@ pub enum CollectorKind {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Collectors {
     pub(crate) used_positions: UsedPositions,
+    pub(crate) rosters: work_queue::roster::Rosters,
     by_slot: BTreeMap<SessionSlot, Arc<Collector>>,
     changed: BTreeSet<SessionSlot>,
 }
@@ -359,6 +360,7 @@ impl Broker {
     pub(crate) fn remove_collector(&mut self, slot: SessionSlot, effects: &mut Effects) {
         let Some(collector) = self.receivers.collectors.by_slot.remove(&slot) else { return };
         self.receivers.collectors.changed.insert(slot);
+        self.receivers.collectors.rosters.clear();
         match &*collector {
             Collector::Stream(stream) => {
                 self.store.room.free(stream.size());

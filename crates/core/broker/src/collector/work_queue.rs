@@ -17,6 +17,7 @@ mod indexes;
 pub(crate) mod key_queue;
 pub(crate) mod operator;
 mod outward;
+pub(crate) mod roster;
 pub(crate) mod rules;
 mod shares;
 mod timeouts;
@@ -112,6 +113,11 @@ pub struct WorkProgress {
 /// The filter under which a session is a worker.
 pub(crate) fn worker_filter(name: &str, is_shared: bool) -> Option<TopicFilter> {
     format!("{QUEUE_PREFIX}{name}{}", if is_shared { "/share" } else { "" }).as_str().try_into().ok()
+}
+
+/// Whether a session with this filter can be a worker of some queue.
+pub(crate) fn makes_worker(filter: &TopicFilter) -> bool {
+    filter.is_shared() || filter.as_bytes().starts_with(QUEUE_PREFIX.as_bytes())
 }
 
 impl WorkQueue {

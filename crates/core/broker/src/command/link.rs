@@ -81,6 +81,7 @@ impl ChangeLink {
             None => self.add(broker, effects),
         };
         let Some(slot) = slot else { return };
+        broker.receivers.collectors.rosters.clear();
         broker.take_from_owner(slot, CloseReason::AdministrativeAction, effects);
         let index = broker.cluster.index;
         broker.receivers.sessions.change(slot, |session| {

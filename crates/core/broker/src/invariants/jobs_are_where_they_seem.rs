@@ -8,6 +8,7 @@ use crate::{Broker, Stage, WorkQueue};
 pub(super) const INVARIANT: Invariant = Invariant { id: "jobs-are-where-they-seem", check };
 
 fn check(broker: &Broker) -> Result<(), Violation> {
+    require(broker.has_true_rosters(), INVARIANT.id, || "a roster of workers is out of date".into())?;
     for (slot, _) in broker.receivers.collectors.iter() {
         require(broker.receivers.links.values().any(|link| *link == slot), INVARIANT.id, || {
             format!("the collector of {slot:?} has no link")

@@ -21,13 +21,14 @@ use alloc::vec::Vec;
 
 use quartet_packet::{QoS, TopicFilter, Utf8String};
 
+use crate::collector::work_queue::makes_worker;
 use crate::faults::{FaultKind, Faults};
 use crate::lazy_box::LazyBox;
 use crate::message::expiry::{first, follow_expiries, reschedule};
 use crate::session::Session;
 use crate::session::inbound::Inbound;
 use crate::session::queue::{Delivery, IN_BACKLOG};
-use crate::shared::consumers::{ConsumerState, Consumers};
+use crate::shared::consumers::{ConsumerState, Consumers, RANKED_FILTERS};
 use crate::stored::digest::{DigestHasher, DigestKind};
 use crate::{ConnectionId, Effects, MessageHandle, SessionSlot, Subscription, Timestamp};
 use indexes::{Facets, Indexes};
@@ -44,6 +45,10 @@ struct Slot {
     element: u64,
     /// Whether that hash is up to date.
     sealed: bool,
+    /// Whether the session has had a filter that can make it a worker.
+    may_work: bool,
+    /// Whether it is in `Sessions::changed_workers`.
+    is_listed: bool,
     /// Tracks changes to the session's rows.
     mark: SessionMark,
     /// When the messages of its queue expire, with their places. Not part of the session, which is copied when it changes after a freeze.
@@ -63,6 +68,8 @@ pub(crate) struct Sessions {
     digest: u64,
     /// Sessions whose hash in the digest is outdated. Some may be gone, up to date, or listed twice.
     unsealed: Vec<SessionSlot>,
+    /// Each entry empties it.
+    changed_workers: Vec<SessionSlot>,
     marks: SessionMarks,
     pub(crate) faults: Faults,
 }
@@ -95,6 +102,25 @@ impl Sessions {
     /// The consumers of shared subscriptions.
     pub(crate) fn consumers(&self) -> &Consumers {
         &self.consumers
+    }
+
+    /// The messages that a session has in flight, if another one may be begun at once.
+    pub(crate) fn load(&self, slot: SessionSlot) -> Option<u64> {
+        self.get(slot)?.outbound.load()
+    }
+
+    /// The sessions that may be workers of a queue, and that have changed.
+    pub(crate) fn changed_workers(&self) -> &[SessionSlot] {
+        &self.changed_workers
+    }
+
+    /// Empties the list of [`changed_workers`](Self::changed_workers).
+    pub(crate) fn forget_changed_workers(&mut self) {
+        for slot in self.changed_workers.drain(..) {
+            if let Some(Some(held)) = self.slots.get_mut(slot.index()) {
+                held.is_listed = false;
+            }
+        }
     }
 
     /// See [`Consumers::deny`].
@@ -246,6 +272,9 @@ impl Sessions {
         if core::mem::take(&mut held.sealed) {
             self.unsealed.push(slot);
         }
+        if held.may_work && !core::mem::replace(&mut held.is_listed, true) {
+            self.changed_workers.push(slot);
+        }
         Some(&mut held.session)
     }
 
@@ -285,26 +314,27 @@ impl Sessions {
         filter: &TopicFilter,
         subscription: Subscription,
     ) -> Option<Subscription> {
-        let (old, consumer_state) = self.change(slot, |session| {
-            let old = session.filters.insert(filter.clone(), subscription);
-            (old, (!session.ending).then(|| consumer_state(session)))
-        })?;
-        if let (true, Some(consumer_state)) = (filter.is_shared(), consumer_state) {
-            if let Some(old) = &old {
+        let held = self.slots.get_mut(slot.index()).and_then(Option::as_mut);
+        let held = self.faults.expect(held, FaultKind::Session)?;
+        held.may_work |= makes_worker(filter);
+        // The consumer joins in its present state. The new filter may change that state, and `change` moves it in all its groups.
+        if filter.is_shared() && !held.session.ending {
+            let consumer_state = consumer_state(&held.session);
+            if let Some(old) = held.session.filters.get(filter) {
                 let left = self.consumers.leave(filter, slot, old, consumer_state);
                 self.faults.require(left, FaultKind::Group);
             }
             self.consumers.join(filter, slot, &subscription, consumer_state);
         }
-        old
+        self.change(slot, |session| session.filters.insert(filter.clone(), subscription))?
     }
 
     /// Removes a filter from a session and returns it, if it was there.
     pub(crate) fn unsubscribe(&mut self, slot: SessionSlot, filter: &[u8]) -> Option<TopicFilter> {
         let ((filter, old), consumer_state) = self
             .change(slot, |session| {
-                let removed = session.filters.remove(filter)?;
-                Some((removed, (!session.ending).then(|| consumer_state(session))))
+                let before = (!session.ending).then(|| consumer_state(session));
+                Some((session.filters.remove(filter)?, before))
             })
             .flatten()?;
         if let (true, Some(consumer_state)) = (filter.is_shared(), consumer_state) {
@@ -430,18 +460,28 @@ impl Sessions {
         let expiries: BTreeSet<_> = session.outbound.queue().expiries().collect();
         let came = reschedule(&mut self.expiries, slot, None, first(&expiries));
         self.faults.require(came, FaultKind::Index);
-        self.slots[slot.index()] =
-            Some(Slot { session, element, sealed: true, mark, expiries: expiries.into() });
+        let may_work = session.filters.iter().any(|(filter, _)| makes_worker(filter));
+        self.slots[slot.index()] = Some(Slot {
+            session,
+            element,
+            sealed: true,
+            may_work,
+            is_listed: false,
+            mark,
+            expiries: expiries.into(),
+        });
         self.indexes.follow(slot, Facets::default(), facets, &mut self.faults);
     }
 }
 
 /// The state of a living session, as far as its groups need it.
 pub(crate) fn consumer_state(session: &Session) -> ConsumerState {
+    let is_unranked = session.filters.shared_len() > RANKED_FILTERS;
     match session.connection {
         Some(connection) => ConsumerState {
             boot: Some(connection.origin()),
-            load: session.outbound.load(),
+            load: session.outbound.load().filter(|_| !is_unranked),
+            is_unranked,
             user: session.user,
             grants: session.grants.as_ref().map_or(0, |grants| grants.digest),
         },

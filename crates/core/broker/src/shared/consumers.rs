@@ -21,6 +21,10 @@ use quartet_packet::{QoS, TopicFilter};
 
 use crate::{Origin, SessionSlot, Subscription};
 
+/// Most shared filters of a consumer whose groups rank it by its load. Each message changes that load twice, in all of those groups.
+/// With more filters it is cheaper that a group asks for the load when it chooses.
+pub(crate) const RANKED_FILTERS: u32 = 16;
+
 /// The state of a consumer, as far as its groups need it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ConsumerState {
@@ -28,6 +32,8 @@ pub(crate) struct ConsumerState {
     pub(crate) boot: Option<Origin>,
     /// The consumer's messages in flight, if another one may be begun at once.
     pub(crate) load: Option<u64>,
+    /// Whether it has more than [`RANKED_FILTERS`]. Then `load` is `None`.
+    pub(crate) is_unranked: bool,
     /// The consumer's user, on whom its rights depend.
     pub(crate) user: u64,
     /// The hash of its grants, on which they depend too; 0 without.
@@ -56,11 +62,46 @@ struct Attached {
     once: BTreeSet<SessionSlot>,
     /// The consumers in `keeping` that have a free place, by number of messages in flight.
     ready: BTreeSet<(u64, SessionSlot)>,
+    /// The consumers in `keeping` that are never in `ready`, and have to be asked.
+    unranked: BTreeSet<SessionSlot>,
 }
 
 impl Attached {
     fn is_empty(&self) -> bool {
         self.keeping.is_empty() && self.once.is_empty()
+    }
+
+    /// The ranked consumer that is next after `last`, with its load.
+    fn next_ranked(
+        &self,
+        last: SessionSlot,
+        may: impl Fn(SessionSlot) -> bool,
+    ) -> Option<(u64, SessionSlot)> {
+        let first = self.ready.iter().find(|(_, slot)| may(*slot))?;
+        let equals = (Excluded((first.0, last)), Included((first.0, SessionSlot(u32::MAX))));
+        Some(*self.ready.range(equals).find(|(_, slot)| may(*slot)).unwrap_or(first))
+    }
+
+    /// The same among the unranked consumers.
+    fn next_unranked(
+        &self,
+        last: SessionSlot,
+        may: impl Fn(SessionSlot) -> bool,
+        load_of: impl Fn(SessionSlot) -> Option<u64>,
+    ) -> Option<(u64, SessionSlot)> {
+        let mut best = None;
+        for slot in self.unranked.range((Excluded(last), Unbounded)).chain(self.unranked.range(..=last)) {
+            if let Some(load) = load_of(*slot)
+                && best.is_none_or(|(least, _)| load < least)
+                && may(*slot)
+            {
+                best = Some((load, *slot));
+                if load == 0 {
+                    break;
+                }
+            }
+        }
+        best
     }
 }
 
@@ -118,24 +159,17 @@ impl GroupConsumers {
         last: SessionSlot,
         alive: impl Fn(Origin) -> bool,
         may: impl Fn(SessionSlot) -> bool,
+        load_of: impl Fn(SessionSlot) -> Option<u64>,
     ) -> ConsumerChoice {
-        let mut best = None;
-        let mut busy = false;
-        for (_, attached) in self.boots.iter().filter(|(boot, _)| alive(**boot)) {
-            let mut ready = attached.ready.iter().filter(|(_, slot)| may(*slot));
-            let Some((load, first)) = ready.next().copied() else {
-                busy = busy || attached.keeping.iter().any(|slot| may(*slot));
-                continue;
-            };
-            let equals = (Excluded((load, last)), Included((load, SessionSlot(u32::MAX))));
-            let mut equals = attached.ready.range(equals).filter(|(_, slot)| may(*slot));
-            let slot = equals.next().map_or(first, |(_, slot)| *slot);
-            let candidate = (load, distance(last, slot), slot);
-            best = Some(best.map_or(candidate, |best: (u64, u32, SessionSlot)| best.min(candidate)));
-        }
-        match best {
-            Some((_, _, slot)) => ConsumerChoice::Begin(slot),
-            None if busy => ConsumerChoice::Wait,
+        let living = || self.boots.iter().filter(|(boot, _)| alive(**boot)).map(|(_, attached)| attached);
+        let nexts = living().flat_map(|attached| {
+            [attached.next_ranked(last, &may), attached.next_unranked(last, &may, &load_of)]
+        });
+        match nexts.flatten().min_by_key(|(load, slot)| (*load, distance(last, *slot))) {
+            Some((_, slot)) => ConsumerChoice::Begin(slot),
+            None if living().any(|attached| attached.keeping.iter().any(|slot| may(*slot))) => {
+                ConsumerChoice::Wait
+            }
             None => match self.next(last, alive, may, |attached| [&attached.once, &NOBODY]) {
                 Some(slot) => ConsumerChoice::Once(slot),
                 None if self.keeping > 0 => ConsumerChoice::Wait,
@@ -202,6 +236,7 @@ impl GroupConsumers {
             return;
         }
         attached.keeping.insert(slot);
+        attached.unranked.extend(consumer_state.is_unranked.then_some(slot));
         if let Some(load) = consumer_state.load {
             attached.ready.insert((load, slot));
         }
@@ -222,6 +257,7 @@ impl GroupConsumers {
         };
         let was_there = match keeping {
             true => {
+                attached.unranked.remove(&slot);
                 let load = consumer_state.load;
                 let was_ready = load.is_none_or(|load| attached.ready.remove(&(load, slot)));
                 attached.keeping.remove(&slot) && was_ready
@@ -262,6 +298,7 @@ impl Consumers {
         if let Some(attached) = consumer_state.boot.and_then(|boot| undenied.boots.get_mut(&boot)) {
             attached.keeping.remove(&slot);
             attached.once.remove(&slot);
+            attached.unranked.remove(&slot);
             attached.ready.remove(&(consumer_state.load.unwrap_or(0), slot));
         }
         of_group.undenied.0 = Some((rights, undenied));
@@ -327,6 +364,7 @@ mod tests {
         let state = ConsumerState {
             boot: Some(Origin { node: NodeId(1), boot: Boot(1) }),
             load: Some(0),
+            is_unranked: false,
             user: 0,
             grants: 0,
         };
@@ -334,10 +372,19 @@ mod tests {
         consumers.by_filter.entry(filter.clone()).or_default().add(slot, true, state);
         consumers.deny(&filter, slot, state, 7);
         let group = consumers.by_filter.get_mut(&filter).expect("the group");
-        assert_eq!(group.candidates(7).choose(slot, |_| true, |_| panic!("asked")), ConsumerChoice::Wait);
-        assert_eq!(group.candidates(8).choose(slot, |_| true, |_| true), ConsumerChoice::Begin(slot));
+        assert_eq!(
+            group.candidates(7).choose(slot, |_| true, |_| panic!("asked"), |_| None),
+            ConsumerChoice::Wait
+        );
+        assert_eq!(
+            group.candidates(8).choose(slot, |_| true, |_| true, |_| None),
+            ConsumerChoice::Begin(slot)
+        );
         assert!(group.remove(slot, true, state));
         group.add(slot, true, ConsumerState { user: 1, ..state });
-        assert_eq!(group.candidates(7).choose(slot, |_| true, |_| true), ConsumerChoice::Begin(slot));
+        assert_eq!(
+            group.candidates(7).choose(slot, |_| true, |_| true, |_| None),
+            ConsumerChoice::Begin(slot)
+        );
     }
 }

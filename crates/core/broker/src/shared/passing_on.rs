@@ -81,7 +81,7 @@ impl SharedGroups<'_> {
         let consumers = self.receivers.sessions.consumers().of(&group.filter)?;
         let alive = |origin| self.cluster.proposal_cursors.alive(origin);
         let may = |slot| self.takes_share(slot, &group.filter, size);
-        match consumers.choose(group.cursor, alive, may) {
+        match consumers.choose(group.cursor, alive, may, |slot| self.receivers.sessions.load(slot)) {
             ConsumerChoice::Begin(slot) => Some((slot, true)),
             ConsumerChoice::Wait | ConsumerChoice::Once(_) | ConsumerChoice::Nobody => {
                 consumers.choose_to_queue(group.cursor, alive, may).map(|slot| (slot, false))

@@ -170,7 +170,9 @@ impl Receivers {
         };
         let choice = match qos {
             QoS::AtMostOnce => consumers.choose_once(group.cursor, alive, may),
-            QoS::AtLeastOnce | QoS::ExactlyOnce => consumers.choose(group.cursor, alive, may),
+            QoS::AtLeastOnce | QoS::ExactlyOnce => {
+                consumers.choose(group.cursor, alive, may, |slot| self.sessions.load(slot))
+            }
         };
         Some((choice, denied.into_inner()))
     }

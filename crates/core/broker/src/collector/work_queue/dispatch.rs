@@ -34,17 +34,17 @@ impl WorkQueues<'_> {
         let queue = self.receivers.collectors.queue(slot).filter(|queue| {
             has_new || !queue.indexes.ready.is_empty() || !queue.indexes.withheld.is_empty()
         })?;
-        let workers = self.receivers.workers(self.cluster, self.rights, queue);
-        if let Some(stuck) = workers.iter().find(|worker| queue.is_stuck(worker, &self.receivers.sessions)) {
+        let has_withheld = !queue.indexes.withheld.is_empty();
+        let roster = self.roster(slot)?;
+        if let Some(stuck) = roster.first_stuck() {
             return Some(stuck.connection);
         }
-        self.offer_withheld(slot, &workers, steps, effects);
+        if has_withheld {
+            let workers = roster.workers();
+            self.offer_withheld(slot, &workers, steps, effects);
+        }
         while *steps > 0
-            && let Some(worker) = self
-                .receivers
-                .collectors
-                .queue(slot)
-                .and_then(|queue| queue.choose_worker(&workers, &self.receivers.sessions))
+            && let Some(worker) = self.next_worker(slot)
         {
             loop {
                 *steps -= 1;

@@ -19,6 +19,7 @@ const JOBS_IN_A_UNIT: u32 = 16;
 impl Broker {
     /// Left-over work: jobs whose time has come, and those for which workers have room.
     pub(crate) fn dispatch_jobs(&mut self, effects: &mut Effects) {
+        self.work_queues().outdate_rosters();
         // Each queue has its own share, so that a busy one starves neither the others nor other work.
         let share = self.cluster.settings.work_per_entry.max(1).saturating_mul(JOBS_IN_A_UNIT);
         let mut queues = Vec::from_iter(

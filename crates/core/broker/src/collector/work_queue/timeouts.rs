@@ -109,6 +109,7 @@ impl WorkQueues<'_> {
 
     /// The worker keeps such a job in its window, and may still acknowledge it.
     fn time_out(&mut self, name: KeyQueueName, open: OpenJob, effects: &mut Effects) {
+        self.receivers.collectors.rosters.mark_stale(&[open.worker]);
         if open.is_resumed {
             return self.finish_in_doubt(name, open.worker, effects);
         }

@@ -13,7 +13,7 @@ use crate::stored::digest::length;
 use crate::{ConnectionId, JobKey, Mutant, Receivers, SessionSlot, Subscription, WorkQueue};
 
 /// A connected session that may take jobs.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Worker {
     pub(super) slot: SessionSlot,
     pub(super) connection: ConnectionId,
@@ -58,7 +58,7 @@ impl WorkQueue {
     }
 
     /// The messages that a worker has in flight, if it has room for another job.
-    fn load(&self, worker: Worker, session: &Session) -> Option<u64> {
+    pub(super) fn load(&self, worker: Worker, session: &Session) -> Option<u64> {
         let has_its_one = || {
             self.rules.one_in_doubt
                 && session.session_expiry == 0
@@ -100,7 +100,7 @@ impl Receivers {
         workers
     }
 
-    fn worker(
+    pub(super) fn worker(
         &self,
         cluster: &ClusterState,
         rights: Rights<'_>,
