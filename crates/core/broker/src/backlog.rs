@@ -14,8 +14,10 @@
 pub(crate) mod budget;
 pub(crate) mod budget_basis;
 pub(crate) mod giving_way;
+mod joint_drop;
 pub(crate) mod refill;
 pub(crate) mod rules;
+pub(crate) mod samples;
 pub(crate) mod spill;
 pub(crate) mod summary;
 

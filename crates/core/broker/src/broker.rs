@@ -7,6 +7,7 @@ use core::hash::{Hash, Hasher};
 
 use quartet_packet::Topic;
 
+use crate::backlog::samples::Samples;
 use crate::cluster::ClusterState;
 use crate::cluster::cluster_version::FIRST_CLUSTER_VERSION;
 use crate::cluster::stream::ProposalCursors;
@@ -92,6 +93,7 @@ impl Broker {
                 retained: RetainedMessages::default(),
                 delayed: DelayedMessages::default(),
                 room: Room::default(),
+                samples: Samples::default(),
                 publish_keys: PublishKeys::default(),
             },
             acl: Acl {

@@ -20,6 +20,7 @@ use core::mem;
 
 use quartet_packet::{QoS, RetainHandling, SubscriptionOptions, TopicFilter};
 
+use crate::backlog::samples::Removed;
 use crate::backlog::summary::Amount;
 use crate::stored::digest::{DigestHasher, DigestKind};
 use crate::{
@@ -363,7 +364,7 @@ impl Broker {
         self.receivers.collectors.rosters.clear();
         match &*collector {
             Collector::Stream(stream) => {
-                self.store.room.free(stream.size());
+                self.queues().free(&Removed::of(stream.items.runs()));
                 if self.cluster.has(Capability::LastingIds) {
                     self.receivers.collectors.used_positions.keep(&stream.name, stream.items.end);
                 }

@@ -96,6 +96,8 @@ capabilities! {
     6 Crowds,
     /// A search of retained messages uses the index of last levels, and so ends in fewer entries.
     6 RetainedEndings,
+    /// Backlogs note which of their bytes others hold too, and at the budget only drops that free room are made.
+    6 SharedBytes,
 }
 
 impl Capability {

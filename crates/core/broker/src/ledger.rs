@@ -3,9 +3,11 @@
 //! An owner is a receiver, with all its keys and its failed jobs, or the user whose delayed messages they are. Limits, giving way and what
 //! operators see all ask here. The ledger stores nothing: it reads the sums that the parts of the state keep.
 
+pub(crate) mod freeing;
 pub(crate) mod largest;
 pub(crate) mod limits;
 pub(crate) mod listing;
+pub(crate) mod slices;
 
 use crate::backlog::summary::Amount;
 use crate::cluster::ClusterState;
@@ -37,7 +39,7 @@ impl<'a> Ledger<'a> {
         Self { settings, ..self }
     }
 
-    fn session(&self, name: QueueName) -> Option<&'a Session> {
+    pub(crate) fn session(&self, name: QueueName) -> Option<&'a Session> {
         match name {
             QueueName::Session(slot) => self.receivers.sessions.get(slot),
             QueueName::Group(_) => None,
@@ -96,6 +98,11 @@ impl<'a> Ledger<'a> {
         Amount { messages: sessions.messages + groups.messages, bytes: sessions.bytes + groups.bytes }
     }
 
+    /// What all owners have on disk. A message counts once for each.
+    pub(crate) fn in_backlogs(&self) -> Amount {
+        self.on_disk().plus(self.receivers.collectors.on_disk()).plus(self.store.delayed.size())
+    }
+
     fn key_queues_in_memory(&self) -> Amount {
         let queues = self
             .receivers
@@ -129,10 +136,10 @@ impl<'a> Ledger<'a> {
     #[must_use]
     pub fn usage(&self) -> BacklogUse {
         let (in_memory, on_disk) = (self.in_memory().plus(self.key_queues_in_memory()), self.on_disk());
-        let kept = on_disk.plus(self.receivers.collectors.on_disk()).plus(self.store.delayed.size());
+
         // Sums over queues are too high where queues share messages, and the other two while they lag behind.
         let used = in_memory.bytes.saturating_sub(self.ended_bytes()).min(self.store.messages.bytes())
-            + kept.weight().min(self.store.room.estimate());
+            + self.in_backlogs().weight().min(self.store.room.estimate());
         let (set, percent) =
             (self.settings.backlog_budget, u64::from(self.settings.backlog_disk_percent).min(100));
         let share = |basis: BudgetBasis| basis.disk / 100 * percent;

@@ -17,7 +17,7 @@ use crate::session::queue::Queue;
 use crate::session::queue::full::FullQueues;
 use crate::session::slab::Sessions;
 use crate::shared::table::Groups;
-use crate::{Broadcasts, LinkNotes, QueueName, QueueRules, SessionSlot};
+use crate::{Backlog, Broadcasts, LinkNotes, QueueName, QueueRules, SessionSlot};
 
 /// What a receiver is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -136,6 +136,32 @@ impl Receivers {
         match name {
             QueueName::Session(slot) => self.sessions.get(slot).map(|session| session.outbound.queue()),
             QueueName::Group(id) => self.groups.get(id).map(|group| group.queue()),
+        }
+    }
+
+    /// The backlog to which a receiver's new messages go: the items of a stream, or the backlog of a queue.
+    pub(crate) fn backlog(&self, name: QueueName) -> Option<&Backlog> {
+        if let QueueName::Session(slot) = name
+            && let Some(stream) = self.collectors.stream(slot)
+        {
+            return Some(&stream.items);
+        }
+        self.queue(name)?.backlog()
+    }
+
+    /// Changes that backlog, if there is one.
+    pub(crate) fn change_backlog<R>(
+        &mut self,
+        name: QueueName,
+        change: impl FnOnce(&mut Backlog) -> R,
+    ) -> Option<R> {
+        match name {
+            QueueName::Session(slot) if self.collectors.stream(slot).is_some() => {
+                Some(change(&mut self.collectors.stream_mut(slot)?.items))
+            }
+            QueueName::Session(_) | QueueName::Group(_) => {
+                self.change_queue(name, |queue| queue.change_backlog(change))?
+            }
         }
     }
 

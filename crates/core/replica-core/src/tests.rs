@@ -287,7 +287,12 @@ fn a_stored_broadcast_keeps_its_message_alive() {
     let mut header = Broker::new(1, Settings::default()).freeze().header().clone();
     let delivery = Delivery::new(MessageHandle(7).in_backlog(), quartet_packet::QoS::ExactlyOnce, 9);
     header.cluster_version = NEWEST_CLUSTER_VERSION;
-    header.broadcasts.0.push(Broadcast { delivery, is_admitted: true, slots: vec![0, u64::MAX] });
+    header.broadcasts.0.push(Broadcast {
+        delivery,
+        is_admitted: true,
+        sample: None,
+        slots: vec![0, u64::MAX],
+    });
     let (row, mut key, mut value) = (Row::Header(header), Vec::new(), bytes::BytesMut::new());
     put_key(&RowKey::Header, &mut key);
     put_row(&row, &mut value);

@@ -7,7 +7,7 @@ use alloc::collections::BTreeMap;
 
 use super::summary::Amount;
 use crate::stored::digest::{DigestHasher, DigestKind};
-use crate::{BacklogId, Broker, BudgetBasis, Capability, Ledger, LogIndex, NodeId, Origin};
+use crate::{BacklogId, Broker, BudgetBasis, Capability, Ledger, LogIndex, NodeId, Origin, Timestamp};
 
 /// The size of all backlogs after one entry. It is the same on every node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -44,6 +44,19 @@ pub struct Room {
     pub nodes: BTreeMap<NodeId, NodeRoom>,
     /// See [`Ledger::budget_basis`](crate::Ledger::budget_basis).
     pub basis: Option<BudgetBasis>,
+    /// The pause after the last long search for room that found none.
+    pub search_pause: Option<SearchPause>,
+}
+
+/// A long search for drops that free room has found none. Without a pause it would be repeated for each copy of each message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SearchPause {
+    /// When the pause ends.
+    pub until: Timestamp,
+    /// A search that may take from receivers below this weight does not pause.
+    pub from_weight: u64,
+    /// Whether a search for a queue that keeps pauses too.
+    pub holds_for_keeping: bool,
 }
 
 /// A node reports its room.
@@ -84,7 +97,7 @@ impl Room {
         self.balance = self.balance.wrapping_add(bytes);
     }
 
-    /// Counts dropped items as freed. If other queues hold their messages, the next measure corrects that.
+    /// Counts dropped items and their bytes as freed. For bytes that may be shared see `samples.rs`.
     pub(crate) fn free(&mut self, dropped: Amount) {
         self.balance = self.balance.wrapping_sub(dropped.weight());
     }
@@ -103,8 +116,15 @@ impl Room {
             self.nodes.iter().flat_map(|(node, room)| [node.0, room.disk, room.short_of_memory.into()]);
         let nodes = nodes.chain(self.nodes.values().map(|room| room.memory).filter(|memory| *memory > 0));
         let basis = self.basis.into_iter().flat_map(|basis| [basis.disk, basis.node.0]);
-        let words =
-            [self.backlogs, self.balance, index.0, live, balance].into_iter().chain(nodes).chain(basis);
+        let pause = self
+            .search_pause
+            .into_iter()
+            .flat_map(|pause| [pause.until.0, pause.from_weight, pause.holds_for_keeping.into()]);
+        let words = [self.backlogs, self.balance, index.0, live, balance]
+            .into_iter()
+            .chain(nodes)
+            .chain(basis)
+            .chain(pause);
         words.fold(DigestHasher::new(DigestKind::Room), DigestHasher::word).finish()
     }
 }

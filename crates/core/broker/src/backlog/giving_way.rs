@@ -1,12 +1,14 @@
 //! Removes the messages of the receiver that gives way. The ledger chooses it (`ledger/largest.rs`).
 
+use super::samples::Removed;
 use super::summary::Amount;
+use crate::ledger::freeing::Claim;
 use crate::ledger::largest::clearly_above;
 use crate::session::queue::Queue;
 use crate::session::queue::room::Excess;
 use crate::views::Queues;
 use crate::{
-    Effect, Effects, GroupId, Limit, Loss, MessageHandle, Mutant, QueueName, ReceiverKind, RouteChange,
+    Capability, Effect, Effects, GroupId, Limit, Loss, Mutant, QueueName, ReceiverKind, RouteChange,
     SessionSlot, Undelivered, WhenQueueFull, mutant,
 };
 
@@ -32,6 +34,9 @@ impl Queues<'_> {
         {
             return true;
         }
+        if excess.limit == Limit::BacklogBudget && self.cluster.has(Capability::SharedBytes) {
+            return self.free_budget_for(name, excess, effects);
+        }
         let drops_own =
             || (self.ledger().limits(name).when_full == WhenQueueFull::DropOldest).then_some(name);
         let loser = self.ledger().loser(name, excess.limit).or_else(drops_own);
@@ -40,12 +45,17 @@ impl Queues<'_> {
 
     /// Like `give_way`, for an owner of `weight` bytes that has no queue: a stream, or a user's delayed messages.
     pub(crate) fn larger_gives_way(&mut self, weight: u64, excess: Excess, effects: &mut Effects) -> bool {
-        let loser = self.ledger().largest_above(clearly_above(weight));
-        loser.is_some_and(|loser| self.shed(loser, excess, effects))
+        let above = clearly_above(weight);
+        let Some(loser) = self.ledger().largest_above(above) else { return false };
+        if self.cluster.has(Capability::SharedBytes) {
+            self.free_budget(loser, Claim { above, oldest_above: above, keeps: false }, excess, effects)
+        } else {
+            self.shed(loser, excess, effects)
+        }
     }
 
     /// Drops some messages of a receiver, by its own rule.
-    fn shed(&mut self, loser: QueueName, excess: Excess, effects: &mut Effects) -> bool {
+    pub(super) fn shed(&mut self, loser: QueueName, excess: Excess, effects: &mut Effects) -> bool {
         let is_oldest = self.ledger().limits(loser).when_full == WhenQueueFull::DropOldest;
         let beside_queue = match loser {
             QueueName::Group(_) if excess.limit != Limit::BacklogBudget => None,
@@ -60,11 +70,21 @@ impl Queues<'_> {
             },
         };
         let dropped = beside_queue.unwrap_or_else(|| self.shed_queue(loser, is_oldest, excess, effects));
+        self.count_given_way(loser, excess.limit, dropped, effects);
+        dropped > 0
+    }
+
+    pub(super) fn count_given_way(
+        &mut self,
+        loser: QueueName,
+        limit: Limit,
+        dropped: u64,
+        effects: &mut Effects,
+    ) {
         if dropped > 0 && !mutant!(self.cluster.mutants, GivingWayUncounted) {
-            self.count_overflow(loser, excess.limit, dropped);
+            self.count_overflow(loser, limit, dropped);
             self.count_undelivered(loser, Undelivered::QueueFull, dropped, effects);
         }
-        dropped > 0
     }
 
     /// Drops jobs of the longest key queue of a work queue, unless it is the turn of the newer jobs that are in no key queue yet.
@@ -117,10 +137,7 @@ impl Queues<'_> {
             _ => None,
         };
         self.shorten(loser, effects, |queues, effects| match in_memory {
-            Some(place) => queues.remove_queued(loser, place).map_or(0, |handle| {
-                queues.store.messages.release(handle, effects);
-                1
-            }),
+            Some(place) => queues.drop_queued(loser, place, effects),
             None if is_oldest => queues
                 .drop_from_backlog(loser, |queue| queue.change_backlog(|all| all.drop_oldest(excess.by))),
             None => {
@@ -170,20 +187,22 @@ impl Queues<'_> {
     pub(crate) fn drop_from_backlog(
         &mut self,
         name: QueueName,
-        drop: impl FnOnce(&mut Queue) -> Option<Amount>,
+        drop: impl FnOnce(&mut Queue) -> Option<Removed>,
     ) -> u64 {
         if self.receivers.queue(name).is_none_or(|queue| queue.backlog().is_none()) {
             return 0;
         }
         let dropped = self.receivers.change_queue(name, drop).flatten().unwrap_or_default();
-        self.store.room.free(dropped);
-        dropped.messages
+        self.free(&dropped);
+        dropped.size.messages
     }
 
-    fn remove_queued(&mut self, name: QueueName, place: u64) -> Option<MessageHandle> {
-        match name {
+    /// Drops an item that is in memory, and returns the number of dropped items.
+    pub(super) fn drop_queued(&mut self, name: QueueName, place: u64, effects: &mut Effects) -> u64 {
+        let handle = match name {
             QueueName::Session(slot) => self.receivers.sessions.remove_queued(slot, place),
             QueueName::Group(id) => self.receivers.groups.remove_queued(id, place),
-        }
+        };
+        handle.inspect(|handle| self.store.messages.release(*handle, effects)).is_some().into()
     }
 }

@@ -93,7 +93,9 @@ impl RefillPart {
                 .filter(|job| job.link_time == Timestamp(0))
                 .for_each(|job| job.link_time = run.since);
         }
-        broker.receivers.change_queue(queue, |queue| queue.refill(items.into_iter().map(QueueItem::Message)));
+        broker.receivers.change_queue(queue, |queue| {
+            queue.refill(items.into_iter().map(QueueItem::Message), &mut broker.store.samples)
+        });
         match queue {
             QueueName::Session(slot) => broker.pump(slot, effects),
             QueueName::Group(id) => drop(broker.receivers.groups.change(id, |group| group.unpumped = true)),

@@ -13,8 +13,11 @@ const QUEUE_PART: u64 = 8;
 /// Bytes that queues may keep in memory for each message that they may keep there.
 const MESSAGE_BYTES: u64 = 512;
 
-/// Most items and bytes at which a short backlog closes a run. A run costs 48 bytes of memory.
+/// Most items and bytes at which a short backlog closes a run. A run costs 72 bytes of memory.
 const SHORTEST_RUN: Amount = Amount { messages: 256, bytes: 64 << 10 };
+
+/// Expired items count until their whole run has expired. So a run of them is at most this part of its queue's limit.
+const EXPIRED_PART: u64 = 16;
 
 impl ClusterState {
     /// The most messages that one queue keeps in memory without a need.
@@ -24,6 +27,18 @@ impl ClusterState {
 }
 
 impl Ledger<'_> {
+    /// The number of items below which this item joins the last run of its queue.
+    fn shortest_run(&self, name: QueueName, delivery: &Delivery) -> u64 {
+        let usual = (self.cluster.longest_head() / 4).clamp(2, SHORTEST_RUN.messages);
+        let last_expires =
+            || self.receivers.backlog(name).and_then(|backlog| backlog.runs().last()?.expires_by);
+        if self.cluster.has(Capability::SharedBytes) && delivery.expires_at.or_else(last_expires).is_some() {
+            usual.min(self.limits(name).messages / EXPIRED_PART)
+        } else {
+            usual
+        }
+    }
+
     /// Whether the next message of this queue goes to its backlog.
     pub(crate) fn spills(&self, name: QueueName) -> bool {
         let Some(queue) = self.receivers.queue(name).filter(|_| self.cluster.has(Capability::Backlogs))
@@ -51,13 +66,24 @@ impl Ledger<'_> {
 }
 
 impl Queues<'_> {
-    /// Adds an item to the backlog of a queue. Its message must be in the store of backlogs.
-    pub(crate) fn spill(&mut self, name: QueueName, delivery: Delivery, effects: &mut Effects) {
-        let messages = (self.cluster.longest_head() / 4).clamp(2, SHORTEST_RUN.messages);
+    /// Adds an item to the backlog of a queue. Its message must be in the store of backlogs. `is_shared`: another backlog has got it.
+    pub(crate) fn spill(
+        &mut self,
+        name: QueueName,
+        delivery: Delivery,
+        is_shared: bool,
+        effects: &mut Effects,
+    ) {
+        let messages = self.ledger().shortest_run(name, &delivery);
         let (now, shortest_run, room) =
             (self.cluster.time, Amount { messages, ..SHORTEST_RUN }, &mut self.store.room);
-        let mut push =
-            |queue: &mut Queue, from| queue.spill(from, &delivery, now, shortest_run, || room.name_backlog());
+        let mut push = |queue: &mut Queue, from| {
+            let (id, place) = queue.spill(from, &delivery, now, shortest_run, || room.name_backlog())?;
+            if is_shared {
+                queue.change_backlog(|backlog| backlog.mark_shared(place, delivery.size));
+            }
+            Some((id, place))
+        };
         let pushed = match name {
             QueueName::Session(slot) => self.receivers.sessions.change(slot, |session| {
                 let from = session.outbound.next_place();

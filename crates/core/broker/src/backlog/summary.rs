@@ -6,6 +6,7 @@ use core::ops::Range;
 
 use quartet_packet::QoS;
 
+use super::samples::{Removed, Sample};
 use super::weight;
 use crate::stored::digest::{DigestHasher, DigestKind};
 use crate::{Delivery, Timestamp};
@@ -13,6 +14,9 @@ use crate::{Delivery, Timestamp};
 /// A run is closed once it has this part of its backlog. So a billion items have about a thousand runs, and whatever is dropped or expires
 /// by runs is off by this part at most.
 const PARTS: u64 = 64;
+
+/// The same for a run of shared messages that never expire. Its sample usually ends it earlier.
+const SHARED_PARTS: u64 = 16;
 
 /// Items are taken from the middle of a run only below so many runs. Each checkpoint writes all runs.
 const MOST_RUNS: usize = 4096;
@@ -34,6 +38,10 @@ pub struct BacklogRun {
     pub since: Timestamp,
     /// When all have expired; `None` if one never does.
     pub expires_by: Option<Timestamp>,
+    /// The part of `bytes` that other backlogs have got too; 0 before cluster version 6.
+    pub shared: u64,
+    /// The message of the run's last item, if that is a sample.
+    pub sample: Option<Sample>,
 }
 
 /// The summary of a backlog. Only that of a stream may be empty.
@@ -49,6 +57,8 @@ pub struct Backlog {
     pub chain: u64,
     /// For a group or a work queue: a consumer has asked for messages since the last refill.
     pub is_pulled: bool,
+    /// Shared bytes that the backlog has got as their largest holder, and that no sample stands for yet.
+    pub unsampled: u64,
     runs: Vec<BacklogRun>,
     /// This field and the following ones are derived from the runs.
     size: Amount,
@@ -86,9 +96,18 @@ impl BacklogRun {
         self.first..self.first + self.count
     }
 
+    pub(crate) fn size(&self) -> Amount {
+        Amount { messages: self.count, bytes: self.bytes }
+    }
+
     fn element(&self) -> u64 {
         let hasher =
             DigestHasher::new(DigestKind::Backlog).word(self.first).word(self.count).word(self.bytes);
+        let hasher = if self.shared > 0 { hasher.word(self.shared) } else { hasher };
+        let hasher = self
+            .sample
+            .iter()
+            .fold(hasher, |hasher, sample| hasher.word(sample.number).word(sample.bytes.get()));
         hasher.word(self.since.0).optional(self.expires_by.map(|at| at.0)).finish()
     }
 }
@@ -105,6 +124,7 @@ impl Backlog {
             qos0_below: 0,
             chain: 0,
             is_pulled: false,
+            unsampled: 0,
             size: Amount { messages, bytes },
             expires_at: first_expiry(&runs),
             digest: runs.iter().fold(0, |digest, run| digest ^ run.element()),
@@ -175,7 +195,11 @@ impl Backlog {
         let is_open = |run: &BacklogRun| {
             let Some(shortest_run) = shortest_run else { return false };
             let is_short = run.count < shortest_run.messages && run.bytes < shortest_run.bytes;
-            run.places().end == place && (is_short || weight(run.count, run.bytes) < all / PARTS)
+            let parts =
+                if run.shared > run.bytes / 2 && run.expires_by.is_none() { SHARED_PARTS } else { PARTS };
+            run.places().end == place
+                && run.sample.is_none()
+                && (is_short || run.size().weight() < all / parts)
         };
         let bytes = u64::from(delivery.size);
         match self.runs.last().copied().filter(is_open) {
@@ -185,8 +209,15 @@ impl Backlog {
                 self.replace(self.runs.len() - 1, Some(longer));
             }
             None => {
-                let run =
-                    BacklogRun { first: place, count: 1, bytes, since: now, expires_by: delivery.expires_at };
+                let run = BacklogRun {
+                    first: place,
+                    count: 1,
+                    bytes,
+                    since: now,
+                    expires_by: delivery.expires_at,
+                    shared: 0,
+                    sample: None,
+                };
                 // Most backlogs have one run, and a `Vec` would begin with four.
                 self.runs.reserve_exact(1);
                 self.runs.push(run);
@@ -201,19 +232,41 @@ impl Backlog {
         place
     }
 
+    /// Notes that another backlog has got the message of the newest item, if that is still at this place.
+    pub(crate) fn mark_shared(&mut self, place: u64, size: u32) {
+        self.change_newest(place, |run| run.shared = run.bytes.min(run.shared + u64::from(size)));
+    }
+
+    /// Makes the newest item a sample; false if it is not at this place.
+    pub(crate) fn mark_sample(&mut self, place: u64, sample: Sample) -> bool {
+        self.change_newest(place, |run| run.sample = Some(sample))
+    }
+
+    fn change_newest(&mut self, place: u64, change: impl FnOnce(&mut BacklogRun)) -> bool {
+        let Some(run) =
+            self.runs.last_mut().filter(|run| run.places().end == place + 1 && run.sample.is_none())
+        else {
+            return false;
+        };
+        self.digest ^= run.element();
+        change(run);
+        self.digest ^= run.element();
+        true
+    }
+
     /// Removes the first item, which was read from disk.
-    pub(crate) fn take_first(&mut self, delivery: &Delivery) {
+    pub(crate) fn take_first(&mut self, delivery: &Delivery) -> Removed {
         if let Some(run) = self.runs.first_mut() {
             self.digest ^= run.element();
             run.since = run.since.max(delivery.link_time);
             self.digest ^= run.element();
         }
-        self.shorten_first(Amount { messages: 1, bytes: delivery.size.into() });
+        self.shorten_first(Amount { messages: 1, bytes: delivery.size.into() })
     }
 
     /// Drops the oldest items unseen: enough to make this much room, but no more than the first run.
-    pub(crate) fn drop_oldest(&mut self, wanted: Amount) -> Amount {
-        let Some(run) = self.runs.first() else { return Amount::default() };
+    pub(crate) fn drop_oldest(&mut self, wanted: Amount) -> Removed {
+        let Some(run) = self.runs.first() else { return Removed::default() };
         let average = run.bytes.div_ceil(run.count);
         let messages = wanted.messages.max(wanted.bytes.div_ceil(average.max(1))).clamp(1, run.count);
         self.shorten_first(Amount { messages, bytes: average.saturating_mul(messages) })
@@ -230,7 +283,7 @@ impl Backlog {
         self.runs.get(at).filter(|run| run.first <= place).map(|_| at)
     }
 
-    /// Removes the item at a place, if it is there and [`MOST_RUNS`] allows it.
+    /// Removes the item at a place, if it is there and [`MOST_RUNS`] allows it. Only lists of jobs do so, and they mark nothing as shared.
     pub(crate) fn remove(&mut self, place: u64, size: u32) -> Option<Amount> {
         let (at, before) = (self.run_with(place)?, self.size);
         let run = self.runs[at];
@@ -255,26 +308,35 @@ impl Backlog {
     }
 
     /// Drops the last run. To drop a part would leave ever more short runs, since the next item begins a new one.
-    pub(crate) fn drop_newest(&mut self) -> Amount {
-        self.runs.len().checked_sub(1).map_or_else(Amount::default, |last| self.replace(last, None))
+    pub(crate) fn drop_newest(&mut self) -> Removed {
+        self.runs.len().checked_sub(1).map_or_else(Removed::default, |last| self.replace(last, None))
+    }
+
+    /// Drops the last run that begins within these places.
+    pub(crate) fn drop_within(&mut self, places: &Range<u64>) -> Removed {
+        let at = self.runs.partition_point(|run| run.first < places.end).checked_sub(1);
+        at.filter(|at| self.runs[*at].first >= places.start)
+            .map_or_else(Removed::default, |at| self.replace(at, None))
     }
 
     /// Drops the run that expires first.
-    pub(crate) fn expire(&mut self) -> Amount {
+    pub(crate) fn expire(&mut self) -> Removed {
         let at =
             self.runs.iter().position(|run| run.expires_by.is_some() && run.expires_by == self.expires_at);
-        at.map_or_else(Amount::default, |at| self.replace(at, None))
+        at.map_or_else(Removed::default, |at| self.replace(at, None))
     }
 
-    fn shorten_first(&mut self, by: Amount) -> Amount {
-        let Some(run) = self.runs.first().copied() else { return Amount::default() };
+    fn shorten_first(&mut self, by: Amount) -> Removed {
+        let Some(run) = self.runs.first().copied() else { return Removed::default() };
         let (first, count, bytes) =
             (run.first + by.messages, run.count - by.messages, run.bytes.saturating_sub(by.bytes));
-        self.replace(0, (count > 0).then_some(BacklogRun { first, count, bytes, ..run }))
+        let shared = (u128::from(run.shared) * u128::from(bytes)).checked_div(run.bytes.into());
+        let shared = shared.and_then(|shared| shared.try_into().ok()).unwrap_or(0);
+        self.replace(0, (count > 0).then_some(BacklogRun { first, count, bytes, shared, ..run }))
     }
 
     /// Replaces or removes a run, and returns how much less it has now.
-    fn replace(&mut self, at: usize, new: Option<BacklogRun>) -> Amount {
+    fn replace(&mut self, at: usize, new: Option<BacklogRun>) -> Removed {
         let (before, old) = (self.size, self.runs[at]);
         self.digest ^= old.element();
         self.size = Amount { messages: before.messages - old.count, bytes: before.bytes - old.bytes };
@@ -291,10 +353,12 @@ impl Backlog {
         {
             self.expires_at = first_expiry(&self.runs);
         }
-        Amount {
-            messages: before.messages.saturating_sub(self.size.messages),
-            bytes: before.bytes.saturating_sub(self.size.bytes),
-        }
+        let Some(new) = new else { return Removed::of(&[old]) };
+        let size = Amount {
+            messages: old.count.saturating_sub(new.count),
+            bytes: old.bytes.saturating_sub(new.bytes),
+        };
+        Removed { size, shared: old.shared - new.shared, ..Removed::default() }
     }
 
     fn count_in(&mut self, run: &BacklogRun) {
@@ -308,6 +372,7 @@ impl Backlog {
         let hasher =
             DigestHasher::new(DigestKind::Backlog).word(self.id.0).word(self.end).word(self.qos0_below);
         let hasher = hasher.word(self.chain).flag(self.is_pulled).word(self.digest);
+        let hasher = if self.unsampled > 0 { hasher.word(self.unsampled) } else { hasher };
         hasher
             .word(self.size.messages)
             .word(self.size.bytes)
@@ -316,8 +381,8 @@ impl Backlog {
     }
 
     pub(crate) fn recompute_digest(&self) -> u64 {
-        let Self { id, end, qos0_below, chain, is_pulled, .. } = *self;
-        Self { end, qos0_below, chain, is_pulled, ..Self::of_runs(id, self.runs.clone()) }.digest()
+        let Self { id, end, qos0_below, chain, is_pulled, unsampled, .. } = *self;
+        Self { end, qos0_below, chain, is_pulled, unsampled, ..Self::of_runs(id, self.runs.clone()) }.digest()
     }
 }
 
@@ -356,7 +421,10 @@ mod tests {
     #[test]
     fn counts_stay_exact_when_items_are_dropped_unseen() {
         let mut backlog = backlog([1, 1, 1, 97, 50, 50].map(|size| item(size, None)));
-        assert_eq!(backlog.drop_oldest(Amount { messages: 2, bytes: 0 }), Amount { messages: 2, bytes: 50 });
+        assert_eq!(
+            backlog.drop_oldest(Amount { messages: 2, bytes: 0 }).size,
+            Amount { messages: 2, bytes: 50 }
+        );
         backlog.take_first(&item(1, None));
         backlog.take_first(&item(97, None));
         assert_eq!(backlog.size(), Amount { messages: 2, bytes: 100 }, "the estimate ends with its run");
@@ -366,7 +434,7 @@ mod tests {
     #[test]
     fn a_place_is_never_used_twice() {
         let mut backlog = backlog((0..6).map(|_| item(1, None)));
-        assert_eq!(backlog.drop_newest().messages, 2);
+        assert_eq!(backlog.drop_newest().size.messages, 2);
         assert_eq!(backlog.push(&item(1, None), Timestamp(2), SHORTEST), 16);
         assert_eq!((backlog.messages(), backlog.consecutive(100)), (5, 4));
     }
@@ -375,8 +443,8 @@ mod tests {
     fn a_run_expires_with_its_last_item() {
         let times = [Some(9), None, Some(1), Some(1), Some(5), Some(7), Some(6), Some(6), Some(8)];
         let mut backlog = backlog(times.map(|at| item(1, at)));
-        assert_eq!((backlog.expires_at(), backlog.expire().messages), (Some(Timestamp(7)), 4));
-        assert_eq!((backlog.expires_at(), backlog.expire().messages), (Some(Timestamp(8)), 1));
+        assert_eq!((backlog.expires_at(), backlog.expire().size.messages), (Some(Timestamp(7)), 4));
+        assert_eq!((backlog.expires_at(), backlog.expire().size.messages), (Some(Timestamp(8)), 1));
         assert_eq!((backlog.expires_at(), backlog.messages()), (None, 4), "one never expires");
     }
 }

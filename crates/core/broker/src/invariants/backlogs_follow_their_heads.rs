@@ -4,6 +4,7 @@ use alloc::collections::BTreeSet;
 use alloc::format;
 
 use super::{Invariant, Violation, require};
+use crate::backlog::samples::Samples;
 use crate::{Broker, QueueName};
 
 pub(super) const INVARIANT: Invariant = Invariant { id: "backlogs-follow-their-heads", check };
@@ -44,5 +45,7 @@ fn check(broker: &Broker) -> Result<(), Violation> {
             || format!("{name:?} has {:?} in memory, and {backlog:?}", queue.places()),
         )?;
     }
-    Ok(())
+    require(broker.store.samples == Samples::of(&broker.receivers), INVARIANT.id, || {
+        format!("the holders of samples are miscounted: {:?}", broker.store.samples)
+    })
 }

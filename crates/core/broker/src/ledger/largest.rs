@@ -34,9 +34,7 @@ impl Ledger<'_> {
         let weight = |name| self.size(name).weight();
         let (least, rule) = (clearly_above(weight(name)), |name| self.limits(name).when_full);
         if limit == Limit::BacklogBudget {
-            let large =
-                if rule(name) == WhenQueueFull::Keep { self.usage().budget? / LARGE_PART } else { least };
-            return self.largest_above(least.min(large));
+            return self.largest_above(self.yields_above(name));
         }
         let session = self.session(name).filter(|_| limit == Limit::UserQueue)?;
         // Absent sessions do not count for a connected one, so their messages would make no room.
@@ -52,6 +50,13 @@ impl Ledger<'_> {
             longer.find(|other| matches!(rule(*other), WhenQueueFull::Drop | WhenQueueFull::DropOldest))
         };
         kinds.iter().filter_map(longest_of).max_by_key(|other| weight(*other))
+    }
+
+    /// The weight above which others give way for the receiver `name` at the budget.
+    pub(crate) fn yields_above(&self, name: QueueName) -> u64 {
+        let budget =
+            (self.limits(name).when_full == WhenQueueFull::Keep).then(|| self.usage().budget).flatten();
+        clearly_above(self.size(name).weight()).min(budget.map_or(u64::MAX, |budget| budget / LARGE_PART))
     }
 
     /// The largest receiver above so many bytes that may lose messages.
@@ -74,7 +79,7 @@ impl Ledger<'_> {
         collectors.chain(self.receivers.groups.with_returned().take(groups).map(QueueName::Group))
     }
 
-    fn may_lose(&self, name: QueueName) -> bool {
+    pub(super) fn may_lose(&self, name: QueueName) -> bool {
         let has_any = match (self.kind(name), name) {
             (ReceiverKind::WorkQueue, QueueName::Session(slot)) => {
                 !self.receivers.queue(name).is_none_or(Queue::is_empty)

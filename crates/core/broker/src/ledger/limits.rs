@@ -128,11 +128,7 @@ impl Ledger<'_> {
         let left = own.weight() / LEFT_FOR_OTHERS;
         if let Some(replaced) = replaced {
             // A watchdog whose reset is refused raises a false alarm. So only growth counts, and it has a reserve.
-            let load = QueueLoad {
-                count: 1,
-                size: size.checked_sub(replaced).filter(|more| *more > 0)?,
-                takes_reserve: false,
-            };
+            let load = QueueLoad::new(1, size.checked_sub(replaced).filter(|more| *more > 0)?);
             let of_user = QueueLoad { takes_reserve: true, ..load }.over(
                 Limit::UserQueue,
                 own,
@@ -140,7 +136,7 @@ impl Ledger<'_> {
             );
             return of_user.or_else(|| self.over_budget(load, left / 2));
         }
-        let load = QueueLoad { count: 1, size, takes_reserve: false };
+        let load = QueueLoad::new(1, size);
         // The rows in memory are shared like the budget.
         let rows =
             Amount { messages: length(self.store.delayed.len()) + own.messages / LEFT_FOR_OTHERS, bytes: 0 };
@@ -152,6 +148,9 @@ impl Ledger<'_> {
 
     /// By how much a load would pass the budget, of which `left` bytes have to stay free.
     fn over_budget(&self, load: QueueLoad, left: u64) -> Option<Excess> {
+        // Equal queues all get a message that one of them has got, though the first copy has used room.
+        let (load, left) =
+            if load.is_stored { (QueueLoad { size: 0, ..load }, left / 2) } else { (load, left) };
         let all = self.usage();
         let bytes = all.used + left + weight(load.count, 0);
         load.over(Limit::BacklogBudget, Amount { messages: 0, bytes }, (u64::MAX, all.budget?))

@@ -67,6 +67,10 @@ impl Messages {
         }
     }
 
+    pub(crate) fn references(&self, handle: MessageHandle) -> u32 {
+        self.stored.get(&handle).map_or(0, |stored| stored.references)
+    }
+
     pub(crate) fn contains(&self, handle: MessageHandle) -> bool {
         self.stored.contains_key(&handle)
     }

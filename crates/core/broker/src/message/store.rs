@@ -1,5 +1,6 @@
 //! [`Store`]: the messages that the state knows, apart from their places in queues.
 
+use crate::backlog::samples::Samples;
 use crate::message::publish_keys::PublishKeys;
 use crate::message::references::Messages;
 use crate::message::retained::RetainedMessages;
@@ -12,5 +13,6 @@ pub(crate) struct Store {
     pub(crate) retained: RetainedMessages,
     pub(crate) delayed: DelayedMessages,
     pub(crate) room: Room,
+    pub(crate) samples: Samples,
     pub(crate) publish_keys: PublishKeys,
 }

@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 
 use crate::stored::digest::{DigestHasher, DigestKind};
-use crate::{Delivery, SessionSlot};
+use crate::{Delivery, Sample, SessionSlot};
 
 /// Each takes a bit for each session. A node proposes one such message at a time, which needs one for each kind of copy.
 const MAXIMUM_BROADCASTS: usize = 32;
@@ -15,6 +15,8 @@ pub struct Broadcast {
     pub delivery: Delivery,
     /// Queues that keep have been asked, and take it.
     pub is_admitted: bool,
+    /// The message as a sample, if it is one.
+    pub sample: Option<Sample>,
     /// A bit for each slot whose session lacks it. The last word is not 0.
     pub slots: Vec<u64>,
 }
@@ -43,7 +45,7 @@ impl Broadcasts {
             .rposition(|other| other.delivery == delivery && !other.owes(slot))
             .unwrap_or(self.0.len());
         if at == self.0.len() && at < MAXIMUM_BROADCASTS {
-            self.0.push(Broadcast { delivery, is_admitted, slots: Vec::new() });
+            self.0.push(Broadcast { delivery, is_admitted, sample: None, slots: Vec::new() });
         }
         let Some(Broadcast { slots, .. }) = self.0.get_mut(at) else { return false };
         let (word, bit) = word_and_bit(slot);
@@ -63,11 +65,12 @@ impl Broadcasts {
         Some(SessionSlot(u32::try_from(before.len()).ok()? * 64 + last.checked_ilog2()?))
     }
 
-    /// Removes the oldest copy that a session lacks, and tells whether it is admitted.
-    pub(crate) fn take(&mut self, slot: SessionSlot) -> Option<(Delivery, bool)> {
+    /// Removes the oldest copy that a session lacks, and tells whether it is admitted and a sample.
+    pub(crate) fn take(&mut self, slot: SessionSlot) -> Option<(Delivery, bool, Option<Sample>)> {
         let at = self.0.iter().position(|broadcast| broadcast.owes(slot))?;
-        let (Broadcast { delivery, is_admitted, slots }, (word, bit)) = (&mut self.0[at], word_and_bit(slot));
-        let taken = (delivery.clone(), *is_admitted);
+        let (Broadcast { delivery, is_admitted, sample, slots }, (word, bit)) =
+            (&mut self.0[at], word_and_bit(slot));
+        let taken = (delivery.clone(), *is_admitted, *sample);
         slots[word] &= !bit;
         while slots.pop_if(|word| *word == 0).is_some() {}
         if slots.is_empty() {
@@ -77,8 +80,9 @@ impl Broadcasts {
     }
 
     pub(crate) fn digest(&self) -> u64 {
-        self.0.iter().fold(0, |digest, Broadcast { delivery, is_admitted, slots }| {
+        self.0.iter().fold(0, |digest, Broadcast { delivery, is_admitted, sample, slots }| {
             let hasher = delivery.mix(DigestHasher::new(DigestKind::Queued).word(digest)).flag(*is_admitted);
+            let hasher = sample.iter().fold(hasher, |hasher, sample| hasher.word(sample.bytes.get()));
             slots.iter().fold(hasher, |hasher, word| hasher.word(*word)).finish()
         })
     }

@@ -14,6 +14,7 @@ mod giving;
 mod matching;
 mod passed_over;
 mod refusal;
+mod sharing;
 mod spreading;
 
 use alloc::boxed::Box;
@@ -33,6 +34,7 @@ use collecting::CopyKind;
 use matching::{Matched, matching};
 use refusal::Admitted;
 pub(crate) use refusal::QueueAdmission;
+use sharing::Sharing;
 
 /// How many deliveries ahead memory is prefetched. That many take about as long as one memory access.
 const AHEAD: usize = 3;
@@ -240,6 +242,7 @@ impl FanOut {
             is_new,
             unstored,
             in_backlogs: None,
+            sharing: Sharing::default(),
             references: 0,
             holds_reference: !is_new,
             is_taken: false,
@@ -277,6 +280,7 @@ impl FanOut {
         for group in self.matched.groups {
             run.share(group);
         }
+        run.take_sample();
         let replaced = run.retain(self.retention);
         let is_taken = run.is_taken;
         run.finish();
@@ -311,6 +315,7 @@ struct FanOutRun<'a> {
     unstored: Option<Message>,
     /// The copy that backlogs share, once one needs it.
     in_backlogs: Option<MessageHandle>,
+    sharing: Sharing,
     /// New references to the message in the state.
     references: u32,
     /// Whether the fan-out holds a reference itself, which it gives up when it finishes.

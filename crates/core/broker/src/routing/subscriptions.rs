@@ -412,7 +412,7 @@ mod tests {
 
     const OPTIONS: Subscription = Subscription {
         options: SubscriptionOptions {
-            qos: quartet_packet::QoS::AtLeastOnce,
+            qos: QoS::AtLeastOnce,
             no_local: false,
             retain_as_published: false,
             retain_handling: quartet_packet::RetainHandling::Send,

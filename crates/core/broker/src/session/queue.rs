@@ -337,6 +337,11 @@ impl Queue {
         self.passed
     }
 
+    /// The items in memory with their places.
+    pub(crate) fn placed(&self) -> impl DoubleEndedIterator<Item = &Placed> {
+        self.content.chunks.iter().flat_map(|chunk| chunk.iter())
+    }
+
     pub(crate) fn iter(&self) -> impl Iterator<Item = &QueueItem> {
         self.content.chunks.iter().flat_map(|chunk| chunk.iter().map(|(_, item)| item))
     }

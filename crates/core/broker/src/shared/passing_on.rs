@@ -126,7 +126,7 @@ impl SharedGroups<'_> {
         delivery: &Delivery,
         effects: &mut Effects,
     ) -> bool {
-        let load = QueueLoad { count: 1, size: delivery.size, takes_reserve: false };
+        let load = QueueLoad::new(1, delivery.size);
         if let Some(limit) = self.queues().queue_limit(QueueName::Session(slot), load, 0, effects) {
             self.queues().count_overflow(QueueName::Session(slot), limit, 1);
             return false;
@@ -144,7 +144,7 @@ impl SharedGroups<'_> {
         {
             let handle = self.queues().copy_for_backlogs(delivery.handle, delivery.size, effects);
             self.store.messages.release(delivery.handle, effects);
-            self.queues().spill(QueueName::Session(slot), Delivery { handle, ..delivery }, effects);
+            self.queues().spill(QueueName::Session(slot), Delivery { handle, ..delivery }, false, effects);
         } else {
             self.receivers.sessions.deliver(slot, delivery, to, self.cluster.time, effects);
         }

@@ -6,6 +6,7 @@ use alloc::sync::Arc;
 
 use quartet_packet::Utf8String;
 
+use crate::backlog::samples::Samples;
 use crate::message::references::Messages;
 use crate::message::retained::RetainedMessages;
 use crate::session::Session;
@@ -290,6 +291,7 @@ impl BrokerBuilder {
                 return Err(Error::SessionTwice { slot });
             }
         }
+        self.broker.store.samples = Samples::of(&self.broker.receivers);
         let found = self.broker.digest();
         if found != self.expected {
             return Err(Error::Digest { index: self.broker.cluster.index, expected: self.expected, found });

@@ -1,11 +1,12 @@
 //! What the state has of backlogs: the summary in the row of each queue, the room in the header, and the row of rules.
 
 use alloc::boxed::Box;
+use core::num::NonZeroU64;
 
 use bytes::{Bytes, BytesMut};
 use quartet_broker::{
     Backlog, BacklogId, BacklogMeasure, BacklogRun, Broadcast, Broadcasts, BudgetBasis, Capability, LogIndex,
-    NodeId, NodeRoom, QueueRule, QueueRules, Room, RuleHolder, Timestamp, WhenQueueFull,
+    NodeId, NodeRoom, QueueRule, QueueRules, Room, RuleHolder, Sample, SearchPause, Timestamp, WhenQueueFull,
 };
 
 use crate::{Malformed, Reader, Writer};
@@ -14,25 +15,59 @@ use crate::{Malformed, Reader, Writer};
 const USER: u8 = 1;
 const SESSION: u8 = 2;
 
+/// From cluster version 6 on, this bit beside a boolean says that shared bytes or a sample follow.
+const SHARES: u8 = 2;
+
 /// Places, counts and bytes stay below this, so that their sums cannot overflow.
 const COUNTED: u64 = 1 << 53;
 
 pub(super) fn put_backlog(out: &mut Writer<'_>, backlog: &Backlog) {
     out.u64(backlog.id.0);
     out.length(backlog.runs().len());
-    for BacklogRun { first, count, bytes, since, expires_by } in backlog.runs() {
+    for BacklogRun { first, count, bytes, since, expires_by, .. } in backlog.runs() {
         [*first, *count, *bytes, since.0].into_iter().for_each(|number| out.u64(number));
         out.option(*expires_by, |out, at| out.u64(at.0));
     }
     out.u64(backlog.end);
     out.u64(backlog.qos0_below);
     out.raw(&backlog.chain.to_be_bytes());
-    out.bool(backlog.is_pulled);
+    let shares =
+        backlog.unsampled > 0 || backlog.runs().iter().any(|run| run.shared > 0 || run.sample.is_some());
+    out.u8(u8::from(backlog.is_pulled) | if shares { SHARES } else { 0 });
+    if shares {
+        out.u64(backlog.unsampled);
+        for run in backlog.runs() {
+            out.u64(run.bytes - run.shared);
+            out.option(run.sample, put_sample);
+        }
+    }
+}
+
+fn put_sample(out: &mut Writer<'_>, Sample { number, bytes }: Sample) {
+    out.u64(number);
+    out.u64(bytes.get());
+}
+
+fn sample(reader: &mut Reader) -> Result<Sample, Malformed> {
+    let (number, bytes) =
+        (reader.u64()?, NonZeroU64::new(reader.u64()?).filter(|bytes| bytes.get() < COUNTED));
+    Ok(Sample {
+        number,
+        bytes: bytes.ok_or_else(|| reader.malformed("a sample stands for no bytes, or for too many"))?,
+    })
+}
+
+/// Reads a byte with a boolean in its lowest bit. Returns that, and whether [`SHARES`] is set.
+fn flag_and_shares(reader: &mut Reader) -> Result<(bool, bool), Malformed> {
+    match reader.u8()? {
+        flags @ 0..=3 => Ok((flags & 1 != 0, flags & SHARES != 0)),
+        _ => Err(reader.malformed("unknown flags of a backlog or a broadcast")),
+    }
 }
 
 pub(super) fn backlog(reader: &mut Reader) -> Result<Box<Backlog>, Malformed> {
     let (id, mut end, mut all_bytes) = (BacklogId(reader.u64()?), 0, 0_u64);
-    let runs = reader.list(5, |reader| {
+    let mut runs = reader.list(5, |reader| {
         let (first, count, bytes, since) =
             (reader.u64()?, reader.u64()?, reader.u64()?, Timestamp(reader.u64()?));
         let follows = end <= first && count > 0;
@@ -40,11 +75,29 @@ pub(super) fn backlog(reader: &mut Reader) -> Result<Box<Backlog>, Malformed> {
         if !follows || end.max(all_bytes) >= COUNTED {
             return Err(reader.malformed("the runs of a backlog do not ascend"));
         }
-        Ok(BacklogRun { first, count, bytes, since, expires_by: reader.option(Reader::u64)?.map(Timestamp) })
+        Ok(BacklogRun {
+            first,
+            count,
+            bytes,
+            since,
+            expires_by: reader.option(Reader::u64)?.map(Timestamp),
+            shared: 0,
+            sample: None,
+        })
     })?;
+    let (end, qos0_below, chain) = (reader.u64()?, reader.u64()?, reader.fixed_u64()?);
+    let (is_pulled, shares) = flag_and_shares(reader)?;
+    let unsampled = if shares { reader.u64()?.min(COUNTED) } else { 0 };
+    for run in runs.iter_mut().filter(|_| shares) {
+        run.shared = run
+            .bytes
+            .checked_sub(reader.u64()?)
+            .ok_or_else(|| reader.malformed("a run owns more bytes than it has"))?;
+        run.sample = reader.option(sample)?;
+    }
     let mut backlog = Box::new(Backlog::of_runs(id, runs));
-    (backlog.end, backlog.qos0_below) = (reader.u64()?, reader.u64()?);
-    (backlog.chain, backlog.is_pulled) = (reader.fixed_u64()?, reader.bool()?);
+    (backlog.end, backlog.qos0_below, backlog.chain) = (end, qos0_below, chain);
+    (backlog.is_pulled, backlog.unsampled) = (is_pulled, unsampled);
     Ok(backlog)
 }
 
@@ -66,7 +119,7 @@ pub(crate) fn basis(reader: &mut Reader) -> Result<BudgetBasis, Malformed> {
 }
 
 pub(super) fn put_room(out: &mut Writer<'_>, room: &Room, cluster_version: u16) {
-    let Room { backlogs, balance, measure, nodes, basis } = room;
+    let Room { backlogs, balance, measure, nodes, basis, search_pause } = room;
     out.u64(*backlogs);
     out.u64(*balance);
     put_measure(out, *measure);
@@ -82,6 +135,13 @@ pub(super) fn put_room(out: &mut Writer<'_>, room: &Room, cluster_version: u16) 
     if Capability::BudgetBasis.is_in(cluster_version) {
         out.option(*basis, put_basis);
     }
+    if Capability::SharedBytes.is_in(cluster_version) {
+        out.option(*search_pause, |out, SearchPause { until, from_weight, holds_for_keeping }| {
+            out.u64(until.0);
+            out.u64(from_weight);
+            out.bool(holds_for_keeping);
+        });
+    }
 }
 
 pub(super) fn room(reader: &mut Reader, cluster_version: u16) -> Result<Room, Malformed> {
@@ -92,7 +152,16 @@ pub(super) fn room(reader: &mut Reader, cluster_version: u16) -> Result<Room, Ma
         Ok((node, NodeRoom { disk, short_of_memory, memory }))
     })?;
     let basis = if Capability::BudgetBasis.is_in(cluster_version) { reader.option(basis)? } else { None };
-    Ok(Room { backlogs, balance, measure, nodes: nodes.into_iter().collect(), basis })
+    let pause = |reader: &mut Reader| {
+        Ok(SearchPause {
+            until: Timestamp(reader.u64()?),
+            from_weight: reader.u64()?,
+            holds_for_keeping: reader.bool()?,
+        })
+    };
+    let search_pause =
+        if Capability::SharedBytes.is_in(cluster_version) { reader.option(pause)? } else { None };
+    Ok(Room { backlogs, balance, measure, nodes: nodes.into_iter().collect(), basis, search_pause })
 }
 
 pub(crate) fn put_rule(out: &mut Writer<'_>, holder: &RuleHolder, rule: &QueueRule) {
@@ -138,18 +207,21 @@ pub(super) fn rules(bytes: Bytes) -> Result<QueueRules, Malformed> {
 
 pub(super) fn put_broadcasts(out: &mut Writer<'_>, broadcasts: &Broadcasts) {
     out.length(broadcasts.0.len());
-    for Broadcast { delivery, is_admitted, slots } in &broadcasts.0 {
+    for Broadcast { delivery, is_admitted, sample, slots } in &broadcasts.0 {
         super::session::put_delivery(out, delivery);
-        out.bool(*is_admitted);
+        out.u8(u8::from(*is_admitted) | if sample.is_some() { SHARES } else { 0 });
+        sample.iter().for_each(|sample| put_sample(out, *sample));
         out.length(slots.len());
         slots.iter().for_each(|word| out.u64(*word));
     }
 }
 
 pub(super) fn broadcast(reader: &mut Reader) -> Result<Broadcast, Malformed> {
+    let (delivery, (is_admitted, is_sample)) = (super::session::delivery(reader)?, flag_and_shares(reader)?);
     Ok(Broadcast {
-        delivery: super::session::delivery(reader)?,
-        is_admitted: reader.bool()?,
+        delivery,
+        is_admitted,
+        sample: is_sample.then(|| sample(reader)).transpose()?,
         slots: reader.list(1, Reader::u64)?,
     })
 }

@@ -7,6 +7,7 @@ use core::ops::Range;
 use quartet_packet::TopicFilter;
 
 use crate::backlog::ITEM_BYTES;
+use crate::backlog::samples::Removed;
 use crate::backlog::summary::Amount;
 use crate::session::NEVER;
 use crate::session::queue::room::Excess;
@@ -17,7 +18,7 @@ use crate::{Backlog, BacklogId, Delivery, Effect, Effects, Limit, Mutant, Sessio
 /// Old messages go by runs. A run spans at most this part of the time for which they are kept.
 const PARTS: u64 = 64;
 
-/// A run is not closed for its size below this. It costs 48 bytes of memory.
+/// A run is not closed for its size below this. It costs 72 bytes of memory.
 const SHORTEST_RUN: Amount = Amount { messages: 256, bytes: 64 << 10 };
 
 /// Streams delete nothing for their own new messages while all together have less than this part of the budget.
@@ -156,7 +157,7 @@ impl MessageStream {
     }
 
     /// Drops the first run if it is too old, or what is beyond the maximum.
-    fn shorten(&mut self) -> Amount {
+    fn shorten(&mut self) -> Removed {
         match self.bytes().saturating_sub(self.rules.maximum) {
             0 => self.items.drop_oldest(Amount { messages: u64::MAX, bytes: 0 }),
             bytes => self.items.drop_oldest(Amount { messages: 0, bytes }),
@@ -185,9 +186,18 @@ impl MessageStream {
 
 impl Queues<'_> {
     /// Adds an item to a stream. Its message must be in the store of backlogs.
-    pub(crate) fn append(&mut self, slot: SessionSlot, item: Delivery, effects: &mut Effects) {
+    pub(crate) fn append(
+        &mut self,
+        slot: SessionSlot,
+        item: Delivery,
+        is_shared: bool,
+        effects: &mut Effects,
+    ) {
         let Some(stream) = self.receivers.collectors.stream_mut(slot) else { return };
         let (backlog, place) = (stream.items.id, stream.push(&item, self.cluster.time));
+        if is_shared {
+            stream.items.mark_shared(place, item.size);
+        }
         self.store.room.add(ITEM_BYTES);
         effects.push(Effect::Spill { backlog, place, delivery: item });
         if self.cluster.has_fix_for(Mutant::SmallerStreamGivesWay) {
@@ -243,8 +253,8 @@ impl Queues<'_> {
     pub(crate) fn trim_stream(&mut self, slot: SessionSlot, bytes: u64) -> bool {
         let Some(stream) = self.receivers.collectors.stream_mut(slot) else { return false };
         let dropped = stream.items.drop_oldest(Amount { messages: 0, bytes });
-        stream.given_way += dropped.messages;
-        self.store.room.free(dropped);
+        stream.given_way += dropped.size.messages;
+        self.free(&dropped);
         true
     }
 
@@ -261,7 +271,8 @@ impl Queues<'_> {
             let Some(stream) = due.and_then(|slot| self.receivers.collectors.stream_mut(slot)) else {
                 return;
             };
-            self.store.room.free(stream.shorten());
+            let dropped = stream.shorten();
+            self.free(&dropped);
             *budget -= 1;
         }
     }

@@ -197,7 +197,7 @@ impl WorkQueues<'_> {
         let Some(key) = queue.indexes.needing_refill.get(&id).copied() else { return };
         queue.change(key, |key_queue| {
             for item in items {
-                key_queue.backlog.iter_mut().for_each(|backlog| backlog.take_first(&item));
+                key_queue.backlog.iter_mut().for_each(|backlog| _ = backlog.take_first(&item));
                 key_queue.push(item);
             }
             key_queue.backlog.take_if(|backlog| backlog.messages() == 0);

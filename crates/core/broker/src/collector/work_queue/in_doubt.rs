@@ -71,7 +71,7 @@ impl WorkQueues<'_> {
         let room = &mut self.store.room;
         let list = queue.in_doubt.get_or_insert_with(|| Box::new(Backlog::new(room.name_backlog(), 1)));
         while list.messages() >= MOST.messages || list.size().bytes >= MOST.bytes {
-            room.free(list.drop_oldest(Amount { messages: 1, bytes: 0 }));
+            room.free(list.drop_oldest(Amount { messages: 1, bytes: 0 }).size);
         }
         let is_recent = list.runs().last().is_some_and(|run| now < run.since.plus_seconds(RUN_SPAN));
         let place = list.push_to(&delivery, now, is_recent.then_some(SHORTEST_RUN));
@@ -91,7 +91,7 @@ impl WorkQueues<'_> {
             && let Some(list) =
                 self.receivers.collectors.queue_mut(slot).and_then(|queue| queue.in_doubt.as_mut())
         {
-            self.store.room.free(list.expire());
+            self.store.room.free(list.expire().size);
         }
     }
 
@@ -112,7 +112,7 @@ impl WorkQueues<'_> {
         let mark = if let Mark::InDoubt(key, ..) = job.mark { Mark::Key(key) } else { job.mark };
         let job = Delivery { mark, expires_at: None, link_time: self.cluster.time, ..job };
         self.queues().count_matched(1);
-        self.queues().spill(QueueName::Session(slot), job, effects);
+        self.queues().spill(QueueName::Session(slot), job, false, effects);
     }
 
     pub(super) fn clear_in_doubt(&mut self, slot: SessionSlot) {

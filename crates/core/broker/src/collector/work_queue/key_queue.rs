@@ -153,8 +153,8 @@ impl KeyQueue {
     pub(super) fn shed(&mut self, is_oldest: bool, wanted: Amount) -> (Option<Delivery>, Amount) {
         let in_memory = self.jobs.len();
         let dropped = match (&mut self.backlog, is_oldest) {
-            (Some(backlog), false) => backlog.drop_newest(),
-            (Some(backlog), true) if in_memory < 2 => backlog.drop_oldest(wanted),
+            (Some(backlog), false) => backlog.drop_newest().size,
+            (Some(backlog), true) if in_memory < 2 => backlog.drop_oldest(wanted).size,
             (_, true) => return (self.remove(1), Amount::default()),
             (None, false) => return (self.remove(in_memory - 1), Amount::default()),
         };

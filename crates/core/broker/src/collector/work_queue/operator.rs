@@ -96,7 +96,7 @@ fn change_failed(
     }
     work.store.room.free(Amount { bytes: 0, ..removed });
     let job = Delivery { mark: Mark::Key(key), link_time: work.cluster.time, ..job };
-    work.queues().spill(QueueName::Session(slot), job, effects);
+    work.queues().spill(QueueName::Session(slot), job, false, effects);
     None
 }
 

@@ -92,7 +92,9 @@ impl FanOutRun<'_> {
             let (handle, link_time) = (self.store_for_backlogs(), self.broker.cluster.time);
             let item = Delivery { handle, link_time, mark: Mark::Topic(signature), ..self.as_published() };
             self.is_taken = true;
-            self.broker.queues().append(slot, item, self.effects);
+            let is_shared = self.share_bytes();
+            self.broker.queues().append(slot, item, is_shared, self.effects);
+            self.note_holder(QueueName::Session(slot));
         } else if !self.system {
             self.broker.queues().count_matched(1);
             self.drop_qos0(QueueName::Session(slot), Undelivered::ShortOfDisk);

@@ -166,7 +166,9 @@ impl FanOutRun<'_> {
         }
         let handle = self.store_for_backlogs();
         self.is_taken |= delivery.qos > QoS::AtMostOnce;
-        self.broker.queues().spill(name, Delivery { handle, ..delivery }, self.effects);
+        let is_shared = self.share_bytes();
+        self.broker.queues().spill(name, Delivery { handle, ..delivery }, is_shared, self.effects);
+        self.note_holder(name);
         None
     }
 
@@ -199,7 +201,12 @@ impl FanOutRun<'_> {
 
     /// The queue space that the message needs.
     pub(super) fn load(&self) -> QueueLoad {
-        QueueLoad { count: 1, size: self.size, takes_reserve: self.takes_reserve }
+        QueueLoad {
+            count: 1,
+            size: self.size,
+            takes_reserve: self.takes_reserve,
+            is_stored: self.sharing.has_holder(),
+        }
     }
 
     /// Sends the message to one consumer of a shared subscription, or queues it until a consumer takes it.

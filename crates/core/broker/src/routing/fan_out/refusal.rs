@@ -69,7 +69,7 @@ impl FanOut {
         );
         let sessions = matched.sessions.iter().map(|(slot, ..)| QueueName::Session(*slot));
         let all = sessions.chain(matched.groups.iter().copied().map(QueueName::Group));
-        let nothing = QueueLoad { count: 0, size: 0, takes_reserve: false };
+        let nothing = QueueLoad::new(0, 0);
         all.filter(|name| ledger.limits(*name).when_full == WhenQueueFull::Keep).find_map(|name| {
             let limit = ledger.excess(name, nothing, 0)?.limit;
             ledger.loser(name, limit).is_none().then_some(limit)
@@ -177,7 +177,7 @@ impl FanOut {
     }
 
     fn load(&self, count: u64) -> QueueLoad {
-        QueueLoad { count, size: self.size, takes_reserve: self.takes_reserve }
+        QueueLoad { takes_reserve: self.takes_reserve, ..QueueLoad::new(count, self.size) }
     }
 }
 

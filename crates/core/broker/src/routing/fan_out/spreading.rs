@@ -40,6 +40,7 @@ impl FanOutRun<'_> {
             subscription_identifiers: copy.subscription_identifiers.clone(),
             ..self.as_published()
         };
+        self.note_postponed(QueueName::Session(slot));
         self.broker.receivers.broadcasts.add(slot, delivery, self.admitted.is_some())
     }
 }
@@ -64,7 +65,9 @@ impl Broker {
     }
 
     fn give_postponed(&mut self, slot: SessionSlot, effects: &mut Effects) -> bool {
-        let Some((delivery, is_admitted)) = self.receivers.broadcasts.take(slot) else { return false };
+        let Some((delivery, is_admitted, sample)) = self.receivers.broadcasts.take(slot) else {
+            return false;
+        };
         let Delivery { handle, qos, retain, expires_at, size, subscription_identifiers, .. } = delivery;
         let mut run = FanOutRun {
             birth: None,
@@ -83,11 +86,14 @@ impl Broker {
             is_new: false,
             unstored: None,
             in_backlogs: Some(handle),
+            sharing: Default::default(),
             references: 0,
             holds_reference: false,
             is_taken: false,
         };
+        run.note_postponed(QueueName::Session(slot));
         run.give(slot, MessageCopy { qos, retain_as_published: true, subscription_identifiers }, Mark::None);
+        sample.into_iter().for_each(|sample| run.mark_sample(sample));
         true
     }
 }

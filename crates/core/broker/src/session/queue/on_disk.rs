@@ -3,6 +3,7 @@
 use alloc::boxed::Box;
 
 use super::{Delivery, ExpiryChange, Queue, QueueItem};
+use crate::backlog::samples::{Removed, Samples};
 use crate::backlog::summary::Amount;
 use crate::{Backlog, BacklogId, Timestamp};
 
@@ -61,12 +62,16 @@ impl Queue {
     }
 
     /// Moves the first items of the backlog into memory.
-    pub(crate) fn refill(&mut self, items: impl Iterator<Item = QueueItem>) {
+    pub(crate) fn refill(&mut self, items: impl Iterator<Item = QueueItem>, samples: &mut Samples) {
         for item in items {
             let place = self.change_backlog(|backlog| {
                 let place = backlog.first();
                 backlog.is_pulled = false;
-                item.delivery().into_iter().for_each(|delivery| backlog.take_first(delivery));
+                for sample in
+                    item.delivery().into_iter().flat_map(|delivery| backlog.take_first(delivery).samples)
+                {
+                    samples.release(sample);
+                }
                 place
             });
             place.into_iter().zip([item]).for_each(|(place, item)| self.push(place, item));
@@ -74,8 +79,8 @@ impl Queue {
     }
 
     /// Forgets all items on disk.
-    pub(crate) fn drop_backlog(&mut self) -> Option<Amount> {
-        self.take_backlog().map(|backlog| backlog.size())
+    pub(crate) fn drop_backlog(&mut self) -> Option<Removed> {
+        self.take_backlog().map(|backlog| Removed::of(backlog.runs()))
     }
 
     pub(crate) fn take_backlog(&mut self) -> Option<Box<Backlog>> {

@@ -15,6 +15,8 @@ pub(crate) struct QueueLoad {
     pub(crate) size: u32,
     /// The publisher of these messages cannot be refused. They may use a reserve of a quarter, for what it sent before it was slowed down.
     pub(crate) takes_reserve: bool,
+    /// Another queue has the message already, so the budget counts its bytes.
+    pub(crate) is_stored: bool,
 }
 
 /// A limit that would be passed, and how far.
@@ -25,6 +27,10 @@ pub(crate) struct Excess {
 }
 
 impl QueueLoad {
+    pub(crate) fn new(count: u64, size: u32) -> Self {
+        Self { count, size, takes_reserve: false, is_stored: false }
+    }
+
     fn bytes(self) -> u64 {
         self.count.saturating_mul(self.size.into())
     }
@@ -61,11 +67,13 @@ impl Queues<'_> {
             if given_way == 0 && self.may_make_room(&mut steps) && expires(self, effects) {
                 continue;
             }
-            if !self.cluster.has(Capability::Backlogs)
-                || !self.ledger().could_take(name, load)
-                || !self.give_way(name, excess, effects)
-            {
+            if !self.cluster.has(Capability::Backlogs) || !self.ledger().could_take(name, load) {
                 return Some(excess.limit);
+            }
+            if !self.give_way(name, excess, effects) {
+                let is_taken = self.cluster.has(Capability::SharedBytes)
+                    && self.takes_newest_anyway(name, excess, load.size, effects);
+                return (!is_taken).then_some(excess.limit);
             }
             given_way += 1;
             if given_way == GIVING_WAY {
