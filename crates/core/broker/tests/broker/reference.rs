@@ -11,6 +11,7 @@
 
 mod commands;
 mod features;
+mod fleet;
 mod history;
 mod jobs;
 mod model;

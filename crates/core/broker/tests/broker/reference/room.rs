@@ -32,6 +32,16 @@ impl Model {
         sizes
     }
 
+    fn shared_bytes(&self, owner: Owner) -> usize {
+        let mut holders = BTreeMap::<usize, usize>::new();
+        self.debts.iter().for_each(|debt| *holders.entry(debt.note.number).or_default() += 1);
+        let shared = self
+            .debts
+            .iter()
+            .filter(|debt| debt.owner == owner && (debt.note.retain || holders[&debt.note.number] > 1));
+        shared.map(|debt| debt.note.size + OVERHEAD).sum()
+    }
+
     /// The limit that an owner may have passed.
     fn passed(&self, owner: Owner, sizes: &Sizes) -> Option<Feature> {
         let (messages, own) = sizes.get(&owner).copied().unwrap_or_default();
@@ -40,12 +50,16 @@ impl Model {
         if messages + replays > self.rule(owner).0 || owner == Owner::Stream && own > self.stream_maximum {
             return Some(Feature::Limit);
         }
+        if sizes.values().map(|(_, bytes)| bytes).sum::<usize>() / 8 * 9 < self.budget {
+            return None;
+        }
         // Owners that are clearly larger give way first, unless they keep. A work queue always keeps the first job of each key.
+        // What others hold too may stay, since its drop may free nothing.
         let stays = |(other, (_, bytes)): (&Owner, &(usize, usize))| {
             if self.rule(*other).1 || matches!(other, Owner::Queue(_)) {
                 *bytes
             } else {
-                SHORT.max(own * 3 / 2).min(*bytes)
+                (SHORT.max(own * 3 / 2) + self.shared_bytes(*other)).min(*bytes)
             }
         };
         let largest = sizes.iter().map(stays).max().unwrap_or(0);

@@ -168,6 +168,25 @@ impl Subject {
             .map(|((_, place), item)| (*place, item.clone()))
     }
 
+    /// What is really stored for queues and streams. Each message counts once in memory, and once on disk.
+    pub(crate) fn stored_bytes(&self) -> u64 {
+        let (mut backlogs, mut messages) = (Vec::new(), BTreeMap::new());
+        let parts = self.broker.freeze().parts();
+        for session in &parts.sessions {
+            backlogs.extend(session.backlog.as_deref());
+            messages
+                .extend(session.queue.iter().map(|(_, QueueItem::Message(item))| (item.handle, item.size)));
+        }
+        backlogs.extend(self.broker.receivers().stream("s").map(|stream| &stream.items));
+        let runs =
+            backlogs.iter().flat_map(|backlog| backlog.runs().iter().map(|run| (backlog.id, run.places())));
+        messages.extend(
+            runs.flat_map(|(id, places)| self.read(id, places)).map(|(_, item)| (item.handle, item.size)),
+        );
+        let items: u64 = backlogs.iter().map(|backlog| backlog.messages()).sum();
+        items * ITEM_BYTES + messages.into_values().map(u64::from).sum::<u64>()
+    }
+
     /// The failed jobs of a queue.
     pub(crate) fn failed(&self, queue: &str) -> Vec<(u64, Delivery)> {
         let next = |from| self.broker.inspect().listed_jobs(queue, JobList::Failed, from, u64::MAX);

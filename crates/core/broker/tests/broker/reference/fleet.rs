@@ -1,0 +1,192 @@
+//! Many absent devices wait for the same messages. They are judged by the bytes that are really stored, and no node corrects the count.
+
+use quartet_broker::*;
+use quartet_packet::{QoS, Version};
+
+use crate::reference::commands::{self, filter, text};
+use crate::reference::model::{Note, Way};
+use crate::reference::subject::{Seen, Subject};
+
+const BUDGET: u64 = 4 << 20;
+const ORIGIN: Origin = Origin { node: NodeId(1), boot: Boot(1) };
+
+struct Fleet {
+    subject: Subject,
+    devices: usize,
+}
+
+impl Fleet {
+    fn new(when_queue_full: WhenQueueFull, queued_in_memory: u32, work_per_entry: u32) -> Self {
+        let settings = Settings {
+            when_queue_full,
+            queued_in_memory,
+            work_per_entry,
+            backlog_budget: BUDGET,
+            maximum_queued_messages: u32::MAX,
+            ..Settings::default()
+        };
+        let mut fleet = Self { subject: Subject::new(Broker::new(1, Settings::default())), devices: 0 };
+        fleet.run(ClusterCommand::NodeUp(NodeUp { origin: ORIGIN }));
+        fleet.run(ClusterCommand::Upgrade(Upgrade { cluster_version: NEWEST_CLUSTER_VERSION }));
+        fleet.run(ClusterCommand::Configure(Configure::new(settings, NEWEST_CLUSTER_VERSION)));
+        fleet
+    }
+
+    fn run(&mut self, command: impl Into<Command>) -> Vec<(usize, Seen)> {
+        self.subject.apply(command.into(), self.subject.broker.index().0)
+    }
+
+    fn connection(&self) -> ConnectionId {
+        ConnectionId { node: ORIGIN.node, boot: ORIGIN.boot, serial: self.subject.broker.index().0 }
+    }
+
+    /// Connects the device with this number, and lets it leave with these subscriptions.
+    fn visit(&mut self, device: usize, topics: &[&'static str], qos: QoS) {
+        let connection = self.connection();
+        let seen = self.run(ConnectionCommand::Connect(Connect {
+            connection,
+            read_at: self.subject.broker.index(),
+            client_id: text(&device.to_string()),
+            principal: Principal(text("")),
+            version: Version::V5,
+            clean_start: false,
+            session_expiry: u32::MAX,
+            receive_maximum: 1,
+            will: None,
+            address: None,
+            maximum_packet_size: None,
+            login: Login::default(),
+            grants: Default::default(),
+        }));
+        let [(_, Seen::Connected(slot))] = seen[..] else { panic!("{seen:?}") };
+        for topic in topics {
+            self.run(commands::subscribe((connection, slot), Way::Plain(topic), qos));
+        }
+        self.run(ConnectionCommand::Disconnect(Disconnect::lost(connection, slot)));
+    }
+
+    fn add(&mut self, count: usize, topics: &[&'static str]) {
+        (self.devices..self.devices + count).for_each(|device| self.visit(device, topics, QoS::AtLeastOnce));
+        self.devices += count;
+    }
+
+    fn publish(&mut self, topic: &'static str, size: usize) -> bool {
+        let note = Note {
+            number: self.subject.broker.index().0 as usize,
+            topic,
+            size,
+            qos: 1,
+            retain: false,
+            expires: false,
+        };
+        matches!(self.run(commands::request(self.connection(), note, None))[..], [(_, Seen::Accepted(true))])
+    }
+
+    fn device(&self, device: usize) -> SessionView {
+        self.subject.broker.inspect().session(&device.to_string()).expect("a session")
+    }
+
+    /// Publishes three budgets. After the first one the store must stay near the budget.
+    #[track_caller]
+    fn flood(&mut self, topics: &[&'static str], size: usize) {
+        let count = BUDGET as usize / size;
+        for at in 0..3 * count {
+            assert!(self.publish(topics[at % topics.len()], size));
+            if at > count && at % (count / 8) == 0 {
+                let percent = self.subject.stored_bytes() * 100 / BUDGET;
+                assert!(
+                    (70..=110).contains(&percent),
+                    "{percent} % of the budget after {at} messages of {size} bytes"
+                );
+                self.subject.checkpoint().expect("a true state");
+            }
+        }
+    }
+}
+
+#[test]
+fn shared_messages_fill_the_budget_and_no_more() {
+    for rule in [WhenQueueFull::DropOldest, WhenQueueFull::Drop] {
+        // With one unit of work for each entry, messages for 128 devices are spread.
+        for (devices, size, in_memory, work) in
+            [(20, 8 << 10, 0, 256), (20, 64 << 10, 65_536, 256), (130, 64 << 10, 16, 1)]
+        {
+            let mut fleet = Fleet::new(rule, in_memory, work);
+            fleet.add(devices, &["a"]);
+            fleet.flood(&["a/1"], size);
+            assert_eq!(
+                fleet.device(0).overflowed,
+                fleet.device(devices - 1).overflowed,
+                "{rule:?}: equal devices lose the same"
+            );
+        }
+    }
+}
+
+#[test]
+fn so_they_do_where_subscriptions_overlap_and_a_stream_has_them_too() {
+    for has_stream in [false, true] {
+        let mut fleet = Fleet::new(WhenQueueFull::DropOldest, 16, 256);
+        if has_stream {
+            let rules = StreamRules { filters: vec![filter("a/#")], keep: u32::MAX, maximum: u64::MAX };
+            let change = LinkChange::Collect(CollectorRules::Stream(rules));
+            fleet.run(ClusterCommand::ChangeLink(ChangeLink {
+                name: text("s/stream"),
+                read_at: fleet.subject.broker.index(),
+                change,
+            }));
+        }
+        fleet.add(5, &["a", "b"]);
+        fleet.add(5, &["a", "dead"]);
+        fleet.add(5, &["a"]);
+        fleet.flood(&["a/1", "b/1", "a/2", "dead/a", "a/1"], 8 << 10);
+    }
+}
+
+#[test]
+fn nobody_loses_a_message_that_a_keeping_queue_holds_too() {
+    for rule in [WhenQueueFull::DropOldest, WhenQueueFull::Drop] {
+        let mut fleet = Fleet::new(rule, 16, 256);
+        fleet.add(10, &["a"]);
+        let rule = QueueRule { when_full: Some(WhenQueueFull::Keep), ..QueueRule::default() };
+        fleet.run(ClusterCommand::SetQueueRule(SetQueueRule {
+            holder: RuleHolder::Session(text("5")),
+            rule,
+            read_at: fleet.subject.broker.index(),
+        }));
+        assert!((0..100).any(|_| !fleet.publish("a/1", 64 << 10)), "the publisher is refused");
+        fleet.add(1, &["b"]);
+        (0..100).for_each(|_| _ = fleet.publish("b/1", 64 << 10));
+        assert!((0..10).all(|device| fleet.device(device).overflowed == 0));
+        assert!(fleet.subject.stored_bytes() <= BUDGET);
+    }
+}
+
+#[test]
+fn a_forgotten_fleet_gives_way_to_one_device() {
+    for rule in [WhenQueueFull::DropOldest, WhenQueueFull::Drop] {
+        let mut fleet = Fleet::new(rule, 16, 256);
+        fleet.add(20, &["a"]);
+        fleet.flood(&["a/1"], 64 << 10);
+        fleet.add(1, &["b"]);
+        (0..20).for_each(|_| _ = fleet.publish("b/1", 64 << 10));
+        assert_eq!(fleet.device(20).overflowed, 0, "{rule:?}");
+        assert!((BUDGET / 10 * 8..=BUDGET).contains(&fleet.subject.stored_bytes()));
+    }
+}
+
+#[test]
+fn each_device_of_a_crowd_is_told_what_it_has_missed_at_qos_0() {
+    let mut fleet = Fleet::new(WhenQueueFull::Drop, 16, 256);
+    for device in 0..100 {
+        fleet.visit(device, &["a"], QoS::AtMostOnce);
+        fleet.publish("a/1", 1);
+        fleet.visit(device / 2, &[], QoS::AtMostOnce);
+        if device % 7 == 0 {
+            fleet.subject.checkpoint().expect("a true state");
+        }
+    }
+    for device in 0..100 {
+        assert_eq!(fleet.device(device).undelivered.of(Undelivered::AwayAtQos0), 100 - device as u64);
+    }
+}
