@@ -61,6 +61,7 @@ impl Broker {
                 faults: Faults::default(),
                 spare: settings.work_per_entry,
                 filter_steps: FILTER_STEPS,
+                copies: 0,
             },
             cluster: ClusterState {
                 seed,
@@ -113,6 +114,7 @@ impl Broker {
         self.cluster.time = self.cluster.time.max(time);
         self.counts.spare = self.cluster.settings.work_per_entry;
         self.counts.filter_steps = FILTER_STEPS;
+        self.counts.copies = 0;
     }
 
     /// Checks `number` against the cursor of `origin`. After [`Admission::Next`] the cursor has moved and the command must be applied

@@ -98,6 +98,8 @@ capabilities! {
     6 RetainedEndings,
     /// Backlogs note which of their bytes others hold too, and at the budget only drops that free room are made.
     6 SharedBytes,
+    /// Each message charges its copies to its entry. Commands with many messages end when that has enough.
+    6 ChargedCopies,
 }
 
 impl Capability {

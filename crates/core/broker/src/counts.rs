@@ -12,4 +12,6 @@ pub(crate) struct Counts {
     pub(crate) spare: u32,
     /// Steps that the filters of this entry may still cost.
     pub(crate) filter_steps: usize,
+    /// The copies of messages that this entry has made, or has noted for later.
+    pub(crate) copies: u64,
 }

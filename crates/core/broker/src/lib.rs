@@ -152,6 +152,7 @@ pub use delayed::topic::Delay;
 pub use delayed::{CancelDelayed, MAXIMUM_DELAYED};
 pub use effect::{CloseReason, Effect, Effects, RouteChange, ServerPacket, SessionSlot};
 pub use faults::{Fault, FaultKind, Faults};
+pub use gate::inbound::COPIES_IN_AN_ENTRY;
 pub use gate::outbound::{Cleared, DeniedBy};
 pub use gate::rights::{ClientRights, queue_named_by};
 pub use inspect::events::ReportRefusal;

@@ -3,10 +3,9 @@
 
 use alloc::vec::Vec;
 
-use crate::{Broker, Capability, DiskReads, Effects, Message, MessageHandle, SessionSlot};
-
-/// One command ends after so many receivers (invariant 12). The leader proposes its other messages again.
-const RECEIVERS: u64 = 16_384;
+use crate::{
+    Broker, COPIES_IN_AN_ENTRY, Capability, DiskReads, Effects, Message, MessageHandle, SessionSlot,
+};
 
 /// Why a message is due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -45,13 +44,16 @@ impl PublishDue {
         let before = broker.counts.counters.accounts.matched;
         for (due, handle, message) in self.messages {
             if broker.cluster.has(Capability::Turns)
-                && broker.counts.counters.accounts.matched - before >= RECEIVERS
+                && broker.counts.counters.accounts.matched - before >= COPIES_IN_AN_ENTRY
             {
                 return;
             }
             match due {
                 Due::Delayed => broker.publish_delayed(handle, message, effects),
                 Due::DeadLetter { queue, key } => broker.bury((queue, key), handle, message, effects),
+            }
+            if broker.is_entry_full() {
+                return;
             }
         }
     }

@@ -26,7 +26,7 @@ use crate::{
 /// A link's dead letters may use the budget divided by this number, even if the budget is used up.
 const DEAD_LETTER_PART: u64 = 16;
 
-/// Steps that are taken in order, until a limit refuses one. The proposer keeps them few.
+/// Steps that are taken in order, until a limit refuses one or the entry is full. The proposer keeps them few.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Relay {
     /// The runner.
@@ -79,7 +79,7 @@ pub enum RelaySink {
 pub struct Relayed {
     /// The number of steps that were taken, counted from the first.
     pub steps: u32,
-    /// The limit that has refused the next one.
+    /// The limit that has refused the next one. Without one, the rest has only to be proposed again.
     pub limit: Option<Limit>,
 }
 
@@ -124,6 +124,9 @@ impl Relay {
                 acks.extend(source.end(sink, slot, &mut marks, broker));
             }
             answer.steps += 1;
+            if broker.is_entry_full() {
+                break;
+            }
         }
         broker.receivers.sessions.change(slot, |session| {
             if let Some(link) = &mut session.link {

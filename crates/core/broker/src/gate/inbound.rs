@@ -10,9 +10,12 @@ use crate::routing::fan_out::{FanOut, QueueAdmission};
 use crate::session::Session;
 use crate::session::users::{ANONYMOUS, user};
 use crate::{
-    Broker, Delay, Effects, Limit, Login, Message, Mutant, Principal, PublishedBy, ReceiverKind, SessionSlot,
-    StoredMessage, Timestamp, Withdrawal,
+    Broker, Capability, Delay, Effects, Limit, Login, Message, Mutant, Principal, PublishedBy, ReceiverKind,
+    SessionSlot, StoredMessage, Timestamp, Withdrawal,
 };
+
+/// A command with several messages ends when its entry has made so many copies (invariant 12). Its proposer sends the rest again.
+pub const COPIES_IN_AN_ENTRY: u64 = 16_384;
 
 /// Shows that a message has passed the gate.
 pub(crate) struct Permit(());
@@ -189,6 +192,11 @@ impl Broker {
             AtFullQueue::UseReserve => {}
         }
         Ok(Accepted { fan_out: Some(fan_out), is_throttled })
+    }
+
+    /// Whether further messages of a command have to wait for another entry. Its first one always passes.
+    pub(crate) fn is_entry_full(&self) -> bool {
+        self.counts.copies >= COPIES_IN_AN_ENTRY && self.cluster.has(Capability::ChargedCopies)
     }
 
     /// Lets a message in and publishes it. Returns the work that this cost.

@@ -209,6 +209,7 @@ impl FanOut {
     /// Sends the message to connected receivers, queues it for the others, and retains it if requested. Returns whether a receiver keeps
     /// it, or has to acknowledge it.
     pub(crate) fn run(mut self, _: Permit, broker: &mut Broker, effects: &mut Effects) -> bool {
+        broker.counts.copies += u64::from(self.width());
         let is_spread = self.is_spread(broker);
         let expires_at = self.message_expiry.map(|seconds| broker.cluster.time.plus_seconds(seconds));
         let (handle, unstored, is_new) = match self.bytes {

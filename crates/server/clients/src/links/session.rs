@@ -5,8 +5,8 @@ use std::sync::Arc;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use quartet_broker::{
-    Ack, Acknowledge, ClusterCommand, ConnectionCommand, LinkNote, LinkView, LogIndex, Publish, Relay,
-    RelayStep, Relayed, ServerPacket, TakeLink,
+    Ack, Acknowledge, COPIES_IN_AN_ENTRY, ClusterCommand, ConnectionCommand, LinkNote, LinkView, LogIndex,
+    Publish, Relay, RelayStep, Relayed, ServerPacket, TakeLink,
 };
 use quartet_connection::Connection;
 use quartet_link::mqtt::BridgeCommand;
@@ -65,6 +65,35 @@ impl TakenLink {
             }
         }
         Ok(())
+    }
+
+    /// The first steps, as far as one entry would take them.
+    fn next_turn(&self, steps: &[RelayStep]) -> Vec<RelayStep> {
+        let (routes, mut copies) = (self.context.replica.routes(), 0);
+        let fits = |step: &&RelayStep| {
+            let before = copies;
+            copies += step
+                .messages
+                .iter()
+                .map(|message| routes.read().receivers(&message.topic, None))
+                .sum::<u64>();
+            before < COPIES_IN_AN_ENTRY
+        };
+        steps.iter().take_while(fits).cloned().collect()
+    }
+
+    async fn relay_once(&mut self, steps: Vec<RelayStep>) -> Result<Relayed, LinkLost> {
+        let replica = &self.context.replica;
+        let mut permit =
+            replica.permit(Connection::permit_size(steps.iter().map(RelayStep::size).sum())).await;
+        let relay = Relay { connection: self.connection.id, session: self.link.slot, steps };
+        replica.propose(&mut permit, &ConnectionCommand::Relay(relay));
+        drop(permit);
+        // The command is never lost: it is answered, or this connection is closed.
+        let answer = |packet: &ServerPacket| {
+            if let ServerPacket::Relayed(relayed) = packet { Some(*relayed) } else { None }
+        };
+        self.connection.pick(answer).await.ok_or(LinkLost)
     }
 
     fn acknowledgement(&self, acks: Vec<Ack>) -> ConnectionCommand {
@@ -146,17 +175,15 @@ impl LinkSession for TakenLink {
 
     fn relay(&mut self, steps: Vec<RelayStep>) -> BoxFuture<'_, Result<Relayed, LinkLost>> {
         Box::pin(async move {
-            let replica = &self.context.replica;
-            let mut permit =
-                replica.permit(Connection::permit_size(steps.iter().map(RelayStep::size).sum())).await;
-            let relay = Relay { connection: self.connection.id, session: self.link.slot, steps };
-            replica.propose(&mut permit, &ConnectionCommand::Relay(relay));
-            drop(permit);
-            // The command is never lost: it is answered, or this connection is closed.
-            let answer = |packet: &ServerPacket| {
-                if let ServerPacket::Relayed(relayed) = packet { Some(*relayed) } else { None }
-            };
-            self.connection.pick(answer).await.ok_or(LinkLost)
+            let mut taken = 0;
+            loop {
+                let Relayed { steps: more, limit } =
+                    self.relay_once(self.next_turn(&steps[taken as usize..])).await?;
+                taken += more;
+                if limit.is_some() || taken as usize >= steps.len() {
+                    return Ok(Relayed { steps: taken, limit });
+                }
+            }
         })
     }
 

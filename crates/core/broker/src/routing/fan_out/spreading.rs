@@ -14,6 +14,9 @@ const SPREAD_FROM: u32 = 128;
 /// The copies that one unit of left-over work queues.
 const COPIES_IN_A_UNIT: u32 = 32;
 
+/// Beyond so many broadcasts, each new one costs its entry the oldest. Otherwise one entry would have to make up for all of them.
+const MOST_PENDING: usize = 8;
+
 impl FanOut {
     pub(super) fn is_spread(&self, broker: &Broker) -> bool {
         self.width() / SPREAD_FROM >= broker.cluster.settings.work_per_entry.max(1)
@@ -53,6 +56,12 @@ impl Broker {
     }
 
     pub(crate) fn continue_broadcasts(&mut self, units: u32, effects: &mut Effects) {
+        while self.receivers.broadcasts.0.len() > MOST_PENDING
+            && self.cluster.has(Capability::ChargedCopies)
+            && let Some(slot) = self.receivers.broadcasts.next_slot()
+        {
+            self.give_postponed(slot, effects);
+        }
         for _ in 0..units.saturating_mul(COPIES_IN_A_UNIT) {
             let Some(slot) = self.receivers.broadcasts.next_slot() else { return };
             self.give_postponed(slot, effects);
