@@ -400,6 +400,9 @@ pub struct FinishResponse {
     /// The entry after which all commands of the connection are applied.
     #[prost(uint64, tag = "1")]
     pub applied: u64,
+    /// Some of them still wait for their turn: ask again. Nodes before 0.6.0 never set it.
+    #[prost(bool, tag = "2")]
+    pub is_busy: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct QoS0Batch {

@@ -50,6 +50,8 @@ pub enum Output {
     Upgrade,
     /// Pass [`Finish`](crate::Input::Finish) to the node of this connection, and answer with [`PeerAnswered`](crate::Input::PeerAnswered).
     AskPeer(Ticket, ConnectionId),
+    /// A wait is over, but the peer is still at work on the last commands. Begin another one.
+    AskAgain(Ticket),
     /// Read the socket of the connection with this serial to its end, and answer with [`WasRead`](crate::Input::WasRead).
     ReadToEnd(Ticket, u64),
     /// A wait for last commands is over.

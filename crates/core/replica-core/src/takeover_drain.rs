@@ -33,6 +33,8 @@ pub struct Ticket(pub u64);
 pub enum PeerAnswer {
     /// All commands of the connection are in the log up to this entry.
     Applied(LogIndex),
+    /// Some of them still wait for their turn.
+    Busy,
     /// The peer's release does not know the call.
     Unknown,
     /// The peer cannot be reached.
@@ -87,6 +89,7 @@ impl TakeoverDrain {
                 return self.wait(ticket, until, Awaited::Entry(index.0));
             }
             PeerAnswer::Failed => self.silent.extend([(node, now)]),
+            PeerAnswer::Busy => return outputs.push(Output::AskAgain(ticket)),
             PeerAnswer::Unknown => {}
         }
         outputs.push(Output::WaitOver { ticket, is_complete: false });

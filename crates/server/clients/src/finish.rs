@@ -25,6 +25,12 @@ use crate::signal::Signal;
 /// replicated state.
 const REMEMBERED: usize = 16_384;
 
+/// A client that sends more than so many bytes after a request is still at work. Fewer may have been on their way when it left.
+const BYTES_ON_THEIR_WAY: usize = 1 << 20;
+
+/// The same once its socket was found empty.
+const LATE_BYTES: usize = 4 << 10;
+
 /// One connection, as other connections of the same client see it.
 #[derive(Debug, Default)]
 pub(crate) struct FinishHandle {
@@ -38,6 +44,8 @@ pub(crate) struct FinishHandle {
 struct Requests {
     /// The connection is over.
     over: bool,
+    /// The bytes that may still come before the client counts as still at work; `None` before the first request.
+    allowance: Option<usize>,
     /// Each waits for a moment only.
     waiting: Vec<oneshot::Sender<()>>,
 }
@@ -50,6 +58,7 @@ impl FinishHandle {
         if !requests.over {
             requests.waiting.retain(|request| !request.is_closed());
             requests.waiting.push(answer);
+            requests.allowance.get_or_insert(BYTES_ON_THEIR_WAY);
             self.requested.raise();
         }
         // A dropped sender is an answer too.
@@ -66,7 +75,24 @@ impl FinishHandle {
 
     /// Answers: all data in the socket is proposed.
     pub(crate) fn complete(&self) {
-        self.requests.lock().waiting.clear();
+        let mut requests = self.requests.lock();
+        requests.waiting.clear();
+        requests.allowance = requests.allowance.min(Some(LATE_BYTES));
+    }
+
+    /// Counts bytes that were read from a client, unless it is known to have closed.
+    pub(crate) fn count_read(&self, bytes: usize, has_closed: impl FnOnce() -> bool) {
+        if let Some(allowance) = &mut self.requests.lock().allowance
+            && !has_closed()
+        {
+            *allowance = allowance.saturating_sub(bytes);
+        }
+    }
+
+    /// Whether the client goes on sending, so that a wait for its last command would have no end.
+    pub(crate) fn keeps_sending(&self) -> bool {
+        let requests = self.requests.lock();
+        !requests.over && requests.allowance == Some(0)
     }
 
     pub(crate) fn end(&self) {

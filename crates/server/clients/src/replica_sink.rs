@@ -52,6 +52,10 @@ impl Sink for ReplicaSink {
         }
     }
 
+    fn keeps_sending(&self, connection: u64) -> bool {
+        self.mailboxes.finish(connection).is_some_and(|finish| finish.keeps_sending())
+    }
+
     fn close_all(&self, why: CloseAllReason) {
         self.mailboxes.stop_all(match why {
             CloseAllReason::BootEnded(_) => StopReason::BootEnded,

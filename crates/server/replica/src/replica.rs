@@ -218,12 +218,18 @@ impl Replica {
     }
 
     /// Asks another node to read everything that the client has sent on this connection, and waits until it is applied here. The wait is
-    /// bounded: a node that does not answer is not waited for.
-    pub async fn finish_connection(&self, owner: ConnectionId) {
+    /// bounded: a node that does not answer is not waited for. Returns whether that node is [still finishing](Self::is_finishing).
+    pub async fn finish_connection(&self, owner: ConnectionId) -> bool {
         let Some(formed) = self.formation.formed().filter(|formed| formed.node() != owner.node) else {
-            return;
+            return false;
         };
-        formed.member.wait(|ticket| Input::AwaitTakeoverDrain(ticket, owner)).await;
+        formed.member.wait(|ticket| Input::AwaitTakeoverDrain(ticket, owner)).await
+    }
+
+    /// Whether the last commands of a connection of this node still wait for their turn.
+    #[must_use]
+    pub fn is_finishing(&self, serial: u64) -> bool {
+        self.formation.formed().is_some_and(|formed| formed.member.is_finishing(serial))
     }
 
     /// The live boot of this node, which is part of every connection's id; `None` until the start of a boot is applied.

@@ -350,8 +350,18 @@ impl Peer for PeerService {
         let (formed, _) = self.enter(&request)?;
         let proto::FinishRequest { boot, serial } = request.into_inner();
         let connection = ConnectionId { node: formed.node(), boot: Boot(boot), serial };
-        formed.member.wait(|ticket| Input::Finish(ticket, connection)).await;
-        Ok(formed.peers.peer_check.answer(proto::FinishResponse { applied: formed.view.applied().0 }))
+        let mut finished = std::pin::pin!(formed.member.wait(|ticket| Input::Finish(ticket, connection)));
+        // The answer has to come before the peer gives up.
+        let is_late =
+            tokio::time::timeout(quartet_replica_core::DRAIN_TIMEOUT * 2 / 3, &mut finished).await.is_err();
+        let is_busy = is_late && formed.member.is_finishing(serial);
+        if is_late && !is_busy {
+            finished.await;
+        }
+        Ok(formed
+            .peers
+            .peer_check
+            .answer(proto::FinishResponse { applied: formed.view.applied().0, is_busy }))
     }
 
     async fn qo_s0(

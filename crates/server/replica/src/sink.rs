@@ -40,6 +40,12 @@ pub trait Sink: Send + Sync + 'static {
         let _no_clients = connection;
         Box::pin(std::future::ready(()))
     }
+    /// Whether that client goes on sending here all the same.
+    fn keeps_sending(&self, connection: u64) -> bool {
+        let _no_clients = connection;
+        false
+    }
+
     /// Delivers QoS 0 messages from a peer. Match them with [`Replica::routes`](crate::Replica::routes) and send them to connections of
     /// this node only. For shared subscriptions, send them to the consumers that the peer has chosen.
     fn qos0(&self, messages: Vec<QoS0Message>);

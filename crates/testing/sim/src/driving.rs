@@ -127,6 +127,7 @@ impl Cluster {
                 Output::Purge(upto) => self.purge(at, upto)?,
                 Output::AskPeer(ticket, connection) => self.ask_peer(at, ticket, connection),
                 Output::ReadToEnd(ticket, serial) => process.finishing.push((ticket, serial)),
+                Output::AskAgain(ticket) => self.end_wait(at, ticket, false),
                 Output::WaitOver { ticket, is_complete } => self.end_wait(at, ticket, is_complete),
                 Output::Fail(Failure::Removed) => self.stop_node(at, false),
                 Output::Fail(failure) => {

@@ -126,32 +126,42 @@ impl ClientContext {
         }
     }
 
-    /// Waits until the input of other connections with this client id is proposed.
+    /// Waits until the input of other connections with this client id is proposed. Commands that wait for their turn may take any time.
     async fn finish_others(&self, client_id: &Utf8String, before: Option<RecentConnection>) {
-        let all = async {
-            let here = before.as_ref().map(|seen| seen.serial);
-            if let Some(seen) = before {
-                seen.finish.request().await;
-                self.replica.wait_for_turns(seen.serial, 0).await;
-            }
-            // A later CONNECT of the client may be applied during the wait.
-            let mut finished = None;
-            while let Some(owner) = self.replica.owner_of(client_id).filter(|owner| finished != Some(*owner))
-            {
-                if Some(owner.origin()) != self.origin() {
-                    self.replica.finish_connection(owner).await;
-                } else if let Some(finish) =
+        let is_finishing_here = || {
+            let owner =
+                self.replica.owner_of(client_id).filter(|owner| Some(owner.origin()) == self.origin());
+            owner.is_some_and(|owner| self.replica.is_finishing(owner.serial))
+        };
+        while tokio::time::timeout(FINISH_TIMEOUT, self.ask_others(client_id, before.as_ref()))
+            .await
+            .unwrap_or_else(|_| is_finishing_here())
+        {}
+    }
+
+    /// One round of that wait. Returns whether another node has to be asked again.
+    async fn ask_others(&self, client_id: &Utf8String, before: Option<&RecentConnection>) -> bool {
+        let here = before.map(|seen| seen.serial);
+        if let Some(seen) = before {
+            seen.finish.request().await;
+            self.replica.wait_for_turns(seen.serial, 0).await;
+        }
+        // A later CONNECT of the client may be applied during the wait.
+        let mut finished = None;
+        while let Some(owner) = self.replica.owner_of(client_id).filter(|owner| finished != Some(*owner)) {
+            if Some(owner.origin()) == self.origin() {
+                if let Some(finish) =
                     self.mailboxes.finish(owner.serial).filter(|_| here != Some(owner.serial))
                 {
                     finish.request().await;
                 }
-                if Some(owner.origin()) == self.origin() {
-                    self.replica.wait_for_turns(owner.serial, 0).await;
-                }
-                finished = Some(owner);
+                self.replica.wait_for_turns(owner.serial, 0).await;
+            } else if self.replica.finish_connection(owner).await {
+                return true;
             }
-        };
-        tokio::time::timeout(FINISH_TIMEOUT, all).await.ok();
+            finished = Some(owner);
+        }
+        false
     }
 }
 

@@ -164,6 +164,7 @@ impl Task {
         };
         let ReadOutcome::Bytes(count) = arrived else { return arrived };
         self.count_read(count);
+        self.mailbox.finish.count_read(count, || transport.has_heard_close());
         if count == self.read {
             self.read = (self.read * 2).min(LARGEST_READ);
         } else if count < self.read / 4 {

@@ -48,7 +48,8 @@ pub(super) async fn finish(formed: &Formed, owner: ConnectionId) -> PeerAnswer {
         peers.answer(owner.node, client.finish(request).await)
     };
     match timeout(DRAIN_TIMEOUT, answer).await {
-        Ok(Ok(proto::FinishResponse { applied })) => PeerAnswer::Applied(LogIndex(applied)),
+        Ok(Ok(proto::FinishResponse { is_busy: true, .. })) => PeerAnswer::Busy,
+        Ok(Ok(proto::FinishResponse { applied, .. })) => PeerAnswer::Applied(LogIndex(applied)),
         Ok(Err(status)) if status.code() == Code::Unimplemented => PeerAnswer::Unknown,
         Ok(Err(_)) | Err(_) => PeerAnswer::Failed,
     }

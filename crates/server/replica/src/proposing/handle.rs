@@ -128,8 +128,8 @@ impl MemberHandle {
         Rest { until: locked.sleeps_until, has_unsent }
     }
 
-    /// Begins a wait for last commands, and waits for its end.
-    pub(crate) async fn wait(&self, input: impl FnOnce(Ticket) -> Input<'static>) {
+    /// Begins a wait for last commands, and waits for its end. Returns whether the peer has to be asked again.
+    pub(crate) async fn wait(&self, input: impl FnOnce(Ticket) -> Input<'static>) -> bool {
         let (end, ended) = oneshot::channel();
         {
             let mut locked = self.locked.lock();
@@ -139,7 +139,13 @@ impl MemberHandle {
             self.handle(&mut locked, input(ticket));
             self.wake_if_needed(&locked);
         }
-        ended.await.ok();
+        ended.await.is_ok()
+    }
+
+    /// Whether the last commands of a connection wait for their turn, on a node that can still commit them.
+    pub(crate) fn is_finishing(&self, serial: u64) -> bool {
+        let serves = matches!(*self.view.serving.borrow(), Serving::Yes | Serving::Behind);
+        serves && self.inlet.awaiting_turn(serial) > 0 && !self.sink.keeps_sending(serial)
     }
 
     /// Begins the stream of a peer to this leader.
@@ -196,6 +202,7 @@ impl MemberHandle {
                 Output::CloseAll(why) => self.sink.close_all(*why),
                 Output::EndPeerStreams => self.peer_streams_end.send_replace(()),
                 Output::WaitOver { ticket, .. } => drop(waits.remove(ticket)),
+                Output::AskAgain(ticket) => _ = waits.remove(ticket).map(|wait| wait.send(())),
                 Output::Notice(notice) => notices::record(notice, &self.counters),
                 _ => return true,
             }
