@@ -4,6 +4,8 @@
 //! many changed sessions, since one batch holds them all in memory. The log behind a checkpoint is purged, except for the last bytes: a
 //! peer that was away for a short time catches up from them and needs no snapshot.
 //!
+//! A checkpoint is due too when a start would need long to repeat the entries since the last one: few bytes can be much work.
+//!
 //! A leader keeps more for a follower that is catching up. Otherwise the log behind a snapshot would be gone when the snapshot has
 //! arrived, and the follower would need one after the other for as long as the load lasts.
 
@@ -23,6 +25,15 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// A checkpoint is due after this many changed rows: the batch then has some tens of megabytes.
 const CHANGED: usize = 200_000;
+
+/// A checkpoint is due when a start would repeat so much work. More is applied while it is written.
+const WORK: Duration = Duration::from_millis(1500);
+
+/// What a start needs to read one entry, beside applying it.
+const WORK_OF_ENTRY: Duration = Duration::from_micros(20);
+
+/// Each backlog that has grown allows so much more work, since the checkpoint takes about as long to write it.
+const WORK_OF_BACKLOG: Duration = Duration::from_micros(4);
 
 /// Bytes of log between two marks.
 const GRAIN: u64 = 1 << 20;
@@ -44,7 +55,10 @@ pub(crate) struct CheckpointRule {
     pub(crate) standby_reached: Option<LogIndex>,
     /// Rows that the next checkpoint writes or deletes.
     changed: usize,
-    /// Bytes of log since the start.
+    /// The time that applying has taken since the last checkpoint began.
+    work: Duration,
+    is_much_work: bool,
+    /// Bytes of log since the first mark.
     all_bytes: u64,
     /// Entries and the bytes up to their ends, one for each [`GRAIN`]. Those of purged entries are dropped.
     marks: VecDeque<(u64, u64)>,
@@ -63,7 +77,22 @@ impl CheckpointRule {
         }
     }
 
+    pub(crate) fn worked(&mut self, took: Duration, grown_backlogs: usize) {
+        self.work += took + WORK_OF_ENTRY;
+        self.is_much_work =
+            self.work >= WORK + WORK_OF_BACKLOG * grown_backlogs.try_into().unwrap_or(u32::MAX);
+    }
+
+    /// See [`Input::EarlierLog`](crate::Input::EarlierLog).
+    pub(crate) fn add_earlier(&mut self, earlier: &[(u64, u64)]) {
+        let Some((_, all)) = earlier.last() else { return };
+        self.all_bytes += all;
+        self.marks.iter_mut().for_each(|(_, bytes)| *bytes += all);
+        earlier.iter().for_each(|(index, behind)| self.marks.push_front((*index, all - behind)));
+    }
+
     pub(crate) fn begun(&mut self) {
+        (self.work, self.is_much_work) = (Duration::ZERO, false);
         (self.log_bytes, self.backlog_bytes, self.changed) = (0, 0, 0);
         self.freed.begun();
     }
@@ -79,6 +108,7 @@ impl CheckpointRule {
         let has_freed =
             report.waiting.is_some_and(|(at, waiting)| self.freed.look(at, waiting, report.checkpoint));
         if has_freed
+            || self.is_much_work
             || self.log_bytes >= config.checkpoint_bytes
             || self.backlog_bytes >= config.backlog_bytes
             || self.changed >= CHANGED
@@ -94,8 +124,8 @@ impl CheckpointRule {
         if core::mem::replace(&mut self.seen, applied).0 + 1 < applied.0 { CHECK_INTERVAL } else { IDLE_TICK }
     }
 
-    /// The entry up to which the log can be purged if `kept` bytes behind entry `checkpoint` are to stay. Entries that were applied
-    /// before this start stay until that many bytes have followed. So do the entries after `reached`, within bounds.
+    /// The entry up to which the log can be purged if `kept` bytes behind entry `checkpoint` are to stay. The entries after `reached`
+    /// stay too, within bounds.
     fn purge_to(&mut self, checkpoint: u64, kept: u64, reached: Option<LogIndex>) -> Option<u64> {
         let reached = reached.map_or(u64::MAX, |reached| reached.0);
         if kept == 0 && checkpoint <= reached {
@@ -122,6 +152,15 @@ fn slowest(report: &Report, standby: Option<LogIndex>) -> Option<LogIndex> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_log_of_earlier_starts_counts() {
+        let mut rule = CheckpointRule::default();
+        rule.applied(LogIndex(101), GRAIN, 0);
+        assert_eq!(rule.purge_to(101, 3 * GRAIN, None), None);
+        rule.add_earlier(&[(100, 0), (90, GRAIN), (80, 2 * GRAIN), (70, 3 * GRAIN)]);
+        assert_eq!(rule.purge_to(101, 3 * GRAIN, None), Some(80));
+    }
     use crate::FollowerReport;
 
     #[test]

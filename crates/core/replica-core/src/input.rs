@@ -51,6 +51,8 @@ pub enum Input<'a> {
     Installed(&'a Broker),
     /// The result of [`ReadBacklog`](crate::Output::ReadBacklog).
     BacklogRead(BacklogFind),
+    /// The log behind the checkpoint of this start: some entries, descending, each with the bytes from there up to that checkpoint.
+    EarlierLog(&'a [(u64, u64)]),
     /// A checkpoint begins.
     CheckpointBegun,
     /// The boot of [`NextBoot`](crate::Output::NextBoot) is on disk.
@@ -80,6 +82,8 @@ pub struct AppliedEntry<'a> {
     pub voters: &'a dyn Fn() -> Vec<NodeId>,
     /// The entry's size in the log, in bytes.
     pub bytes: u64,
+    /// How long it took to apply the entry.
+    pub took: Duration,
     /// Whether the entry has a leader's time stamp.
     pub is_stamped: bool,
     /// Whether the entry has a gap in this node's stream.

@@ -113,6 +113,7 @@ impl Member {
                 let command = self.reads.found(now, find);
                 self.propose(&command);
             }
+            Input::EarlierLog(marks) => self.checkpoints.add_earlier(marks),
             Input::CheckpointBegun => self.checkpoints.begun(),
             Input::BootStored(boot) => self.boot.stored(boot),
             Input::UpgradeTried { is_done } => {
@@ -399,6 +400,7 @@ impl Member {
         // Each broadcast changes the same sessions again. The bytes of their items say when these are due.
         let changed = broker.changed().saturating_sub(entry.grown_backlogs);
         self.checkpoints.applied(broker.index(), entry.bytes, changed + entry.released_messages);
+        self.checkpoints.worked(entry.took, entry.grown_backlogs);
         self.checkpoints.backlog_bytes = entry.backlog_bytes;
         if self.leader.is_some() {
             outputs.extend(self.reads.follow(now, broker).map(Output::ReadBacklog));

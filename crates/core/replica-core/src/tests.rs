@@ -76,6 +76,7 @@ impl Bench {
             Default::default();
         let (broker, voters) = (&self.broker, &Vec::new);
         let entry = AppliedEntry {
+            took: Duration::from_millis(1),
             broker,
             voters,
             bytes,
@@ -315,4 +316,16 @@ fn the_next_broadcast_waits_until_the_last_one_is_spread() {
         window.pass(since, CommandNumber(1), is_broadcasting, &mut outputs);
         assert_eq!(outputs.last(), Some(&Output::Free(cost(freed))));
     }
+}
+
+#[test]
+fn a_checkpoint_is_due_after_much_work_in_few_bytes() {
+    let mut bench = Bench::led_by(OTHER.node);
+    let is_due_after = |bench: &mut Bench, milliseconds| {
+        (0..milliseconds).for_each(|_| drop(bench.entry(|_| ())));
+        bench.tell(Input::Check(&led())).contains(&Output::Checkpoint)
+    };
+    assert_eq!([is_due_after(&mut bench, 1000), is_due_after(&mut bench, 500)], [false, true]);
+    bench.tell(Input::CheckpointBegun);
+    assert!(!is_due_after(&mut bench, 1000));
 }

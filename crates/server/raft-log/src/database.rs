@@ -269,6 +269,21 @@ impl Database {
         Entries { database: self, payloads: self.payloads.read().clone(), cursor, next: start, end }
     }
 
+    /// The indexes and stored sizes of the entries up to `last`, descending. They end at one that cannot be read.
+    pub(crate) fn sizes_back_from(&self, last: u64) -> impl Iterator<Item = (u64, u64)> {
+        let mut read = ReadOptions::default();
+        read.fill_cache(false);
+        let mut cursor = self.cursor(LOG, read);
+        cursor.seek_for_prev(Key::Entry(last).bytes());
+        std::iter::from_fn(move || {
+            let (key, value) = cursor.item()?;
+            let in_file = codec::decode_entry_in_file(value).ok()?.map_or(0, |(_, place)| place.length);
+            let found = (Key::entry_index(key)?, (key.len() + value.len()) as u64 + u64::from(in_file));
+            cursor.prev();
+            Some(found)
+        })
+    }
+
     /// The last entry, if it has an index of at least `from`.
     pub(crate) fn last_entry(&self, from: u64) -> Result<Option<Entry>, Error> {
         let mut read = ReadOptions::default();

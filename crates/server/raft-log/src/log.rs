@@ -201,6 +201,23 @@ impl RaftLog {
         self.shared.database.compact_below(first, WORTH_FREEING);
     }
 
+    /// Measures the log back from the entry `last`, until it has passed `most` bytes. Returns about one entry for each MiB, descending, with
+    /// the bytes that follow it up to `last`. Blocks.
+    #[must_use]
+    pub fn measure_back_from(&self, last: u64, most: u64) -> Vec<(u64, u64)> {
+        let (mut marks, mut behind) = (Vec::new(), 0);
+        for (index, bytes) in self.handle.shared.database.sizes_back_from(last) {
+            if behind >= most || marks.last().is_none_or(|(_, marked)| behind - marked >= 1 << 20) {
+                marks.push((index, behind));
+            }
+            if behind >= most {
+                break;
+            }
+            behind += bytes;
+        }
+        marks
+    }
+
     /// Whether Raft has never written here: no vote, no entry, nothing purged. Only such a node may take part in forming a cluster.
     #[must_use]
     pub fn is_pristine(&self) -> bool {

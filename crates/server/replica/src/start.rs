@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quartet_broker::{Boot, LogIndex, Mutants, NodeId};
-use quartet_replica_core::Member;
+use quartet_replica_core::{Input, Member};
 
 use crate::applying::performer::Performer;
 use crate::applying::state_machine::StateMachine;
@@ -158,8 +158,14 @@ async fn start(parts: Parts, sink: Arc<dyn Sink>, mut disk: Disk) -> Result<Arc<
     purging.await.map_err(|error| Error::Raft { why: error.to_string() })?;
 
     let Parts { config, counters, shutdown, view, applier, inlet, gates } = parts;
-    let member = Member::new(member_config(&config, node, LogIndex(log_at_start)), boot, &loaded.broker);
+    let rules = member_config(&config, node, LogIndex(log_at_start));
+    let (checkpoint, log_kept) = (loaded.broker.index(), rules.log_kept);
+    let member = Member::new(rules, boot, &loaded.broker);
     let member = Arc::new(MemberHandle::new(member, inlet, view.clone(), sink.clone(), counters.clone()));
+    let (earlier, told) = (log.clone(), Arc::clone(&member));
+    tokio::task::spawn_blocking(move || {
+        told.tell(Input::EarlierLog(&earlier.measure_back_from(checkpoint.0, log_kept)))
+    });
     long_work::run(true, || view.replace(&loaded));
     view.set_performed(loaded.last_applied.map_or(0, |last| last.index));
     *applier.lock() = loaded;

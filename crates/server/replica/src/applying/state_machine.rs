@@ -125,6 +125,7 @@ impl StateMachine {
             broker: &applier.broker,
             voters: &|| applier.voters(),
             bytes: size(entry),
+            took,
             is_stamped: matches!(entry.payload, EntryPayload::Normal(_)),
             has_own_gap,
             backlog_bytes: applier.messages.backlog.bytes(&applier.broker),
