@@ -100,6 +100,8 @@ capabilities! {
     6 SharedBytes,
     /// Each message charges its copies to its entry. Commands with many messages end when that has enough.
     6 ChargedCopies,
+    /// A value that finds no room among the retained ones removes the old one. Delayed messages are judged by what they will do.
+    6 NoStaleRetained,
 }
 
 impl Capability {

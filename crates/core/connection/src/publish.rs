@@ -143,9 +143,13 @@ impl Connection {
             outputs.extend(objection.drop_reason().map(Output::Dropped));
             return Ok(());
         }
-        let verdict = self.refuse_while_disk_is_short(&mut message, false);
+        // While disk is short, a new value takes the log only if it outdates one. The node knows that, so it gets the message to route.
+        let (verdict, retains) = (
+            PublishVerdict::Admit,
+            message.retain && (!self.pause.short_of_disk || message.payload.is_empty()),
+        );
         // A retained or delayed message changes the state. One behind an unanswered command would overtake it on the direct way.
-        if message.retain || self.delayed_topic(&message.topic).is_some() || self.in_flight.follows_qos0() {
+        if retains || self.delayed_topic(&message.topic).is_some() || self.in_flight.follows_qos0() {
             self.in_flight.publish_qos0();
             let publish =
                 Publish { connection: self.id, session, packet_id: None, message, verdict, dup, key: None };

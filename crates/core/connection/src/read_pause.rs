@@ -18,7 +18,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use bytes::Bytes;
-use quartet_broker::{Message, PublishVerdict, ServerPacket};
+use quartet_broker::{Delay, Message, PublishVerdict, ServerPacket};
 use quartet_packet::{Packet, PublishProperties, QoS, ReasonCode};
 
 use crate::{Connection, Error, MonotonicTime, Output};
@@ -166,16 +166,15 @@ impl Connection {
         told
     }
 
-    /// The verdict on a message while disk space is short. A refused message is proposed all the same, but empty: only the state knows
-    /// whether its identifier is in use. At QoS 0 it is routed and not retained.
+    /// The verdict at QoS 1 or 2 while disk space is short. A refused message is proposed all the same, but empty: only the state knows
+    /// whether its identifier is in use.
     /// The state needs the content of a message whose identifier `is_open`, to tell whether it is new.
     pub(crate) fn refuse_while_disk_is_short(&self, message: &mut Message, is_open: bool) -> PublishVerdict {
         let deletes = message.retain && message.payload.is_empty();
-        if !self.pause.short_of_disk || deletes || !self.is_v5() && message.qos > QoS::AtMostOnce {
+        if !self.pause.short_of_disk || deletes || !self.is_v5() {
             return PublishVerdict::Admit;
         }
-        if message.qos == QoS::AtMostOnce {
-            message.retain = false;
+        if Delay::of(&message.topic).is_some_and(|delay| delay.cancels()) {
             return PublishVerdict::Admit;
         }
         if !is_open {

@@ -456,15 +456,20 @@ impl Task {
     }
 
     /// Routes a QoS 0 message beside the log, or through the log where it has to follow another message that is there.
-    fn route(&mut self, session: SessionSlot, message: Message, permit: Option<&mut ProposalPermit>) {
+    fn route(&mut self, session: SessionSlot, mut message: Message, permit: Option<&mut ProposalPermit>) {
         self.trace(|| packet_text::of_qos0(&message));
         if !self.may_publish(&message) {
             return self.context.metrics.dropped(MessageDropped::NotAuthorized);
         }
-        self.count_topic(&message);
+        // A retained message comes here only while disk is short. It must not leave an older value standing.
+        message.retain =
+            message.retain && self.context.replica.read(|broker| broker.retained(&message.topic).is_some());
+        if !message.retain {
+            self.count_topic(&message);
+        }
         // For a client that has closed, perhaps long ago, the log decides whether the message still counts.
         let behind = self.connection.has_left() || self.connection.has_qos0_in_log();
-        let logged = match behind {
+        let logged = match behind || message.retain {
             true => Some(message),
             false => self.context.qos0.publish(session, (self.id.serial, &self.mailbox), message),
         };

@@ -25,6 +25,12 @@ pub struct Delay {
 }
 
 impl Delay {
+    /// Whether it only cancels an earlier message.
+    #[must_use]
+    pub fn cancels(&self) -> bool {
+        self.due(Timestamp(0)).is_none()
+    }
+
     /// `None` if the topic is no such topic, or a malformed one.
     #[must_use]
     pub fn of(topic: &Topic) -> Option<Self> {

@@ -341,16 +341,21 @@ impl Broker {
 
     /// The limit of the disk or of retained messages that a new message would exceed.
     fn message_limit(&mut self, message: &Message, user: u64, effects: &mut Effects) -> Option<Limit> {
-        if message.retain && message.payload.is_empty() {
+        let is_short = self.cluster.proposal_cursors.short_of_disk();
+        if (message.retain && message.payload.is_empty()) || !(message.retain || is_short) {
             return None;
         }
-        if self.cluster.proposal_cursors.short_of_disk() {
+        let delay =
+            self.cluster.delay_of(&message.topic).filter(|_| self.cluster.has(Capability::NoStaleRetained));
+        if delay.as_ref().is_some_and(Delay::cancels) {
+            return None;
+        }
+        if is_short {
             return Some(Limit::DiskReserve);
         }
-        message
-            .retain
-            .then(|| self.queues().retained_limit(&message.topic, message.size(), user, effects))
-            .flatten()
+        let when_due = delay.map(|delay| Message { topic: delay.topic, ..message.clone() });
+        let message = when_due.as_ref().unwrap_or(message);
+        self.queues().retained_limit(&message.topic, message.size(), user, effects)
     }
 
     /// Keeps a delayed message. It comes to the gate again when it is due.

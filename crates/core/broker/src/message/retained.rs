@@ -15,7 +15,8 @@
 //! commands; nor would the handle, since a will gets its handle long before it is published.)
 //!
 //! Over the limits a message is refused at QoS 1 and 2 with 0x97 and published to nobody. Before 5.0 the only refusal is a close, so there,
-//! and at QoS 0 and for wills, it is published but not retained. A message that replaces a larger one is always kept.
+//! and at QoS 0 and for wills, it is published but not retained, and the topic loses its old value.
+//! A message that replaces a larger one is always kept.
 
 mod lookup;
 

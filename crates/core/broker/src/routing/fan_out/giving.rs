@@ -298,7 +298,9 @@ impl FanOutRun<'_> {
         if let Some(limit) = limit.or_else(|| grows().then_some(Limit::DiskReserve)) {
             self.broker.counts.counters.retained_refused += 1;
             self.broker.counts.counters.reached.count(limit);
-            return None;
+            // Subscribers have got the new value, so the old one is no longer current.
+            let is_outdated = self.broker.cluster.has(Capability::NoStaleRetained);
+            return is_outdated.then(|| self.broker.store.retained.remove(&topic)).flatten();
         }
         self.store();
         self.references += 1;

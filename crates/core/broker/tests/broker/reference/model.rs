@@ -307,8 +307,11 @@ impl Model {
                 || by == Feature::Publish && old.map(Owner::Session) == Some(owner)
         };
         self.excuse(|debt| debt.note == note && full.contains(&debt.owner) && is_unasked(debt.owner));
-        if note.retain && self.may_retain(note, user) {
+        if note.retain {
             self.excuse(|debt| debt.by == Feature::Retained && debt.note.topic == note.topic);
+            self.retained.remove(note.topic);
+        }
+        if note.retain && self.may_retain(note, user) {
             self.retained
                 .insert(note.topic, (note, if note.expires { self.now + LIFE } else { u64::MAX }, user));
         }
