@@ -213,7 +213,12 @@ fn a_later_message_is_tried_behind_those_that_fill_the_window() -> Result<()> {
 fn a_message_keeps_its_id_when_it_is_set_aside_and_retried() -> Result<()> {
     on_stage(async |stage| {
         let _server = Server::script(&stage, "receiver.py", 8443).await?;
-        stage.add("hook", &format!("{} --header X-Id={{message_id}}", flags(&stage, 8443))).await?;
+        stage
+            .add(
+                "hook",
+                &format!("{} --header X-Id={{message_id}} --body {{messages:[]}}", flags(&stage, 8443)),
+            )
+            .await?;
         fs::write(stage.file("broken"), "")?;
         let id = stage.send_for_id("plant/a").await?;
         stage.fails("hook", "422").await?;

@@ -151,7 +151,7 @@ impl Broker {
                 ClusterCommand::VoteDigest(vote_digest) => vote_digest.apply(self),
                 ClusterCommand::ReportNode(report_node) => report_node.apply(self),
                 ClusterCommand::ReportDisk(report_disk) => report_disk.apply(self),
-                ClusterCommand::PublishSystem(publish_system) => publish_system.apply(self),
+                ClusterCommand::PublishSystem(publish_system) => publish_system.apply(self, effects),
                 ClusterCommand::LoadAccess(load_access) => load_access.apply(self),
                 ClusterCommand::EndSession(end_session) => end_session.apply(self, effects),
                 ClusterCommand::RemoveRetained(remove_retained) => remove_retained.apply(self, effects),

@@ -102,6 +102,8 @@ capabilities! {
     6 ChargedCopies,
     /// A value that finds no room among the retained ones removes the old one. Delayed messages are judged by what they will do.
     6 NoStaleRetained,
+    /// An idle leader makes few entries, and all nodes expect that. An update of `$SYS` is published before the other commands of its entry.
+    6 QuietLog,
 }
 
 impl Capability {

@@ -38,6 +38,7 @@ enum Subject {
     Disk(Origin),
     Room(Origin),
     Boots(NodeId),
+    Digest,
     Other,
 }
 
@@ -48,6 +49,11 @@ impl QueuedCommand {
         Self::new(bytes.freeze())
     }
 
+    /// Whether nodes propose such commands by the clock, also when nothing happens.
+    pub(crate) fn is_routine(&self) -> bool {
+        matches!(self.subject, Subject::System | Subject::Counts(_) | Subject::Digest)
+    }
+
     /// Reads the subject of an encoded command. A command that this release does not know is passed on unchanged.
     pub(crate) fn new(command: Bytes) -> Self {
         if is_bulky(&command) {
@@ -55,6 +61,7 @@ impl QueuedCommand {
         }
         let subject = match decode_cluster_command(command.clone()) {
             Ok(ClusterCommand::AdvanceTime(_)) => Subject::Time,
+            Ok(ClusterCommand::VoteDigest(_)) => Subject::Digest,
             Ok(ClusterCommand::SetDate(_)) => Subject::Date,
             Ok(ClusterCommand::PublishSystem(_)) => Subject::System,
             Ok(ClusterCommand::Configure(_)) => Subject::Settings,
@@ -65,7 +72,6 @@ impl QueuedCommand {
             Ok(ClusterCommand::NodeDown(down)) => Subject::Boots(down.origin.node),
             Ok(
                 ClusterCommand::Upgrade(_)
-                | ClusterCommand::VoteDigest(_)
                 | ClusterCommand::LoadAccess(_)
                 | ClusterCommand::EndSession(_)
                 | ClusterCommand::RemoveRetained(_)
@@ -98,13 +104,15 @@ impl ClusterQueue {
     pub(crate) fn push(&mut self, new: QueuedCommand) {
         let same = |old: &&QueuedCommand| old.subject == new.subject;
         match new.subject {
-            Subject::Other if self.waiting.iter().any(|old| old.command == new.command) => return,
+            Subject::Other | Subject::Digest if self.waiting.iter().any(|old| old.command == new.command) => {
+                return;
+            }
             Subject::Boots(_)
                 if self.waiting.iter().rfind(same).is_some_and(|last| last.command == new.command) =>
             {
                 return;
             }
-            Subject::Other | Subject::Boots(_) => {}
+            Subject::Other | Subject::Digest | Subject::Boots(_) => {}
             Subject::Time
             | Subject::Date
             | Subject::System
@@ -130,6 +138,10 @@ impl ClusterQueue {
         let command = self.waiting.pop_front_if(|oldest| fits(&oldest.command))?.command;
         self.bytes -= command.len();
         Some(command)
+    }
+
+    pub(crate) fn is_all_routine(&self) -> bool {
+        self.waiting.iter().all(QueuedCommand::is_routine)
     }
 
     pub(crate) fn bytes(&self) -> usize {

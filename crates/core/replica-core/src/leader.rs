@@ -15,7 +15,7 @@
 
 pub(crate) mod clock;
 pub(crate) mod date;
-mod duties;
+pub(crate) mod duties;
 mod entry_budget;
 
 pub(crate) mod queues;
@@ -94,7 +94,8 @@ impl Leader {
             );
             self.follow_clocks(now, &clocks, facts, report.last <= facts.applied, outputs);
         }
-        self.duties.advance_time(now, facts, &mut self.queues);
+        let time = self.clock.as_mut().map_or(facts.time, |clock| clock.stamp(now));
+        self.duties.advance_time(now, time, facts, &mut self.queues);
         self.duties.end_silent_boots(now, (report, peers, facts), config, &mut self.queues, outputs);
         outputs.extend(self.upgrade.check(now, &report.members, facts, config.upgrade_after));
     }
@@ -142,9 +143,12 @@ impl Leader {
     }
 
     /// The next entry, with as many waiting commands as fit; `None` if none is due.
-    pub(crate) fn next_entry(&mut self, now: Moment, config: &Config, reach: u64) -> Option<Output> {
+    pub(crate) fn next_entry(&mut self, now: Moment, config: &Config, facts: &StateFacts) -> Option<Output> {
         self.held_until = None;
         if self.in_flight >= config.entries_in_flight || self.clock.is_none() {
+            return None;
+        }
+        if self.queues.is_all_routine() && self.duties.rests(now, facts) {
             return None;
         }
         let waiting = self.queues.waiting()?;
@@ -158,7 +162,7 @@ impl Leader {
         let capacity =
             (self.queues.bytes() + SEGMENT_HEAD * self.queues.segments()).min(config.batch_bytes) + 128;
         let mut batch = BatchWriter::new(self.clock.as_mut()?.stamp(now), capacity);
-        let mut entry = EntryBudget::new(config.batch_commands, config.batch_bytes, reach);
+        let mut entry = EntryBudget::new(config.batch_commands, config.batch_bytes, facts.reach);
         while let Some(command) = self.queues.pop_cluster(&mut entry) {
             batch.cluster_bytes(&command);
         }
@@ -166,6 +170,7 @@ impl Leader {
             batch.numbered(&segment);
         }
         self.in_flight += 1;
+        self.duties.entry_made(now, self.queues.take_activity());
         Some(Output::Append { term: self.term, commands: batch.commands(), batch: batch.finish() })
     }
 }

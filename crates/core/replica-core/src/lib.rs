@@ -48,6 +48,7 @@ pub use cluster_queue::CLUSTER_COMMANDS;
 pub use config::Config;
 pub use input::{AppliedEntry, FollowerReport, Input, MemberReport, Report};
 pub use leader::date::CLOCKS_AGREE;
+pub use leader::duties::IDLE_ADVANCE;
 pub use leader::queues::StreamId;
 pub use leader::upgrade::next_cluster_version;
 pub use leader::voters::{HandOverReason, LeadRank};

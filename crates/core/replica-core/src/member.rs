@@ -224,6 +224,12 @@ impl Member {
         self.standby.lag(reached, self.facts.applied, now)
     }
 
+    /// The time stamp of the last entry that was made since this start, and how long ago that was applied.
+    #[must_use]
+    pub fn last_stamp(&self, now: Moment) -> Option<(Timestamp, Duration)> {
+        self.heard.map(|heard| (heard.stamp, now - heard.at))
+    }
+
     /// Whether no majority is fit without this node. Only then do its disk and memory set terms for the cluster.
     #[must_use]
     pub fn is_needed(&self) -> bool {
@@ -273,7 +279,7 @@ impl Member {
                     {
                         leader.queues.push(own, proposals);
                     }
-                    let Some(entry) = leader.next_entry(now, &self.config, self.facts.reach) else { break };
+                    let Some(entry) = leader.next_entry(now, &self.config, &self.facts) else { break };
                     outputs.push(entry);
                 }
             }

@@ -113,6 +113,8 @@ pub enum Notice {
     ClockJumped(Duration),
     /// This leader ends the boot of a node that has been silent for so long.
     DeclaredDown(Origin, Duration),
+    /// The same for a node that answers, and has been out of service for this time.
+    DeclaredOut(Origin, Duration),
     /// The votes on the state after this entry have a new result.
     Voted(LogIndex, DigestVerdict),
     /// The boot ends although not all of its commands are applied.

@@ -167,9 +167,11 @@ impl ServingRule {
         let usual = leader.filter(|_| {
             self.has_clients || matches!(self.serving, Serving::Sick(Sickness::Slow | Sickness::CutOff))
         });
+        // While the leader answers its calls, the network is not why its proposals wait.
+        let own_fault = if report.unanswered.is_zero() { lag.max(stall) } else { lag };
         let delay = self
             .delays
-            .check(now, self.beat, (lag, stall), usual)
+            .check(now, self.beat, (own_fault, stall), usual)
             .filter(|_| !mutant!(self.mutants, SlowNodeStays));
         let shortage = self
             .shortage

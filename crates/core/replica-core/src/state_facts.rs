@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use quartet_broker::{Boot, Broker, LogIndex, NodeId, Origin, Timestamp};
+use quartet_broker::{Boot, Broker, Capability, LogIndex, NodeId, Origin, Timestamp};
 
 /// Facts of the state after the last entry.
 #[derive(Debug, Default)]
@@ -14,7 +14,10 @@ pub(crate) struct StateFacts {
     pub(crate) reach: u64,
     pub(crate) has_work: bool,
     pub(crate) has_system: bool,
-    pub(crate) has_deadline: bool,
+    /// When the state next needs an entry.
+    pub(crate) deadline: Option<Timestamp>,
+    /// Whether an idle leader may leave out entries that nobody needs.
+    pub(crate) may_rest: bool,
     /// The highest boot of each node, and whether it is live.
     boots: Vec<(Origin, bool)>,
 }
@@ -25,7 +28,9 @@ impl StateFacts {
             (broker.index(), broker.time(), broker.cluster_version());
         (self.has_work, self.has_system) = (broker.has_work(), broker.has_system());
         // A lost read is noticed after an entry.
-        self.has_deadline = broker.next_deadline().is_some() || crate::backlog::is_awaited(broker);
+        self.deadline =
+            if crate::backlog::is_awaited(broker) { Some(self.time) } else { broker.next_deadline() };
+        self.may_rest = Capability::QuietLog.is_in(self.cluster_version) && !broker.has_system_subscriber();
         (self.reach, self.date) = (broker.reach(), broker.date());
         self.boots.clear();
         self.boots.extend(broker.boots());

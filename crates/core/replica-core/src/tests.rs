@@ -329,3 +329,36 @@ fn a_checkpoint_is_due_after_much_work_in_few_bytes() {
     bench.tell(Input::CheckpointBegun);
     assert!(!is_due_after(&mut bench, 1000));
 }
+
+#[test]
+fn a_leader_rests_until_a_client_or_a_deadline_needs_an_entry() {
+    use quartet_broker::{NEWEST_CLUSTER_VERSION, Upgrade, VoteDigest};
+    let mut bench = Bench::led_by(OWN.node);
+    let entries_in = |bench: &mut Bench, seconds: u64| {
+        let voter = |node| MemberReport {
+            is_voter: true,
+            rank: Default::default(),
+            node,
+            silent: Some(Duration::ZERO),
+            cluster_version: None,
+        };
+        let has_entry = |tick: &u64| {
+            bench.pass(500);
+            if tick.is_multiple_of(20) {
+                bench.tell(Input::Cluster(&ClusterCommand::VoteDigest(VoteDigest {
+                    node: OWN.node,
+                    index: LogIndex(*tick),
+                    digest: 0,
+                })));
+            }
+            bench.tell(Input::Check(&Report { members: [OWN.node, OTHER.node].map(voter).into(), ..led() }));
+            bench.turn().iter().any(|output| matches!(output, Output::Append { .. }))
+        };
+        (0..2 * seconds).filter(has_entry).count()
+    };
+    assert!(entries_in(&mut bench, 60) >= 15, "nodes of older releases take an old entry for a wrong clock");
+    bench.apply(ClusterCommand::Upgrade(Upgrade { cluster_version: NEWEST_CLUSTER_VERSION }));
+    assert_eq!(entries_in(&mut bench, 300), 10);
+    bench.propose(1);
+    assert_eq!(entries_in(&mut bench, 10), 3);
+}

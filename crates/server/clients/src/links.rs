@@ -73,10 +73,10 @@ impl RunningLinks {
     /// All links of the cluster, with the progress of those that run here.
     pub fn reports(&self, replica: &Replica) -> Vec<LinkReport> {
         let own = *replica.origin().borrow();
+        let now = replica.time();
         let report = |view: LinkView| {
-            let age = replica.read(|broker| {
-                Some(broker.time().0.saturating_sub(broker.inspect().oldest_of_link(&view)?.0))
-            });
+            let age =
+                replica.read(|broker| Some(now.0.saturating_sub(broker.inspect().oldest_of_link(&view)?.0)));
             let runs_here = view.runner.is_some_and(|runner| Some(runner.origin()) == own);
             let progress =
                 self.progress.lock().get(view.name.as_str()).and_then(Weak::upgrade).filter(|_| runs_here);

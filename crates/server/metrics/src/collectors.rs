@@ -28,8 +28,8 @@ struct Series<'a, T> {
 type Labels = [(&'static str, String); 1];
 
 impl CollectorReport {
-    /// Reads the numbers from the state.
-    pub fn of(broker: &Broker) -> Self {
+    /// Reads the numbers from the state. Ages count up to `time`.
+    pub fn of(broker: &Broker, time: Timestamp) -> Self {
         let named = |kind| broker.receivers().collector_names(kind);
         Self {
             streams: named(CollectorKind::Stream)
@@ -39,7 +39,7 @@ impl CollectorReport {
                 .filter_map(|name| Some((name.to_owned(), broker.inspect().work_view(name)?)))
                 .collect(),
             delayed: broker.delayed().len(),
-            time: broker.time(),
+            time,
         }
     }
 

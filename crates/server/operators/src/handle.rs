@@ -51,9 +51,13 @@ impl Handle {
     pub fn metrics_text(&self, status: &Status) -> String {
         let (backlog, files) =
             (self.backlog.report(&self.replica, &status.members, RANKED), self.replica.backlog_files());
+        let now = self.replica.time();
         self.metrics.text(
             status,
-            (&self.links.reports(&self.replica), &self.replica.read(CollectorReport::of)),
+            (
+                &self.links.reports(&self.replica),
+                &self.replica.read(|broker| CollectorReport::of(broker, now)),
+            ),
             (&backlog, &files),
             self.started.elapsed(),
         )

@@ -206,7 +206,7 @@ impl RaftLog {
     #[must_use]
     pub fn measure_back_from(&self, last: u64, most: u64) -> Vec<(u64, u64)> {
         let (mut marks, mut behind) = (Vec::new(), 0);
-        for (index, bytes) in self.handle.shared.database.sizes_back_from(last) {
+        for (index, bytes) in self.shared.database.sizes_back_from(last) {
             if behind >= most || marks.last().is_none_or(|(_, marked)| behind - marked >= 1 << 20) {
                 marks.push((index, behind));
             }

@@ -9,6 +9,7 @@ mod removal;
 mod sites;
 #[cfg(test)]
 mod tests;
+mod time;
 mod token_keys;
 
 use std::sync::Arc;

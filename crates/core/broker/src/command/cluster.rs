@@ -232,7 +232,7 @@ pub struct PublishSystem {
 }
 
 impl PublishSystem {
-    pub(crate) fn apply(self, broker: &mut Broker) {
+    pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
         if self.term < broker.system.term {
             return;
         }
@@ -242,6 +242,11 @@ impl PublishSystem {
         match self.interval {
             0 => broker.clear_system(),
             _ => broker.refresh_system(),
+        }
+        // The update may have waited for the entry of the first SUBSCRIBE, which must not see older values.
+        if broker.cluster.has(Capability::QuietLog) && !broker.has_system_subscriber() {
+            let mut budget = broker.cluster.settings.work_per_entry;
+            broker.publish_system(&mut budget, effects);
         }
     }
 }

@@ -235,6 +235,12 @@ impl Broker {
         !(self.system.published.is_empty() && self.system.due.is_empty())
     }
 
+    /// Whether any session or link has a filter under `$SYS`.
+    #[must_use]
+    pub fn has_system_subscriber(&self) -> bool {
+        self.receivers.subscriptions.has_first_level(b"$SYS")
+    }
+
     /// Marks the changed values of the tree as due, unless the tree is turned off.
     pub(crate) fn refresh_system(&mut self) {
         if self.system.interval == 0 {

@@ -103,6 +103,11 @@ impl Subscriptions {
         self.reach.get() + self.shares
     }
 
+    /// Whether a filter begins with this level.
+    pub(crate) fn has_first_level(&self, level: &[u8]) -> bool {
+        self.child(ROOT, level).is_some()
+    }
+
     /// Adds or replaces a subscription.
     pub(crate) fn insert(&mut self, filter: &TopicFilter, session: SessionSlot, subscription: Subscription) {
         let (levels, multi) = levels(filter);

@@ -7,7 +7,7 @@
 //!   time stamp             base + monotonic time since then; never less than the last one
 //! ```
 //!
-//! A running cluster does not use wall clocks for this: time stamps come every few seconds at least, and a new leader continues from the
+//! A running cluster does not use wall clocks for this: time stamps come twice a minute at least, and a new leader continues from the
 //! last one. Only after all nodes were down, the date says how long that was (`date.rs`). It counts for [`MAX_JUMP`] at most, so that wrong
 //! clocks make sessions and messages expire at most that much too early. After a longer downtime they expire later.
 

@@ -41,6 +41,8 @@ pub(crate) struct Queues {
     turn: Option<NodeId>,
     /// See [`WaitingCommands`].
     has_new_request: bool,
+    /// A node has sent more than routine since [`take_activity`](Self::take_activity).
+    has_activity: bool,
     bytes: usize,
 }
 
@@ -59,7 +61,11 @@ impl Queues {
     }
 
     pub(crate) fn push(&mut self, stream: StreamId, Proposals { cluster, segments }: Proposals) {
-        cluster.into_iter().for_each(|command| self.cluster.push(QueuedCommand::new(command)));
+        self.has_activity |= !segments.is_empty();
+        for command in cluster.into_iter().map(QueuedCommand::new) {
+            self.has_activity |= !command.is_routine();
+            self.cluster.push(command);
+        }
         let Some(queue) = self.by_node.get_mut(&stream.node).filter(|queue| queue.stream == stream.number)
         else {
             return;
@@ -130,6 +136,15 @@ impl Queues {
             segments: self.segments(),
             has_new_request,
         })
+    }
+
+    pub(super) fn take_activity(&mut self) -> bool {
+        core::mem::take(&mut self.has_activity)
+    }
+
+    /// Whether nothing waits but routine: reports for `$SYS`, its update, and votes on digests.
+    pub(super) fn is_all_routine(&self) -> bool {
+        self.bytes == 0 && self.cluster.is_all_routine()
     }
 
     pub(crate) fn is_empty(&self) -> bool {

@@ -64,9 +64,11 @@ impl ServerStreamingService<Bytes> for Call {
                     grpc::parameters(message.clone()).map(|all| format!(" {all}")).unwrap_or_default();
                 tracing::info!(who = who(extensions.get()), "{}{parameters}", about.name);
             }
-            Actor::run(actor(extensions.get(), &metadata), perform(&service, message))
-                .await
-                .map(Response::new)
+            let actor = actor(extensions.get(), &metadata);
+            if actor.is_some() {
+                service.handle.replica.freshen().await;
+            }
+            Actor::run(actor, perform(&service, message)).await.map(Response::new)
         })
     }
 }

@@ -70,7 +70,7 @@ impl Perform<ListJobs> for Service {
         let all = current.into_iter().map(|view| (JobId::of(&view), view)).chain(listed);
         let replica = self.replica().clone();
         in_turn(move || {
-            let (now, began, mut jobs) = (replica.read(Broker::time), Instant::now(), Vec::new());
+            let (now, began, mut jobs) = (replica.time(), Instant::now(), Vec::new());
             for (at, (id, view)) in all.enumerate() {
                 if at == most || at > 0 && began.elapsed() > PATIENCE {
                     return Jobs { jobs, next: Some(id.to_string()) };

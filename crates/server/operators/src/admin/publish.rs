@@ -99,7 +99,7 @@ impl Service {
                 KeyScope::Earlier
             },
             content: u64::from_be_bytes(hash(&encoded)),
-            valid_until: context.replica.read(Broker::time).plus_seconds(UNKEYED_FOR),
+            valid_until: context.replica.time().plus_seconds(UNKEYED_FOR),
             message,
             login,
         });

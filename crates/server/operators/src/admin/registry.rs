@@ -76,7 +76,7 @@ impl Service {
     /// # Errors
     /// Why it holds on this node alone.
     pub(crate) async fn sign_out(&self, cookie: CookieId, lifetime: u32) -> Result<(), Status> {
-        let until = self.replica().read(Broker::time).plus_seconds(lifetime);
+        let until = self.replica().time().plus_seconds(lifetime);
         let Answer { index, outcome } = self.commit(None, RegistryChange::SignOut(cookie, until)).await?;
         outcome.map_err(|_| refused("too many cookies were signed out today"))?;
         self.confirm(index, Reach::Grants, false, Instant::now() + COURTESY).await
@@ -94,7 +94,7 @@ impl Service {
             Capability::Registry.since(),
             "users, bans and tokens of the cluster",
         )?;
-        let (request, valid_until) = (rand::random(), replica.read(Broker::time).plus_seconds(VALID_FOR));
+        let (request, valid_until) = (rand::random(), replica.time().plus_seconds(VALID_FOR));
         let asked_at = self.clock().wall;
         let command =
             ClusterCommand::ChangeRegistry(ChangeRegistry { request, valid_until, asked_at, deed, change });

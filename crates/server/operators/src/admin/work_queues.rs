@@ -161,7 +161,7 @@ fn changed(mut rules: WorkRules, values: &WorkValues) -> Result<CollectorRules, 
 }
 
 fn shown(replica: &Replica, name: &str) -> Result<WorkQueue, Status> {
-    let (view, now) = replica.read(|broker| (broker.inspect().work_view(name), broker.time()));
+    let (view, now) = (replica.read(|broker| broker.inspect().work_view(name)), replica.time());
     let view = view.ok_or_else(|| not_found(KIND, name))?;
     let (rules, limited) = (&view.rules, |number: u32| Some(number).filter(|number| *number < u32::MAX));
     Ok(WorkQueue {

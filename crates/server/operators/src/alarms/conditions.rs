@@ -136,7 +136,7 @@ fn no_room(handle: &Handle) -> Option<Alarm> {
 /// Only a node that serves has a recent entry, and so knows the date.
 pub(super) fn of_clock(handle: &Handle) -> Option<Alarm> {
     let date = (handle.context.serves() && Capability::Calendar.is_in(handle.replica.cluster_version()))
-        .then(|| handle.replica.read(Broker::date))?;
+        .then(|| handle.replica.date())?;
     let own = quartet_replica::wall_clock().0;
     let (apart, side) = (own.abs_diff(date.0), if own < date.0 { "behind" } else { "ahead of" });
     let cause = format!("its clock is {} {side} the date of the cluster", words::span(apart));

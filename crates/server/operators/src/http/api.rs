@@ -205,6 +205,7 @@ impl Api {
                 if parameters.takes_body() {
                     parameters.body = body::text(&mut http).await?;
                 }
+                self.admin.handle.replica.freshen().await;
                 let (status, mut answer) = perform(&self.admin, parameters).await?;
                 if requester.operator.role == TokenRole::Read {
                     link_keys::hide(&mut answer);

@@ -30,6 +30,15 @@ pub(super) fn record(notice: &Notice, counters: &Counters) {
                 origin.boot.0
             );
         }
+        Notice::DeclaredOut(origin, time) => {
+            counters.nodes_declared_down.one();
+            tracing::warn!(
+                "node {} is out of service for {} s, and its log says why: boot {} is over",
+                origin.node.0,
+                time.as_secs(),
+                origin.boot.0
+            );
+        }
         Notice::Voted(_, DigestVerdict::Agreed(_)) => counters.digests_agreed.one(),
         Notice::Voted(index, DigestVerdict::Minority { differing, .. }) => {
             counters.digests_differing.one();

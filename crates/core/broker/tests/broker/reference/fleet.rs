@@ -146,7 +146,7 @@ fn so_they_do_where_subscriptions_overlap_and_a_stream_has_them_too() {
 #[test]
 fn nobody_loses_a_message_that_a_keeping_queue_holds_too() {
     for rule in [WhenQueueFull::DropOldest, WhenQueueFull::Drop] {
-        let mut fleet = Fleet::new(rule, 16, 256);
+        let mut fleet = Fleet::new(rule, 0, 256);
         fleet.add(10, &["a"]);
         let rule = QueueRule { when_full: Some(WhenQueueFull::Keep), ..QueueRule::default() };
         fleet.run(ClusterCommand::SetQueueRule(SetQueueRule {

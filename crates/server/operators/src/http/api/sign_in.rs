@@ -122,10 +122,11 @@ impl SignIns {
     }
 
     fn find(&self, field: fn(&ApiToken) -> &TokenDigest, digest: &TokenDigest) -> Option<ApiToken> {
+        let now = self.admin.handle.replica.date();
         self.admin.handle.replica.read(|broker| {
             let token =
                 broker.registry().tokens().find(|token| api_token::are_equal(field(token), digest))?;
-            token.until.is_none_or(|until| broker.date() < until).then(|| token.clone())
+            token.until.is_none_or(|until| now < until).then(|| token.clone())
         })
     }
 
