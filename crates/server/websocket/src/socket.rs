@@ -3,13 +3,17 @@
 //! If a message has more bytes than requested, the rest is kept for the next read; the size of messages is limited. The library answers
 //! pings and the client's close frame at the next read or flush.
 
+mod boundary;
+
 use std::io::{self, ErrorKind, Read, Write};
 
 use bytes::{Bytes, BytesMut};
 use tungstenite::error::ProtocolError;
 use tungstenite::protocol::frame::coding::CloseCode;
-use tungstenite::protocol::{CloseFrame, Role, WebSocket, WebSocketConfig};
+use tungstenite::protocol::{CloseFrame, Role, WebSocketConfig, WebSocketContext};
 use tungstenite::{Error, Message};
+
+use boundary::Followed;
 
 /// Size of one read. An idle connection keeps a buffer of this size.
 const READ: usize = 4 << 10;
@@ -37,7 +41,10 @@ pub enum SocketEnd {
 /// A WebSocket on a non-blocking stream.
 #[derive(Debug)]
 pub struct Socket<S> {
-    inner: WebSocket<S>,
+    inner: WebSocketContext,
+    stream: Followed<S>,
+    /// A message has made the library's buffers grow. They never shrink.
+    has_grown: bool,
     /// The unread rest of the last message.
     left: Bytes,
     /// The library's buffer may hold more to read.
@@ -57,18 +64,26 @@ impl<S: Read + Write> Socket<S> {
             .max_write_buffer_size(2 * WRITE)
             .max_message_size(Some(largest))
             .max_frame_size(Some(largest));
-        let inner = WebSocket::from_raw_socket(stream, Role::Server, Some(config));
-        Self { inner, left: Bytes::new(), more: false, due: false, end: None }
+        let inner = WebSocketContext::new(Role::Server, Some(config));
+        Self {
+            inner,
+            stream: Followed::new(stream),
+            has_grown: false,
+            left: Bytes::new(),
+            more: false,
+            due: false,
+            end: None,
+        }
     }
 
     /// The stream below.
     pub fn stream(&self) -> &S {
-        self.inner.get_ref()
+        &self.stream.stream
     }
 
     /// The stream below.
     pub fn stream_mut(&mut self) -> &mut S {
-        self.inner.get_mut()
+        &mut self.stream.stream
     }
 
     /// Why nothing more can be read, if so. Bytes received before are still returned.
@@ -96,8 +111,11 @@ impl<S: Read + Write> Socket<S> {
                 self.more = self.end.is_none();
                 return;
             }
-            match self.inner.read() {
-                Ok(Message::Binary(bytes)) => self.left = bytes,
+            match self.inner.read(&mut self.stream) {
+                Ok(Message::Binary(bytes)) => {
+                    self.has_grown |= bytes.len() > READ;
+                    self.left = bytes;
+                }
                 Ok(Message::Text(_)) => {
                     let reason = "a text message; mqtt requires binary messages".to_owned();
                     self.end = Some(SocketEnd::Broken(CloseCode::Unsupported, reason));
@@ -111,13 +129,21 @@ impl<S: Read + Write> Socket<S> {
                 }
                 Err(Error::Io(error)) if error.kind() == ErrorKind::WouldBlock => {
                     self.more = false;
-                    return;
+                    return self.shrink();
                 }
                 Err(Error::Io(error)) if error.kind() == ErrorKind::Interrupted => {}
                 Err(error) => self.end = Some(ended(&error)),
             }
         }
         self.more = true;
+    }
+
+    /// Replaces the library's buffers if they have grown, and hold nothing. All that was read must be handled.
+    fn shrink(&mut self) {
+        if self.has_grown && !self.due && self.stream.is_between_messages() && self.inner.can_write() {
+            self.inner = WebSocketContext::new(Role::Server, Some(*self.inner.get_config()));
+            (self.left, self.has_grown) = (Bytes::new(), false);
+        }
     }
 
     /// Whether bytes are still to be written.
@@ -134,7 +160,8 @@ impl<S: Read + Write> Socket<S> {
     /// The stream failed, or the WebSocket is closed.
     pub fn write(&mut self, message: Bytes) -> io::Result<()> {
         self.due = true;
-        accepted(self.inner.write(Message::Binary(message))).map(drop)
+        self.has_grown |= message.len() > READ;
+        accepted(self.inner.write(&mut self.stream, Message::Binary(message))).map(drop)
     }
 
     /// Takes the close frame, to be sent after everything else; then flush. A reason that is too long is cut.
@@ -144,7 +171,8 @@ impl<S: Read + Write> Socket<S> {
     pub fn close(&mut self, code: CloseCode, reason: &str) -> io::Result<()> {
         let reason = reason.get(..reason.floor_char_boundary(REASON)).unwrap_or_default();
         self.due = true;
-        accepted(self.inner.close(Some(CloseFrame { code, reason: reason.into() }))).map(drop)
+        accepted(self.inner.close(&mut self.stream, Some(CloseFrame { code, reason: reason.into() })))
+            .map(drop)
     }
 
     /// Writes what is due. Returns `false` if the stream accepts no more now.
@@ -152,7 +180,7 @@ impl<S: Read + Write> Socket<S> {
     /// # Errors
     /// The stream failed.
     pub fn flush(&mut self) -> io::Result<bool> {
-        let all = accepted(self.inner.flush())?;
+        let all = accepted(self.inner.flush(&mut self.stream))?;
         self.due = !all;
         Ok(all)
     }

@@ -177,9 +177,9 @@ impl Task {
         self.context.metrics.bytes_read.inc_by(u64::try_from(count).unwrap_or(u64::MAX));
     }
 
-    /// Frees the buffers of a quiet connection. A busy one has grown them, and would have to do so again and again.
+    /// Frees the buffers of a quiet connection. A busy one has grown its lists, and would have to do so again and again.
     pub(super) fn spare_memory(&mut self) {
-        if self.buffer.is_empty() && self.read == SMALLEST_READ {
+        if self.buffer.is_empty() {
             self.buffer = BytesMut::new();
         }
         if self.outputs.capacity() <= FIRST_CAPACITY {

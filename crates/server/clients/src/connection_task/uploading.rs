@@ -63,6 +63,10 @@ impl Task {
         if size <= SMALL {
             if self.uploading.is_large() {
                 self.uploading = Uploading::Small;
+                // The beginning of the next packet would keep the memory of this one.
+                if self.buffer.len() <= SMALL {
+                    self.buffer = self.buffer[..].into();
+                }
             }
             return;
         }

@@ -277,3 +277,25 @@ fn unread_pongs_are_bounded() {
     assert!(socket.flush().expect("open"));
     assert!(socket.stream().written.len() <= 2 * WRITE + 200, "{}", socket.stream().written.len());
 }
+
+proptest! {
+    #[test]
+    fn buffers_are_replaced_between_messages_and_lose_nothing(
+        frames in prop::collection::vec((prop_oneof![0..20_usize, READ..2 * READ], any::<bool>()), 1..8),
+        sizes in prop::collection::vec(prop_oneof![1..9_usize, 1..READ], 1..4),
+    ) {
+        let (mut wire, mut sent, mut kind) = (Vec::new(), Vec::new(), Data::Binary);
+        for ((length, is_final), byte) in frames.into_iter().chain([(READ + 1, true)]).zip(0_u8..) {
+            let mut frame = Frame::message(vec![byte; length], OpCode::Data(kind), is_final);
+            sent.extend_from_slice(frame.payload());
+            frame.header_mut().mask = Some([1, 2, 3, 4]);
+            frame.format(&mut wire).expect("a vector takes it");
+            kind = if is_final { Data::Binary } else { Data::Continue };
+        }
+        let (mut socket, mut read) = (Socket::new(Wire::new(wire, &sizes), 1 << 20), BytesMut::new());
+        while socket.end().is_none() && (socket.is_ready() || socket.stream().at < socket.stream().to_read.len()) {
+            socket.read(&mut read, READ);
+        }
+        prop_assert!(read == sent && !socket.has_grown, "{:?}", socket.end());
+    }
+}
