@@ -12,6 +12,7 @@
 mod message_store;
 mod outcome;
 
+mod unwritten_bytes;
 mod warnings;
 
 use bytes::Bytes;

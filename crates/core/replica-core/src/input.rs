@@ -90,7 +90,7 @@ pub struct AppliedEntry<'a> {
     pub has_own_gap: bool,
     /// The messages that the next checkpoint deletes.
     pub released_messages: usize,
-    /// The bytes of backlogs that it writes.
+    /// The bytes that it takes out of memory: those of backlogs, and of messages that last.
     pub backlog_bytes: u64,
     /// The number of these backlogs.
     pub grown_backlogs: usize,

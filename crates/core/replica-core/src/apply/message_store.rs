@@ -16,17 +16,25 @@
 //! Above the memory limit the oldest messages that are on disk leave the memory: those that have waited longest in queues. The task of a
 //! connection reads them back when they are to be sent, never `apply`.
 
+use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::mem;
 
-use quartet_broker::{Message, MessageHandle, Mutants, PagedMap, mutant};
+use quartet_broker::{Message, MessageHandle, Mutants, PagedMap, Timestamp, mutant};
 use quartet_codec::message::decode_message;
 
+use super::unwritten_bytes::UnwrittenBytes;
 use crate::backlog::{BacklogBuffer, UnwrittenMessage};
 
 /// Slices are copied after once or twice this many bytes of further entries. The log keeps as many in memory anyway.
 const SLICES_FOR: usize = 4 << 20;
+
+/// Messages from this size on leave the memory first: one read brings many bytes back.
+const LARGE: u64 = 32 << 10;
+
+/// They may take this part of the limit.
+const LARGE_PART: u64 = 8;
 
 /// All stored messages. `apply` changes them, a checkpoint fetches from them.
 #[derive(Debug, Default)]
@@ -39,6 +47,9 @@ pub struct MessageStore {
     /// Bytes of entries since slices were last copied.
     entry_bytes: usize,
     bytes: u64,
+    /// The handles of the large messages in memory.
+    large: BTreeSet<u64>,
+    unwritten: UnwrittenBytes,
     /// Messages below this handle are on disk, unless they were released.
     written: u64,
     /// Messages below this handle were fetched by the current checkpoint.
@@ -80,6 +91,8 @@ impl MessageStore {
             return self.backlog.add_message(handle.number(), &message);
         }
         self.bytes += size(&message);
+        self.unwritten.add(size(&message));
+        self.large.extend((size(&message) >= LARGE).then_some(handle.0));
         if let Some(before) = self.slices.insert(handle.0, message) {
             self.bytes -= size(&before);
         }
@@ -105,6 +118,20 @@ impl MessageStore {
         }
     }
 
+    /// The bytes of the messages that have waited for a second or two, and can leave the memory only after a checkpoint.
+    pub fn lasting_bytes(&mut self, now: Timestamp, next: MessageHandle) -> u64 {
+        self.unwritten.lasting(now, next.0)
+    }
+
+    fn forget(&mut self, handle: u64, message: &Message) {
+        let size = size(message);
+        self.bytes -= size;
+        self.unwritten.remove(handle, size);
+        if size >= LARGE {
+            self.large.remove(&handle);
+        }
+    }
+
     fn copy_slices_below(&mut self, end: u64) {
         while let Some((&handle, _)) = self.slices.first_key_value()
             && handle < end
@@ -122,12 +149,11 @@ impl MessageStore {
     /// Removes a message from the store. Connections that are still sending it keep their reference.
     pub fn release(&mut self, handle: MessageHandle) {
         if let Some(message) = self.slices.remove(&handle.0) {
-            self.bytes -= size(&message);
-            return;
+            return self.forget(handle.0, &message);
         }
         let held = self.held.remove(&handle.0);
         if let Some(message) = &held {
-            self.bytes -= size(message);
+            self.forget(handle.0, message);
         }
         if handle.0 < self.due {
             self.released.push(handle);
@@ -168,6 +194,7 @@ impl MessageStore {
     pub fn begin(&mut self, next: MessageHandle) -> Vec<MessageHandle> {
         self.copy_slices_below(next.0);
         self.due = next.0;
+        self.unwritten.clear(next.0);
         mem::take(&mut self.released)
     }
 
@@ -197,14 +224,15 @@ impl MessageStore {
     /// them without delaying `apply`. Returns none if there is nothing to do.
     pub fn evict(&mut self, limit: u64, most: usize) -> Vec<Arc<Message>> {
         let mut evicted = Vec::new();
-        while self.bytes > limit && evicted.len() < most {
-            let oldest = self
-                .held
-                .first_key_value()
-                .map(|(handle, _)| *handle)
-                .filter(|handle| *handle < self.written || mutant!(self.mutants, EvictedBeforeWritten));
-            let Some(message) = oldest.and_then(|handle| self.held.remove(&handle)) else { break };
-            self.bytes -= size(&message);
+        while self.bytes > limit / LARGE_PART && evicted.len() < most {
+            let oldest = self.held.first_key_value().map(|(handle, _)| handle).filter(|_| self.bytes > limit);
+            let is_written =
+                |handle: &u64| *handle < self.written || mutant!(self.mutants, EvictedBeforeWritten);
+            let Some(handle) = self.large.first().into_iter().chain(oldest).copied().find(is_written) else {
+                break;
+            };
+            let Some(message) = self.held.remove(&handle) else { break };
+            self.forget(handle, &message);
             evicted.push(message);
         }
         evicted

@@ -120,7 +120,8 @@ impl StateMachine {
         counters.apply_longest_microseconds.raise(took.as_micros().try_into().unwrap_or(u64::MAX));
         let has_own_gap = outcome.own_gap;
         self.performer.perform(entry.log_id.index, outcome);
-        let applier = self.applier.lock();
+        let applier = &mut *self.applier.lock();
+        let lasting = applier.messages.lasting_bytes(applier.broker.time(), applier.broker.next_message());
         Ok(Ok(self.member.tell(Input::Applied(AppliedEntry {
             broker: &applier.broker,
             voters: &|| applier.voters(),
@@ -128,7 +129,7 @@ impl StateMachine {
             took,
             is_stamped: matches!(entry.payload, EntryPayload::Normal(_)),
             has_own_gap,
-            backlog_bytes: applier.messages.backlog.bytes(&applier.broker),
+            backlog_bytes: applier.messages.backlog.bytes(&applier.broker) + lasting,
             grown_backlogs: applier.messages.backlog.grown(),
             released_messages: applier.messages.to_delete(),
         }))))
