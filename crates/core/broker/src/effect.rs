@@ -138,6 +138,8 @@ pub enum ServerPacket {
         subscription_identifiers: Vec<u32>,
         /// The message's position in a stream, or its attempt as a job.
         label: crate::Label,
+        /// Topic, properties and payload, in bytes. The node reserves that much before it reads them.
+        size: u32,
     },
     /// Answer to a QoS 1 PUBLISH. Before 5.0 [`QuotaExceeded`](ReasonCode::QuotaExceeded) means that the message was accepted though a
     /// queue is full: the client gets a plain success, and its socket is not read for a while.

@@ -127,6 +127,7 @@ impl Connection {
     ) -> Result<(), Error> {
         let (
             ServerPacket::Publish {
+                size: _,
                 packet_id,
                 qos,
                 dup,

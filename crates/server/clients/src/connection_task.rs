@@ -14,7 +14,7 @@
 mod authenticating;
 mod connecting;
 mod delivering;
-pub(crate) mod fetching;
+mod fetching;
 mod handshake_clock;
 mod log_lines;
 pub mod operator;
@@ -57,6 +57,7 @@ use handshake_clock::HandshakeClock;
 use operator::OperatorLogin;
 use quartet_edge::limits::connects::AddressSlot;
 use quartet_edge::limits::half_open::HalfOpenSocket;
+use quartet_edge::limits::payloads::Charge;
 use quartet_edge::listener::{ClientPeer, Listener, OpenListener, Protocol};
 use quartet_edge::transport::{Plain, Transport};
 use quartet_edge::write_buffer::WriteBuffer;
@@ -143,6 +144,10 @@ struct Task {
     items_have_end: Option<bool>,
     /// Messages of the first items that are being read from disk. The items wait for them.
     fetching: Option<Fetching>,
+    /// The bytes of the small messages that were fetched for `items`.
+    read_ahead: Option<Charge>,
+    /// The end of the connection waits behind other packets, and overtakes them at this time.
+    ends_at: Option<Instant>,
     /// The state of the client's authentication.
     authenticating: Authenticating,
     /// When the first check of its credentials began.
@@ -232,6 +237,8 @@ impl Task {
             items: VecDeque::new(),
             items_have_end: None,
             fetching: None,
+            read_ahead: None,
+            ends_at: None,
             authenticating: Authenticating::default(),
             checked_since: std::time::Instant::now(),
             buffer: BytesMut::new(),
@@ -271,7 +278,7 @@ impl Task {
             self.write(&mut transport);
             let backed_up = self.outgoing.is_backed_up();
             self.connection.set_backed_up(backed_up);
-            if backed_up {
+            if backed_up || self.fetching.is_some() {
                 self.handle_urgent_items();
             } else if std::mem::take(&mut has_skipped_mailbox) {
                 self.mailbox.wake();
@@ -312,7 +319,7 @@ impl Task {
                 sleep.as_mut().reset(deadline);
             }
             tokio::select! {
-                () = self.mailbox.arrived(), if backed_up || !fetching => has_skipped_mailbox = backed_up,
+                () = self.mailbox.arrived() => has_skipped_mailbox = backed_up || fetching,
                 found = fetching::wait(&mut self.fetching), if fetching => self.found(found),
                 answer = authenticating::wait(&mut self.authenticating) => self.authenticated(answer),
                 way = connecting::wait(&mut self.connecting) => self.admitted(&mut transport, way),

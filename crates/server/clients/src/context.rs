@@ -16,6 +16,7 @@ use crate::client_events::ClientEventMemory;
 use crate::cluster_overrides::ClusterOverrides;
 use crate::finish::RecentConnections;
 use crate::kept_out::KeptOut;
+use crate::loans::Loans;
 use crate::mailboxes::Mailboxes;
 use crate::places::Places;
 use crate::qos0::Qos0Router;
@@ -35,6 +36,9 @@ use quartet_metrics::Metrics;
 /// The most CONNECTs that are held at once. Each keeps a socket, a task and up to 64 KiB of data that its client sent ahead, and all of
 /// them continue at the same moment. Further clients are closed and connect again.
 const HELD: usize = 1024;
+
+/// The most reads of messages for clients at once. Each takes a thread, and more do not make a disk faster.
+const DISK_READS: usize = 16;
 
 /// Shared by listeners and connection tasks.
 pub struct ClientContext {
@@ -56,6 +60,9 @@ pub struct ClientContext {
     pub(crate) connect_limiter: Arc<ConnectLimiter>,
     pub(crate) half_open: Arc<HalfOpenSockets>,
     pub(crate) recent: RecentConnections,
+    pub(crate) loans: Arc<Loans>,
+    /// Permits for reads of messages.
+    pub(crate) disk_reads: Semaphore,
     pub(super) refusal_events: RefusalEvents,
     /// Counts the clients that this node could not admit.
     pub kept_out: KeptOut,
@@ -115,6 +122,8 @@ impl ClientContext {
             connect_limiter,
             half_open,
             recent: RecentConnections::default(),
+            loans: Arc::default(),
+            disk_reads: Semaphore::new(DISK_READS),
             refusal_events: RefusalEvents::default(),
             kept_out: KeptOut::default(),
             topics: Mutex::default(),

@@ -21,6 +21,7 @@ mod finish;
 pub mod internal_connection;
 pub mod kept_out;
 pub mod links;
+mod loans;
 pub mod mailbox;
 pub mod mailboxes;
 pub mod places;

@@ -6,27 +6,37 @@
 //! Packets of QoS 1 and 2, answers and the end always fit: the windows of both sides bound them (invariant 13). Only QoS 0 can find the
 //! mailbox full; the newest message is dropped and counted. `qos0_backlog.rs` limits QoS 0 in bytes.
 //!
+//! Windows count messages, not bytes. So beyond some bytes a mailbox keeps only the names of messages at QoS 1 and 2. The store has them
+//! until they are acknowledged, and may move them to disk.
+//!
 //! Two kinds of items are urgent, and do not wait for a slow client: the end of its connection, and the notice that one of its QoS 0
 //! messages is routed.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Instant;
 
 use parking_lot::Mutex;
 use quartet_broker::{CloseReason, LogIndex, Message, MessageHandle, ServerPacket};
 use quartet_connection::{Config, Connection, StopReason};
+use quartet_edge::limits::payloads::{Charge, LARGE};
 use quartet_packet::Utf8String;
 
 use crate::finish::FinishHandle;
-use crate::qos0_backlog::{BacklogReservation, Qos0Backlog, SHARE};
+use crate::qos0_backlog::{Qos0Backlog, SHARE};
 use crate::revoked::Proofs;
 use crate::signal::Signal;
 
 /// Bytes that are taken at once, some hundred small items. The connection task holds them and they are not counted any more.
 const TAKEN: usize = 64 << 10;
+
+/// Most bytes of messages at QoS 1 and 2 that a client's mailbox holds itself: a window of small ones.
+const KEPT: usize = 128 << 10;
+
+/// The same for a link: some batches.
+const KEPT_FOR_LINK: usize = 8 << 20;
 
 /// What the allocator adds to a message: the blocks of the message and of its bytes, and their reference counts.
 const BLOCKS: usize = 96;
@@ -45,8 +55,8 @@ const WINDOW: usize = 65_535;
 pub(crate) enum MailboxItem {
     /// A packet to write.
     Packet { packet: ServerPacket, message: Option<Arc<Message>> },
-    /// A PUBLISH to write, whose message has to be read from disk first.
-    Stored { packet: ServerPacket, handle: MessageHandle },
+    /// A PUBLISH to write, whose message has to be fetched first. Without `in_memory` it is on disk.
+    Stored { packet: ServerPacket, handle: MessageHandle, in_memory: Option<Weak<Message>> },
     /// The replicated state ends the connection.
     Close(CloseReason),
     /// The node ends the connection.
@@ -65,7 +75,7 @@ pub(crate) enum PushOutcome {
 
 /// The part of the backlog that a message has reserved, for the next mailbox that gets the same message.
 #[derive(Debug, Default)]
-pub(crate) struct MessageReservation(Option<(Arc<Message>, Arc<BacklogReservation>)>);
+pub(crate) struct MessageReservation(Option<(Arc<Message>, Arc<Charge>)>);
 
 /// The items of one connection, in the order of the log.
 #[derive(Debug)]
@@ -111,6 +121,8 @@ struct MailboxItems {
     qos0: usize,
     /// The memory of the QoS 0 items.
     qos0_bytes: usize,
+    /// The bytes of the other messages that the items hold.
+    kept_bytes: usize,
     /// QoS 0 messages that did not fit.
     dropped: u64,
     overflowed: bool,
@@ -124,7 +136,7 @@ struct MailboxItems {
 struct Waiting {
     item: MailboxItem,
     /// Reserved beyond the connection's own share: for this item, and for its message, which other mailboxes may share.
-    parts: Option<(BacklogReservation, Option<Arc<BacklogReservation>>)>,
+    parts: Option<(Charge, Option<Arc<Charge>>)>,
 }
 
 impl Mailbox {
@@ -182,7 +194,7 @@ impl Mailbox {
     /// Like [`push`](Self::push), where more items follow. If it calls `was_empty`, the caller must [`wake`](Self::wake) the task after them.
     pub(crate) fn push_without_waking(
         &self,
-        item: MailboxItem,
+        mut item: MailboxItem,
         backlog: &Arc<Qos0Backlog>,
         reservation: &mut MessageReservation,
         was_empty: impl FnOnce(),
@@ -219,6 +231,17 @@ impl Mailbox {
             drop(items);
             self.arrived.raise();
             return PushOutcome::Overflowed;
+        } else if let Some(size) = item.message().map(|message| message.size() as usize) {
+            let most = match item {
+                MailboxItem::Packet { packet: ServerPacket::Linked(_), .. } => KEPT_FOR_LINK,
+                _ if size >= LARGE => 0,
+                _ => backlog.account.read_ahead().min(KEPT),
+            };
+            if items.kept_bytes + size <= most {
+                items.kept_bytes += size;
+            } else {
+                item = item.without_message();
+            }
         }
         items.queue.push_back(Waiting { item, parts });
         items.ends += usize::from(is_end);
@@ -249,6 +272,8 @@ impl Mailbox {
             if item.is_qos0() {
                 items.qos0 -= 1;
                 items.qos0_bytes -= cost;
+            } else if let Some(message) = item.message() {
+                items.kept_bytes = items.kept_bytes.saturating_sub(message.size() as usize);
             }
             items.ends -= usize::from(item.is_end());
             into.push_back(item);
@@ -291,6 +316,15 @@ impl MailboxItem {
         matches!(self, Self::Packet { packet: ServerPacket::Routed, .. })
     }
 
+    fn without_message(self) -> Self {
+        match self {
+            Self::Packet { packet, message: Some(message) } if let Some(handle) = packet.handle() => {
+                Self::Stored { packet, handle, in_memory: Some(Arc::downgrade(&message)) }
+            }
+            other => other,
+        }
+    }
+
     /// Whether the item may be dropped.
     fn is_qos0(&self) -> bool {
         match self {
@@ -311,7 +345,7 @@ impl MailboxItem {
 
 impl MessageReservation {
     /// The reservation for the item's message, made at the first call.
-    fn part(&mut self, item: &MailboxItem, backlog: &Arc<Qos0Backlog>) -> Option<Arc<BacklogReservation>> {
+    fn part(&mut self, item: &MailboxItem, backlog: &Arc<Qos0Backlog>) -> Option<Arc<Charge>> {
         let message = item.message()?;
         match &self.0 {
             Some((paid, part)) if Arc::ptr_eq(paid, message) => Some(Arc::clone(part)),
@@ -352,6 +386,7 @@ mod tests {
             id: None,
         };
         let packet = ServerPacket::Publish {
+            size: 0,
             label: quartet_broker::Label::None,
             handle: MessageHandle(0),
             packet_id: None,
@@ -407,6 +442,27 @@ mod tests {
         let mut items = VecDeque::new();
         mailboxes.iter().for_each(|mailbox| mailbox.take(&mut items));
         assert!(backlog.admits(1, (3 << 20) - 1), "the last that takes it gives its part back");
+    }
+
+    #[test]
+    fn a_window_of_messages_is_not_kept_in_memory() {
+        for (size, expected) in [(LARGE, 0), (1023, KEPT / 1024)] {
+            let mailbox = Mailbox::new(&Config::default());
+            let push_one = |id| {
+                let mut item = qos0(size);
+                if let MailboxItem::Packet { packet: ServerPacket::Publish { packet_id, .. }, .. } = &mut item
+                {
+                    *packet_id = PacketId::new(id);
+                }
+                let message = Arc::downgrade(item.message().expect("a message"));
+                assert_eq!(push(&mailbox, item), PushOutcome::Kept);
+                message
+            };
+            assert_eq!(
+                (1..1000).map(push_one).filter(|message| message.strong_count() > 0).count(),
+                expected
+            );
+        }
     }
 
     #[test]

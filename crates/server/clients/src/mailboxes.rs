@@ -14,6 +14,7 @@ use tokio::sync::mpsc;
 use crate::finish::FinishHandle;
 use crate::mailbox::{Mailbox, MailboxItem, MessageReservation, PushOutcome};
 use crate::qos0_backlog::{self, Qos0Backlog};
+use quartet_edge::limits::memory::MemoryMark;
 use quartet_metrics::{MessageDropped, Metrics};
 
 /// The most sessions that wait to be disconnected. They exist only after a snapshot, one for each connection that it ended. Further
@@ -59,9 +60,9 @@ impl Mailboxes {
         )
     }
 
-    /// Limits QoS 0 for all connections together, in bytes.
-    pub(crate) fn bound(&self, bytes: usize) {
-        self.backlog.get_or_init(|| Qos0Backlog::new(bytes));
+    /// Limits the payloads of all mailboxes together.
+    pub(crate) fn bound(&self, memory: &MemoryMark) {
+        self.backlog.get_or_init(|| Qos0Backlog::within(Arc::clone(&memory.payloads), memory.backlog()));
     }
 
     fn backlog(&self) -> &Arc<Qos0Backlog> {

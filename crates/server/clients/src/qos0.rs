@@ -68,7 +68,7 @@ impl Receivers {
 impl Qos0Router {
     /// A router that delivers nothing until [`start`](Self::start).
     pub fn new(mailboxes: Arc<Mailboxes>, memory: Arc<MemoryMark>, metrics: Arc<Metrics>) -> Self {
-        mailboxes.bound(memory.backlog());
+        mailboxes.bound(&memory);
         Self { mailboxes, memory, metrics, running: OnceLock::new() }
     }
 
@@ -147,6 +147,7 @@ impl Qos0Router {
         let message = Arc::new(message);
         let items = here.into_iter().map(|(serial, subscription_identifiers)| {
             let packet = ServerPacket::Publish {
+                size: message.size(),
                 label: quartet_broker::Label::None,
                 handle: MessageHandle(0),
                 packet_id: None,

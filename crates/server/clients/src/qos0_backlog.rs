@@ -8,7 +8,8 @@
 //! that waits for many clients is stored once and counted once.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+
+use quartet_edge::limits::payloads::{Charge, PayloadAccount, Purpose};
 
 /// What each connection may have waiting at any time: some fifty small messages. It is not counted here, so clients that keep up do not
 /// share a counter.
@@ -20,38 +21,29 @@ pub(crate) const MOST: usize = 36 << 20;
 /// The bytes that wait beyond the shares.
 #[derive(Debug)]
 pub(crate) struct Qos0Backlog {
-    bytes: AtomicUsize,
+    pub(crate) account: Arc<PayloadAccount>,
     limit: usize,
 }
 
-/// A reserved part of the backlog, free again when dropped.
-#[derive(Debug)]
-pub(crate) struct BacklogReservation {
-    backlog: Arc<Qos0Backlog>,
-    bytes: usize,
-}
-
 impl Qos0Backlog {
-    /// A backlog of so many bytes. One message may exceed it.
+    /// A backlog of so many bytes of this account. One message may exceed it.
+    pub(crate) fn within(account: Arc<PayloadAccount>, limit: usize) -> Arc<Self> {
+        Arc::new(Self { account, limit })
+    }
+
+    /// The same with an account of its own.
     pub(crate) fn new(limit: usize) -> Arc<Self> {
-        Arc::new(Self { bytes: AtomicUsize::new(0), limit })
+        Self::within(PayloadAccount::new(u64::MAX), limit)
     }
 
     /// Whether a connection with `waiting` bytes may add `more`. The first message is always admitted while anything is free.
     pub(crate) fn admits(&self, waiting: usize, more: usize) -> bool {
-        let free = self.limit.saturating_sub(self.bytes.load(Ordering::Relaxed));
+        let free = self.limit.saturating_sub(self.account.held(Purpose::Qos0));
         free > 0 && (waiting == 0 || waiting + more <= free.min(MOST))
     }
 
-    pub(crate) fn part(self: &Arc<Self>, bytes: usize) -> BacklogReservation {
-        self.bytes.fetch_add(bytes, Ordering::Relaxed);
-        BacklogReservation { backlog: Arc::clone(self), bytes }
-    }
-}
-
-impl Drop for BacklogReservation {
-    fn drop(&mut self) {
-        self.backlog.bytes.fetch_sub(self.bytes, Ordering::Relaxed);
+    pub(crate) fn part(&self, bytes: usize) -> Charge {
+        self.account.charge(Purpose::Qos0, bytes)
     }
 }
 
@@ -62,7 +54,7 @@ mod tests {
     #[test]
     fn slow_clients_share_it_and_leave_room() {
         let backlog = Qos0Backlog::new(1 << 20);
-        let mut parts: Vec<Vec<BacklogReservation>> = (0..9).map(|_| Vec::new()).collect();
+        let mut parts: Vec<Vec<Charge>> = (0..9).map(|_| Vec::new()).collect();
         for _ in 0..2000 {
             for waiting in &mut parts {
                 if backlog.admits(waiting.len() * 1000, 1000) {
@@ -74,7 +66,7 @@ mod tests {
         assert!((100..=110).contains(&most), "nine have a tenth each: {most}");
         assert!(backlog.admits(90_000, 1000), "and a tenth is left for whoever comes");
         drop(parts);
-        assert_eq!(backlog.bytes.load(Ordering::Relaxed), 0);
+        assert_eq!(backlog.account.held(Purpose::Qos0), 0);
     }
 
     #[test]

@@ -36,7 +36,9 @@ impl Sink for ReplicaSink {
                     DeliveryContent::InMemory(message) => {
                         MailboxItem::Packet { packet, message: Some(message) }
                     }
-                    DeliveryContent::OnDisk(handle) => MailboxItem::Stored { packet, handle },
+                    DeliveryContent::OnDisk(handle) => {
+                        MailboxItem::Stored { packet, handle, in_memory: None }
+                    }
                 };
                 (to, item)
             }

@@ -9,6 +9,7 @@ pub mod half_open;
 pub mod keyed_table;
 pub mod memory;
 pub mod open_files;
+pub mod payloads;
 pub(crate) mod rate;
 mod room;
 pub mod uploads;

@@ -5,9 +5,14 @@ use std::io::IoSlice;
 
 use bytes::{Buf, Bytes, BytesMut};
 
+use crate::limits::payloads::LARGE;
+
 /// Above this size, in bytes, no packet is taken from the client's mailbox until it has taken some bytes. It holds the answers
 /// to one read and a few ordinary messages. Further packets wait in the mailbox, which is bounded.
 const BACKED_UP: usize = 256 << 10;
+
+/// While very many clients are slow, that size falls to this one: a record of TLS.
+const LOWEST_LIMIT: usize = 16 << 10;
 
 /// The most pieces in one write. The system takes up to 1024, but more than this gains nothing.
 pub(crate) const PIECES: usize = 64;
@@ -23,6 +28,8 @@ const GATHERED: usize = 8 << 10;
 pub struct WriteBuffer {
     pieces: VecDeque<Piece>,
     bytes: usize,
+    /// How far the limit is below [`BACKED_UP`].
+    lowered_by: usize,
     is_closed: bool,
 }
 
@@ -82,7 +89,17 @@ impl WriteBuffer {
 
     /// Whether the client has to take bytes before more is produced for it.
     pub fn is_backed_up(&self) -> bool {
-        self.bytes >= BACKED_UP
+        self.bytes + self.lowered_by >= BACKED_UP
+    }
+
+    /// Sets from how many bytes on it is backed up, within its bounds.
+    pub fn set_limit(&mut self, bytes: usize) {
+        self.lowered_by = BACKED_UP.saturating_sub(bytes.max(LOWEST_LIMIT));
+    }
+
+    /// The bytes without those of large payloads.
+    pub fn small_bytes(&self) -> usize {
+        self.pieces.iter().map(|piece| piece.as_slice().len()).filter(|bytes| *bytes < LARGE).sum()
     }
 
     /// Drops all bytes.

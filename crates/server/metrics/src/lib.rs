@@ -53,6 +53,10 @@ pub struct Metrics {
     pub half_open: CountGauge,
     /// The anonymous memory of this process, and the mark above which no clients are accepted; in bytes.
     pub memory_used: CountGauge,
+    /// Payload bytes that connections hold.
+    pub payload_memory: CountGauge,
+    /// Large messages that wait for such bytes.
+    pub payloads_waiting: CountGauge,
     /// The memory mark in bytes.
     pub memory_mark: CountGauge,
     /// Client sockets that were accepted.
@@ -391,6 +395,16 @@ impl Metrics {
         registry.register("resident_memory_bytes", "Resident memory of this process", resident);
         registry.register("half_open", "Client sockets without a CONNECT yet", self.half_open.clone());
         registry.register("memory_used_bytes", "Anonymous memory of this process", self.memory_used.clone());
+        registry.register(
+            "payload_memory_bytes",
+            "Payloads that are on their way from or to clients",
+            self.payload_memory.clone(),
+        );
+        registry.register(
+            "payloads_waiting",
+            "Large messages that wait for memory before they are sent",
+            self.payloads_waiting.clone(),
+        );
         registry.register(
             "memory_mark_bytes",
             "Memory above which only clients that resume a session are accepted",

@@ -290,12 +290,21 @@ impl Replica {
     /// A message of the state, from memory or from disk; `None` if it was released in the meantime. Blocks.
     #[must_use]
     pub fn message(&self, handle: MessageHandle) -> Option<Arc<Message>> {
-        let location = self.parts.applier.lock().messages.share(handle);
-        match location {
-            MessageLocation::Memory(message) => Some(message),
-            MessageLocation::Disk(handle) => self.read_messages(&[handle]).pop()?,
-            MessageLocation::Missing => None,
-        }
+        self.find_messages(&[handle]).pop()?
+    }
+
+    /// Like [`read_messages`](Self::read_messages), for messages that may be in memory too.
+    #[must_use]
+    pub fn find_messages(&self, handles: &[MessageHandle]) -> Vec<Option<Arc<Message>>> {
+        let mut applier = self.parts.applier.lock();
+        let locations = Vec::from_iter(handles.iter().map(|handle| applier.messages.share(*handle)));
+        drop(applier);
+        self.read_at(&locations)
+    }
+
+    fn read_at(&self, locations: &[MessageLocation]) -> Vec<Option<Arc<Message>>> {
+        let Some(formed) = self.formation.formed() else { return vec![None; locations.len()] };
+        read_messages::read(&formed, locations)
     }
 
     /// Reads messages from disk that were delivered as [`DeliveryContent::OnDisk`](crate::DeliveryContent::OnDisk), in the given order:
@@ -305,8 +314,7 @@ impl Replica {
     /// damaged one that no peer has supplied within some seconds: end the connection, and the message stays in its session.
     #[must_use]
     pub fn read_messages(&self, handles: &[MessageHandle]) -> Vec<Option<Arc<Message>>> {
-        let Some(formed) = self.formation.formed() else { return vec![None; handles.len()] };
-        read_messages::read(&formed, handles)
+        self.read_at(&Vec::from_iter(handles.iter().copied().map(MessageLocation::Disk)))
     }
 
     /// The first items of a request that this node still has, from memory or from disk.

@@ -280,6 +280,7 @@ impl JudgedConnection {
             id: None,
         };
         let packet = ServerPacket::Publish {
+            size: 0,
             label: quartet_broker::Label::None,
             handle: MessageHandle(1),
             packet_id,

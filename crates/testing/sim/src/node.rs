@@ -165,7 +165,7 @@ impl SimulatedNode {
             process.perform(effect, &self.checkpoint, sockets)?;
         }
         let applied = AppliedEntry {
-            took: std::time::Duration::ZERO,
+            took: Duration::ZERO,
             broker: &process.broker,
             voters,
             bytes: entry.batch().map_or(0, |batch| batch.len() as u64),

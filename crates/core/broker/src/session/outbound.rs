@@ -548,6 +548,7 @@ impl Outbound {
             });
         }
         ServerPacket::Publish {
+            size: delivery.size,
             handle,
             packet_id: Some(packet_id),
             qos: delivery.qos,

@@ -182,6 +182,7 @@ fn stored_messages_with_such_characters_are_not_delivered() {
 fn a_message_that_may_have_been_sent_is_released() {
     let mut pair = Pair::usual(Version::V3_1_1);
     let packet = ServerPacket::Publish {
+        size: 0,
         label: quartet_broker::Label::None,
         handle: MessageHandle(1),
         packet_id: Some(id(9)),

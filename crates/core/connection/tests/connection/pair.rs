@@ -367,6 +367,7 @@ pub(crate) fn message_to(to: &str, payload: Vec<u8>) -> Arc<Message> {
 
 pub(crate) fn delivery(qos: u8, packet_id: u16) -> ServerPacket {
     ServerPacket::Publish {
+        size: 0,
         label: quartet_broker::Label::None,
         handle: MessageHandle(1),
         packet_id: PacketId::new(packet_id),

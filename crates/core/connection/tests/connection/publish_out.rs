@@ -15,6 +15,7 @@ fn publish_is_written() {
     for version in [Version::V3_1_1, Version::V5] {
         let mut pair = Pair::usual(version);
         let packet = ServerPacket::Publish {
+            size: 0,
             label: quartet_broker::Label::None,
             handle: MessageHandle(1),
             packet_id: Some(id(9)),
@@ -40,6 +41,7 @@ fn publish_is_written() {
 fn a_step_of_a_replay_is_answered() {
     let mut pair = Pair::usual(Version::V3_1_1);
     let packet = ServerPacket::Publish {
+        size: 0,
         label: quartet_broker::Label::None,
         handle: MessageHandle(1),
         packet_id: None,
@@ -122,6 +124,7 @@ fn withheld_messages_leave_no_identifier_behind() {
         } => {
             let dup = true;
             ServerPacket::Publish {
+                size: 0,
                 label: quartet_broker::Label::None,
                 handle,
                 packet_id,

@@ -15,15 +15,16 @@ impl Task {
             // As in the mailbox, the ring begins at its first place again.
             self.items.clear();
             self.mailbox.take(&mut self.items);
+            self.charge_taken();
             self.items_have_end = None;
         }
         if self.items.is_empty() {
             return self.connection.set_caught_up();
         }
+        self.outgoing.set_limit(self.context.memory.payloads.read_ahead());
         let now = self.context.instant(Instant::now());
-        while self.connection.disconnect_reason().is_none() && !self.outgoing.is_backed_up() && !self.fetch()
-        {
-            let Some(item) = self.items.pop_front() else { break };
+        while self.connection.disconnect_reason().is_none() && !self.outgoing.is_backed_up() {
+            let Some(item) = self.next_item() else { break };
             if let MailboxItem::Packet { packet: ServerPacket::ConnAck { .. }, .. } = &item
                 && self.connection.reading() == Reading::Ahead
             {
@@ -34,11 +35,12 @@ impl Task {
             }
             self.open(now, item);
         }
+        self.read_ahead.take_if(|_| self.items.is_empty());
         self.connection.flush(&mut self.outputs);
         self.carry_out(None);
     }
 
-    /// Handles what must not wait behind the packets of a slow client.
+    /// Handles what must not wait behind the packets of a slow client, or behind one that waits for memory.
     pub(super) fn handle_urgent_items(&mut self) {
         let (mut routed, mut is_ending) = self.mailbox.take_urgent();
         is_ending |= *self.items_have_end.get_or_insert_with(|| {
@@ -50,8 +52,8 @@ impl Task {
         for _ in 0..routed {
             self.input(Input::Delivered { packet: ServerPacket::Routed, message: None });
         }
-        if is_ending && let Some(stall) = &mut self.stall {
-            stall.ends_at.get_or_insert_with(|| Instant::now() + LAST_WRITE_TIMEOUT);
+        if is_ending {
+            self.ends_at.get_or_insert_with(|| Instant::now() + LAST_WRITE_TIMEOUT);
         }
     }
 
@@ -89,7 +91,7 @@ impl Task {
                     self.carry_out(None);
                 }
             }
-            // `fetch` adds the message before this item is processed.
+            // `next_item` adds the message before this item is processed.
             MailboxItem::Stored { packet, .. } => self.input(Input::Delivered { packet, message: None }),
             MailboxItem::Close(CloseReason::Superseded) if self.tries_again() => {}
             MailboxItem::Close(reason) => {

@@ -1,84 +1,192 @@
-//! Reads messages from disk when their packets are next, on threads that may block.
+//! Fetches stored messages when their packets are next: from memory, or from disk on threads that may block.
 //!
 //! A queue of a million messages does not stay in memory, and neither `apply` nor the runtime of the connections waits for the disk. Later
-//! packets wait too, so that the order stays.
+//! packets wait too, so that the order stays. Bytes are reserved before they are read (`edge/limits/payloads.rs`). Small messages are read
+//! in batches, and a large one alone, as a loan (`loans.rs`).
 
 use std::collections::VecDeque;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use quartet_broker::{Message, MessageHandle, ServerPacket};
 use quartet_connection::StopReason;
-use tokio::task::JoinHandle;
+use quartet_edge::limits::payloads::{Charge, LARGE, Purpose};
+use tokio_util::task::AbortOnDropHandle;
 
 use super::Task;
 use crate::context::ClientContext;
+use crate::loans::LoanKey;
 use crate::mailbox::MailboxItem;
 
-/// The most messages that are read at once for one client: they wait in memory. The replica also bounds their bytes.
-const MESSAGES: usize = 1024;
+/// The memory of a message beside its bytes.
+const MESSAGE_COST: usize = 256;
 
-/// The most messages that are read at once above the memory mark, where many clients may reconnect for their queues together.
-const MESSAGES_ABOVE_MARK: usize = 32;
+/// The fetch for the first stored items. It is a task of its own, since other connections may wait for it.
+pub(super) type Fetching = AbortOnDropHandle<Fetched>;
 
-/// The messages that are being read for the first items, in order.
-pub(crate) type Fetching = JoinHandle<Vec<Option<Arc<Message>>>>;
+/// The messages of the first stored items, in order.
+#[derive(Default)]
+pub(super) struct Fetched {
+    messages: Vec<Option<Arc<Message>>>,
+    /// For a batch. A loan has its own.
+    charge: Option<Charge>,
+}
 
-/// Waits for the messages; `None` if the reader failed.
-pub(super) async fn wait(fetching: &mut Option<Fetching>) -> Option<Vec<Option<Arc<Message>>>> {
+/// Messages that are read together.
+#[derive(Debug, Default)]
+struct Batch {
+    handles: Vec<MessageHandle>,
+    bytes: usize,
+    may_be_in_memory: bool,
+}
+
+/// Waits for the messages. There are none if the reader failed.
+pub(super) async fn wait(fetching: &mut Option<Fetching>) -> Fetched {
     match fetching {
-        Some(fetching) => fetching.await.ok(),
+        Some(fetching) => fetching.await.unwrap_or_default(),
         None => std::future::pending().await,
     }
 }
 
-/// Starts to read the messages of the first `most` stored items.
-pub(crate) fn start(context: &ClientContext, items: &VecDeque<MailboxItem>, most: usize) -> Fetching {
-    let most = if context.memory.refuses_connects() { MESSAGES_ABOVE_MARK } else { most };
-    let (handles, replica) = (stored(items, most), context.replica.clone());
-    tokio::task::spawn_blocking(move || replica.read_messages(&handles))
+impl Batch {
+    /// The first stored item, and the small ones behind it that fit into `most` bytes.
+    fn of(items: &VecDeque<MailboxItem>, most: usize) -> Self {
+        let mut batch = Self::default();
+        for item in items {
+            let MailboxItem::Stored { packet, handle, in_memory } = item else { continue };
+            let bytes = batch.bytes + size(packet) + MESSAGE_COST;
+            if !batch.handles.is_empty() && (size(packet) >= LARGE || bytes > most) {
+                break;
+            }
+            batch.handles.push(*handle);
+            batch.may_be_in_memory |= in_memory.is_some();
+            batch.bytes = bytes;
+        }
+        batch
+    }
+
+    async fn read(self, context: &ClientContext) -> Vec<Option<Arc<Message>>> {
+        let (_turn, replica) = (context.disk_reads.acquire().await, context.replica.clone());
+        let read = move || {
+            if self.may_be_in_memory {
+                replica.find_messages(&self.handles)
+            } else {
+                replica.read_messages(&self.handles)
+            }
+        };
+        tokio::task::spawn_blocking(read).await.unwrap_or_default()
+    }
+
+    /// For a batch of one large message.
+    async fn borrow(self, context: Arc<ClientContext>, key: LoanKey) -> Fetched {
+        let loan = context.loans.of(key);
+        let read = async || {
+            let charge = context.memory.payloads.reserve(self.bytes).await;
+            Some((self.read(&context).await.pop()??, charge))
+        };
+        loan.content.get_or_init(read).await;
+        Fetched { messages: vec![loan.lend(|| None)], charge: None }
+    }
+}
+
+fn size(packet: &ServerPacket) -> usize {
+    if let ServerPacket::Publish { size, .. } = packet { *size as usize } else { 0 }
 }
 
 impl Task {
-    /// Whether the next item has to wait for its message. Starts the read if necessary.
-    pub(super) fn fetch(&mut self) -> bool {
-        if self.fetching.is_none() && matches!(self.items.front(), Some(MailboxItem::Stored { .. })) {
-            self.fetching = Some(start(&self.context, &self.items, MESSAGES));
+    /// The next item with its message; `None` if there is none, or if that is being fetched.
+    pub(super) fn next_item(&mut self) -> Option<MailboxItem> {
+        let (packet, handle, in_memory) = match self.items.pop_front_if(|_| self.fetching.is_none())? {
+            MailboxItem::Stored { packet, handle, in_memory } => (packet, handle, in_memory),
+            other => return Some(other),
+        };
+        let (account, key, bytes) = (&self.context.memory.payloads, LoanKey::Stored(handle), size(&packet));
+        let mut message = in_memory.as_ref().and_then(Weak::upgrade);
+        if bytes >= LARGE {
+            message = self
+                .context
+                .loans
+                .of(key)
+                .lend(|| Some((message?, account.try_reserve(bytes + MESSAGE_COST)?)));
         }
-        self.fetching.is_some()
+        if message.is_some() {
+            return Some(MailboxItem::Packet { packet, message });
+        }
+        self.items.push_front(MailboxItem::Stored { packet, handle, in_memory });
+        self.read_ahead = None;
+        let context = Arc::clone(&self.context);
+        self.fetching = Some(AbortOnDropHandle::new(if bytes >= LARGE {
+            tokio::spawn(Batch::of(&self.items, 0).borrow(context, key))
+        } else {
+            let batch = Batch::of(&self.items, account.read_ahead());
+            let charge = Some(account.charge(Purpose::Reader, batch.bytes));
+            tokio::spawn(async move { Fetched { messages: batch.read(&context).await, charge } })
+        }));
+        None
+    }
+
+    /// Large QoS 0 messages that were just taken from the mailbox go on to count, until they are written.
+    pub(super) fn charge_taken(&mut self) {
+        for item in &mut self.items {
+            if let MailboxItem::Packet { packet, message: Some(message) } = item
+                && size(packet) >= LARGE
+            {
+                let at_hand = || {
+                    Some((
+                        Arc::clone(message),
+                        self.context.memory.payloads.charge(Purpose::Qos0, size(packet)),
+                    ))
+                };
+                let key = LoanKey::InMemory(message.payload.as_ptr().addr());
+                // Only the payload is taken from the loan: another message may share it.
+                if let Some(lent) = self
+                    .context
+                    .loans
+                    .of(key)
+                    .lend(at_hand)
+                    .filter(|lent| lent.payload.len() == message.payload.len())
+                {
+                    Arc::make_mut(message).payload = lent.payload.clone();
+                }
+            }
+        }
     }
 
     /// Adds the messages that were read to the first items.
-    pub(super) fn found(&mut self, found: Option<Vec<Option<Arc<Message>>>>) {
-        self.fetching = None;
-        fill(&mut self.items, found.unwrap_or_default());
+    pub(super) fn found(&mut self, Fetched { messages, charge }: Fetched) {
+        (self.fetching, self.read_ahead) = (None, charge);
+        let is_owed = |handle| self.context.replica.read(|broker| broker.refers_to(handle));
+        if fill(&mut self.items, messages, is_owed) {
+            // If the session has gone with the message, the client must not get the later ones.
+            self.skip_to_end();
+        }
     }
 }
 
-fn stored(items: &VecDeque<MailboxItem>, most: usize) -> Vec<MessageHandle> {
-    let handles = items.iter().filter_map(|item| match item {
-        MailboxItem::Stored { handle, .. } => Some(*handle),
-        MailboxItem::Packet { .. } | MailboxItem::Close(_) | MailboxItem::Stop(_) => None,
-    });
-    handles.take(most).collect()
-}
-
-/// A message that is missing was deleted by a later log entry. At QoS 0 it is skipped. Otherwise that entry has ended this connection too,
-/// so it ends here at once.
-fn fill(items: &mut VecDeque<MailboxItem>, found: Vec<Option<Arc<Message>>>) {
-    let none = found.is_empty();
+/// A message that is missing was released by a later entry: its client has acknowledged it early, or has lost its session. It is left
+/// out. One that is still owed cannot be read here, which ends the connection. Returns whether one at QoS 1 or 2 was left out.
+fn fill(
+    items: &mut VecDeque<MailboxItem>,
+    found: Vec<Option<Arc<Message>>>,
+    is_owed: impl Fn(MessageHandle) -> bool,
+) -> bool {
+    let (none, mut has_left_out) = (found.is_empty(), false);
     let mut found = found.into_iter();
     for item in items.iter_mut() {
         let MailboxItem::Stored { packet, .. } = item else { continue };
         let Some(message) = found.next().or_else(|| none.then_some(None)) else { break };
-        let missed = matches!(packet, ServerPacket::Publish { packet_id: None, .. });
-        *item = match message {
-            None if !missed => MailboxItem::Stop(StopReason::NotServing),
-            message => MailboxItem::Packet { packet: packet.clone(), message },
+        let is_missing =
+            message.is_none() && !matches!(packet, ServerPacket::Publish { packet_id: None, .. });
+        *item = if is_missing && packet.handle().is_some_and(&is_owed) {
+            MailboxItem::Stop(StopReason::NotServing)
+        } else {
+            has_left_out |= is_missing;
+            MailboxItem::Packet { packet: packet.clone(), message }
         };
     }
     items.retain(|item| {
         !matches!(item, MailboxItem::Packet { packet: ServerPacket::Publish { .. }, message: None })
     });
+    has_left_out
 }
 
 #[cfg(test)]
@@ -91,6 +199,7 @@ mod tests {
     fn publish(packet_id: Option<u16>, handle: u64) -> MailboxItem {
         let handle = MessageHandle(handle);
         let packet = ServerPacket::Publish {
+            size: 0,
             label: quartet_broker::Label::None,
             handle,
             packet_id: packet_id.and_then(PacketId::new),
@@ -100,7 +209,7 @@ mod tests {
             message_expiry: None,
             subscription_identifiers: Vec::new(),
         };
-        MailboxItem::Stored { packet, handle }
+        MailboxItem::Stored { packet, handle, in_memory: None }
     }
 
     fn message(text: &'static str) -> Option<Arc<Message>> {
@@ -139,17 +248,24 @@ mod tests {
             publish(Some(2), 7),
             publish(Some(3), 8),
         ]);
-        assert_eq!(stored(&items, MESSAGES), [5, 6, 7, 8].map(MessageHandle));
-        fill(&mut items, vec![message("five"), None, message("seven")]);
+        assert_eq!(Batch::of(&items, 3 * MESSAGE_COST).handles, [5, 6, 7].map(MessageHandle));
+        fill(&mut items, vec![message("five"), None, message("seven")], |_| true);
         assert_eq!(told(&items), ["five", "answer", "seven", "unread 8"], "at QoS 0 one may be missing");
-        fill(&mut items, vec![None]);
+        fill(&mut items, vec![None], |_| true);
         assert_eq!(told(&items), ["five", "answer", "seven", "NotServing"]);
+    }
+
+    #[test]
+    fn a_message_that_was_acknowledged_meanwhile_is_left_out() {
+        let mut items = VecDeque::from([publish(Some(1), 5), publish(Some(2), 6)]);
+        assert!(fill(&mut items, vec![None, message("six")], |_| false));
+        assert_eq!(told(&items), ["six"]);
     }
 
     #[test]
     fn without_a_reader_the_connection_ends() {
         let mut items = VecDeque::from([publish(Some(1), 5), publish(Some(2), 6)]);
-        fill(&mut items, Vec::new());
+        fill(&mut items, Vec::new(), |_| true);
         assert_eq!(told(&items), ["NotServing", "NotServing"]);
     }
 }

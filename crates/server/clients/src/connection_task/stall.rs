@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use quartet_edge::limits::payloads::Charge;
 use tokio::time::Instant;
 
 /// How often within one time-out the system is asked for delivered bytes. So a dead client is closed at most a tenth late.
@@ -17,13 +18,13 @@ pub(super) struct Stall {
     looked_at: Instant,
     /// The system's count at the last look.
     delivered: Option<u64>,
-    /// The end of the connection waits behind other packets, and overtakes them at this time.
-    pub(super) ends_at: Option<Instant>,
+    /// What waits for the socket, without the large payloads, which count as loans.
+    pub(super) charge: Option<Charge>,
 }
 
 impl Stall {
     pub(super) fn new(now: Instant) -> Self {
-        Self { progress_at: now, looked_at: now, delivered: None, ends_at: None }
+        Self { progress_at: now, looked_at: now, delivered: None, charge: None }
     }
 
     pub(super) fn progress(&mut self, now: Instant) {

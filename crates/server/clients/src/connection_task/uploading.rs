@@ -7,6 +7,7 @@ use quartet_packet::announced_size;
 
 use super::Task;
 use super::reading::LARGEST_READ;
+use quartet_edge::limits::payloads::{Charge, Purpose};
 use quartet_edge::limits::uploads::{SMALL, Upload};
 use quartet_edge::transport::Transport;
 
@@ -17,9 +18,9 @@ pub(super) enum Uploading {
     #[default]
     Small,
     /// The packet waits for memory, and the socket is not read.
-    Waits(BoxFuture<'static, Upload>),
+    Waits(BoxFuture<'static, (Upload, Charge)>),
     /// The packet's memory is reserved.
-    Flows(Upload),
+    Flows(Box<(Upload, Charge)>),
 }
 
 impl Uploading {
@@ -39,11 +40,11 @@ pub(super) async fn wait(uploading: &mut Uploading) -> bool {
         Uploading::Small => std::future::pending().await,
         Uploading::Waits(place) => {
             let upload = place.await;
-            *uploading = Uploading::Flows(upload);
+            *uploading = Uploading::Flows(Box::new(upload));
             false
         }
         Uploading::Flows(upload) => {
-            upload.evicted().await;
+            upload.0.evicted().await;
             true
         }
     }
@@ -72,12 +73,18 @@ impl Task {
         }
         match &self.uploading {
             Uploading::Small => {
-                let place = Arc::clone(&self.context.memory.uploads).enter(size);
+                let memory = Arc::clone(&self.context.memory);
+                let place = async move {
+                    (
+                        Arc::clone(&memory.uploads).enter(size).await,
+                        memory.payloads.charge(Purpose::Upload, size),
+                    )
+                };
                 self.uploading = Uploading::Waits(Box::pin(place));
             }
             Uploading::Waits(_) => {}
             Uploading::Flows(upload) => {
-                upload.has(here);
+                upload.0.has(here);
                 // In one step instead of by doubling. Pages are only used once data arrives.
                 // The last read also needs room for what follows the packet.
                 self.buffer.reserve(size.saturating_sub(here) + LARGEST_READ);

@@ -7,6 +7,7 @@ use tokio::time::Instant;
 
 use super::stall::Stall;
 use super::{LAST_WRITE_TIMEOUT, LINGER, Task};
+use quartet_edge::limits::payloads::Purpose;
 use quartet_edge::transport::Transport;
 use quartet_edge::write_buffer::WriteOutcome;
 
@@ -35,6 +36,12 @@ impl Task {
                 self.stall = Some(Box::new(Stall::new(Instant::now())));
             }
         }
+        if let Some(stall) =
+            self.stall.as_mut().filter(|stall| stall.charge.is_none() && self.outgoing.is_backed_up())
+        {
+            stall.charge =
+                Some(self.context.memory.payloads.charge(Purpose::Reader, self.outgoing.small_bytes()));
+        }
         self.mailbox.blocked.store(self.stall.is_some(), Ordering::Relaxed);
     }
 
@@ -45,20 +52,20 @@ impl Task {
     /// When the next timer is due.
     pub(super) fn deadline(&self) -> Option<Instant> {
         let look = self.stall.as_ref().map(|stall| stall.next_look(self.reloadable.write_timeout));
-        let end = self.stall.as_ref().and_then(|stall| stall.ends_at);
-        [self.alarm, look, end].into_iter().flatten().min()
+        [self.alarm, look, self.ends_at].into_iter().flatten().min()
     }
 
     pub(super) fn wake(&mut self, transport: &impl Transport, drained: bool) {
         let (now, timeout) = (Instant::now(), self.reloadable.write_timeout);
-        if let Some(stall) = &mut self.stall {
-            if stall.ends_at.take_if(|at| now >= *at).is_some() {
-                return self.skip_to_end();
-            }
-            if now >= stall.next_look(timeout) && stall.look(now, transport.delivered_bytes(), timeout) {
-                self.outgoing.clear();
-                return self.input(Input::Stop(StopReason::SlowPeer));
-            }
+        if self.ends_at.take_if(|at| now >= *at).is_some() {
+            return self.skip_to_end();
+        }
+        if let Some(stall) = &mut self.stall
+            && now >= stall.next_look(timeout)
+            && stall.look(now, transport.delivered_bytes(), timeout)
+        {
+            self.outgoing.clear();
+            return self.input(Input::Stop(StopReason::SlowPeer));
         }
         if self.alarm.is_some_and(|alarm| now >= alarm) {
             self.alarm = None;

@@ -1,12 +1,13 @@
 //! A link's session for its runner: commands go into this node's numbered stream, and effects come from a mailbox.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use quartet_broker::{
     Ack, Acknowledge, COPIES_IN_AN_ENTRY, ClusterCommand, ConnectionCommand, LinkNote, LinkView, LogIndex,
-    Publish, Relay, RelayStep, Relayed, ServerPacket, TakeLink,
+    Message, Publish, Relay, RelayStep, Relayed, ServerPacket, TakeLink,
 };
 use quartet_connection::Connection;
 use quartet_link::mqtt::BridgeCommand;
@@ -15,7 +16,6 @@ use quartet_link_runner::{LinkLost, LinkSession};
 use quartet_packet::{PacketId, PublishProperties, Topic};
 
 use crate::connection_task::disconnect;
-use crate::connection_task::fetching::{self, Fetching};
 use crate::context::ClientContext;
 use crate::internal_connection::{InternalConnection, check_message};
 use crate::mailbox::MailboxItem;
@@ -26,13 +26,15 @@ const URGENT_ACKS: usize = 64;
 /// Most messages of one read from disk: the largest batch, since each costs the target a commit. The replica also bounds their bytes.
 const READ: usize = 4096;
 
+type Reading = tokio::task::JoinHandle<Vec<Option<Arc<Message>>>>;
+
 /// A link that this node has taken. Dropping it frees the link.
 pub struct TakenLink {
     context: Arc<ClientContext>,
     link: LinkView,
     connection: InternalConnection,
     /// The messages of the first stored items, while they are read from disk.
-    reading: Option<Fetching>,
+    reading: Option<Reading>,
 }
 
 impl TakenLink {
@@ -54,7 +56,7 @@ impl TakenLink {
     /// Reads the next messages that are on disk only: one bounded read at a time, so that a long backlog leaves the disk to others too.
     async fn read_stored(&mut self) -> Result<(), LinkLost> {
         let items = &mut self.connection.items;
-        let found = self.reading.get_or_insert_with(|| fetching::start(&self.context, items, READ)).await;
+        let found = self.reading.get_or_insert_with(|| start_reading(&self.context, items)).await;
         self.reading = None;
         let mut found = found.map_err(|_| LinkLost)?.into_iter();
         for item in items {
@@ -106,6 +108,15 @@ impl TakenLink {
     }
 }
 
+/// Starts to read the messages of the first stored items.
+fn start_reading(context: &ClientContext, items: &VecDeque<MailboxItem>) -> Reading {
+    let handles = items
+        .iter()
+        .filter_map(|item| if let MailboxItem::Stored { handle, .. } = item { Some(*handle) } else { None });
+    let (handles, replica) = (Vec::from_iter(handles.take(READ)), context.replica.clone());
+    tokio::task::spawn_blocking(move || replica.find_messages(&handles))
+}
+
 impl LinkSession for TakenLink {
     fn view(&self) -> Result<LinkView, LinkLost> {
         let view = self.context.replica.read(|broker| broker.inspect().link(self.link.name.as_str()));
@@ -123,7 +134,10 @@ impl LinkSession for TakenLink {
     fn receive(&mut self) -> BoxFuture<'_, Result<Vec<SessionEvent>, LinkLost>> {
         let is_stored = |item: &MailboxItem| matches!(item, MailboxItem::Stored { .. });
         Box::pin(async move {
-            self.connection.fill().await;
+            // Until these are taken, the mailbox bounds the bytes of the later ones.
+            if self.connection.items.is_empty() {
+                self.connection.fill().await;
+            }
             if self.connection.items.front().is_some_and(is_stored) {
                 self.read_stored().await?;
             }
@@ -153,7 +167,7 @@ impl LinkSession for TakenLink {
                 .collect();
             // The next ones are read while the target takes these.
             if self.reading.is_none() && !self.connection.items.is_empty() {
-                self.reading = Some(fetching::start(&self.context, &self.connection.items, READ));
+                self.reading = Some(start_reading(&self.context, &self.connection.items));
             }
             events
         })

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 
 use crate::limits::check_interval::CheckInterval;
+use crate::limits::payloads::PayloadAccount;
 use crate::limits::uploads::Uploads;
 use crate::system::{allowed_memory, anonymous_memory};
 use quartet_metrics::Metrics;
@@ -77,6 +78,8 @@ pub struct MemoryMark {
     mark: u64,
     /// Large packets that are incomplete.
     pub uploads: Arc<Uploads>,
+    /// All payload bytes that connections hold.
+    pub payloads: Arc<PayloadAccount>,
     level: AtomicU8,
     /// Whether any live node is far above its mark, as of the entries applied here.
     cluster_short: AtomicBool,
@@ -97,6 +100,7 @@ impl MemoryMark {
         Self {
             mark,
             uploads,
+            payloads: PayloadAccount::new(mark),
             level: AtomicU8::new(Level::Usual as u8),
             cluster_short: AtomicBool::new(false),
             metrics,
@@ -120,6 +124,9 @@ impl MemoryMark {
 
     fn measured(&self, used: u64) {
         self.metrics.memory_used.set(used);
+        let (held, waiting) = self.payloads.totals();
+        self.metrics.payload_memory.set(held as u64);
+        self.metrics.payloads_waiting.set(waiting as u64);
         let before = self.level();
         let level = before.next(used, self.mark);
         if level == before {

@@ -5,8 +5,8 @@ use std::net::IpAddr;
 use bytes::BytesMut;
 use quartet_acl::Subject;
 use quartet_broker::{
-    Broker, Capability, ClientRights, ClusterCommand, Delay, KeyScope, Login, Message, PublishKey,
-    PublishOnce, PublishOutcome, PublishedBy, ServerPacket, UNKEYED_FOR,
+    Capability, ClientRights, ClusterCommand, Delay, KeyScope, Login, Message, PublishKey, PublishOnce,
+    PublishOutcome, PublishedBy, ServerPacket, UNKEYED_FOR,
 };
 use quartet_codec::message::encode_message;
 use quartet_connection::{ClientIdentity, ONCE_PREFIX};

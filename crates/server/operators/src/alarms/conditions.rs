@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quartet_admin::alarms::{Alarm, AlarmKind};
 use quartet_admin::backlog::Backlog;
-use quartet_broker::{Broker, Capability, SETTINGS, Settings};
+use quartet_broker::{Capability, SETTINGS, Settings};
 use quartet_link_runner::RunnerState;
 use quartet_replica::{CLOCKS_AGREE, Status};
 

@@ -21,6 +21,7 @@ use std::io;
 use std::path::Path;
 
 use crate::Error;
+pub(crate) use block::BLOCK_BYTES;
 pub(crate) use damage::Damage;
 pub(crate) use file::MessageFile;
 pub(crate) use files::MessageFiles;

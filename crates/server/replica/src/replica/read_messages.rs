@@ -4,9 +4,11 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use quartet_broker::{Message, MessageHandle};
+use quartet_broker::Message;
+use quartet_replica_core::apply::MessageLocation;
 
 use crate::Error;
+use crate::disk::backlog::BLOCK_BYTES;
 use crate::disk::checkpoint::StoredMessages;
 use crate::formed::Formed;
 
@@ -20,11 +22,11 @@ const REPAIR_TIMEOUT: Duration = Duration::from_secs(5);
 const AGAIN: Duration = Duration::from_millis(100);
 
 /// See [`Replica::read_messages`](crate::Replica::read_messages).
-pub(super) fn read(formed: &Formed, handles: &[MessageHandle]) -> Vec<Option<Arc<Message>>> {
+pub(super) fn read(formed: &Formed, locations: &[MessageLocation]) -> Vec<Option<Arc<Message>>> {
     let begun = Instant::now();
     loop {
-        match up_to_damage(formed, handles) {
-            Ok(messages) if !messages.is_empty() || handles.is_empty() => return messages,
+        match up_to_damage(formed, locations) {
+            Ok(messages) if !messages.is_empty() || locations.is_empty() => return messages,
             Ok(_) if begun.elapsed() < REPAIR_TIMEOUT && !formed.shutdown.is_over() => thread::sleep(AGAIN),
             Ok(_) => return vec![None],
             Err(error) => {
@@ -35,15 +37,25 @@ pub(super) fn read(formed: &Formed, handles: &[MessageHandle]) -> Vec<Option<Arc
     }
 }
 
-fn up_to_damage(formed: &Formed, handles: &[MessageHandle]) -> Result<Vec<Option<Arc<Message>>>, Error> {
-    let Some(database) = formed.checkpoints.database() else { return Ok(vec![None; handles.len()]) };
-    let (mut stored, mut bytes) = (StoredMessages::of(&database), 0);
-    let mut messages = Vec::with_capacity(handles.len());
-    for handle in handles {
-        let Ok(message) = stored.get(*handle)? else { break };
-        formed.counters.messages_gone.add(u64::from(message.is_none()));
+fn up_to_damage(formed: &Formed, locations: &[MessageLocation]) -> Result<Vec<Option<Arc<Message>>>, Error> {
+    let database = formed.checkpoints.database();
+    let (mut stored, mut bytes) = (database.as_deref().map(StoredMessages::of), 0);
+    let mut messages = Vec::with_capacity(locations.len());
+    for location in locations {
+        let message = match (location, &mut stored) {
+            (MessageLocation::Memory(message), _) => Some(Arc::clone(message)),
+            (MessageLocation::Disk(handle), Some(stored)) => {
+                let Ok(message) = stored.get(*handle)? else { break };
+                formed.counters.messages_gone.add(u64::from(message.is_none()));
+                // A small message of a backlog is a slice, which would keep its whole block in memory.
+                let is_slice =
+                    |message: &Message| handle.is_in_backlog() && (message.size() as usize) < BLOCK_BYTES;
+                message.map(|message| Arc::new(if is_slice(&message) { message.detach() } else { message }))
+            }
+            (MessageLocation::Disk(_), None) | (MessageLocation::Missing, _) => None,
+        };
         bytes += message.as_ref().map_or(0, |message| message.size() as usize);
-        messages.push(message.map(Arc::new));
+        messages.push(message);
         if bytes >= READ_BYTES {
             break;
         }

@@ -206,6 +206,7 @@ impl TwoNodes {
         });
         let message = Arc::new(message);
         let packet = |subscription_identifiers| ServerPacket::Publish {
+            size: 0,
             label: quartet_broker::Label::None,
             handle: MessageHandle(0),
             packet_id: None,

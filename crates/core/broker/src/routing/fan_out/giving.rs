@@ -76,6 +76,7 @@ impl FanOutRun<'_> {
         self.store();
         self.broker.queues().count_delivered(1);
         let packet = ServerPacket::Publish {
+            size: self.size,
             handle: self.handle,
             packet_id: None,
             qos: QoS::AtMostOnce,

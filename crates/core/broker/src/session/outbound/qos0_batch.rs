@@ -37,6 +37,7 @@ impl Qos0Batch {
         self.messages += 1;
         self.bytes += u64::from(delivery.size);
         let packet = ServerPacket::Publish {
+            size: delivery.size,
             handle: delivery.handle,
             packet_id: None,
             qos: QoS::AtMostOnce,

@@ -73,6 +73,7 @@ fn outgoing(packet: &ServerPacket, store: &BTreeMap<MessageHandle, Message>) -> 
             said
         }
         ServerPacket::Publish {
+            size: _,
             handle,
             packet_id,
             qos,

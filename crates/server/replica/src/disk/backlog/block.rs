@@ -10,7 +10,7 @@ use std::ops::{Range, RangeInclusive};
 use bytes::Bytes;
 
 /// A block ends with the message that takes it beyond this size. A reader of one message reads and checks that much in vain.
-pub(super) const BLOCK_BYTES: usize = 32 << 10;
+pub(crate) const BLOCK_BYTES: usize = 32 << 10;
 
 /// Bytes in front of each message.
 pub(crate) const FRONT: usize = 12;
