@@ -130,9 +130,12 @@ impl Broker {
         if (self.forget_delayed(handle.number()) || mutant!(self.cluster.mutants, DelayedRepeated))
             && let Some(delay) = Delay::of(&message.topic)
         {
-            let content = Content::New(Message { topic: delay.topic, ..message });
+            let by = message.published_by.clone();
+            let content = Content::New(Message { topic: delay.topic.clone(), ..message });
             if self.publish(Publisher::Delayed { added, address }, content, effects).is_err() {
                 self.queues().count_publisher_denied();
+                let client_id = by.map(|by| by.client_id.detach()).unwrap_or_default();
+                effects.push(Effect::DelayedDenied { client_id, topic: delay.topic.detach() });
             }
         }
     }

@@ -85,6 +85,13 @@ pub enum Effect {
         /// The entry that applied the session's last CONNECT.
         last_connect: LogIndex,
     },
+    /// Every node: say in the log that a delayed message was due, and that its publisher may no longer publish it.
+    DelayedDenied {
+        /// The client that has published it.
+        client_id: Utf8String,
+        /// The topic that it was for.
+        topic: quartet_packet::Topic,
+    },
     /// Every node: say in the log that a receiver will never get some messages.
     Undelivered {
         /// The receiver.

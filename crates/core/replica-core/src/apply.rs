@@ -239,6 +239,9 @@ impl<H: Host> Applying<'_, H> {
                 Effect::Route(change) => outcome.routes.push(change),
                 // A copy: a slice would keep the whole entry in memory.
                 Effect::EndedByOperator { client_id, .. } => outcome.ended.push(client_id.detach()),
+                Effect::DelayedDenied { client_id, topic } => outcome
+                    .warnings
+                    .push(ClientWarning { client_id, what: WarningCause::DelayedDenied(topic) }),
                 Effect::Undelivered { receiver, reason, count } => {
                     outcome.missed.push((receiver, reason, count))
                 }

@@ -53,6 +53,7 @@ impl Effects {
             | Effect::Route(_)
             | Effect::BootEnded(_)
             | Effect::EndedByOperator { .. }
+            | Effect::DelayedDenied { .. }
             | Effect::Undelivered { .. } => true,
         };
         if wanted {

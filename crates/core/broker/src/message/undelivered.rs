@@ -50,7 +50,8 @@ reasons! {
     NoMember "no_member", "the last member left the shared subscription while they waited", "keep one member with a session that lasts";
     Refused "refused_by_receiver", "the client or the target of the link refused them", "see the log of the receiver, or quartet link show";
     ReceiverDenied "receiver_denied", "the receiver was not allowed to read their topic", "allow the topic in the ACL, and in the receiver's token if that lists topics";
-    PublisherDenied "publisher_denied", "the publisher was not allowed to publish, which MQTT 3.1.1 cannot say, or no longer when a delayed message was due", "allow the topic in the ACL";
+    PublisherDenied "publisher_denied", "the publisher was not allowed to publish, which MQTT 3.1.1 cannot say, or no longer when a delayed message was due",
+        "allow the topic in the ACL; for delayed messages also see whether their user is disabled, removed or banned";
     Characters "control_characters", "their topic or properties had characters at which clients close the connection", "let the publisher leave them out";
     ShortOfDisk "short_of_disk", "they were QoS 0 messages for a link, and a node was short of disk", "free disk space on that node";
     Deleted "deleted_from_stream", "a stream deleted these positions before its reader got there; not all of them need have matched",

@@ -21,6 +21,8 @@ pub enum WarningCause {
     HeldIdentifier,
     /// The message was acknowledged and dropped, since the client may not publish to this topic.
     Denied(Topic),
+    /// The same for a delayed message, when it was due.
+    DelayedDenied(Topic),
 }
 
 /// A PUBLISH of this node before it is applied. The broker's counters show afterwards whether there is a warning.

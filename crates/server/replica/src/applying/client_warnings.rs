@@ -45,6 +45,13 @@ impl WarningLog {
                     "a client sent a new QoS 2 message under the identifier of a handshake that it never finished; it was published \
                      too; the client has probably started again without its state, and may have lost messages of its own"
                 ),
+                WarningCause::DelayedDenied(topic) => tracing::warn!(
+                    client_id,
+                    topic = topic.as_str(),
+                    messages,
+                    "a delayed message was dropped when it was due: its user is disabled, removed or banned, or the ACL no longer \
+                     allows the topic; see quartet user show, quartet ban list and quartet acl show"
+                ),
                 WarningCause::Denied(topic) => tracing::warn!(
                     client_id,
                     topic = topic.as_str(),

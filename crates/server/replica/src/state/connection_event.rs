@@ -58,6 +58,7 @@ impl ConnectionEvent {
                 | Effect::Route(_)
                 | Effect::BootEnded(_)
                 | Effect::EndedByOperator { .. }
+                | Effect::DelayedDenied { .. }
                 | Effect::Undelivered { .. } => {}
             }
         }

@@ -60,7 +60,10 @@ impl MemoryReplica {
             Effect::Copy { .. } | Effect::Spill { .. } => {
                 return Err("two clients do not fill a queue's head".to_owned());
             }
-            Effect::BootEnded(_) | Effect::EndedByOperator { .. } | Effect::Undelivered { .. } => {}
+            Effect::BootEnded(_)
+            | Effect::EndedByOperator { .. }
+            | Effect::DelayedDenied { .. }
+            | Effect::Undelivered { .. } => {}
         }
         Ok(None)
     }

@@ -514,6 +514,7 @@ impl World {
                     let now = self.one.inspect().last_connect(client_id.as_str());
                     prop_assert!(now.is_none_or(|now| now > *last_connect), "{:?} is still there", client_id);
                 }
+                Effect::DelayedDenied { .. } => {}
                 Effect::Undelivered { count, .. } => prop_assert!(*count > 0),
                 Effect::BootEnded(origin) => {
                     let ended = self.known.iter().map(|(connection, _)| *connection);

@@ -19,6 +19,7 @@ pub(crate) fn effect(
     Some(match effect {
         Effect::Send { to, packet } => format!("{} ← {}", name(*to), outgoing(packet, store)),
         Effect::Close { connection, reason } => format!("{} ✕ {}", name(*connection), close(*reason)),
+        Effect::DelayedDenied { client_id, topic } => format!("denied when due {client_id} {topic}"),
         Effect::Undelivered { receiver, reason, count } => {
             format!("{} misses {count}: {}", receiver.stored_name(), reason.name())
         }
