@@ -33,7 +33,7 @@ use crate::leader::voters::Voters;
 use crate::state_facts::StateFacts;
 use crate::vitals::PeerVitals;
 use crate::{Config, Moment, Notice, Output, Report};
-use clock::ReplicatedClock;
+use clock::{DoubtfulStart, ReplicatedClock};
 use duties::Duties;
 use entry_budget::EntryBudget;
 use queues::Queues;
@@ -50,6 +50,7 @@ pub(crate) struct Leader {
     pub(crate) voters: Voters,
     /// `None` after all nodes were down, until the date says for how long. No entry is made meanwhile.
     clock: Option<ReplicatedClock>,
+    doubtful_start: Option<DoubtfulStart>,
     schedule: Schedule,
     /// Until when the schedule holds the waiting commands.
     held_until: Option<Moment>,
@@ -60,7 +61,18 @@ impl Leader {
     pub(crate) fn new(now: Moment, term: u64, clock: Option<ReplicatedClock>) -> Self {
         let (queues, upgrade, voters, schedule) = Default::default();
         let duties = Duties::new(now, term);
-        Self { term, queues, duties, upgrade, voters, clock, schedule, held_until: None, in_flight: 0 }
+        Self {
+            term,
+            queues,
+            duties,
+            upgrade,
+            voters,
+            clock,
+            doubtful_start: None,
+            schedule,
+            held_until: None,
+            in_flight: 0,
+        }
     }
 
     pub(crate) fn due(&self, facts: &StateFacts, config: &Config) -> Option<Moment> {
@@ -116,6 +128,7 @@ impl Leader {
             .flatten();
         let mut skipped_to = None;
         if let Some(date) = begins {
+            self.doubtful_start = DoubtfulStart::of(facts.date, date, now);
             let downtime = date.0.saturating_sub(facts.date.0);
             let (clock, cut) = ReplicatedClock::begin(
                 facts.time,
@@ -127,9 +140,16 @@ impl Leader {
             (self.clock, skipped_to) = (Some(clock), cut.map(|_| date));
         }
         let Some(at) = self.clock.as_mut().map(|clock| clock.stamp(now)) else { return };
-        if let Some(date) = skipped_to
-            .or_else(|| clocks.correction(Timestamp(facts.date.0 + at.0.saturating_sub(facts.time.0))))
+        let date = Timestamp(facts.date.0 + at.0.saturating_sub(facts.time.0));
+        let correction = clocks.correction(date);
+        if let Some(missed) =
+            self.doubtful_start.zip(correction).and_then(|(start, agreed)| start.missed(date, agreed, now))
         {
+            // The next check corrects the date by what a day does not cover.
+            self.clock =
+                Some(ReplicatedClock::begin(at, None, now, Timestamp(at.0.saturating_add(missed))).0);
+            self.doubtful_start = None;
+        } else if let Some(date) = skipped_to.or(correction) {
             self.queues.propose(&ClusterCommand::SetDate(SetDate { at, date }));
         }
     }

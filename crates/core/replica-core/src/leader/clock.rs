@@ -27,6 +27,31 @@ pub(crate) struct HeardStamp {
 /// The maximum jump to the wall clock of a new leader: enough for a night of downtime.
 const MAX_JUMP: Duration = Duration::from_secs(24 * 3600);
 
+/// A machine without a clock of its own boots with the time of its shutdown, and NTP sets it within this time.
+const SETTLING: Duration = Duration::from_secs(180);
+
+/// After all nodes were down, their clocks have shown hardly any downtime. They may not be set yet.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct DoubtfulStart {
+    /// The date of the last entry before the downtime.
+    stopped: Timestamp,
+    until: Moment,
+}
+
+impl DoubtfulStart {
+    pub(crate) fn of(stopped: Timestamp, started: Timestamp, now: Moment) -> Option<Self> {
+        (started < later(stopped, SETTLING)).then_some(Self { stopped, until: now + SETTLING })
+    }
+
+    /// The milliseconds of downtime that show when the clocks jump from `date` to `agreed`.
+    pub(crate) fn missed(self, date: Timestamp, agreed: Timestamp, now: Moment) -> Option<u64> {
+        agreed
+            .0
+            .checked_sub(date.max(self.stopped).0)
+            .filter(|jump| now < self.until && *jump > millis(SETTLING))
+    }
+}
+
 /// Gives time stamps to entries during one term.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ReplicatedClock {
@@ -77,6 +102,19 @@ fn millis(duration: Duration) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn clocks_that_are_set_soon_after_a_start_show_the_downtime() {
+        let (date, at) =
+            (|minutes: u64| Timestamp(minutes * 60_000), |minutes| Moment(Duration::from_mins(minutes)));
+        assert!(DoubtfulStart::of(date(100), date(700), at(0)).is_none(), "these clocks have run on");
+        let start = DoubtfulStart::of(date(100), date(70), at(0)).expect("an hourly saved clock");
+        assert_eq!(start.missed(date(71), date(700), at(1)), Some(date(600).0));
+        assert_eq!(
+            [start.missed(date(71), date(101), at(1)), start.missed(date(74), date(700), at(4))],
+            [None, None]
+        );
+    }
 
     const YEAR: u64 = 365 * 24 * 3_600_000;
 
