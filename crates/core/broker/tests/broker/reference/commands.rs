@@ -87,6 +87,16 @@ pub(crate) fn relay((connection, session): Peer, note: Note) -> Command {
     .into()
 }
 
+/// A token that allows everything but to receive this topic.
+pub(crate) fn grants(except: Option<&str>) -> quartet_acl::AccessList {
+    let list = |topic| {
+        quartet_acl::AccessList::parse_typed(&format!(
+            "deny everyone receive {topic}\nallow everyone all #\nallow everyone all $stream/#\nallow everyone all $queue/#"
+        ))
+    };
+    except.map(|topic| list(topic).expect("a list")).unwrap_or_default()
+}
+
 pub(crate) fn login(client: usize) -> Login {
     Login { address: Some(address(client)), secret: Some(SECRET.id()) }
 }

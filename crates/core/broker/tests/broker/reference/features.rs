@@ -20,6 +20,7 @@ pub(crate) enum Feature {
     Job,
     ToLink,
     AclChange,
+    Token,
     Withdrawal,
     Limit,
     Budget,
@@ -32,9 +33,9 @@ pub(crate) enum Feature {
 
 use Feature::*;
 
-const ALL: [Feature; 23] = [
+const ALL: [Feature; 24] = [
     Publish, Qos0, Will, Delayed, FromLink, Repeated, Http, DeadLetter, Live, Retained, Shared, Stream, Job,
-    ToLink, AclChange, Withdrawal, Limit, Budget, Expiry, BadWorker, Mqtt311, Checkpoint, Restore,
+    ToLink, AclChange, Token, Withdrawal, Limit, Budget, Expiry, BadWorker, Mqtt311, Checkpoint, Restore,
 ];
 
 /// A set of features.

@@ -32,6 +32,8 @@ pub(crate) struct History {
     named: BTreeMap<u128, (usize, &'static str)>,
     /// Whether publishers send messages again. Only even seeds do, so the rare odd ones stay the histories that have found a fault.
     has_restarts: bool,
+    /// Whether new connections may have tokens that the cluster knows. Every fourth seed has them, until the end.
+    has_grants: bool,
     random: u64,
     notes: usize,
     is_traced: bool,
@@ -57,6 +59,7 @@ impl History {
             outboxes: Default::default(),
             named: BTreeMap::new(),
             has_restarts: seed.is_multiple_of(2),
+            has_grants: seed.is_multiple_of(4),
             random: seed,
             notes,
             is_traced,
@@ -196,7 +199,11 @@ impl History {
     /// All clients return and answer everything. Then no debt may be left.
     fn heal(&mut self) -> Outcome {
         self.change_acl(0)?;
+        self.has_grants = false;
         for client in 0..CLIENTS {
+            if self.model.sessions[client].not_granted.is_some() {
+                self.disconnect(client)?;
+            }
             self.withdraw(client, false)?;
         }
         for _ in 0..STEPS {
@@ -364,6 +371,13 @@ impl History {
                 window,
             }));
         }
+        let not_granted = (self.has_grants && self.below(2) == 0).then(|| self.pick(&TOPICS));
+        (self.model.sessions[client].not_granted, self.subject.grants[client]) =
+            (not_granted, commands::grants(not_granted));
+        if not_granted.is_some() {
+            self.model.all_meet(Feature::Token);
+            self.model.follow_acl();
+        }
         self.run(ConnectionCommand::Connect(Connect {
             connection,
             read_at,
@@ -377,7 +391,7 @@ impl History {
             address: None,
             maximum_packet_size: None,
             login: commands::login(client),
-            grants: Default::default(),
+            grants: self.subject.grants[client].clone(),
         }))
     }
 

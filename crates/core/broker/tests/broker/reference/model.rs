@@ -87,6 +87,8 @@ pub(crate) struct Session {
     pub(crate) lasts: bool,
     /// Its client speaks MQTT 3.1.1.
     pub(crate) is_old: bool,
+    /// The topic that the token of its connection does not let it receive.
+    pub(crate) not_granted: Option<&'static str>,
     pub(crate) window: usize,
     pub(crate) ways: BTreeSet<Way>,
     pub(crate) will: Option<Note>,
@@ -152,20 +154,25 @@ impl Model {
         !self.denied.contains(&(client, topic))
     }
 
+    pub(crate) fn may_receive(&self, client: usize, topic: &'static str) -> bool {
+        self.allows(client, topic) && self.sessions[client].not_granted != Some(topic)
+    }
+
     /// Who takes messages in place of others needs all their topics.
     pub(crate) fn grants(&self, client: usize, way: Way) -> bool {
         match way {
             Way::Plain(_) | Way::Reader => true,
             Way::Worker(name) if !self.queues.contains_key(name) => false,
             Way::Shared(name) | Way::Worker(name) => {
-                TOPICS.iter().all(|topic| !topic.starts_with(name) || self.allows(client, topic))
+                TOPICS.iter().all(|topic| !topic.starts_with(name) || self.may_receive(client, topic))
             }
         }
     }
 
     /// Retained messages and the past of a stream are judged when it is their turn.
     pub(crate) fn follow_acl(&mut self) {
-        for (client, topic) in self.denied.clone() {
+        let by_tokens = (0..CLIENTS).filter_map(|client| Some((client, self.sessions[client].not_granted?)));
+        for (client, topic) in Vec::from_iter(by_tokens.chain(self.denied.iter().copied())) {
             self.excuse(|debt| {
                 debt.owner == Owner::Session(client) && debt.note.topic == topic && debt.by != Feature::Live
             });
@@ -214,7 +221,7 @@ impl Model {
         };
         let mut debts = Vec::from_iter(in_stream(Owner::Stream));
         for (client, session) in self.sessions.iter().enumerate() {
-            let (owner, must) = (Owner::Session(client), self.allows(client, note.topic));
+            let (owner, must) = (Owner::Session(client), self.may_receive(client, note.topic));
             debts.extend(
                 (must && is_there(client) && session.ways.contains(&Way::Plain(name)))
                     .then(|| debt(owner, Feature::Live)),
@@ -347,7 +354,11 @@ impl Model {
 
     /// A client is sent a message, or its node withholds it.
     pub(crate) fn receive(&mut self, client: usize, sent: Sent, is_withheld: bool) -> Outcome {
-        require(is_withheld != self.allows(client, sent.topic), "the ACL decides who receives", sent)?;
+        require(
+            is_withheld != self.may_receive(client, sent.topic),
+            "the ACL and the token decide who receives",
+            sent,
+        )?;
         // A job that an operator repeats may have a second dead letter.
         if sent.topic != DEAD_LETTERS {
             let first = *self.ids.entry(sent.number).or_insert(sent.message_id);
@@ -451,7 +462,7 @@ impl Model {
     pub(crate) fn disconnect(&mut self, client: usize, has_will: bool) {
         self.lose_worker(client, 1);
         let session = &mut self.sessions[client];
-        (session.is_connected, session.inbox) = (false, Vec::new());
+        (session.is_connected, session.inbox, session.not_granted) = (false, Vec::new(), None);
         let (will, lasts) = (session.will.take().filter(|_| has_will), session.lasts);
         if !lasts {
             session.ways.clear();

@@ -30,6 +30,8 @@ pub(crate) struct Subject {
     store: BTreeMap<MessageHandle, Arc<Message>>,
     items: BTreeMap<(BacklogId, u64), Delivery>,
     rows: Rows,
+    /// What the token of each client allows.
+    pub(crate) grants: [quartet_acl::AccessList; RUNNER],
 }
 
 /// The serial of a connection has its client in the remainder by this.
@@ -37,7 +39,13 @@ pub(crate) const SERIALS: u64 = 8;
 
 impl Subject {
     pub(crate) fn new(broker: Broker) -> Self {
-        Self { broker, store: BTreeMap::new(), items: BTreeMap::new(), rows: Rows::default() }
+        Self {
+            broker,
+            store: BTreeMap::new(),
+            items: BTreeMap::new(),
+            rows: Rows::default(),
+            grants: Default::default(),
+        }
     }
 
     /// Applies a command at this second, and all work that it leaves over. Returns what each client sees.
@@ -140,7 +148,7 @@ impl Subject {
                 && self
                     .broker
                     .access()
-                    .let_out(packet, Arc::clone(message), &Default::default(), subject)
+                    .let_out(packet, Arc::clone(message), &self.grants[client], subject)
                     .is_err(),
         ))
     }
