@@ -151,6 +151,15 @@ bench-users: $(MEASURED) ## A fleet that comes back, and a million users (docs/m
 bench-fleet: $(MEASURED) ## 50,000 connections, and their return after a kill (docs/measurements.md)
 	@benches/fleet.py $(QUARTET) $(ARGS)
 
+bench-growth: $(MEASURED) ## The cost of a unit of work at N and at 10 N, from memory and from disk (docs/measurements.md)
+	@benches/growth.py $(QUARTET) $(ARGS)
+
+bench-small-nodes: $(MEASURED) ## Memory, the budget, replay and wear on nodes of 1 GiB (docs/measurements.md)
+	@benches/small_nodes.py $(QUARTET) $(ARGS)
+
+bench-mixed-fleet: $(MEASURED) ## Twenty minutes of firmware, slow lines, broadcasts and kills (docs/measurements.md)
+	@benches/mixed_fleet.py $(QUARTET) $(ARGS)
+
 bench-memory: $(MEASURED) ## The memory of a session and of a connection (docs/measurements.md)
 	@benches/memory.py $(QUARTET) $(ARGS)
 

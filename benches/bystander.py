@@ -16,7 +16,8 @@ from pathlib import Path
 
 from backlog import AT_ONCE, Cluster, Rows, cluster_of, print_table
 from brokers import HOST, BenchError
-from streams import connected, packet, text
+from devices import packet, text
+from streams import connected
 
 # Seconds between two questions of the bystander.
 PAUSE = 0.02

@@ -16,6 +16,7 @@ from pathlib import Path
 import measure
 from backlog import Cluster, Rows, cluster_of, print_table, ratio
 from brokers import HOST, BenchError
+from devices import packet, text
 
 BUSY = "--clients 64 --window 20 --qos 2 --size 200"
 QUIET = "--clients 4 --rate 500 --qos 1 --size 200"
@@ -24,15 +25,6 @@ DEVICES = 10_000
 WORKERS = 8
 # Messages of one write. A publisher has two of them in flight.
 BATCH = 500
-
-
-def packet(first: int, body: bytes) -> bytes:
-    """One with less than 16 KiB."""
-    return bytes([first, len(body)] if len(body) < 128 else [first, len(body) % 128 + 128, len(body) // 128]) + body
-
-
-def text(words: str) -> bytes:
-    return len(words).to_bytes(2, "big") + words.encode()
 
 
 @contextmanager

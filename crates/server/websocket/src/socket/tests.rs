@@ -122,7 +122,7 @@ proptest! {
         sizes in prop::collection::vec(1_usize..5_000, 1..4),
         most in 1_usize..40_000,
     ) {
-        let mut client = WebSocket::from_raw_socket(Wire::new(Vec::new(), &[1]), Role::Client, None);
+        let mut client = tungstenite::WebSocket::from_raw_socket(Wire::new(Vec::new(), &[1]), Role::Client, None);
         let mut data = Vec::new();
         for sent in all {
             match sent {
