@@ -24,7 +24,7 @@ impl Config {
         let mut section = reader.section("storage");
         Self {
             checkpoint_after: section.key("checkpoint_after", Restart,
-                "Bytes of log that are applied between two checkpoints. A restart replays about as much.")
+                "Most bytes of log between two checkpoints. One is due earlier if a restart would need seconds to replay them.")
                 .or_if(ByteSize::mib(64), |size| match *size >= MINIMUM_CHECKPOINT {
                     true => Ok(()),
                     false => Err("it would write checkpoints without end; write at least \"64 KiB\"".to_owned()),
@@ -34,7 +34,7 @@ impl Config {
                 .or(ByteSize::mib(64)),
             message_memory: section.key("message_memory", Restart,
                 "Bytes of messages kept in memory, and at most an eighth of `limits.memory_mark`. Beyond it, the messages that wait \
-                 longest are only on disk.")
+                 longest are only on disk. Those from 32 KiB on get an eighth of it.")
                 .or(ByteSize::mib(512)),
             disk_reserve: section.key("disk_reserve", Restart,
                 "Bytes to leave free on the disk of `data_dir`. A node with less free space stops serving clients. While the majority \
