@@ -10,7 +10,8 @@ from pathlib import Path
 import links
 from brokers import BenchError, Quartet
 from bystander import read
-from streams import connected, packet, text
+from devices import packet, text
+from streams import connected
 
 DOUBLE = 10
 

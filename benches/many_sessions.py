@@ -12,7 +12,7 @@ from pathlib import Path
 
 from backlog import Cluster, Rows, cluster_of, print_table
 from brokers import HOST, BenchError
-from streams import packet, text
+from devices import packet, text
 
 
 def write_database(path: Path, sessions: int) -> None:

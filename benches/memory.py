@@ -12,7 +12,7 @@ from backlog import AT_ONCE
 from brokers import HOST, BenchError
 from bystander import read
 from fleet import FleetCluster
-from streams import packet, text
+from devices import packet, text
 
 # Seconds until the nodes have written their checkpoints, and given back the memory that they do not need.
 REST = 15

@@ -3,6 +3,9 @@
 use anyhow::{Result, ensure};
 use quartet_tests::{AckKind, Client, Cluster, Connect, LIMIT, Version, frame, story};
 
+use crate::security::users::Plant;
+use crate::storage::collectors::publish;
+
 const DEVICES: usize = 500;
 const NOTICES: u16 = 1000;
 
@@ -35,4 +38,59 @@ fn a_later_message_of_another_client_passes_a_broadcast() -> Result<()> {
         ensure!(cluster.metric(0, "quartet_turn_waits_total").await? > 0.0);
         Ok(())
     })
+}
+
+#[test]
+fn a_reconnect_at_any_node_waits_for_the_goodbye_behind_broadcasts() -> Result<()> {
+    story(4 * LIMIT, async {
+        const UPDATES: usize = 4000;
+        let plant = Plant::start().await?;
+        plant.run("settings set queue_qos0_messages=true").await?;
+        add_absent(&plant).await?;
+        for node in [0, 1] {
+            let connect = Connect::clean(Version::V311, format!("backend-{node}"));
+            let mut backend = plant.connect(0, &connect).await?;
+            let update = |number| {
+                frame::publish_with(Version::V311, "n", format!("{node} {number}"), 0, None, false, true, &[])
+            };
+            backend.send(&Vec::from_iter((1..=UPDATES).flat_map(update).chain(frame::disconnect()))).await?;
+            let mut again = Client::connect_within(plant.cluster.address(node), &connect, 2 * LIMIT).await?;
+            again.subscribe(1, &[("n", 0)]).await?;
+            let last = again.take().await?;
+            ensure!(last.payload == format!("{node} {UPDATES}").as_bytes(), "{last}");
+        }
+        Ok(())
+    })
+}
+
+#[test]
+fn the_broadcasts_of_a_link_take_many_entries_and_keep_their_order() -> Result<()> {
+    story(2 * LIMIT, async {
+        let plant = Plant::start().await?;
+        add_absent(&plant).await?;
+        plant.run("link add relay --filter erp --to local:// --topic n").await?;
+        plant.run("link pause relay").await?;
+        publish(&plant, (0..NOTICES).map(|number| ("erp".to_owned(), number.to_string()))).await?;
+        let mut reader = plant.connect(0, &Connect::kept(Version::V311, "reader")).await?;
+        reader.subscribe(1, &[("n", 0)]).await?;
+        let before = plant.cluster.status_number(0, "applied").await?;
+        plant.run("link resume relay").await?;
+        for number in 0..NOTICES {
+            ensure!(reader.take().await?.payload == number.to_string().as_bytes());
+        }
+        let entries = plant.cluster.status_number(0, "applied").await? - before;
+        ensure!(entries >= 30, "500,000 copies in {entries} entries");
+        Ok(())
+    })
+}
+
+async fn add_absent(plant: &Plant) -> Result<()> {
+    for device in 0..DEVICES {
+        plant
+            .connect(0, &Connect::kept(Version::V311, format!("device-{device}")))
+            .await?
+            .subscribe(1, &[("n", 1)])
+            .await?;
+    }
+    Ok(())
 }

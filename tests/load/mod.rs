@@ -4,6 +4,7 @@ mod attack;
 mod bench;
 mod broadcast;
 mod chaos;
+mod fleets;
 mod limits;
 mod one_topic;
 mod open_files;

@@ -359,6 +359,35 @@ mod tests {
     use crate::{Boot, NodeId};
 
     #[test]
+    fn unranked_consumers_are_chosen_like_ranked_ones() {
+        // Each of four consumers has one of three loads, or no free place.
+        for loads in 0..256_u64 {
+            let load_of = |slot: SessionSlot| Some(loads >> (2 * slot.0) & 3).filter(|load| *load < 3);
+            let choices = |unranked: u32| {
+                let mut group = GroupConsumers::default();
+                for slot in (0..4).map(SessionSlot) {
+                    let (boot, is_unranked) =
+                        (Some(Origin { node: NodeId(1), boot: Boot(1) }), unranked >> slot.0 & 1 == 1);
+                    group.add(
+                        slot,
+                        true,
+                        ConsumerState {
+                            boot,
+                            load: load_of(slot).filter(|_| !is_unranked),
+                            is_unranked,
+                            ..ConsumerState::default()
+                        },
+                    );
+                }
+                [0, 1, 2, 3].map(|last| {
+                    group.choose(SessionSlot(last), |_| true, |slot| slot.0 != 2 || last < 2, load_of)
+                })
+            };
+            assert!((1..16).all(|unranked| choices(unranked) == choices(0)), "{loads:b}");
+        }
+    }
+
+    #[test]
     fn a_denied_consumer_is_not_asked_about_until_it_or_the_rights_change() {
         let (filter, slot) = (TopicFilter::try_from("$share/g/t").expect("a filter"), SessionSlot(1));
         let state = ConsumerState {

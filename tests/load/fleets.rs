@@ -1,0 +1,102 @@
+//! Large messages, slow readers and full limits, as a fleet of devices brings them.
+
+use anyhow::{Result, ensure};
+use quartet_tests::{AckKind, Client, Cluster, ClusterOptions, Connect, LIMIT, Version, frame, story, until};
+
+use crate::security::users::Plant;
+
+const FIRMWARE: usize = 8 << 20;
+
+async fn retain(client: &mut Client, topic: &str, payload: impl AsRef<[u8]>) -> Result<u8> {
+    client.send(&frame::publish_with(client.version(), topic, payload, 1, Some(1), false, true, &[])).await?;
+    client.receive_ack(AckKind::PubAck, 1).await
+}
+
+async fn device(cluster: &Cluster, name: &str, filter: &str, qos: u8) -> Result<Client> {
+    let mut device = Client::connect(cluster.address(0), &Connect::kept(Version::V311, name)).await?;
+    device.subscribe(1, &[(filter, qos)]).await?;
+    Ok(device)
+}
+
+#[test]
+fn a_payload_from_disk_is_held_once_and_different_ones_wait_for_the_account() -> Result<()> {
+    story(2 * LIMIT, async {
+        let toml = "[limits]\nmemory_mark = \"320 MiB\"".to_owned();
+        let mut cluster =
+            Cluster::start_with(ClusterOptions { nodes: 1, toml, ..ClusterOptions::default() }).await?;
+        let mut backend = device(&cluster, "backend", "nothing", 1).await?;
+        for model in 0..12 {
+            retain(&mut backend, &format!("firmware/{model}"), vec![model; FIRMWARE]).await?;
+        }
+        cluster.node(0).signal(nix::sys::signal::Signal::SIGTERM)?;
+        cluster.node(0).ended(LIMIT).await?;
+        cluster.restart(0)?;
+        cluster.serves().await?;
+        // The readers have 80 MiB. That is eight models, however many devices want each.
+        let mut devices = Vec::new();
+        for (number, model) in [0; 20].into_iter().chain(1..12).enumerate() {
+            let qos = u8::from(number % 2 == 0);
+            devices.push((
+                model,
+                device(&cluster, &number.to_string(), &format!("firmware/{model}"), qos).await?,
+            ));
+        }
+        cluster.metric_becomes(0, "quartet_payloads_waiting", 4).await?;
+        ensure!(cluster.metric(0, "quartet_payload_memory_bytes").await? < f64::from(65 << 20));
+        // A client that waits is still answered, and can be taken over. A smaller message passes it.
+        let (_, mut waiting) = devices.remove(30);
+        waiting.ping().await?;
+        let mut successor = Client::connect(cluster.address(0), &Connect::clean(Version::V311, "30")).await?;
+        waiting.closed().await?;
+        retain(&mut successor, "map", vec![0; 1 << 20]).await?;
+        device(&cluster, "car", "map", 1).await?.take().await?;
+        for (model, mut device) in devices {
+            ensure!(device.take().await?.payload == vec![model; FIRMWARE]);
+        }
+        cluster.metric_becomes(0, "quartet_payload_memory_bytes", 0).await
+    })
+}
+
+#[test]
+fn the_window_of_a_slow_reader_leaves_the_memory_and_comes_without_acknowledgements() -> Result<()> {
+    story(2 * LIMIT, async {
+        let toml = "[storage]\nmessage_memory = \"32 MiB\"".to_owned();
+        let cluster =
+            Cluster::start_with(ClusterOptions { nodes: 1, toml, ..ClusterOptions::default() }).await?;
+        let (mut viewer, mut camera) =
+            (device(&cluster, "viewer", "camera", 1).await?, device(&cluster, "camera", "nothing", 1).await?);
+        for picture in 0..80 {
+            camera.publish("camera", vec![picture; 500_000], 1, 1).await?;
+        }
+        until("the pictures are on disk", || async {
+            Ok(cluster.metric(0, "quartet_message_memory_bytes").await? < 22e6)
+        })
+        .await?;
+        for picture in 0..80 {
+            ensure!(viewer.receive_publish().await?.payload == vec![picture; 500_000]);
+        }
+        Ok(())
+    })
+}
+
+#[test]
+fn a_value_without_room_removes_the_old_one_unless_it_is_refused() -> Result<()> {
+    story(LIMIT, async {
+        let plant = Plant::start().await?;
+        plant.run("settings set maximum_retained_bytes=20B maximum_retained_messages=2").await?;
+        let mut new = plant.connect(0, &Connect::clean(Version::V5, "new")).await?;
+        let mut old = plant.connect(0, &Connect::clean(Version::V311, "old")).await?;
+        retain(&mut new, "d/1", "online").await?;
+        retain(&mut old, "d/2", "online").await?;
+        ensure!(
+            retain(&mut new, "$delayed/3600/d/1", "asleep").await? == 0,
+            "it will replace a value of its size"
+        );
+        ensure!(retain(&mut new, "d/1", "offline for good").await? == 0x97);
+        retain(&mut old, "d/2", "offline for good").await?;
+        new.subscribe(1, &[("d/+", 1)]).await?;
+        let kept = new.take().await?;
+        ensure!(kept.topic == "d/1" && kept.payload == b"online", "{kept}");
+        new.silence().await
+    })
+}
