@@ -4,6 +4,7 @@ use anyhow::{Result, ensure};
 use quartet_tests::{AckKind, Client, Cluster, ClusterOptions, Connect, LIMIT, Version, frame, story, until};
 
 use crate::security::users::Plant;
+use crate::storage::collectors::publish;
 
 const FIRMWARE: usize = 8 << 20;
 
@@ -98,5 +99,34 @@ fn a_value_without_room_removes_the_old_one_unless_it_is_refused() -> Result<()>
         let kept = new.take().await?;
         ensure!(kept.topic == "d/1" && kept.payload == b"online", "{kept}");
         new.silence().await
+    })
+}
+
+#[test]
+fn a_fleet_that_returns_to_long_backlogs_takes_them_in_rations() -> Result<()> {
+    story(4 * LIMIT, async {
+        let toml = "[limits]\nmemory_mark = \"300 MiB\"".to_owned();
+        let plant = Plant::start_with(ClusterOptions { nodes: 1, toml, ..ClusterOptions::default() }).await?;
+        plant.run("settings set queued_in_memory=8192").await?;
+        plant.run("stream add all --filter notices").await?;
+        for number in 0..=200 {
+            device(&plant.cluster, &number.to_string(), "notices", 1).await?;
+        }
+        plant.cluster.has_left("200").await?;
+        publish(&plant, (0..1000).map(|number| ("notices".to_owned(), number.to_string()))).await?;
+        let mut devices = Vec::new();
+        for number in 0..=200 {
+            devices.push(plant.connect(0, &Connect::kept(Version::V311, number.to_string())).await?);
+        }
+        devices.push(device(&plant.cluster, "historian", "$stream/all@earliest/#", 1).await?);
+        // The others acknowledge nothing, and the last two still get everything.
+        for mut quick in devices.split_off(200) {
+            for number in 0..1000 {
+                ensure!(quick.take().await?.payload == number.to_string().as_bytes());
+            }
+        }
+        let held = plant.cluster.metric(0, "quartet_inflight_messages").await?;
+        ensure!(held < 180_000.0, "{held} of 200,000 copies are in memory");
+        Ok(())
     })
 }

@@ -15,6 +15,7 @@ pub(crate) mod budget;
 pub(crate) mod budget_basis;
 pub(crate) mod giving_way;
 mod joint_drop;
+pub(crate) mod ration;
 pub(crate) mod refill;
 pub(crate) mod rules;
 pub(crate) mod samples;

@@ -99,6 +99,7 @@ mod work;
 pub use backlog::ITEM_BYTES;
 pub use backlog::budget::{BacklogMeasure, BacklogUse, NodeRoom, ReportRoom, Room, SearchPause};
 pub use backlog::budget_basis::{BudgetBasis, RaiseBudget};
+pub use backlog::ration::Ration;
 pub use backlog::refill::{Refill, RefillPart, RefillRequest};
 pub use backlog::rules::{MAXIMUM_QUEUE_RULES, QueueLimits, QueueRule, QueueRules, RuleHolder, SetQueueRule};
 pub use backlog::samples::Sample;

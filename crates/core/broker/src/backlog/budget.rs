@@ -102,6 +102,11 @@ impl Room {
         self.balance = self.balance.wrapping_sub(dropped.weight());
     }
 
+    /// The lowest memory mark that a node has reported.
+    pub(crate) fn smallest_memory(&self) -> Option<u64> {
+        self.nodes.values().map(|room| room.memory).filter(|memory| *memory > 0).min()
+    }
+
     pub(crate) fn estimate(&self) -> u64 {
         self.measure.live.saturating_add_signed(self.balance.wrapping_sub(self.measure.balance).cast_signed())
     }

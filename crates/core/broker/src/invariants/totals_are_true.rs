@@ -24,6 +24,7 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         sums.subscriptions += length(session.filters.len());
         sums.shared += length(session.filters.shared().count());
         sums.wills += u64::from(session.will.is_some());
+        sums.found += outbound.found();
         sums.replays += length(outbound.replays().len());
     }
     let kept = broker.receivers.sessions.indexes().totals();

@@ -254,9 +254,11 @@ impl Searches {
             .history_requests(self.last)
             .filter(|request| !self.asked.contains_key(&request.session));
         let wanted = Vec::from_iter(wanted.take(room));
-        let search = |request: HistoryRequest| {
+        let search = |mut request: HistoryRequest| {
             self.last = Some(request.session);
             self.asked.insert(request.session, (request.clone(), None));
+            request.count =
+                request.count.min(broker.disk_reads().ration().of_history(request.session).unwrap_or(1));
             let before =
                 self.done.remove(&request.session).filter(|before| request.continues(&before.request));
             let findings = before.map(|before| before.findings).unwrap_or_default();

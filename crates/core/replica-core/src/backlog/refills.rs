@@ -47,7 +47,9 @@ impl Refills {
                 && broker.disk_reads().refill_of(asked.queue, *backlog).is_some_and(is_open)
         });
         let mut items: u64 = self.asked.values().map(|(asked, _)| asked.count).sum();
-        let (mut requests, mut wanted) = (Vec::new(), broker.disk_reads().refill_requests(self.last));
+        let (mut requests, ration) = (Vec::new(), broker.disk_reads().ration());
+        let mut wanted =
+            broker.disk_reads().refill_requests(self.last).filter_map(|request| ration.of_refill(request));
         while self.asked.len() < QUEUES
             && items < ITEMS
             && let Some(request) = wanted.find(|request| !self.asked.contains_key(&request.backlog))

@@ -277,10 +277,12 @@ impl History {
 impl<'a> DiskReads<'a> {
     /// The readers that need messages of the past, in a circle that begins behind `after`.
     pub fn history_requests(self, after: Option<SessionSlot>) -> impl Iterator<Item = HistoryRequest> {
+        let ration = self.ration();
         let all = self.receivers.sessions.indexes().reading().iter().copied();
         let later = all.clone().skip_while(move |slot| Some(*slot) <= after);
         later
             .chain(all.take_while(move |slot| Some(*slot) <= after))
+            .filter(move |slot| ration.of_history(*slot).is_some())
             .filter_map(move |slot| self.history_request(slot))
     }
 

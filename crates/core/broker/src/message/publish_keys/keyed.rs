@@ -165,9 +165,8 @@ impl Broker {
     }
 
     fn key_room(&self) -> u64 {
-        let reported = self.store.room.nodes.values().map(|room| room.memory).filter(|memory| *memory > 0);
         match self.cluster.settings.idempotency_key_memory {
-            0 => (reported.min().unwrap_or(0) / PART_OF_MEMORY).max(LEAST_ROOM),
+            0 => (self.store.room.smallest_memory().unwrap_or(0) / PART_OF_MEMORY).max(LEAST_ROOM),
             set => set,
         }
         .min(MOST_ROOM)

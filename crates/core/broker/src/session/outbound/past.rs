@@ -24,6 +24,14 @@ impl Outbound {
         Some((filter, replay.reading.as_deref().filter(|_| self.replay_is_due())?))
     }
 
+    /// The number of a stream's messages that wait in memory for the window. Only the first reading has any.
+    pub(crate) fn found(&self) -> u64 {
+        if self.replays.is_empty() {
+            return 0;
+        }
+        self.due_reading().map_or(0, |(_, reading)| crate::stored::digest::length(reading.ahead.len()))
+    }
+
     /// Changes that reading.
     pub(crate) fn change_reading<R>(&mut self, change: impl FnOnce(&mut Reading) -> R) -> Option<R> {
         let reached = self.reached();

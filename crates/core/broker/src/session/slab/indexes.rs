@@ -28,6 +28,8 @@ pub(crate) struct Totals {
     pub(crate) shared: u64,
     pub(crate) wills: u64,
     pub(crate) replays: u64,
+    /// Messages of streams that were read for their readers, and are not sent yet.
+    pub(crate) found: u64,
 }
 
 /// The properties that indexes and sums depend on. The default is that of no session.
@@ -82,6 +84,7 @@ impl Facets {
                 shared: u64::from(session.filters.shared_len()),
                 wills: u64::from(session.will.is_some()),
                 replays: length(outbound.replays().len()),
+                found: outbound.found(),
             },
         }
     }
@@ -292,6 +295,7 @@ impl Indexes {
             totals.subscriptions + after.totals.subscriptions - before.totals.subscriptions;
         totals.shared = totals.shared + after.totals.shared - before.totals.shared;
         totals.replays = totals.replays + after.totals.replays - before.totals.replays;
+        totals.found = totals.found + after.totals.found - before.totals.found;
         totals.wills = totals.wills + after.totals.wills - before.totals.wills;
     }
 }
