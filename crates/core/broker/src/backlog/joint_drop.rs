@@ -4,9 +4,12 @@ use core::ops::Range;
 
 use super::summary::Amount;
 use crate::ledger::freeing::Claim;
+use crate::ledger::largest::clearly_above;
 use crate::session::queue::room::Excess;
 use crate::views::Queues;
-use crate::{Effects, Limit, QueueName, ReceiverKind, SearchPause, Timestamp, WhenQueueFull};
+use crate::{
+    Effects, LEFT_FOR_OTHERS, Ledger, Limit, QueueName, ReceiverKind, SearchPause, Timestamp, WhenQueueFull,
+};
 
 /// A search first looks at so many slices of each receiver. That is enough where queues hold the same messages.
 const SHALLOW: usize = 2;
@@ -24,12 +27,36 @@ impl Queues<'_> {
     /// Frees some of the budget for the queue `name`: from clearly larger receivers, or else by its own oldest messages.
     pub(super) fn free_budget_for(&mut self, name: QueueName, excess: Excess, effects: &mut Effects) -> bool {
         let ledger = self.ledger();
-        let (rule, above, weight) =
-            (ledger.limits(name).when_full, ledger.yields_above(name), ledger.size(name).weight());
+        let (rule, above) = (ledger.limits(name).when_full, ledger.yields_above(name));
         let claim = Claim { above, oldest_above: above, keeps: rule == WhenQueueFull::Keep };
-        let with_equals = Claim { oldest_above: weight - weight / 4, ..claim };
         ledger.largest_above(above).is_some_and(|loser| self.free_budget(loser, claim, excess, effects))
-            || (rule == WhenQueueFull::DropOldest && self.free_budget(name, with_equals, excess, effects))
+            || (rule == WhenQueueFull::DropOldest && self.drop_own_oldest(name, claim, excess, effects))
+    }
+
+    /// If others keep the queue's oldest messages, those cost no room. It first uses what is left of the budget. Then it claims room like a
+    /// queue that has only its newer messages.
+    fn drop_own_oldest(
+        &mut self,
+        name: QueueName,
+        claim: Claim,
+        excess: Excess,
+        effects: &mut Effects,
+    ) -> bool {
+        let ledger = self.ledger();
+        if ledger.frees_alone(name) {
+            return self.shed(name, excess, effects);
+        }
+        let (weight, all) = (ledger.size(name).weight(), ledger.usage());
+        let with_equals = Claim { oldest_above: weight - weight / 4, ..claim };
+        // The excess has the eighth that the queue would leave to the others.
+        let is_full = excess.by.bytes + all.budget.unwrap_or(0) / ADVANCE_PART > weight / LEFT_FOR_OTHERS;
+        let deep = |ledger: Ledger<'_>| {
+            is_full.then(|| Claim {
+                above: ledger.newer_weight(name).map_or(claim.above, clearly_above),
+                ..with_equals
+            })
+        };
+        self.drop_jointly(with_equals, deep, excess, effects)
     }
 
     /// Drops messages of `loser` if that frees room, and otherwise whatever does within the claim.
@@ -43,6 +70,17 @@ impl Queues<'_> {
         if self.ledger().frees_alone(loser) {
             return self.shed(loser, excess, effects);
         }
+        self.drop_jointly(claim, |_| Some(claim), excess, effects)
+    }
+
+    /// Searches the ends of the queues for the claim, and then all of them for the `deep` claim, if there is one.
+    fn drop_jointly(
+        &mut self,
+        claim: Claim,
+        deep: impl FnOnce(Ledger<'_>) -> Option<Claim>,
+        excess: Excess,
+        effects: &mut Effects,
+    ) -> bool {
         let now = self.cluster.time;
         let pause = self.store.room.search_pause.filter(|pause| now < pause.until);
         if pause.is_some_and(|pause| {
@@ -50,8 +88,12 @@ impl Queues<'_> {
         }) {
             return false;
         }
-        let shallow = Some(self.ledger().joint_drops(claim, SHALLOW)).filter(|(drops, _)| !drops.is_empty());
-        let (drops, steps) = shallow.unwrap_or_else(|| self.ledger().joint_drops(claim, usize::MAX));
+        let (mut drops, mut steps) = self.ledger().joint_drops(claim, SHALLOW);
+        if drops.is_empty()
+            && let Some(deep) = deep(self.ledger())
+        {
+            (drops, steps) = self.ledger().joint_drops(deep, usize::MAX);
+        }
         if drops.is_empty() {
             if steps >= STEPS_IN_A_MILLISECOND {
                 self.store.room.search_pause = Some(SearchPause {

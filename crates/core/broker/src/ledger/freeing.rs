@@ -37,8 +37,8 @@ struct Loser {
 #[derive(Default)]
 struct Holders {
     count: u32,
-    /// The most slices that one of them would drop earlier by its rule.
-    depth: usize,
+    /// The most slices that one of them would drop earlier by its rule. Those that drop their newest messages decide, if any.
+    depth: (bool, usize),
     largest: u64,
     /// The smallest one that drops its newest messages.
     smallest: Option<u64>,
@@ -76,7 +76,8 @@ impl Ledger<'_> {
                 let Some((bytes, _)) = slice.shared else { continue };
                 let holders = met.entry(bytes).or_default();
                 holders.count += 1;
-                (holders.depth, holders.largest) = (holders.depth.max(at), holders.largest.max(loser.weight));
+                (holders.depth, holders.largest) =
+                    (holders.depth.max((!loser.is_oldest, at)), holders.largest.max(loser.weight));
                 holders.smallest = (!loser.is_oldest).then_some(loser.weight).or(holders.smallest);
             }
         }
@@ -93,7 +94,7 @@ impl Ledger<'_> {
                         .filter(|holders| holders.count == all && holders.yield_to(claim, &slice))
                 {
                     joint.entry(bytes).or_insert_with(|| {
-                        drops.push((holders.depth, Vec::new()));
+                        drops.push((holders.depth.1, Vec::new()));
                         drops.len() - 1
                     });
                     break;
@@ -114,7 +115,7 @@ impl Ledger<'_> {
     /// The receivers that may give way, the largest first, and the number of those that were looked at.
     fn losers(&self, claim: Claim) -> (Vec<Loser>, u64) {
         // The index of sizes is in order only to an eighth.
-        let least = claim.oldest_above - claim.oldest_above / 8;
+        let least = claim.oldest_above.min(claim.above) / 8 * 7;
         let queues = self.longest().take_while(|name| self.size(*name).weight() >= least);
         let names = BTreeSet::from_iter(queues.chain(self.beyond_queues(ASKED)));
         let losers = names.iter().copied().filter(|name| self.may_lose(*name)).map(|name| Loser {

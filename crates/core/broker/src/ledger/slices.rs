@@ -66,6 +66,19 @@ impl Ledger<'_> {
             || self.slices(name).next().is_none_or(|slice| slice.own.is_some())
     }
 
+    /// The weight of the newest runs of a backlog that have fewer holders than its oldest sample, if there are such.
+    pub(crate) fn newer_weight(&self, name: QueueName) -> Option<u64> {
+        let (runs, holders) = (self.receivers.backlog(name)?.runs(), |run: &BacklogRun| {
+            Some(self.store.samples.holders(run.sample?))
+        });
+        let of_oldest = runs.iter().find_map(holders)?;
+        let newer = &runs[runs.iter().rposition(|run| holders(run) >= Some(of_oldest))? + 1..];
+        newer
+            .iter()
+            .any(|run| run.sample.is_some() || run.shared == 0)
+            .then(|| Removed::of(newer).size.weight())
+    }
+
     fn slice_in_memory(&self, place: u64, item: &QueueItem) -> Slice {
         let (places, holders) = (place..place + 1, self.store.messages.references(item.handle()));
         let shared = Some((SharedBytes::InMemory(item.handle()), holders));

@@ -70,6 +70,18 @@ impl Fleet {
         self.devices += count;
     }
 
+    fn set_rule(&mut self, device: usize, when_full: WhenQueueFull) {
+        let (holder, rule) = (
+            RuleHolder::Session(text(&device.to_string())),
+            QueueRule { when_full: Some(when_full), ..QueueRule::default() },
+        );
+        self.run(ClusterCommand::SetQueueRule(SetQueueRule {
+            holder,
+            rule,
+            read_at: self.subject.broker.index(),
+        }));
+    }
+
     fn publish(&mut self, topic: &'static str, size: usize) -> bool {
         let note = Note {
             number: self.subject.broker.index().0 as usize,
@@ -148,12 +160,7 @@ fn nobody_loses_a_message_that_a_keeping_queue_holds_too() {
     for rule in [WhenQueueFull::DropOldest, WhenQueueFull::Drop] {
         let mut fleet = Fleet::new(rule, 0, 256);
         fleet.add(10, &["a"]);
-        let rule = QueueRule { when_full: Some(WhenQueueFull::Keep), ..QueueRule::default() };
-        fleet.run(ClusterCommand::SetQueueRule(SetQueueRule {
-            holder: RuleHolder::Session(text("5")),
-            rule,
-            read_at: fleet.subject.broker.index(),
-        }));
+        fleet.set_rule(5, WhenQueueFull::Keep);
         assert!((0..100).any(|_| !fleet.publish("a/1", 64 << 10)), "the publisher is refused");
         fleet.add(1, &["b"]);
         (0..100).for_each(|_| _ = fleet.publish("b/1", 64 << 10));
@@ -189,4 +196,14 @@ fn each_device_of_a_crowd_is_told_what_it_has_missed_at_qos_0() {
     for device in 0..100 {
         assert_eq!(fleet.device(device).undelivered.of(Undelivered::AwayAtQos0), 100 - device as u64);
     }
+}
+
+#[test]
+fn a_queue_that_wants_the_newest_gets_room_beside_one_that_keeps_its_oldest() {
+    let mut fleet = Fleet::new(WhenQueueFull::Drop, 0, 256);
+    fleet.add(2, &["a"]);
+    fleet.set_rule(1, WhenQueueFull::DropOldest);
+    fleet.flood(&["a/1"], 8 << 10);
+    let newest = fleet.device(0).overflowed - fleet.device(1).overflowed;
+    assert!((160..280).contains(&newest), "{newest} of the 512 messages that fit");
 }
