@@ -1,7 +1,9 @@
 //! Large messages, slow readers and full limits, as a fleet of devices brings them.
 
 use anyhow::{Result, ensure};
-use quartet_tests::{AckKind, Client, Cluster, ClusterOptions, Connect, LIMIT, Version, frame, story, until};
+use quartet_tests::{
+    AckKind, Client, Cluster, ClusterOptions, Connect, LIMIT, Packet, Version, frame, story, until,
+};
 
 use crate::security::users::Plant;
 use crate::storage::collectors::publish;
@@ -36,7 +38,8 @@ fn a_payload_from_disk_is_held_once_and_different_ones_wait_for_the_account() ->
         // The readers have 80 MiB. That is eight models, however many devices want each.
         let mut devices = Vec::new();
         for (number, model) in [0; 20].into_iter().chain(1..12).enumerate() {
-            let qos = u8::from(number % 2 == 0);
+            // At QoS 0 a slow device cannot give its payload back.
+            let qos = u8::from(number < 10);
             devices.push((
                 model,
                 device(&cluster, &number.to_string(), &format!("firmware/{model}"), qos).await?,
@@ -127,6 +130,36 @@ fn a_fleet_that_returns_to_long_backlogs_takes_them_in_rations() -> Result<()> {
         }
         let held = plant.cluster.metric(0, "quartet_inflight_messages").await?;
         ensure!(held < 180_000.0, "{held} of 200,000 copies are in memory");
+        Ok(())
+    })
+}
+
+#[test]
+fn slow_downloads_give_their_memory_to_a_quick_one_and_still_arrive_whole() -> Result<()> {
+    story(4 * LIMIT, async {
+        let toml = "[limits]\nmemory_mark = \"320 MiB\"".to_owned();
+        let cluster =
+            Cluster::start_with(ClusterOptions { nodes: 1, toml, ..ClusterOptions::default() }).await?;
+        let mut backend = device(&cluster, "backend", "nothing", 1).await?;
+        let image = Vec::from_iter(0..251_u8).repeat(FIRMWARE / 251);
+        let mut devices = Vec::new();
+        for number in 0..11 {
+            devices.push(device(&cluster, &number.to_string(), &format!("image/{number}"), 1).await?);
+        }
+        for (number, device) in devices.iter_mut().enumerate() {
+            backend.publish(&format!("image/{number}"), &image[number..], 1, 1).await?;
+            backend.publish(&format!("image/{number}"), "install", 1, 1).await?;
+            if number == 0 {
+                device.send(&frame::pingreq()).await?;
+            }
+        }
+        for (number, mut device) in devices.into_iter().enumerate().rev() {
+            ensure!(device.take().await?.payload == image[number..]);
+            if number == 0 {
+                device.receive_where("PINGRESP", |packet| *packet == Packet::PingResp).await?;
+            }
+            ensure!(device.take().await?.payload == b"install");
+        }
         Ok(())
     })
 }

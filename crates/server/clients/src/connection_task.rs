@@ -14,6 +14,7 @@
 mod authenticating;
 mod connecting;
 mod delivering;
+mod downloading;
 mod fetching;
 mod handshake_clock;
 mod log_lines;
@@ -52,6 +53,7 @@ use crate::topic_tree::TopicSampler;
 use crate::trace::packet_text;
 use authenticating::Authenticating;
 use connecting::PendingConnect;
+use downloading::Download;
 use fetching::Fetching;
 use handshake_clock::HandshakeClock;
 use operator::OperatorLogin;
@@ -146,6 +148,7 @@ struct Task {
     fetching: Option<Fetching>,
     /// The bytes of the small messages that were fetched for `items`.
     read_ahead: Option<Charge>,
+    download: Option<Box<Download>>,
     /// The end of the connection waits behind other packets, and overtakes them at this time.
     ends_at: Option<Instant>,
     /// The state of the client's authentication.
@@ -238,6 +241,7 @@ impl Task {
             items_have_end: None,
             fetching: None,
             read_ahead: None,
+            download: None,
             ends_at: None,
             authenticating: Authenticating::default(),
             checked_since: std::time::Instant::now(),
@@ -276,6 +280,7 @@ impl Task {
         loop {
             self.handle_items(&mut transport);
             self.write(&mut transport);
+            self.follow_download();
             let backed_up = self.outgoing.is_backed_up();
             self.connection.set_backed_up(backed_up);
             if backed_up || self.fetching.is_some() {

@@ -30,7 +30,15 @@ pub struct WriteBuffer {
     bytes: usize,
     /// How far the limit is below [`BACKED_UP`].
     lowered_by: usize,
+    gap: Option<Box<Gap>>,
     is_closed: bool,
+}
+
+/// The end of a payload that was given back, and what follows it.
+#[derive(Debug)]
+struct Gap {
+    missing: usize,
+    behind: WriteBuffer,
 }
 
 #[derive(Debug)]
@@ -70,6 +78,9 @@ impl WriteBuffer {
         if self.is_closed {
             return;
         }
+        if let Some(gap) = &mut self.gap {
+            return gap.behind.push(bytes);
+        }
         self.bytes += bytes.len();
         if bytes.len() >= SMALL {
             self.pieces.push_back(Piece::Shared(bytes));
@@ -89,7 +100,42 @@ impl WriteBuffer {
 
     /// Whether the client has to take bytes before more is produced for it.
     pub fn is_backed_up(&self) -> bool {
-        self.bytes + self.lowered_by >= BACKED_UP
+        self.bytes + self.lowered_by >= BACKED_UP || self.gap.is_some()
+    }
+
+    /// Gives back the payload that ends at this address, if much of it is unwritten. A copy of its next `keep` bytes stays, and a gap follows.
+    pub fn cut(&mut self, end: usize, keep: usize) -> bool {
+        let is_it = |piece: &Piece| {
+            piece.as_slice().as_ptr_range().end.addr() == end && piece.as_slice().len() > 2 * keep
+        };
+        let Some(at) = self.pieces.iter().position(is_it).filter(|_| self.gap.is_none()) else {
+            return false;
+        };
+        let pieces = self.pieces.split_off(at + 1);
+        let behind = Self {
+            bytes: pieces.iter().map(|piece| piece.as_slice().len()).sum(),
+            pieces,
+            ..Self::default()
+        };
+        let (kept, rest) = self.pieces[at].as_slice().split_at(keep);
+        let missing = rest.len();
+        self.pieces[at] = Piece::Shared(Bytes::copy_from_slice(kept));
+        self.bytes -= missing + behind.bytes;
+        self.gap = Some(Box::new(Gap { missing, behind }));
+        true
+    }
+
+    /// Whether all before a gap is written.
+    pub fn is_at_gap(&self) -> bool {
+        self.gap.is_some() && self.is_empty()
+    }
+
+    /// Fills the gap from the whole payload.
+    pub fn resume(&mut self, payload: &Bytes) {
+        let Some(mut gap) = self.gap.take() else { return };
+        self.push(payload.slice(payload.len() - gap.missing..));
+        self.bytes += gap.behind.bytes;
+        self.pieces.append(&mut gap.behind.pieces);
     }
 
     /// Sets from how many bytes on it is backed up, within its bounds.
@@ -105,7 +151,7 @@ impl WriteBuffer {
     /// Drops all bytes.
     pub fn clear(&mut self) {
         self.pieces.clear();
-        self.bytes = 0;
+        (self.bytes, self.gap) = (0, None);
     }
 
     /// The client takes no bytes any more: these and all later ones are dropped.

@@ -75,17 +75,23 @@ impl Batch {
         };
         tokio::task::spawn_blocking(read).await.unwrap_or_default()
     }
+}
 
-    /// For a batch of one large message.
-    async fn borrow(self, context: Arc<ClientContext>, key: LoanKey) -> Fetched {
-        let loan = context.loans.of(key);
+/// Starts to borrow one large message.
+pub(super) fn large(context: &Arc<ClientContext>, handle: MessageHandle, size: usize) -> Fetching {
+    let (context, batch) = (
+        Arc::clone(context),
+        Batch { handles: vec![handle], bytes: size + MESSAGE_COST, may_be_in_memory: true },
+    );
+    AbortOnDropHandle::new(tokio::spawn(async move {
+        let loan = context.loans.of(LoanKey::Stored(handle));
         let read = async || {
-            let charge = context.memory.payloads.reserve(self.bytes).await;
-            Some((self.read(&context).await.pop()??, charge))
+            let charge = context.memory.payloads.reserve(batch.bytes).await;
+            Some((batch.read(&context).await.pop()??, charge))
         };
         loan.content.get_or_init(read).await;
         Fetched { messages: vec![loan.lend(|| None)], charge: None }
-    }
+    }))
 }
 
 fn size(packet: &ServerPacket) -> usize {
@@ -108,19 +114,24 @@ impl Task {
                 .of(key)
                 .lend(|| Some((message?, account.try_reserve(bytes + MESSAGE_COST)?)));
         }
-        if message.is_some() {
+        if let Some(found) = &message {
+            if bytes >= LARGE {
+                self.begin_download(&packet, handle, found);
+            }
             return Some(MailboxItem::Packet { packet, message });
         }
         self.items.push_front(MailboxItem::Stored { packet, handle, in_memory });
         self.read_ahead = None;
         let context = Arc::clone(&self.context);
-        self.fetching = Some(AbortOnDropHandle::new(if bytes >= LARGE {
-            tokio::spawn(Batch::of(&self.items, 0).borrow(context, key))
+        self.fetching = Some(if bytes >= LARGE {
+            large(&context, handle, bytes)
         } else {
             let batch = Batch::of(&self.items, account.read_ahead());
             let charge = Some(account.charge(Purpose::Reader, batch.bytes));
-            tokio::spawn(async move { Fetched { messages: batch.read(&context).await, charge } })
-        }));
+            AbortOnDropHandle::new(tokio::spawn(async move {
+                Fetched { messages: batch.read(&context).await, charge }
+            }))
+        });
         None
     }
 
@@ -154,6 +165,15 @@ impl Task {
     /// Adds the messages that were read to the first items.
     pub(super) fn found(&mut self, Fetched { messages, charge }: Fetched) {
         (self.fetching, self.read_ahead) = (None, charge);
+        let first = messages.first().and_then(Option::as_deref);
+        if self.resume_download(first) {
+            return;
+        }
+        if let (Some(MailboxItem::Stored { packet, handle, .. }), Some(message)) = (self.items.front(), first)
+            && size(packet) >= LARGE
+        {
+            self.begin_download(&packet.clone(), *handle, message);
+        }
         let is_owed = |handle| self.context.replica.read(|broker| broker.refers_to(handle));
         if fill(&mut self.items, messages, is_owed) {
             // If the session has gone with the message, the client must not get the later ones.

@@ -79,6 +79,11 @@ impl PayloadAccount {
         (self.held.iter().map(|held| held.load(Ordering::Relaxed)).sum(), self.waiting.lock().requests.len())
     }
 
+    /// Whether a reader waits.
+    pub fn is_awaited(&self) -> bool {
+        !self.waiting.lock().requests.is_empty()
+    }
+
     /// The bytes that one reader may take ahead of its socket. The sum over all grows with the logarithm of their number.
     pub fn read_ahead(&self) -> usize {
         (self.eighth / 8 / (self.readers.load(Ordering::Relaxed) + 8)).clamp(AHEAD[0], AHEAD[1])
