@@ -360,5 +360,5 @@ fn a_leader_rests_until_a_client_or_a_deadline_needs_an_entry() {
     bench.apply(ClusterCommand::Upgrade(Upgrade { cluster_version: NEWEST_CLUSTER_VERSION }));
     assert_eq!(entries_in(&mut bench, 300), 10);
     bench.propose(1);
-    assert_eq!(entries_in(&mut bench, 10), 3);
+    assert_eq!(entries_in(&mut bench, 10), 4, "the command, the vote, and one in four seconds");
 }

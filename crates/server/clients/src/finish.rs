@@ -25,8 +25,9 @@ use crate::signal::Signal;
 /// replicated state.
 const REMEMBERED: usize = 16_384;
 
-/// A client that sends more than so many bytes after a request is still at work. Fewer may have been on their way when it left.
-const BYTES_ON_THEIR_WAY: usize = 1 << 20;
+/// A client that sends more than so many bytes after a request is still at work. Fewer may have been on their way when it left:
+/// Linux gives a connection up to 10 MiB of buffers, and a proxy adds its own.
+const BYTES_ON_THEIR_WAY: usize = 32 << 20;
 
 /// The same once its socket was found empty.
 const LATE_BYTES: usize = 4 << 10;

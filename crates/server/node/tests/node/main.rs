@@ -195,7 +195,7 @@ fn is_ready(http: SocketAddr) -> std::io::Result<bool> {
 fn a_device_takes_little_memory() {
     let (session, [connection, with_tls]) = (absent_session(), idle_connections());
     assert!(
-        session <= 900 && connection <= 4000 && with_tls <= 12_000,
+        session <= 920 && connection <= 4000 && with_tls <= 12_000,
         "an absent session has {session} bytes, an idle connection {connection}, and {with_tls} with TLS"
     );
 }

@@ -409,7 +409,9 @@ impl History {
             self.pick(&[QoS::AtLeastOnce, QoS::AtLeastOnce, QoS::ExactlyOnce]),
             &self.model.sessions[client],
         );
-        if !session.is_connected || session.ways.contains(&way) {
+        // Its node refuses what its token does not grant.
+let is_refused = session.not_granted.is_some() && !self.model.grants(client, way);
+if !session.is_connected || session.ways.contains(&way) || is_refused {
             return Ok(());
         }
         self.ask(commands::subscribe(self.peers[client], way, qos), |Self { model, .. }, is_granted| {
