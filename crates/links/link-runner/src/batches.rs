@@ -171,8 +171,10 @@ impl<T: BatchTarget> Carrier<'_, T> {
                         true => sleep_until(began + BATCH_INTERVAL).await,
                         false => tokio::task::yield_now().await,
                     }
-                    let events = self.session.receive().now_or_never().transpose()?;
-                    self.take_in(events.unwrap_or_default()).await?;
+                    if self.batches.bytes() < 2 * BATCH_BYTES {
+let events = self.session.receive().now_or_never().transpose()?;
+self.take_in(events.unwrap_or_default()).await?;
+}
                 }
                 BatchStep::Wait => {
                     let events = self.session.receive().await?;

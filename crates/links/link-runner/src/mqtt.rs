@@ -136,9 +136,10 @@ impl Connected<'_> {
             }
             self.watch_doubt();
             let reads = self.bridge.unanswered() < UNANSWERED.into() && self.answers_unwritten < UNWRITTEN;
+let from_session = if self.bridge.wants_records() { session.receive() } else { session.receive_answers() };
             tokio::select! {
                 () = std::future::ready(()), if has_more => {}
-                events = session.receive() => events?.into_iter().for_each(|event| self.bridge.session_event(event)),
+                events = from_session => events?.into_iter().for_each(|event| self.bridge.session_event(event)),
                 read = self.reader.read(), if reads => {
                     read.inspect_err(|_| self.has_closed = true)?;
                     self.heard_at = Instant::now();

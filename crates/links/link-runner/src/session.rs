@@ -26,7 +26,10 @@ pub trait LinkSession: Send {
     /// Waits for events. Cancelling it loses nothing.
     fn receive(&mut self) -> BoxFuture<'_, Result<Vec<SessionEvent>, LinkLost>>;
 
-    /// Checks a message of another broker as one of a client.
+    /// The same for answers alone. Records wait where they take no memory.
+fn receive_answers(&mut self) -> BoxFuture<'_, Result<Vec<SessionEvent>, LinkLost>>;
+
+/// Checks a message of another broker as one of a client.
     ///
     /// # Errors
     /// The rule that it breaks.

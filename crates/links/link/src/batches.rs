@@ -338,9 +338,12 @@ impl Batches {
     pub fn could_fill(&self, bytes: usize) -> bool {
         (1..self.limit).contains(&self.pending.len())
             && self.is_calm()
-            && self.pending.iter().map(|pending| pending.record.message.size() as usize).sum::<usize>()
-                < bytes
-    }
+            && self.bytes() < bytes
+}
+
+/// The bytes of all pending records.
+#[must_use]
+pub fn bytes(&self) -> usize { self.pending.iter().map(|pending| pending.record.message.size() as usize).sum() }
 
     /// Whether no record is in doubt.
     #[must_use]

@@ -15,6 +15,9 @@ const PROPOSE_AGAIN: Duration = Duration::from_secs(1);
 /// Longest wait for an answer: it outlasts some elections.
 pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// A whole window of messages below so many bytes takes little memory.
+const SMALL: u32 = 4 << 10;
+
 /// A connection without a socket, which the node itself drives.
 pub struct InternalConnection {
     context: Arc<ClientContext>,
@@ -54,8 +57,12 @@ impl InternalConnection {
     pub(crate) async fn pick<T>(&mut self, pick: impl Fn(&ServerPacket) -> Option<T>) -> Option<T> {
         let mut seen = 0;
         loop {
-            self.mailbox.take(&mut self.items);
-            if seen == self.items.len() {
+            // The mailbox no longer bounds what is passed over here, so only the store keeps the larger messages.
+let mut taken = VecDeque::new();
+self.mailbox.take(&mut taken);
+let is_small = |item: &MailboxItem| item.message().is_none_or(|message| message.size() < SMALL);
+self.items.extend(taken.into_iter().map(|item| if is_small(&item) { item } else { item.without_message() }));
+if seen == self.items.len() {
                 self.mailbox.arrived().await;
             }
             for place in std::mem::replace(&mut seen, self.items.len())..self.items.len() {

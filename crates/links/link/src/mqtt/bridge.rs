@@ -26,6 +26,9 @@ const FILTERS_AT_ONCE: usize = 8;
 /// No further message is prepared while this many bytes of them wait for the socket.
 const OUTPUT_BYTES: usize = 256 << 10;
 
+/// With so many bytes of records that wait, a line stays busy until the next ones are read.
+const WAITING_BYTES: usize = 4 << 20;
+
 /// A command for the link's session.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BridgeCommand {
@@ -171,7 +174,11 @@ impl Bridge {
         }
     }
 
-    /// Handles a packet of the broker.
+    /// Whether few bytes of records wait for the broker, so that it should get more.
+#[must_use]
+pub fn wants_records(&self) -> bool { self.outgoing.waiting_bytes < WAITING_BYTES }
+
+/// Handles a packet of the broker.
     ///
     /// # Errors
     /// Why the connection must end.

@@ -7,9 +7,10 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use quartet_broker::{
     Ack, Acknowledge, COPIES_IN_AN_ENTRY, ClusterCommand, ConnectionCommand, LinkNote, LinkView, LogIndex,
-    Message, Publish, Relay, RelayStep, Relayed, ServerPacket, TakeLink,
+    Message, MessageHandle, Publish, Relay, RelayStep, Relayed, ServerPacket, TakeLink,
 };
 use quartet_connection::Connection;
+use quartet_edge::limits::payloads::{LARGE, Purpose};
 use quartet_link::mqtt::BridgeCommand;
 use quartet_link::{Record, SessionEvent};
 use quartet_link_runner::{LinkLost, LinkSession};
@@ -18,6 +19,7 @@ use quartet_packet::{PacketId, PublishProperties, Topic};
 use crate::connection_task::disconnect;
 use crate::context::ClientContext;
 use crate::internal_connection::{InternalConnection, check_message};
+use crate::loans::LoanKey;
 use crate::mailbox::MailboxItem;
 
 /// Fewer acknowledgements wait for this node's next command, which saves an entry. More are needed to open the window.
@@ -60,9 +62,8 @@ impl TakenLink {
         self.reading = None;
         let mut found = found.map_err(|_| LinkLost)?.into_iter();
         for item in items {
-            if let MailboxItem::Stored { packet, .. } = item
-                && let Some(message) = found.next()
-            {
+            if let MailboxItem::Stored { packet, handle, .. } = item && let Some(message) = found.next() {
+let message = message.map(|message| shared(&self.context, *handle, message));
                 *item = MailboxItem::Packet { packet: packet.clone(), message };
             }
         }
@@ -106,6 +107,13 @@ impl TakenLink {
             reader_window: None,
         })
     }
+}
+
+/// All links that hold a large message share one copy. A link bounds what it takes, so it does not wait for the account.
+fn shared(context: &ClientContext, handle: MessageHandle, message: Arc<Message>) -> Arc<Message> {
+let size = message.size() as usize;
+let at_hand = || Some((Arc::clone(&message), context.memory.payloads.charge(Purpose::Link, size)));
+(size >= LARGE).then(|| context.loans.of(LoanKey::Stored(handle)).lend(at_hand)).flatten().unwrap_or(message)
 }
 
 /// Starts to read the messages of the first stored items.
@@ -173,7 +181,12 @@ impl LinkSession for TakenLink {
         })
     }
 
-    fn check(&self, topic: &Topic, properties: &PublishProperties) -> Result<(), String> {
+    fn receive_answers(&mut self) -> BoxFuture<'_, Result<Vec<SessionEvent>, LinkLost>> {
+let answer = |packet: &ServerPacket| packet.handle().is_none().then(|| vec![SessionEvent::Answer(packet.clone())]);
+Box::pin(async move { self.connection.pick(answer).await.ok_or(LinkLost) })
+}
+
+fn check(&self, topic: &Topic, properties: &PublishProperties) -> Result<(), String> {
         check_message(&self.context, topic, properties)
     }
 

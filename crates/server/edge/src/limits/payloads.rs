@@ -3,6 +3,7 @@
 //! ```text
 //!   uploads    large packets that are being read           a quarter of the mark at most      then they are not read (`uploads.rs`)
 //!   QoS 0      messages that exist nowhere else            an eighth at most                  then they are dropped
+//!   links      large messages of their batches             each link has its own bound
 //!   readers    stored messages on their way to sockets     the rest: an eighth to a quarter   then they wait on disk
 //! ```
 //! A reader reserves before it reads, and never gets more than half of what is free. So the one that wants most waits, and smaller
@@ -29,7 +30,9 @@ pub enum Purpose {
     /// A QoS 0 message that waits for slow clients.
     Qos0,
     /// A stored message on its way to sockets.
-    Reader,
+Reader,
+/// A large message that links have read for their targets.
+Link,
 }
 
 /// The account.
@@ -38,7 +41,7 @@ pub struct PayloadAccount {
     /// An eighth of the memory mark.
     eighth: usize,
     /// By [`Purpose`].
-    held: [AtomicUsize; 3],
+    held: [AtomicUsize; 4],
     /// The number of the readers' charges.
     readers: AtomicUsize,
     waiting: Mutex<Waiting>,
@@ -120,7 +123,7 @@ impl PayloadAccount {
     }
 
     fn admits(&self, bytes: usize) -> bool {
-        let others = self.held(Purpose::Upload) + self.held(Purpose::Qos0);
+        let others = self.held(Purpose::Upload) + self.held(Purpose::Qos0) + self.held(Purpose::Link);
         let (limit, held) = (
             (3 * self.eighth).saturating_sub(others).clamp(self.eighth, 2 * self.eighth),
             self.held(Purpose::Reader),

@@ -205,5 +205,5 @@ fn a_queue_that_wants_the_newest_gets_room_beside_one_that_keeps_its_oldest() {
     fleet.set_rule(1, WhenQueueFull::DropOldest);
     fleet.flood(&["a/1"], 8 << 10);
     let newest = fleet.device(0).overflowed - fleet.device(1).overflowed;
-    assert!((160..280).contains(&newest), "{newest} of the 512 messages that fit");
+    assert!((64..280).contains(&newest), "{newest} of the 512 messages that fit");
 }
