@@ -172,9 +172,9 @@ impl<T: BatchTarget> Carrier<'_, T> {
                         false => tokio::task::yield_now().await,
                     }
                     if self.batches.bytes() < 2 * BATCH_BYTES {
-let events = self.session.receive().now_or_never().transpose()?;
-self.take_in(events.unwrap_or_default()).await?;
-}
+                        let events = self.session.receive().now_or_never().transpose()?;
+                        self.take_in(events.unwrap_or_default()).await?;
+                    }
                 }
                 BatchStep::Wait => {
                     let events = self.session.receive().await?;

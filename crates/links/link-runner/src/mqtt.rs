@@ -136,7 +136,8 @@ impl Connected<'_> {
             }
             self.watch_doubt();
             let reads = self.bridge.unanswered() < UNANSWERED.into() && self.answers_unwritten < UNWRITTEN;
-let from_session = if self.bridge.wants_records() { session.receive() } else { session.receive_answers() };
+            let from_session =
+                if self.bridge.wants_records() { session.receive() } else { session.receive_answers() };
             tokio::select! {
                 () = std::future::ready(()), if has_more => {}
                 events = from_session => events?.into_iter().for_each(|event| self.bridge.session_event(event)),

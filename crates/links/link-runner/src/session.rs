@@ -27,9 +27,9 @@ pub trait LinkSession: Send {
     fn receive(&mut self) -> BoxFuture<'_, Result<Vec<SessionEvent>, LinkLost>>;
 
     /// The same for answers alone. Records wait where they take no memory.
-fn receive_answers(&mut self) -> BoxFuture<'_, Result<Vec<SessionEvent>, LinkLost>>;
+    fn receive_answers(&mut self) -> BoxFuture<'_, Result<Vec<SessionEvent>, LinkLost>>;
 
-/// Checks a message of another broker as one of a client.
+    /// Checks a message of another broker as one of a client.
     ///
     /// # Errors
     /// The rule that it breaks.

@@ -336,14 +336,14 @@ impl Batches {
     /// Whether all goes well, and the next batch has room for more records than these, within so many bytes.
     #[must_use]
     pub fn could_fill(&self, bytes: usize) -> bool {
-        (1..self.limit).contains(&self.pending.len())
-            && self.is_calm()
-            && self.bytes() < bytes
-}
+        (1..self.limit).contains(&self.pending.len()) && self.is_calm() && self.bytes() < bytes
+    }
 
-/// The bytes of all pending records.
-#[must_use]
-pub fn bytes(&self) -> usize { self.pending.iter().map(|pending| pending.record.message.size() as usize).sum() }
+    /// The bytes of all pending records.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        self.pending.iter().map(|pending| pending.record.message.size() as usize).sum()
+    }
 
     /// Whether no record is in doubt.
     #[must_use]

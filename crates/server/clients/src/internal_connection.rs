@@ -58,11 +58,13 @@ impl InternalConnection {
         let mut seen = 0;
         loop {
             // The mailbox no longer bounds what is passed over here, so only the store keeps the larger messages.
-let mut taken = VecDeque::new();
-self.mailbox.take(&mut taken);
-let is_small = |item: &MailboxItem| item.message().is_none_or(|message| message.size() < SMALL);
-self.items.extend(taken.into_iter().map(|item| if is_small(&item) { item } else { item.without_message() }));
-if seen == self.items.len() {
+            let mut taken = VecDeque::new();
+            self.mailbox.take(&mut taken);
+            let is_small = |item: &MailboxItem| item.message().is_none_or(|message| message.size() < SMALL);
+            self.items.extend(
+                taken.into_iter().map(|item| if is_small(&item) { item } else { item.without_message() }),
+            );
+            if seen == self.items.len() {
                 self.mailbox.arrived().await;
             }
             for place in std::mem::replace(&mut seen, self.items.len())..self.items.len() {

@@ -316,7 +316,7 @@ impl MailboxItem {
         matches!(self, Self::Packet { packet: ServerPacket::Routed, .. })
     }
 
-pub(crate) fn without_message(self) -> Self {
+    pub(crate) fn without_message(self) -> Self {
         match self {
             Self::Packet { packet, message: Some(message) } if let Some(handle) = packet.handle() => {
                 Self::Stored { packet, handle, in_memory: Some(Arc::downgrade(&message)) }
@@ -335,7 +335,7 @@ pub(crate) fn without_message(self) -> Self {
         }
     }
 
-pub(crate) fn message(&self) -> Option<&Arc<Message>> {
+    pub(crate) fn message(&self) -> Option<&Arc<Message>> {
         match self {
             Self::Packet { message, .. } => message.as_ref(),
             Self::Stored { .. } | Self::Close(_) | Self::Stop(_) => None,

@@ -11,11 +11,14 @@ use crate::{DiskReads, Ledger, QueueName, RefillRequest, SessionSlot};
 const COPY_BYTES: u64 = 512;
 
 /// Rations begin when the copies take this part of the smallest memory mark.
-const PART_OF_MEMORY: u64 = 6;
+const PART_OF_MEMORY: u64 = 8;
 
 /// The rations of all waiting clients together are this part of that. So they alone do not keep the rationing going, and a client that
 /// acknowledges in large batches gets its whole window in turn.
 const PART_FOR_RATIONS: u64 = 8;
+
+/// Clients that come one after the other do not wait together. Each gets this part of what is left below twice that many copies.
+const PART_OF_REST: u64 = 64;
 
 /// The smallest ration: the usual QoS 2 window.
 const FEWEST: u64 = 20;
@@ -43,9 +46,11 @@ impl<'a> DiskReads<'a> {
         let waiting = length(indexes.needing_refill().len() + indexes.reading().len()).max(1);
         Ration {
             reads: self,
-            copies: most
-                .filter(|most| held >= *most)
-                .map(|most| (most / PART_FOR_RATIONS / waiting).max(FEWEST)),
+            copies: most.filter(|most| held >= *most).map(|most| {
+                (most / PART_FOR_RATIONS / waiting)
+                    .min((2 * most).saturating_sub(held) / PART_OF_REST)
+                    .max(FEWEST)
+            }),
         }
     }
 }

@@ -175,10 +175,12 @@ impl Bridge {
     }
 
     /// Whether few bytes of records wait for the broker, so that it should get more.
-#[must_use]
-pub fn wants_records(&self) -> bool { self.outgoing.waiting_bytes < WAITING_BYTES }
+    #[must_use]
+    pub fn wants_records(&self) -> bool {
+        self.outgoing.waiting_bytes < WAITING_BYTES
+    }
 
-/// Handles a packet of the broker.
+    /// Handles a packet of the broker.
     ///
     /// # Errors
     /// Why the connection must end.

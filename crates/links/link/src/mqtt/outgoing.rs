@@ -55,7 +55,7 @@ pub(super) struct Outgoing {
     marks: Arc<LinkMarks>,
     /// Records that wait for a place in the broker's window. The session's window bounds them, and the suspects.
     waiting: VecDeque<Record>,
-pub(super) waiting_bytes: usize,
+    pub(super) waiting_bytes: usize,
     suspects: BTreeMap<u64, Record>,
     open: BTreeMap<PacketId, Handshake>,
     /// The highest position that the broker has received on this connection.
@@ -77,12 +77,24 @@ impl Outgoing {
             history.suspects.pause();
         }
         let (waiting, suspects, open) = Default::default();
-        Self { plan, shape, connack, marks, waiting, waiting_bytes: 0, suspects, open, received: 0, is_moving: true, history }
+        Self {
+            plan,
+            shape,
+            connack,
+            marks,
+            waiting,
+            waiting_bytes: 0,
+            suspects,
+            open,
+            received: 0,
+            is_moving: true,
+            history,
+        }
     }
 
     pub(super) fn push(&mut self, record: Record) {
         self.waiting_bytes += record.message.size() as usize;
-self.waiting.push_back(record);
+        self.waiting.push_back(record);
     }
 
     /// The log has the broker's PUBREC.
@@ -109,7 +121,7 @@ self.waiting.push_back(record);
             && let Some(record) = self.waiting.pop_front()
         {
             self.waiting_bytes = self.waiting_bytes.saturating_sub(record.message.size() as usize);
-if self.marks.dead_letters.contains(&position) {
+            if self.marks.dead_letters.contains(&position) {
                 self.leave_out(&record, Undelivered::Refused.code(), output);
             } else if position <= self.marks.skipped {
                 output.dead_letters.push((record, Refusal::skipped()));

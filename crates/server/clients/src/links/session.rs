@@ -62,8 +62,10 @@ impl TakenLink {
         self.reading = None;
         let mut found = found.map_err(|_| LinkLost)?.into_iter();
         for item in items {
-            if let MailboxItem::Stored { packet, handle, .. } = item && let Some(message) = found.next() {
-let message = message.map(|message| shared(&self.context, *handle, message));
+            if let MailboxItem::Stored { packet, handle, .. } = item
+                && let Some(message) = found.next()
+            {
+                let message = message.map(|message| shared(&self.context, *handle, message));
                 *item = MailboxItem::Packet { packet: packet.clone(), message };
             }
         }
@@ -111,9 +113,12 @@ let message = message.map(|message| shared(&self.context, *handle, message));
 
 /// All links that hold a large message share one copy. A link bounds what it takes, so it does not wait for the account.
 fn shared(context: &ClientContext, handle: MessageHandle, message: Arc<Message>) -> Arc<Message> {
-let size = message.size() as usize;
-let at_hand = || Some((Arc::clone(&message), context.memory.payloads.charge(Purpose::Link, size)));
-(size >= LARGE).then(|| context.loans.of(LoanKey::Stored(handle)).lend(at_hand)).flatten().unwrap_or(message)
+    let size = message.size() as usize;
+    let at_hand = || Some((Arc::clone(&message), context.memory.payloads.charge(Purpose::Link, size)));
+    (size >= LARGE)
+        .then(|| context.loans.of(LoanKey::Stored(handle)).lend(at_hand))
+        .flatten()
+        .unwrap_or(message)
 }
 
 /// Starts to read the messages of the first stored items.
@@ -182,11 +187,13 @@ impl LinkSession for TakenLink {
     }
 
     fn receive_answers(&mut self) -> BoxFuture<'_, Result<Vec<SessionEvent>, LinkLost>> {
-let answer = |packet: &ServerPacket| packet.handle().is_none().then(|| vec![SessionEvent::Answer(packet.clone())]);
-Box::pin(async move { self.connection.pick(answer).await.ok_or(LinkLost) })
-}
+        let answer = |packet: &ServerPacket| {
+            packet.handle().is_none().then(|| vec![SessionEvent::Answer(packet.clone())])
+        };
+        Box::pin(async move { self.connection.pick(answer).await.ok_or(LinkLost) })
+    }
 
-fn check(&self, topic: &Topic, properties: &PublishProperties) -> Result<(), String> {
+    fn check(&self, topic: &Topic, properties: &PublishProperties) -> Result<(), String> {
         check_message(&self.context, topic, properties)
     }
 

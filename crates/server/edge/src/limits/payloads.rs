@@ -30,9 +30,9 @@ pub enum Purpose {
     /// A QoS 0 message that waits for slow clients.
     Qos0,
     /// A stored message on its way to sockets.
-Reader,
-/// A large message that links have read for their targets.
-Link,
+    Reader,
+    /// A large message that links have read for their targets.
+    Link,
 }
 
 /// The account.
