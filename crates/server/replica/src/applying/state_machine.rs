@@ -56,13 +56,15 @@ impl StateMachine {
         Self { log, applier, checkpoints, entry_reader, member, shutdown, performer }
     }
 
-    /// Writes a checkpoint at once if backlogs grow faster than the usual ones write them. Publishers wait meanwhile, since their
-    /// windows fill. Raft and the member do not hear of it: their own checkpoints stay due, and purge the log.
+    /// Writes a checkpoint at once if backlogs or other messages grow faster than the usual ones write them. Publishers wait meanwhile,
+    /// since their windows fill.
+    /// Raft and the member do not hear of it: their own checkpoints stay due, and purge the log.
     async fn write_backlogs(&mut self) -> Result<(), Error> {
         let most = 2 * self.checkpoints.memory.unwritten_backlog;
         let is_full = move |applier: &StateLock| {
             let applier = applier.lock();
             applier.messages.backlog.bytes(&applier.broker) > most
+                || applier.messages.bytes() > applier.message_memory.saturating_add(most)
         };
         if !is_full(&self.applier) {
             return Ok(());
