@@ -59,10 +59,13 @@ pub(crate) async fn relay_all(
 }
 
 pub(crate) fn no_room(limit: Limit) -> String {
-    format!(
-        "this cluster has no room for the link's next message (the limit {}); see quartet backlog show",
-        limit.name()
-    )
+    let remedy = match limit {
+        Limit::Retained | Limit::UserRetained => {
+            "raise the settings maximum_retained_…, or remove retained messages"
+        }
+        _ => "see quartet backlog show",
+    };
+    format!("this cluster has no room for the link's next message (the limit {}); {remedy}", limit.name())
 }
 
 /// Commits records to the link's dead letters. They stay in flight.

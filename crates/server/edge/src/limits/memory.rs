@@ -138,6 +138,9 @@ impl MemoryMark {
             Level::Usual => {
                 tracing::info!("memory: {used} MiB, below the mark of {mark} MiB again; clients are accepted")
             }
+            Level::RefusesConnects if before > level => tracing::warn!(
+                "memory: down to {used} MiB, with a mark of {mark} MiB; QoS 0 is delivered again, but new sessions are still refused"
+            ),
             Level::RefusesConnects => tracing::warn!(
                 "memory: {used} MiB, above the mark of {mark} MiB (limits.memory_mark); clients are refused unless they resume a session"
             ),

@@ -12,6 +12,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
@@ -50,7 +51,7 @@ pub struct PayloadAccount {
 #[derive(Debug, Default)]
 struct Waiting {
     /// By size, and then by arrival. Each connection has one at most.
-    requests: BTreeMap<(usize, u64), oneshot::Sender<Charge>>,
+    requests: BTreeMap<(usize, u64), (Instant, oneshot::Sender<Charge>)>,
     arrivals: u64,
 }
 
@@ -80,6 +81,11 @@ impl PayloadAccount {
     /// All bytes that are held, and the number of messages that wait for some.
     pub(super) fn totals(&self) -> (usize, usize) {
         (self.held.iter().map(|held| held.load(Ordering::Relaxed)).sum(), self.waiting.lock().requests.len())
+    }
+
+    /// The number of messages that have waited for this time or longer.
+    pub fn waiting_for(&self, time: Duration) -> usize {
+        self.waiting.lock().requests.values().filter(|(since, _)| since.elapsed() >= time).count()
     }
 
     /// Whether a reader waits.
@@ -115,7 +121,7 @@ impl PayloadAccount {
             let mut waiting = self.waiting.lock();
             waiting.arrivals += 1;
             let key = (bytes, waiting.arrivals);
-            waiting.requests.insert(key, grant);
+            waiting.requests.insert(key, (Instant::now(), grant));
             Request(self, key)
         };
         self.grant();
@@ -135,7 +141,7 @@ impl PayloadAccount {
     fn grant(self: &Arc<Self>) {
         let (mut waiting, mut granted) = (self.waiting.lock(), Vec::new());
         while let Some(first) = waiting.requests.first_entry().filter(|first| self.admits(first.key().0)) {
-            granted.push((self.charge(Purpose::Reader, first.key().0), first.remove()));
+            granted.push((self.charge(Purpose::Reader, first.key().0), first.remove().1));
         }
         // A charge that nobody takes is dropped, which needs the lock.
         drop(waiting);
@@ -179,6 +185,7 @@ mod tests {
         assert!(account.reserve(9 * MIB).now_or_never().is_none());
         assert!(account.reserve(MIB).now_or_never().is_some());
         assert_eq!(account.totals(), (24 * MIB, 1), "a reader that has gone waits no more");
+        assert_eq!([Duration::ZERO, Duration::MAX].map(|time| account.waiting_for(time)), [1, 0]);
         held.pop();
         assert!(large.now_or_never().is_some());
     }

@@ -19,12 +19,24 @@ const HANGS_AFTER: Duration = Duration::from_secs(5);
 /// Room for waiting messages that lasts less than this needs somebody now.
 const ROOM_ENDS_SOON: Duration = Duration::from_secs(3600);
 
+/// A message that waits so long for memory is not just behind a burst.
+const STARVED_AFTER: Duration = Duration::from_secs(30);
+
 pub(super) fn of(handle: &Handle, status: &Status, backlog: &Backlog) -> Vec<Alarm> {
     let mut alarms = Vec::from_iter(no_room(handle));
     alarms.extend(disk_below_budget(handle.context.disk.room_for_backlogs(), backlog));
     if handle.context.memory.is_far_above() {
         let cause = "it is far above its memory mark, so publishers at QoS 1 and 2 are slowed";
         alarms.push(Alarm::new(AlarmKind::PublishersSlowed, "", cause, "give it more memory, or stop it"));
+    }
+    if let waiting @ 1.. = handle.context.memory.payloads.waiting_for(STARVED_AFTER) {
+        let cause = format!(
+            "slow downloads hold its memory for payloads, so {} cannot be sent",
+            words::count(waiting as u64, "large message")
+        );
+        let remedy =
+            "send large messages at QoS 1 or 2 and to fewer clients at once, or raise limits.memory_mark";
+        alarms.push(Alarm::new(AlarmKind::ClientStuck, "", cause, remedy));
     }
     let damaged = handle.replica.backlog_files().damaged;
     if damaged > 0 {
