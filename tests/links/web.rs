@@ -216,7 +216,10 @@ fn a_message_keeps_its_id_when_it_is_set_aside_and_retried() -> Result<()> {
         stage
             .add(
                 "hook",
-                &format!("{} --header X-Id={{message_id}} --body {{messages:[]}}", flags(&stage, 8443)),
+                &format!(
+                    "{} --header X-Id={{message_id}} --body {{messages:[{{topic:$topic}}]}}",
+                    flags(&stage, 8443)
+                ),
             )
             .await?;
         fs::write(stage.file("broken"), "")?;
