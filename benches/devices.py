@@ -146,11 +146,11 @@ class Pods(Quartet):
         """The largest value among its labels."""
         with closing(HTTPConnection(HOST, self.http[node], timeout=PATIENCE)) as connection:
             connection.request("GET", "/metrics")
-            values = re.findall(rf"^quartet_{name}(?:{{.*}})? (\S+)", connection.getresponse().read().decode(), re.M)
+            values = re.findall(rf"^quartet_{name}(?:{{.*}})? (\S+)", connection.getresponse().read().decode(), re.MULTILINE)
         return max(map(float, values), default=0)
 
     def of_process(self, file: str, key: str, node: int = 0) -> int:
-        return int(re.findall(rf"^{key}:\s*(\d+)", Path(f"/proc/{self.nodes[node].pid}/{file}").read_text(), re.M)[0])
+        return int(re.findall(rf"^{key}:\s*(\d+)", Path(f"/proc/{self.nodes[node].pid}/{file}").read_text(), re.MULTILINE)[0])
 
     def memory(self, node: int = 0) -> int:
         return self.of_process("status", "RssAnon", node) << 10

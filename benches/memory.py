@@ -11,8 +11,8 @@ from pathlib import Path
 from backlog import AT_ONCE
 from brokers import HOST, BenchError
 from bystander import read
-from fleet import FleetCluster
 from devices import packet, text
+from fleet import FleetCluster
 
 # Seconds until the nodes have written their checkpoints, and given back the memory that they do not need.
 REST = 15
