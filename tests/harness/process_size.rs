@@ -17,7 +17,9 @@ pub fn resident(pid: u32) -> Result<u64> {
 /// How many descriptors it has open, and how many of them are TCP sockets from or to one of these ports.
 pub(crate) fn descriptors(pid: u32, ports: &[u16]) -> Result<(usize, usize)> {
     let open = std::fs::read_dir(format!("/proc/{pid}/fd")).context("a process's descriptors")?;
-    let open: Vec<_> = open.flatten().filter_map(|entry| entry.path().read_link().ok()).collect();
+    let mut open: Vec<_> = open.flatten().filter_map(|entry| entry.path().read_link().ok()).collect();
+    // The first checkpoint opens its database, at a time that depends on the machine's speed.
+    open.retain(|path| !path.iter().any(|part| part == "checkpoints"));
     let has_port = |address: &str| ports.iter().any(|port| address.ends_with(&format!(":{port:04X}")));
     let is_such = |row: &&str| match row.split_whitespace().collect::<Vec<_>>()[..] {
         [_, local, remote, _, _, _, _, _, _, inode, ..] => {

@@ -1,7 +1,8 @@
 //! A client that sends to many waits for its turns, and another client of its node does not wait for it.
 
 use anyhow::{Result, ensure};
-use quartet_tests::{AckKind, Client, Cluster, Connect, LIMIT, Version, frame, story};
+use futures::{StreamExt, TryStreamExt};
+use quartet_tests::{AckKind, Client, Cluster, ClusterOptions, Connect, LIMIT, Version, frame, story};
 
 use crate::security::users::Plant;
 use crate::storage::collectors::publish;
@@ -43,8 +44,10 @@ fn a_later_message_of_another_client_passes_a_broadcast() -> Result<()> {
 #[test]
 fn a_reconnect_at_any_node_waits_for_the_goodbye_behind_broadcasts() -> Result<()> {
     story(4 * LIMIT, async {
-        const UPDATES: usize = 4000;
-        let plant = Plant::start().await?;
+        // With slow syncs, their turns take longer than a CONNECT usually waits.
+        const UPDATES: usize = 700;
+        let environment = vec![("QUARTET_TEST_SYNC_DELAY".to_owned(), "300".to_owned())];
+        let plant = Plant::start_with(ClusterOptions { environment, ..ClusterOptions::patient() }).await?;
         plant.run("settings set queue_qos0_messages=true").await?;
         add_absent(&plant).await?;
         for node in [0, 1] {
@@ -85,12 +88,9 @@ fn the_broadcasts_of_a_link_take_many_entries_and_keep_their_order() -> Result<(
 }
 
 async fn add_absent(plant: &Plant) -> Result<()> {
-    for device in 0..DEVICES {
-        plant
-            .connect(0, &Connect::kept(Version::V311, format!("device-{device}")))
-            .await?
-            .subscribe(1, &[("n", 1)])
-            .await?;
-    }
-    Ok(())
+    let add = |device| async move {
+        let connect = Connect::kept(Version::V311, format!("device-{device}"));
+        plant.connect(0, &connect).await?.subscribe(1, &[("n", 1)]).await.map(drop)
+    };
+    futures::stream::iter(0..DEVICES).map(add).buffer_unordered(100).try_collect().await
 }
