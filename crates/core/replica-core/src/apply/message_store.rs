@@ -36,6 +36,9 @@ const LARGE: u64 = 32 << 10;
 /// They may take this part of the limit.
 const LARGE_PART: u64 = 8;
 
+/// A checkpoint has a message in the store, in a batch that grows by doubling, and in a memtable.
+const COPIES_WHILE_WRITTEN: u64 = 4;
+
 /// All stored messages. `apply` changes them, a checkpoint fetches from them.
 #[derive(Debug, Default)]
 pub struct MessageStore {
@@ -118,9 +121,9 @@ impl MessageStore {
         }
     }
 
-    /// The bytes of the messages that have waited for a second or two, and can leave the memory only after a checkpoint.
+    /// The memory of the messages that last, and can leave it only after a checkpoint. It includes the copies that writing them needs.
     pub fn lasting_bytes(&mut self, now: Timestamp, next: MessageHandle) -> u64 {
-        self.unwritten.lasting(now, next.0)
+        self.unwritten.lasting(now, next.0) * COPIES_WHILE_WRITTEN
     }
 
     fn forget(&mut self, handle: u64, message: &Message) {

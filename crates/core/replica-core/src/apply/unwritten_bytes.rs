@@ -3,7 +3,7 @@
 use quartet_broker::Timestamp;
 
 /// A message that is not acknowledged within one or two such spans, in milliseconds, has a slow receiver or is retained.
-const SPAN: u64 = 1000;
+const SPAN: u64 = 300;
 
 #[derive(Debug, Default)]
 pub(super) struct UnwrittenBytes {
@@ -48,7 +48,7 @@ mod tests {
         assert_eq!(bytes.lasting(Timestamp(0), 2), 0);
         bytes.remove(0, 10);
         bytes.add(3000);
-        assert_eq!([999, 1000].map(|now| bytes.lasting(Timestamp(now), 3)), [0, 200]);
+        assert_eq!([SPAN - 1, SPAN].map(|now| bytes.lasting(Timestamp(now), 3)), [0, 200]);
         bytes.clear(3);
         assert_eq!(bytes.lasting(Timestamp(2000), 3), 0);
     }
