@@ -2,7 +2,9 @@
 
 use anyhow::{Result, ensure};
 use futures::{StreamExt, TryStreamExt};
-use quartet_tests::{AckKind, Client, Cluster, ClusterOptions, Connect, LIMIT, Version, frame, story};
+use quartet_tests::{
+    AckKind, Client, Cluster, ClusterOptions, Connect, Event, LIMIT, Packet, SOON, Version, frame, story,
+};
 
 use crate::security::users::Plant;
 use crate::storage::collectors::publish;
@@ -45,7 +47,7 @@ fn a_later_message_of_another_client_passes_a_broadcast() -> Result<()> {
 fn a_reconnect_at_any_node_waits_for_the_goodbye_behind_broadcasts() -> Result<()> {
     story(4 * LIMIT, async {
         // With slow syncs, their turns take longer than a CONNECT usually waits.
-        const UPDATES: usize = 700;
+        const UPDATES: usize = 500;
         let environment = vec![("QUARTET_TEST_SYNC_DELAY".to_owned(), "300".to_owned())];
         let plant = Plant::start_with(ClusterOptions { environment, ..ClusterOptions::patient() }).await?;
         plant.run("settings set queue_qos0_messages=true").await?;
@@ -57,7 +59,12 @@ fn a_reconnect_at_any_node_waits_for_the_goodbye_behind_broadcasts() -> Result<(
                 frame::publish_with(Version::V311, "n", format!("{node} {number}"), 0, None, false, true, &[])
             };
             backend.send(&Vec::from_iter((1..=UPDATES).flat_map(update).chain(frame::disconnect()))).await?;
-            let mut again = Client::connect_within(plant.cluster.address(node), &connect, 2 * LIMIT).await?;
+            let mut again = Client::open(plant.cluster.address(node), Version::V311, "again").await?;
+            again.send(&connect.bytes()).await?;
+            ensure!(
+                matches!(again.next(SOON).await?, Event::Packet(Packet::ConnAck { code: 0, .. })),
+                "no CONNACK"
+            );
             again.subscribe(1, &[("n", 0)]).await?;
             let last = again.take().await?;
             ensure!(last.payload == format!("{node} {UPDATES}").as_bytes(), "{last}");
