@@ -32,6 +32,9 @@ const BYTES_ON_THEIR_WAY: usize = 32 << 20;
 /// The same once its socket was found empty.
 const LATE_BYTES: usize = 4 << 10;
 
+/// A socket whose sender has to wait holds at least so many bytes.
+const FULL_SOCKET: usize = 32 << 10;
+
 /// One connection, as other connections of the same client see it.
 #[derive(Debug, Default)]
 pub(crate) struct FinishHandle {
@@ -47,6 +50,8 @@ struct Requests {
     over: bool,
     /// The bytes that may still come before the client counts as still at work; `None` before the first request.
     allowance: Option<usize>,
+    /// The bytes that have come since the socket was last found empty.
+    recent: usize,
     /// Each waits for a moment only.
     waiting: Vec<oneshot::Sender<()>>,
 }
@@ -83,11 +88,18 @@ impl FinishHandle {
 
     /// Counts bytes that were read from a client, unless it is known to have closed.
     pub(crate) fn count_read(&self, bytes: usize, has_closed: impl FnOnce() -> bool) {
-        if let Some(allowance) = &mut self.requests.lock().allowance
+        let requests = &mut *self.requests.lock();
+        if let Some(allowance) = &mut requests.allowance
             && !has_closed()
         {
             *allowance = allowance.saturating_sub(bytes);
+            requests.recent += bytes;
         }
+    }
+
+    /// The socket is empty. Returns whether it was so full before that TCP has probably held more back.
+    pub(crate) fn may_have_more(&self) -> bool {
+        std::mem::take(&mut self.requests.lock().recent) >= FULL_SOCKET
     }
 
     /// Whether the client goes on sending, so that a wait for its last command would have no end.

@@ -28,6 +28,13 @@ const LOOKS: usize = 64;
 /// A client is not read while so many bytes of its commands wait for their turn. It would fill the window of all clients.
 const AWAITING_TURN: usize = 256 << 10;
 
+/// The same while a new connection of the client waits. That wait goes on only while commands await their turn, so one turn must not take
+/// all of them.
+const LAST_AWAITING_TURN: usize = 4 << 20;
+
+/// The time in which bytes arrive that TCP has held back: a round trip to a distant client.
+const REFILL: std::time::Duration = std::time::Duration::from_millis(200);
+
 /// Which state of the socket a read sees.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ReadSource {
@@ -48,9 +55,10 @@ impl Task {
         };
         let (replica, serial) = (self.context.replica.clone(), self.id.serial);
         let is_connected = self.connection.is_connected();
+        let most = if self.connection.is_awaited() { LAST_AWAITING_TURN } else { AWAITING_TURN };
         let take = async move |replica: &Replica| {
             match is_connected {
-                true => replica.wait_for_turns(serial, AWAITING_TURN).await,
+                true => replica.wait_for_turns(serial, most).await,
                 // A CONNECT reads the state.
                 false => replica.wait_while_crowded().await,
             }
@@ -110,6 +118,15 @@ impl Task {
                 Err(waiting) => return Some(waiting),
             };
             if !self.read(transport, permit, ReadSource::System) {
+                if self.mailbox.finish.may_have_more() && self.context.replica.is_finishing(self.id.serial) {
+                    let (replica, bytes) = (
+                        self.context.replica.clone(),
+                        Connection::permit_size(self.buffer.len() + self.read),
+                    );
+                    return Some(Box::pin(
+                        tokio::time::sleep(REFILL).then(async move |()| replica.permit(bytes).await),
+                    ));
+                }
                 self.connection.set_awaited(false);
                 self.mailbox.finish.complete();
                 return None;
