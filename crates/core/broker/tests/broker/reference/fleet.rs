@@ -22,6 +22,7 @@ impl Fleet {
             queued_in_memory,
             work_per_entry,
             backlog_budget: BUDGET,
+            return_shared_messages_after: 1,
             maximum_queued_messages: u32::MAX,
             ..Settings::default()
         };
@@ -42,6 +43,14 @@ impl Fleet {
 
     /// Connects the device with this number, and lets it leave with these subscriptions.
     fn visit(&mut self, device: usize, topics: &[&'static str], qos: QoS) {
+        let peer = self.connect(device);
+        for topic in topics {
+            self.run(commands::subscribe(peer, Way::Plain(topic), qos));
+        }
+        self.run(ConnectionCommand::Disconnect(Disconnect::lost(peer.0, peer.1)));
+    }
+
+    fn connect(&mut self, device: usize) -> commands::Peer {
         let connection = self.connection();
         let seen = self.run(ConnectionCommand::Connect(Connect {
             connection,
@@ -51,7 +60,7 @@ impl Fleet {
             version: Version::V5,
             clean_start: false,
             session_expiry: u32::MAX,
-            receive_maximum: 1,
+            receive_maximum: 100,
             will: None,
             address: None,
             maximum_packet_size: None,
@@ -59,10 +68,7 @@ impl Fleet {
             grants: Default::default(),
         }));
         let [(_, Seen::Connected(slot))] = seen[..] else { panic!("{seen:?}") };
-        for topic in topics {
-            self.run(commands::subscribe((connection, slot), Way::Plain(topic), qos));
-        }
-        self.run(ConnectionCommand::Disconnect(Disconnect::lost(connection, slot)));
+        (connection, slot)
     }
 
     fn add(&mut self, count: usize, topics: &[&'static str]) {
@@ -206,4 +212,22 @@ fn a_queue_that_wants_the_newest_gets_room_beside_one_that_keeps_its_oldest() {
     fleet.flood(&["a/1"], 8 << 10);
     let newest = fleet.device(0).overflowed - fleet.device(1).overflowed;
     assert!((64..280).contains(&newest), "{newest} of the 512 messages that fit");
+}
+
+/// A member leaves with a whole budget in its window, which goes back to its group. Returns what another device then loses.
+pub(super) fn lost_beside_returned_messages(mutants: Mutants) -> u64 {
+    let mut fleet = Fleet::new(WhenQueueFull::Drop, 16, 256);
+    fleet.subject.broker.set_mutants(mutants);
+    fleet.add(1, &["b"]);
+    let member = fleet.connect(1);
+    fleet.run(commands::subscribe(member, Way::Shared("a"), QoS::AtLeastOnce));
+    (0..16).for_each(|_| _ = fleet.publish("a/1", 256 << 10));
+    fleet.run(ConnectionCommand::Disconnect(Disconnect::lost(member.0, member.1)));
+    (0..10).for_each(|_| _ = fleet.publish("b/1", 64 << 10));
+    fleet.device(0).overflowed
+}
+
+#[test]
+fn a_group_gives_way_with_the_messages_that_it_got_back() {
+    assert_eq!(lost_beside_returned_messages(Mutants::default()), 0);
 }

@@ -1,6 +1,6 @@
 //! The model's limits, from docs/backlog.md. It does not know what was really dropped, so it counts all that an owner may still have.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::reference::features::Feature;
 use crate::reference::model::{Debt, Model, Owner, RUNNER};
@@ -32,14 +32,16 @@ impl Model {
         sizes
     }
 
-    fn shared_bytes(&self, owner: Owner) -> usize {
-        let mut holders = BTreeMap::<usize, usize>::new();
-        self.debts.iter().for_each(|debt| *holders.entry(debt.note.number).or_default() += 1);
-        let shared = self
-            .debts
-            .iter()
-            .filter(|debt| debt.owner == owner && (debt.note.retain || holders[&debt.note.number] > 1));
-        shared.map(|debt| debt.note.size + OVERHEAD).sum()
+    /// The bytes of each owner that a keeping owner holds too.
+    fn bytes_kept_by_others(&self) -> BTreeMap<Owner, usize> {
+        let kept = BTreeSet::from_iter(
+            self.debts.iter().filter(|debt| self.rule(debt.owner).1).map(|debt| debt.note.number),
+        );
+        let mut bytes = BTreeMap::new();
+        for debt in self.debts.iter().filter(|debt| kept.contains(&debt.note.number)) {
+            *bytes.entry(debt.owner).or_default() += debt.note.size + OVERHEAD;
+        }
+        bytes
     }
 
     /// The limit that an owner may have passed.
@@ -54,12 +56,13 @@ impl Model {
             return None;
         }
         // Owners that are clearly larger give way first, unless they keep. A work queue always keeps the first job of each key.
-        // What others hold too may stay, since its drop may free nothing.
+        // What others keep may stay too, since its drop frees nothing.
+        let pinned = self.bytes_kept_by_others();
         let stays = |(other, (_, bytes)): (&Owner, &(usize, usize))| {
             if self.rule(*other).1 || matches!(other, Owner::Queue(_)) {
                 *bytes
             } else {
-                (SHORT.max(own * 3 / 2) + self.shared_bytes(*other)).min(*bytes)
+                (SHORT.max(own * 3 / 2) + pinned.get(other).unwrap_or(&0)).min(*bytes)
             }
         };
         let largest = sizes.iter().map(stays).max().unwrap_or(0);
