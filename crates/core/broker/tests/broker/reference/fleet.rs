@@ -5,7 +5,7 @@ use quartet_packet::{QoS, Version};
 
 use crate::reference::commands::{self, filter, text};
 use crate::reference::model::{Note, Way};
-use crate::reference::subject::{Seen, Subject};
+use crate::reference::subject::{SERIALS, Seen, Subject};
 
 const BUDGET: u64 = 4 << 20;
 const ORIGIN: Origin = Origin { node: NodeId(1), boot: Boot(1) };
@@ -38,7 +38,7 @@ impl Fleet {
     }
 
     fn connection(&self) -> ConnectionId {
-        ConnectionId { node: ORIGIN.node, boot: ORIGIN.boot, serial: self.subject.broker.index().0 }
+        ConnectionId { node: ORIGIN.node, boot: ORIGIN.boot, serial: self.subject.broker.index().0 * SERIALS }
     }
 
     /// Connects the device with this number, and lets it leave with these subscriptions.
@@ -97,7 +97,8 @@ impl Fleet {
             retain: false,
             expires: false,
         };
-        matches!(self.run(commands::request(self.connection(), note, None))[..], [(_, Seen::Accepted(true))])
+        let seen = self.run(commands::request(self.connection(), note, None));
+        seen.iter().any(|(_, seen)| matches!(seen, Seen::Accepted(true)))
     }
 
     fn device(&self, device: usize) -> SessionView {
