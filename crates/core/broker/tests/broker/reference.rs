@@ -59,9 +59,9 @@ fn each_planted_fault_is_found() {
     for (fault, ..) in
         Mutant::ALL.iter().filter(|(.., invariant)| Mutant::OF_REFERENCE_MODEL.contains(invariant))
     {
-        // Random histories seldom fill the budget with returned messages that nobody else keeps.
-        if *fault == Mutant::ReturnedUnowned {
-            assert!(fleet::lost_beside_returned_messages(Mutants::default().with(*fault)) > 0);
+        // Random histories seldom fill the budget with messages that no keeping owner holds too.
+        if let Some((_, lost)) = fleet::LOSSES_OF_SMALL_OWNERS.iter().find(|(of, _)| of == fault) {
+            assert!(lost(Mutants::default().with(*fault)) > 0, "{fault:?} is not found");
             continue;
         }
         let play = |seed| Some((seed, History::play(seed, Mutants::default().with(*fault), false).err()?));

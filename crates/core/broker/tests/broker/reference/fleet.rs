@@ -76,6 +76,16 @@ impl Fleet {
         self.devices += count;
     }
 
+    fn add_stream(&mut self) {
+        let rules = StreamRules { filters: vec![filter("a/#")], keep: u32::MAX, maximum: u64::MAX };
+        let change = LinkChange::Collect(CollectorRules::Stream(rules));
+        self.run(ClusterCommand::ChangeLink(ChangeLink {
+            name: text("s/stream"),
+            read_at: self.subject.broker.index(),
+            change,
+        }));
+    }
+
     fn set_rule(&mut self, device: usize, when_full: WhenQueueFull) {
         let (holder, rule) = (
             RuleHolder::Session(text(&device.to_string())),
@@ -147,13 +157,7 @@ fn so_they_do_where_subscriptions_overlap_and_a_stream_has_them_too() {
     for has_stream in [false, true] {
         let mut fleet = Fleet::new(WhenQueueFull::DropOldest, 16, 256);
         if has_stream {
-            let rules = StreamRules { filters: vec![filter("a/#")], keep: u32::MAX, maximum: u64::MAX };
-            let change = LinkChange::Collect(CollectorRules::Stream(rules));
-            fleet.run(ClusterCommand::ChangeLink(ChangeLink {
-                name: text("s/stream"),
-                read_at: fleet.subject.broker.index(),
-                change,
-            }));
+            fleet.add_stream();
         }
         fleet.add(5, &["a", "b"]);
         fleet.add(5, &["a", "dead"]);
@@ -216,7 +220,7 @@ fn a_queue_that_wants_the_newest_gets_room_beside_one_that_keeps_its_oldest() {
 }
 
 /// A member leaves with a whole budget in its window, which goes back to its group. Returns what another device then loses.
-pub(super) fn lost_beside_returned_messages(mutants: Mutants) -> u64 {
+fn lost_beside_returned_messages(mutants: Mutants) -> u64 {
     let mut fleet = Fleet::new(WhenQueueFull::Drop, 16, 256);
     fleet.subject.broker.set_mutants(mutants);
     fleet.add(1, &["b"]);
@@ -228,7 +232,26 @@ pub(super) fn lost_beside_returned_messages(mutants: Mutants) -> u64 {
     fleet.device(0).overflowed
 }
 
+/// A device has filled the budget. Returns what a new stream then loses.
+fn lost_from_a_smaller_stream(mutants: Mutants) -> u64 {
+    let mut fleet = Fleet::new(WhenQueueFull::Drop, 16, 256);
+    fleet.subject.broker.set_mutants(mutants);
+    fleet.add(1, &["b"]);
+    fleet.add_stream();
+    (0..64).for_each(|_| _ = fleet.publish("b/1", 64 << 10));
+    (0..20).for_each(|_| _ = fleet.publish("a/1", 64 << 10));
+    fleet.subject.positions().start - 1
+}
+
+type Story = fn(Mutants) -> u64;
+
+/// Each story with the planted fault that makes it lose messages.
+pub(super) const LOSSES_OF_SMALL_OWNERS: [(Mutant, Story); 2] = [
+    (Mutant::ReturnedUnowned, lost_beside_returned_messages),
+    (Mutant::SmallerStreamGivesWay, lost_from_a_smaller_stream),
+];
+
 #[test]
-fn a_group_gives_way_with_the_messages_that_it_got_back() {
-    assert_eq!(lost_beside_returned_messages(Mutants::default()), 0);
+fn the_larger_owner_gives_way_whatever_its_kind() {
+    assert_eq!(LOSSES_OF_SMALL_OWNERS.map(|(_, lost)| lost(Mutants::default())), [0, 0]);
 }
