@@ -41,14 +41,17 @@ pub(super) fn read(formed: &Formed, gates: &Gates) -> Result<Report, Error> {
         Some(FollowerReport { reached: LogIndex(matched.as_ref()?.index), silent: silent(node)? })
     });
     let by_snapshot = formed.peers.transfers.under_way().into_iter();
-    let by_snapshot = by_snapshot.map(|reached| FollowerReport { reached, silent: Duration::ZERO });
+    let matched = |node: &u64| Some(LogIndex(metrics.replication.as_ref()?.get(node)?.as_ref()?.index));
+    let by_snapshot = by_snapshot.map(|(node, last)| FollowerReport {
+        reached: last.max(matched(&node.0).unwrap_or(last)),
+        silent: Duration::ZERO,
+    });
     let committed = metrics.local_committed.map_or(0, |committed| committed.index);
     let Shortage { of_disk, of_memory, .. } = *gates.shortage.lock();
     let purged = LogIndex(metrics.purged.map_or(0, |purged| purged.index));
     let standbys =
         || metrics.membership_config.membership().nodes().filter(|(_, member)| member.placement.is_standby);
-    let reached = standbys()
-        .filter_map(|(node, _)| Some(LogIndex(metrics.replication.as_ref()?.get(node)?.as_ref()?.index)));
+    let reached = standbys().filter_map(|(node, _)| matched(node));
     Ok(Report {
         stands_by,
         has_standby: standbys().next().is_some(),

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use quartet_broker::{LogIndex, NodeId};
 
-/// A transfer counts for this long after its end: until Raft reports the follower's new position, and the follower answers again.
-const AFTERWARDS: Duration = Duration::from_secs(5);
+/// A transfer counts for this long after its end. The follower loads the snapshot and catches up, and may be slow to answer meanwhile.
+const AFTERWARDS: Duration = Duration::from_secs(30);
 
 #[derive(Default)]
 pub(crate) struct Transfers {
@@ -31,11 +31,11 @@ impl Transfers {
         Transfer { transfers: self, node, last }
     }
 
-    /// The last entry of each snapshot.
-    pub(crate) fn under_way(&self) -> Vec<LogIndex> {
+    /// The receiver and the last entry of each snapshot.
+    pub(crate) fn under_way(&self) -> Vec<(NodeId, LogIndex)> {
         let mut by_node = self.by_node.lock();
         by_node.retain(|_, (_, ended)| ended.is_none_or(|ended| ended.elapsed() < AFTERWARDS));
-        by_node.values().map(|(last, _)| *last).collect()
+        by_node.iter().map(|(node, (last, _))| (*node, *last)).collect()
     }
 
     pub(crate) fn ask_for_checkpoint(&self) {
