@@ -9,7 +9,7 @@ use crate::deploy::tools::{content, deploy, python};
 
 #[test]
 fn a_release_holds_what_runs() -> Result<()> {
-    story(LIMIT, async {
+    story(3 * LIMIT, async {
         let directory = tempfile::tempdir()?;
         let at = directory.path();
         let binary = quartet_binary()?.display().to_string();

@@ -9,8 +9,8 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use tokio::process::Command;
 
-/// Longest that one of them may take on a loaded machine.
-const PATIENCE: Duration = Duration::from_secs(120);
+/// Longest that one of them may take on a loaded machine. A release compresses the program twice.
+const PATIENCE: Duration = Duration::from_secs(480);
 
 /// Where this directory is.
 pub(crate) fn here() -> PathBuf {

@@ -47,7 +47,14 @@ fn every_message_is_one_record_through_all_faults() -> Result<()> {
             )
             .await?;
         let reports = endure_with_bad(&mut stage, "records", &mut server, &network).await?;
-        judge(&reports, records(&stage, "records.good", "--timeout-ms 10000").await?.lines())
+        // The consumer ends after a silence, also if it has not even joined its group by then. So it reads again while records are missing.
+        let (sent, mut found) = (reports.iter().map(|report| report.sent).sum::<u64>(), String::new());
+        for seconds in [10, 30, 90] {
+            if (found.lines().count() as u64) < sent {
+                found = records(&stage, "records.good", &format!("--timeout-ms {seconds}000")).await?;
+            }
+        }
+        judge(&reports, found.lines())
     })
 }
 
